@@ -1,8 +1,7 @@
 //! Measures appends and group syncs on a directory of a real disk:
 //! `cargo run --release -p raftmq-log --example append -- DIR [PAYLOAD_BYTES] [SECONDS]`.
 //!
-//! One group is in flight while the next is appended, as replication does it. Entries per group are
-//! tried in turn.
+//! One batch is in flight while the next is appended, as in replication. Several batch sizes are measured in turn.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 use std::path::Path;

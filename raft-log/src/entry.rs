@@ -21,7 +21,7 @@ pub const ENTRY_ALIGNMENT: u64 = 8;
 const MAGIC: u32 = 0x524d_5145; // "RMQE"
 const VERSION: u16 = 1;
 
-/// What an entry is.
+/// The type of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum EntryKind {
@@ -31,7 +31,7 @@ pub enum EntryKind {
     ConfChange = 2,
     /// A membership change of any shape.
     ConfChangeV2 = 3,
-    /// The unused rest of a segment; not an entry of raft's.
+    /// Padding that fills the rest of a segment; not a Raft entry.
     Padding = 9,
 }
 
@@ -54,7 +54,7 @@ impl EntryKind {
         }
     }
 
-    /// Raft's name for it; padding has none.
+    /// Converts to Raft's entry type. Returns `None` for padding.
     pub(crate) fn to_raft(self) -> Option<EntryType> {
         match self {
             Self::Normal => Some(EntryType::EntryNormal),
@@ -68,7 +68,7 @@ impl EntryKind {
 /// The fields of an entry's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntryHeader {
-    /// What follows.
+    /// The entry's type.
     pub kind: EntryKind,
     /// Length of the payload; for padding, of the rest of the segment.
     pub payload_bytes: u32,
@@ -85,7 +85,7 @@ pub struct EntryHeader {
 }
 
 impl EntryHeader {
-    /// The header of raft's entry at `position`, behind the entry with that header checksum.
+    /// Builds the header for a Raft entry at `position`, chained to the previous header's checksum.
     ///
     /// # Panics
     /// When the payload's length does not fit its field; callers bound it by the segment size.
@@ -101,7 +101,7 @@ impl EntryHeader {
         }
     }
 
-    /// The stored bytes and their checksum, which the next entry repeats.
+    /// Returns the encoded header and its checksum, which the next entry stores as `previous_crc`.
     pub fn encode(&self) -> ([u8; HEADER], u32) {
         let mut out = [0; HEADER];
         out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
@@ -134,7 +134,7 @@ impl EntryHeader {
         if be32(header, 44) != crc {
             return Err(EntryDamage::HeaderChecksum);
         }
-        // The checksum matches, so the rest is what a program wrote.
+        // The checksum matches, so unknown values below were written that way and are not corruption.
         let version = u16::from_be_bytes([header[4], header[5]]);
         if version != VERSION {
             return Err(EntryDamage::Version(version));
@@ -155,12 +155,12 @@ impl EntryHeader {
         Ok((decoded, crc))
     }
 
-    /// Whether the bytes may be the beginning of a header: where looking closer is worth it.
+    /// Returns whether the bytes start with the header magic. A cheap test before decoding.
     pub(crate) fn may_begin(bytes: &[u8]) -> bool {
         bytes.starts_with(&MAGIC.to_be_bytes())
     }
 
-    /// The header that says that the `left` bytes from `position` to the segment's end are unused.
+    /// Builds a padding header that marks the `left` bytes from `position` to the segment's end as unused.
     pub(crate) fn padding(position: u64, left: u64, previous_crc: u32) -> Self {
         Self {
             kind: EntryKind::Padding,
@@ -179,7 +179,7 @@ impl EntryHeader {
     }
 }
 
-/// Why bytes are not an entry.
+/// The reason why an entry failed to decode or validate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EntryDamage {
     /// Fewer bytes than a header, or than the payload the header announces.
@@ -188,7 +188,7 @@ pub enum EntryDamage {
     /// All zeros: nothing was written here.
     #[error("there is no entry")]
     Absent,
-    /// The first four bytes are not an entry's.
+    /// The magic number does not match.
     #[error("no entry begins here")]
     Magic,
     /// The header's checksum does not match.
@@ -203,19 +203,19 @@ pub enum EntryDamage {
     /// The payload's checksum does not match.
     #[error("the payload's checksum does not match")]
     PayloadChecksum,
-    /// The entry was written for another place.
+    /// The position in the header differs from where the entry was found.
     #[error("the entry belongs to another position")]
     Position,
-    /// The entry does not continue the one before.
+    /// The entry's checksum chain does not match the previous entry.
     #[error("the entry does not chain to the one before")]
     Chain,
-    /// The disk does not give its bytes.
+    /// The disk cannot read the entry.
     #[error("the disk cannot read it")]
     Unreadable,
 }
 
-/// Checks one whole entry at the start of `bytes`: header and payload, not its place in the log.
-/// Returns the header, its checksum and the payload. Any input is safe.
+/// Decodes the entry at the start of `bytes` and verifies its header and payload checksums, but not its position or
+/// chain. Returns the header, its checksum and the payload. Any input is safe.
 ///
 /// # Errors
 /// Says what is wrong with the bytes.
@@ -239,18 +239,18 @@ pub struct StoredEntry {
     pub index: LogIndex,
     /// Raft term.
     pub term: Term,
-    /// What it is; never padding.
+    /// The entry's type; never padding.
     pub kind: EntryKind,
-    /// Where its header begins.
+    /// Log position of the header.
     pub position: Position,
-    /// Where its payload begins.
+    /// Log position of the payload.
     pub payload_position: Position,
     /// The payload.
     pub payload: Bytes,
 }
 
 impl StoredEntry {
-    /// Makes an entry of a verified header, which stands at the position that it names, and of its payload.
+    /// Builds an entry from its payload and a header whose checksum and position are verified.
     pub fn new(header: &EntryHeader, payload: Bytes) -> Self {
         Self {
             index: LogIndex(header.index),
@@ -262,7 +262,7 @@ impl StoredEntry {
         }
     }
 
-    /// Its header, behind the entry with that header checksum.
+    /// Returns the entry's header, chained to the previous header's checksum.
     ///
     /// # Panics
     /// When the payload is longer than a segment can be.
@@ -278,7 +278,7 @@ impl StoredEntry {
         }
     }
 
-    /// Where the following entry begins, before placement.
+    /// Returns the entry's end position. The next entry starts there unless it rolls over to a new segment.
     pub fn end(&self) -> Position {
         Position(self.position.0 + stored_bytes(self.payload.len() as u64))
     }
@@ -305,7 +305,7 @@ pub(crate) fn stored_form(header: &[u8; HEADER], payload: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// What stands between the end of an entry and the end of its segment at `to`.
+/// Returns the padding between an entry's end and the end of its segment at `to`.
 pub(crate) fn padding(end: Boundary, to: u64) -> Bytes {
     let left = to - end.position.0;
     let mut bytes = BytesMut::zeroed(usize::try_from(left).expect("smaller than a segment"));
@@ -316,12 +316,12 @@ pub(crate) fn padding(end: Boundary, to: u64) -> Bytes {
     bytes.freeze()
 }
 
-/// Header, payload and alignment of an entry.
+/// Returns an entry's size on disk: header, payload and alignment.
 pub(crate) fn stored_bytes(payload_bytes: u64) -> u64 {
     (ENTRY_HEADER_BYTES + payload_bytes).next_multiple_of(ENTRY_ALIGNMENT)
 }
 
-/// Where an entry of this size goes when the log ends at `at`: there, or at the next segment.
+/// Returns the position for a new entry: the log end `at` if the entry fits, otherwise the start of the next segment.
 pub(crate) fn place(segment_bytes: u64, at: u64, payload_bytes: u64) -> u64 {
     let left = segment_bytes - at % segment_bytes;
     if stored_bytes(payload_bytes) <= left { at } else { at + left }

@@ -1,7 +1,7 @@
 //! What can go wrong with a log, in words that an operator can act on.
 //!
-//! Invariant: an error leaves the log as it was, because the caller asked for something that it may not have; or
-//! [`LogError::fatal`] names the reason to stop, and the log refuses all further writes.
+//! Invariant: either the request was invalid and the log is unchanged, or [`LogError::fatal`] returns the reason to
+//! stop and the log rejects all further writes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,17 +11,17 @@ use crate::disk::is_scarce;
 use crate::fatal::Fatal;
 use crate::types::{LogIndex, Position};
 
-/// Any failure of the log. Cloneable, because a latched failure is answered to every later caller.
+/// Any failure of the log. Cloneable, because a latched failure is returned to every later caller.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum LogError {
-    /// Durable bytes are damaged or missing. Nothing was cut: other members have the truth.
+    /// Durable data is corrupt or missing. The log was not truncated, since other members hold intact copies.
     #[error("{} is damaged at position {position}: {reason}", file.display())]
     Corrupt {
         /// The file concerned.
         file: PathBuf,
-        /// Where in the log.
+        /// Log position of the corruption.
         position: Position,
-        /// What was found there.
+        /// Description of the corruption.
         reason: String,
     },
     /// A sync failed; the log accepts no further writes in this process.
@@ -32,7 +32,7 @@ pub enum LogError {
         /// The system's error.
         source: Arc<io::Error>,
     },
-    /// There is no room for what was to be written.
+    /// The disk is full.
     #[error("no space left to write {}: {source}", file.display())]
     NoSpace {
         /// The file concerned.
@@ -43,7 +43,7 @@ pub enum LogError {
     /// Any other failure of the disk.
     #[error("cannot {action} {}: {source}", file.display())]
     Io {
-        /// What was tried, as a verb.
+        /// The failed operation, as a verb.
         action: &'static str,
         /// The file concerned.
         file: PathBuf,
@@ -58,7 +58,7 @@ pub enum LogError {
         /// Which field differs, and how.
         reason: String,
     },
-    /// A newer program wrote something here that this one cannot read. Nothing was changed.
+    /// A newer release wrote a format that this release cannot read. Nothing was modified.
     #[error(
         "{} has format {version}, which this program does not know: a newer one has run here",
         file.display()
@@ -66,7 +66,7 @@ pub enum LogError {
     NewerFormat {
         /// The file concerned.
         file: PathBuf,
-        /// Its version.
+        /// The file's format version.
         version: u32,
     },
     /// Another process holds the directory's lock.
@@ -92,20 +92,20 @@ pub enum LogError {
     /// A snapshot cannot be installed or read.
     #[error("snapshot: {0}")]
     BadSnapshot(String),
-    /// What was asked for is older than the log's first entry.
+    /// The requested data precedes the log's first entry.
     #[error("position {position} (index {index}) was compacted away")]
     Compacted {
-        /// The first index still here.
+        /// The first retained index.
         index: LogIndex,
-        /// The first position still here.
+        /// The first retained position.
         position: Position,
     },
-    /// What was asked for is not in the log (yet).
+    /// The requested data is not in the log (yet).
     #[error("{what} {number} is not in the log")]
     Unavailable {
         /// `position` or `index`.
         what: &'static str,
-        /// Its value.
+        /// The requested position or index.
         number: u64,
     },
     /// The log was closed while the work was waiting.
@@ -120,7 +120,7 @@ impl LogError {
             Self::Corrupt { .. } => Some(Fatal::LogCorrupt),
             Self::SyncFailed { .. } => Some(Fatal::FsyncFailed),
             Self::NoSpace { .. } => Some(Fatal::DiskFull),
-            // Another start finds the machine less busy.
+            // Resource exhaustion is transient, so use the exit code that requests a restart.
             Self::Io { source, .. } if is_scarce(source) => Some(Fatal::PageUnreadable),
             Self::Io { .. } => Some(Fatal::DiskFailed),
             Self::WrongIdentity { .. } => Some(Fatal::WrongIdentity),
@@ -159,7 +159,7 @@ impl LogError {
     }
 }
 
-/// Gives an [`io::Result`] the file and the deed it belongs to.
+/// Adds the file and the operation to the error of an [`io::Result`].
 pub(crate) trait IoContext<T> {
     fn during(self, action: &'static str, file: &Path) -> Result<T, LogError>;
 }

@@ -1,7 +1,7 @@
 //! Why a process that owns a log must stop, and the exit code that says so.
 //!
-//! Invariant: after one of these the log refuses every further write, because nobody can tell any more whether the
-//! disk holds what memory does. The caller ends the process. It never tries again.
+//! Invariant: after a fatal error the log rejects all writes, because disk and memory may have diverged. The caller
+//! exits the process and never retries.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(i32)]
 pub enum Fatal {
-    /// A sync failed. The kernel marks the pages clean all the same, so nothing may be written on top.
+    /// An fsync failed. The kernel still marks the pages clean, so further writes are unsafe.
     FsyncFailed = 2,
     /// Bytes that were once durable are damaged or gone.
     LogCorrupt = 3,
@@ -24,9 +24,8 @@ pub enum Fatal {
     AlreadyRunning = 7,
     /// A newer program has written the directory.
     NewerFormat = 8,
-    /// The disk cannot read a page under a map, or a committed entry that was to be applied; or the machine had no
-    /// memory left for a call of the disk. The next start has the page mended before anybody needs it. This is the
-    /// only condition that a start cures.
+    /// A mapped page or a committed entry due to be applied is unreadable, or a disk call ran out of memory. The next
+    /// startup repairs the page before it is needed. This is the only condition that a restart fixes.
     PageUnreadable = 9,
 }
 

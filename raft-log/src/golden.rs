@@ -14,7 +14,7 @@ use crate::types::{Boundary, LogIndex, Position, Term};
 
 const PAGE: &str = include_str!("../../docs/log-format.md");
 
-/// The bytes of the first code block behind `caption` in the page.
+/// Returns the bytes of the first code block after `caption` in the documentation page.
 fn documented(caption: &str) -> Vec<u8> {
     let from = PAGE.find(caption).unwrap_or_else(|| panic!("{caption:?} is not in the page"));
     let block = PAGE[from..].split("```").nth(1).unwrap();

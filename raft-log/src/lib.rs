@@ -1,22 +1,22 @@
 //! The replicated CommitLog: a segmented, checksummed, crash-safe log that is raft's `Storage`.
 //!
-//! The folders. Each uses only those above it in this list:
-//! - `disk/`: what the log asks of a disk ([`Disk`]), the real disk, and one in memory that fails on demand.
-//! - `files/`: the files of a log's directory, one kind of file each.
-//! - `memory/`: what memory holds of a log, and the locks around it.
+//! Each module uses only those above it in this list:
+//! - `disk/`: the disk abstraction ([`Disk`]), the real disk, and an in-memory disk that injects faults.
+//! - `files/`: the files of a log's directory, one module per kind.
+//! - `memory/`: the log's in-memory state and its locks.
 //! - `read/`: [`LogReader`], which reads from any thread.
 //! - `write/`: [`Log`], which appends, syncs, truncates, installs snapshots and compacts.
 //! - `storage/`: [`Log`] as raft's `Storage`.
-//! - `scrub/`: finding damaged entries in a log in use, and mending them.
-//! - `open/`: opening a directory: recovery of the log's end, and what is damaged before it.
-//! - `repair/`: making a damaged log whole with what other members give, before it is used.
-//! - `directories/`: [`SpreadDisk`], on which a log's segments lie in several directories.
-//! - `stopped/`: [`StoppedLog`], which reads a directory and changes nothing.
+//! - `scrub/`: finds and repairs corrupt entries while the log is in use.
+//! - `open/`: opens a directory, recovers the log's tail and detects corruption before it.
+//! - `repair/`: repairs a corrupt log with data from peers, before the log is used.
+//! - `directories/`: [`SpreadDisk`], which spreads a log's segments over several directories.
+//! - `stopped/`: [`StoppedLog`], read-only access to a log's directory.
 //!
-//! Beside the folders stand the stored form of an entry ([`entry`]), options, errors and number types.
+//! The top-level files define the on-disk entry format ([`entry`]), options, errors and numeric types.
 //!
-//! The invariant all of it serves: what a finished sync covered is there after any crash, unchanged
-//! and in order, or opening the log fails and says where; and what was taken back never returns.
+//! The central invariant: data covered by a completed fsync survives any crash, unchanged and in order, or else opening
+//! the log fails and reports the location. Truncated entries never reappear.
 #![deny(missing_docs)]
 
 mod directories;

@@ -1,4 +1,4 @@
-//! What a log is opened with, and which of it can never change afterwards.
+//! Options for opening a log. Some are fixed when the log is created.
 
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
@@ -21,28 +21,27 @@ pub struct LogOptions {
     pub group: String,
     /// Name of this member within the group.
     pub member: String,
-    /// Raft ids of the group's voters; used only until the member takes part for the first time.
+    /// Raft ids of the initial voters; used only until the member first participates in the group.
     pub voters: Vec<u64>,
-    /// How far ahead of the tail room is allocated, so that a full disk is noticed before entries
-    /// need it. A new log occupies this much, and more only when told so by
+    /// How much space is preallocated ahead of the tail, so that a full disk is detected before entries need it. A new
+    /// log occupies this much, unless more is requested with
     /// [`LogReader::set_ahead_at_rest_bytes`](crate::LogReader::set_ahead_at_rest_bytes).
     pub prepare_ahead_bytes: u64,
-    /// The newest entries stay in memory as long as they take no more than this, so that a reader at the log's end
-    /// touches no file. Entries that no file holds yet stay in any case.
+    /// Memory budget for caching the newest entries, so that tailing readers do no file I/O. Unwritten entries are
+    /// always cached.
     pub tail_bytes_max: usize,
-    /// Names the machine's boot: the time from power-on to power-off, in which the page cache keeps what was
-    /// written. Empty when nobody can tell one boot from another.
+    /// The machine's boot id. The page cache retains unsynced writes only within one boot. Empty if unknown.
     pub boot: String,
-    /// The segment that holds this position is read entry by entry, even if its index file is sound. Set it when
-    /// there is damage that cannot be mended in a log in use: opening then finds the damage.
+    /// Forces a full scan of the segment that contains this position, even if its index file is valid. Set it for
+    /// corruption that cannot be repaired online, so that opening detects it.
     pub doubted: Option<Position>,
-    /// A mistake that simulations have the log make: an end that the disk cannot read counts as torn.
+    /// Injected bug for simulations: an unreadable tail is treated as a torn write.
     #[cfg(madsim)]
     pub cuts_unreadable_tail: bool,
 }
 
 impl LogOptions {
-    /// The defaults: segments of 1 GiB, prepared 32 MiB ahead, 64 MiB of the tail in memory.
+    /// Returns the defaults: 1 GiB segments, 32 MiB of preallocation and a 64 MiB tail cache.
     pub fn new(cluster: &str, group: &str, member: &str, voters: Vec<u64>) -> Self {
         Self {
             segment_bytes: 1 << 30,

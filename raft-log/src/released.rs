@@ -1,4 +1,4 @@
-//! A group's members in their released shape. Programs name every field, so the struct cannot grow.
+//! The membership struct of the released public API. Callers name every field, so no field can be added.
 //!
 //! Invariant: the shape never changes, and the broker itself uses none of this.
 

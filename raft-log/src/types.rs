@@ -1,4 +1,4 @@
-//! The three numbers that must never be mixed up, and a place in the log that they name together.
+//! Newtypes for position, index and term, and `Boundary`, which combines them.
 
 use std::fmt;
 
@@ -29,17 +29,16 @@ number! {
     Term
 }
 
-/// The log up to an entry: its index and term, where the next one begins, and the checksum that the
-/// next one chains to. At the beginning of a segment it is what a snapshot needs to stand for the
-/// log before.
+/// The end of a log prefix: the last entry's index and term, the next position, and the checksum that the next entry
+/// chains to. At a segment start, this is what a snapshot needs to replace the prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Boundary {
-    /// Index of the last entry before.
+    /// Index of the last entry before the boundary.
     pub index: LogIndex,
-    /// Its term.
+    /// Term of the last entry before the boundary.
     pub term: Term,
-    /// The position that follows.
+    /// The first position after the boundary.
     pub position: Position,
-    /// Header checksum of the last entry before.
+    /// Header checksum of the last entry before the boundary.
     pub chain_crc: u32,
 }

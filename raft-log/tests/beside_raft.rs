@@ -1,5 +1,5 @@
-//! A log whose owner reads beside raft: raft is answered from memory, waits for what only files hold, and is
-//! never given what is damaged.
+//! Asynchronous reads: Raft is served from memory, waits for data that is only on disk, and never receives corrupt
+//! data.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -16,7 +16,7 @@ use support::{ENTRIES, entry, fill, options};
 
 const LAST: u64 = ENTRIES + 1;
 
-/// All but the last entry is in files alone.
+/// Returns a log in which only the last entry is cached in memory.
 fn filled(dir: &Path) -> Log<RealDisk> {
     let options = LogOptions { tail_bytes_max: 1000, ..options("n0") };
     let mut log = Log::open(RealDisk::new(), dir, options).unwrap();
@@ -35,10 +35,10 @@ fn damage(log: &Log<RealDisk>, dir: &Path, index: u64) -> Position {
     position
 }
 
-/// Asks for raft, has read what it wants, and asks again.
+/// Makes a `Storage` call, performs the read that it requested, and repeats the call.
 fn asked_twice<T>(log: &Log<RealDisk>, ask: impl Fn() -> raft::Result<T>) -> raft::Result<T> {
     assert!(ask().is_err(), "nothing is read in the call");
-    // What was asked for in vain before is still wanted.
+    // Earlier unserved requests are still pending, so take the last one.
     let wanted = log.take_wanted().pop().unwrap();
     log.offer(log.reader().bring(wanted)).unwrap();
     let answer = ask();

@@ -1,5 +1,5 @@
-//! A page under a map that cannot be read: the process that meets it ends with a line, a note and an exit
-//! code of its own, and the next one has that page mended before anybody reads it.
+//! A process that reads an unreadable mapped page exits with a message, a note file and a dedicated exit code. The next
+//! process repairs the page before it is read.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -18,11 +18,11 @@ use raft_log::{
 };
 use support::{ENTRIES, entry, fill, now, options};
 
-/// Tells a process of this test that it is to read what cannot be read, and where.
+/// Environment variable that makes a child process read an unreadable page, and names its directory.
 const DIR: &str = "RAFT_LOG_TEST_BUS_ERROR_DIR";
 const SIGBUS: i32 = 7;
 
-/// With nothing in memory.
+/// Opens the log without a tail cache.
 fn open<D: Disk>(disk: D, dir: &Path) -> Log<D> {
     let options = LogOptions { tail_bytes_max: 0, ..options("n0") };
     Log::open(disk, dir, options).unwrap()
@@ -32,7 +32,7 @@ fn segment(dir: &Path, start: u64) -> PathBuf {
     dir.join(format!("{start:020}"))
 }
 
-/// What the file keeps of its bytes when it is cut, so that all behind is no part of it any more.
+/// Length to which the file is truncated, so that later mapped pages become unreadable.
 const KEPT_BYTES: u64 = 5 * PAGE_BYTES;
 const LOST_OFFSET: u64 = KEPT_BYTES + PAGE_BYTES + 100;
 
@@ -40,18 +40,18 @@ fn set_len(path: &Path, bytes: u64) {
     OpenOptions::new().write(true).open(path).unwrap().set_len(bytes).unwrap();
 }
 
-/// Runs one of the tests below in a process of its own, in which it does what it is there for.
+/// Runs one of the tests below in a child process, which is the only place where it does anything.
 fn in_a_process(test: &str, dir: &Path) -> Output {
     let program = std::env::current_exe().unwrap();
     Command::new(program).args(["--exact", test, "--nocapture"]).env(DIR, dir).output().unwrap()
 }
 
-/// The folder that this process is to work in, when it is such a process.
+/// Returns the test directory, if this is a child process.
 fn dir_of_this_process() -> Option<PathBuf> {
     std::env::var_os(DIR).map(PathBuf::from)
 }
 
-/// The same with a log in it that was filled and opened again.
+/// Returns the test directory and a filled, reopened log, if this is a child process.
 fn log_of_this_process() -> Option<(PathBuf, Log<RealDisk>)> {
     let dir = dir_of_this_process()?;
     fill(&mut open(RealDisk::new(), &dir));
@@ -64,7 +64,7 @@ fn process_that_reads_a_page_which_is_gone() {
     let Some((dir, log)) = log_of_this_process() else { return };
     let reader = log.reader();
     let position = raft_log::Position(LOST_OFFSET);
-    // Sound, and what is not read yet.
+    // The read succeeds while the file is still intact.
     assert_eq!(reader.read(position, 10).unwrap().len(), 10);
     set_len(&segment(&dir, 0), KEPT_BYTES);
     let bytes = reader.read(position, 10).unwrap();
@@ -86,7 +86,7 @@ fn a_page_that_is_gone_under_a_map_ends_the_process_in_good_order() {
     let noted = std::fs::read_to_string(&note).unwrap();
     assert_eq!(noted, format!("\npage 1 {offset} {PAGE_BYTES} {:020}\n", 0));
 
-    // What the process had lost is zeros now, so it is as damaged as if it could not be read.
+    // The truncated range now reads as zeros, so it is as corrupt as if it were unreadable.
     set_len(&path, SEGMENT_BYTES_MIN + PAGE_BYTES);
     let log = open(RealDisk::new(), dir.path());
     let reader = log.reader();
@@ -126,7 +126,7 @@ fn process_with_a_map_that_is_not_watched() {
     let (disk, path) = (RealDisk::new(), gone.join("file"));
     let file = disk.create(&path).unwrap();
     let map = file.map(PAGE_BYTES).unwrap();
-    // Where there is no folder, there is no place for a note.
+    // Without the directory, no note file can be written.
     disk.remove(&path).unwrap();
     std::fs::remove_dir(&gone).unwrap();
     let byte = map.with(0..1, |bytes| bytes[0]);
@@ -176,7 +176,7 @@ fn what_is_noted_is_mended_before_it_is_read() {
         let damaged = reader.damaged();
         assert!((1..=6).contains(&damaged.len()), "byte {offset}: {damaged:?}");
         drop((log, reader));
-        // A process that ends before it has mended the page leaves the note to the next one.
+        // If the process crashes before repairing the page, the note file remains for the next one.
         disk.restart(Loss::All);
         let log = open(disk.clone(), dir);
         let reader = log.reader();

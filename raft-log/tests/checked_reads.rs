@@ -15,8 +15,8 @@ use raft_log::{
 use support::{now, options};
 
 const DIR: &str = "/log";
-/// Entries that are checked whole and entries that are checked in blocks, at and beside the blocks' ends. The first
-/// eight fill a segment.
+/// Payload sizes for entries verified whole and block by block, at and near block boundaries. The first eight fill a
+/// segment.
 const SIZES: [usize; 10] = [0, 1, 1_500, 4_095, 4_096, 4_097, 9_216, 30_001, 20_000, 100];
 const LARGE: u64 = 8;
 

@@ -1,9 +1,8 @@
 //! Power is cut at every single disk call of random programs, and again while the log recovers.
 //!
-//! After each: everything whose sync had finished is there; what is there is a prefix of the log as
-//! it was before or after the step that was cut short, so nothing stale came back; term and vote are
-//! those of the last finished sync or of one begun since; opening again, with or without another
-//! power loss, changes nothing; and the log goes on from there.
+//! After each crash: all synced data is present; the log is a prefix of its state before or after the interrupted step,
+//! so nothing stale reappears; term and vote are those of the last completed sync or a later one; reopening changes
+//! nothing, with or without another power loss; and the log remains writable.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/small.rs"]
@@ -22,7 +21,7 @@ const PAYLOAD_BYTES: [usize; 6] = [0, 9, 600, 4090, 17_000, 40_000];
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Entries at the end.
+    /// Appends entries.
     Append {
         count: usize,
         size: usize,
@@ -40,7 +39,7 @@ enum Step {
     Commit {
         back: u64,
     },
-    /// In files, not durable.
+    /// Writes entries without fsync.
     Write,
     Sync,
     /// A sync that stays under way while other steps are taken.
@@ -50,9 +49,9 @@ enum Step {
     Compact {
         sparse: bool,
     },
-    /// Another member's snapshot.
+    /// Installs a peer's snapshot.
     Install,
-    /// Nobody appends for so long that the log is filled further.
+    /// Leaves the log idle long enough to trigger zero-filling.
     Rest,
     Reopen,
 }
@@ -76,7 +75,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the log should be.
+/// The expected state of the log.
 #[derive(Debug, Clone, PartialEq)]
 struct Model {
     /// Index before the first entry.
@@ -120,7 +119,7 @@ struct Driver {
     disk: SimDisk,
     log: Option<Log<SimDisk>>,
     model: Model,
-    /// What the log may also be while a step is under way.
+    /// The state after the current step, which is also acceptable after a crash during the step.
     intended: Model,
     vote: u64,
     pending: Option<Pending>,
@@ -233,7 +232,7 @@ impl Driver {
                 self.pending = None;
                 self.log().begin_write().wait()?;
                 self.open()?;
-                // All that was written is durable now; the vote is what was found.
+                // After reopening, all written entries are durable and the vote is the recovered one.
                 self.intended.synced = self.intended.last();
                 let state = self.log().initial_state().unwrap().hard_state;
                 self.vote = state.vote;
@@ -274,7 +273,7 @@ impl Driver {
         self.intended.entries.drain(..gone);
         let first = self.log().compact_to(boundary.position)?;
         assert_eq!(first, boundary.position);
-        // The helper removes the segments: power lost meanwhile is noticed by the next call only.
+        // Segments are removed in the background, so only the next disk call notices a power loss.
         snapshots.positions().map(drop)
     }
 
@@ -290,7 +289,7 @@ impl Driver {
         self.intended.commit = index;
         self.intended.term = self.intended.term.max(term);
         let donor = self.donor.clone();
-        // The snapshot's term is durable with it, if it is newer.
+        // A newer snapshot term becomes durable together with the snapshot.
         let raised = (term, 0);
         if self.model.votes.iter().all(|vote| vote.0 < term) {
             self.model.votes.push(raised);
@@ -338,11 +337,11 @@ fn compacted(model: &Model, start: u64) -> Model {
     Model { start: model.start + gone, entries, ..model.clone() }
 }
 
-/// Whether what was found is what `model` allows.
+/// Returns whether `model` allows the recovered state.
 fn allowed(seen: &Seen, model: &Model) -> bool {
     let (start, entries, vote, _, last_term) = seen;
     let vote_known = model.votes.iter().any(|known| {
-        // The newer term of an entry, or of the one that the log begins behind, raises the term found.
+        // Recovery raises the term to that of the last entry or of the starting snapshot, if newer.
         *known == *vote || (known.0 < vote.0 && *vote == (*last_term, 0))
     });
     *start == model.start
@@ -351,7 +350,7 @@ fn allowed(seen: &Seen, model: &Model) -> bool {
         && vote_known
 }
 
-/// The position of a header that stands behind the tail in its segment, and names that position.
+/// Returns the position of a leftover header after the tail, in the same segment, whose recorded position matches.
 fn header_behind(disk: &SimDisk, Position(tail): Position) -> Option<u64> {
     let start = tail - tail % SEGMENT_BYTES_MIN;
     let content = disk.content(&Path::new(DIR).join(format!("{start:020}")))?;
@@ -448,7 +447,7 @@ fn run(
     {
         return Err(format!("a step failed without a fault: {error}"));
     }
-    // Power that went away during preparation is noticed by the next step only.
+    // Only the next step notices a power loss during preallocation.
     let cut_short = disk.is_powered_off();
     driver.log = None;
     driver.pending = None;
@@ -472,7 +471,7 @@ fn every_call(steps: &[Step], seed: u64) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// More of them on request.
+/// Returns the number of test cases, which `PROPTEST_CASES` overrides.
 fn env_cases() -> u32 {
     std::env::var("PROPTEST_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(24)
 }
@@ -491,7 +490,7 @@ proptest! {
     }
 }
 
-/// A program that passes every kind of step, with every pair of a cut and a cut in its recovery.
+/// Runs every kind of step, with every combination of a power cut and a second one during recovery.
 #[test]
 fn power_cut_at_every_disk_call_and_at_every_call_of_the_recovery() {
     let steps = [
@@ -529,7 +528,7 @@ fn power_cut_at_every_disk_call_and_at_every_call_of_the_recovery() {
     assert!(at > 100, "the program makes {at} disk calls");
 }
 
-/// Retention leaves files that the following segments are written over, with every kind of step in them.
+/// Runs every kind of step on segment files that retention has recycled.
 #[test]
 fn power_cut_at_every_disk_call_while_files_are_used_again() {
     let retention = [Step::Sync, Step::Commit { back: 0 }, Step::Compact { sparse: false }];
@@ -562,7 +561,7 @@ fn power_cut_at_every_disk_call_while_files_are_used_again() {
     (0..4).for_each(|seed| every_call(&steps, seed).unwrap());
 }
 
-/// Large groups go into blocks that are only allocated. Zeros for the small ones must begin behind them.
+/// Large batches are written to allocated but unfilled blocks. Zero-filling for small batches must start after them.
 #[test]
 fn power_cut_at_every_disk_call_while_groups_grow_and_shrink() {
     let groups = [(2, 4); 10].into_iter().chain([(1, 3); 16]);

@@ -1,4 +1,4 @@
-//! A disk that fails a sync, fills up or flips a bit: nothing is promised that it cannot keep.
+//! The log acknowledges nothing that it cannot keep when the disk fails an fsync, fills up or flips a bit.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/small.rs"]
@@ -64,7 +64,7 @@ fn a_full_disk_is_told_before_anything_is_promised_and_ends_in_a_clear_error() {
     panic!("the disk never filled up");
 }
 
-/// A log with entries up to the index returned, the hundredth at most: then it has no room ahead.
+/// Appends up to 100 entries, until the log is out of space. Returns the log and its last index.
 fn filled(disk: &SimDisk, room_bytes: u64) -> (Log<SimDisk>, u64) {
     let mut log = Log::open(disk.clone(), Path::new(DIR), options()).unwrap();
     disk.set_capacity_bytes(Some(room_bytes));
@@ -84,7 +84,7 @@ fn a_full_disk_is_forgotten_when_there_is_room_again() {
         let disk = SimDisk::new();
         let (mut log, index) = filled(&disk, room_bytes);
         refused += usize::from(index < 100);
-        // Looked for in vain, and then found.
+        // The first check finds no free space; the second does.
         log.look_for_space().unwrap();
         disk.set_capacity_bytes(None);
         log.look_for_space().unwrap();
@@ -97,7 +97,7 @@ fn a_full_disk_is_forgotten_when_there_is_room_again() {
     assert!(refused > 10, "the disk was full {refused} times");
 }
 
-/// While it was full nobody appended, so nobody noticed.
+/// Nothing is appended while the disk is full, so only the free space check can detect a disk failure.
 #[test]
 fn a_full_disk_that_fails_is_told_to_who_looks_for_space() {
     let mut told = 0;
@@ -106,7 +106,7 @@ fn a_full_disk_that_fails_is_told_to_who_looks_for_space() {
         let (log, _) = filled(&disk, room_bytes);
         disk.fail_next_write();
         disk.set_capacity_bytes(None);
-        // This look meets the failure if it writes, the next one tells of it.
+        // This check hits the failure if it writes; the next check reports it.
         log.look_for_space().unwrap();
         if let Err(error) = log.look_for_space() {
             assert_eq!(error.fatal(), Some(raft_log::Fatal::DiskFailed), "{error}");
@@ -125,7 +125,7 @@ fn a_flipped_bit_is_found_or_harmless_and_never_cuts_the_log() {
         log.append(std::slice::from_ref(entry)).unwrap();
         log.begin_sync().wait().unwrap();
     }
-    // The last groups have no witness until the log comes to rest.
+    // No sync marker covers the last batches until the log is idle.
     assert!(log.wants_sync_at_rest());
     log.begin_sync().wait().unwrap();
     assert!(!log.wants_sync_at_rest());

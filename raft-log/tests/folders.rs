@@ -10,7 +10,7 @@ fn rust_files(folder: &Path) -> Vec<PathBuf> {
     files.collect()
 }
 
-/// The folders that a text names by `crate::`, its unit tests left out.
+/// Returns the folders that a source file references through `crate::`, excluding its unit tests.
 fn named<'a>(text: &'a str, folders: &'a [&str]) -> impl Iterator<Item = &'a str> {
     let code = text.split("\nmod tests {").next().unwrap();
     let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));

@@ -19,7 +19,7 @@ fn open(dir: &Path) -> Result<Log<RealDisk>, LogError> {
     Log::open(RealDisk::new(), dir, options)
 }
 
-/// Two segments, a snapshot at the second one's beginning, a vote; where the last entry begins.
+/// Writes two segments, a snapshot at the start of the second, and a vote. Returns the last entry's position.
 fn fill(dir: &Path) -> u64 {
     let mut log = open(dir).unwrap();
     let entry =
@@ -28,7 +28,7 @@ fn fill(dir: &Path) -> u64 {
     log.append(&entries).unwrap();
     log.set_hard_state(HardState { term: 1, vote: 2, commit: 3, ..HardState::default() });
     log.begin_sync().wait().unwrap();
-    // At rest the log writes down how far it is durable.
+    // An idle sync records the durable position in the trailer.
     log.begin_sync().wait().unwrap();
     let reader = log.reader();
     let boundary = reader.boundary_before(Position(SEGMENT_BYTES_MIN)).unwrap().unwrap();
@@ -68,7 +68,7 @@ fn what_a_newer_program_wrote_is_refused_and_left_as_it_is() {
     let tail = segment(last_entry - last_entry % SEGMENT_BYTES_MIN);
     let in_tail = (last_entry % SEGMENT_BYTES_MIN) as usize;
     let trailer = SEGMENT_BYTES_MIN as usize;
-    // The file, and where what is newer begins and ends in it.
+    // Each case: the file, and the offset and checksummed length of the header to give a newer version.
     let cases = [
         ("hard-state", 0, 44),
         ("hard-state", 4096, 44),
@@ -83,7 +83,7 @@ fn what_a_newer_program_wrote_is_refused_and_left_as_it_is() {
         let mut content = original[name].clone();
         match checked_bytes {
             0 => content = newer_text(&content),
-            // A slot that was never written has nothing to be newer.
+            // Skip a slot that was never written: it has no version.
             _ if content[at..at + 4] == [0; 4] => continue,
             _ => newer(&mut content, at, checked_bytes),
         }

@@ -1,4 +1,4 @@
-//! A log that keeps a reserve outlives a full disk: what it accepted is written once there is room.
+//! A log with a reserve file survives a full disk: accepted entries are written once space is freed.
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
@@ -59,7 +59,7 @@ fn what_found_no_room_is_written_when_there_is_some() {
             assert!(log.durable_index().0 < last, "it said that entry {last} found no room");
             assert!(log.begin_sync().wait().is_err(), "there is none yet");
         }
-        // Reading goes on.
+        // Reads still work.
         assert_whole(&log, last);
         disk.set_capacity_bytes(None);
         log.begin_sync().wait().unwrap();
@@ -138,7 +138,7 @@ fn entries_are_replaced_on_a_full_disk() {
     assert!(replaced > 20 && waited > 5, "replaced {replaced} times, waited {waited} times");
 }
 
-/// Another member's snapshot, from behind the hundredth entry.
+/// Returns a peer's snapshot taken after entry 100.
 fn donated() -> Snapshot {
     let mut log = open(&SimDisk::new());
     log.append(&(1..=200).map(entry).collect::<Vec<_>>()).unwrap();
@@ -148,7 +148,7 @@ fn donated() -> Snapshot {
     log.snapshots().save(boundary, &[7; 30_000]).unwrap().to_raft()
 }
 
-/// Lets the log have a snapshot of its own at the end of its first segment.
+/// Saves a local snapshot at the end of the log's first segment.
 fn save_snapshot(disk: &SimDisk, log: &Log<SimDisk>) {
     disk.set_capacity_bytes(None);
     let boundary = log.reader().boundary_before(Position(SEGMENT_BYTES_MIN)).unwrap().unwrap();
@@ -189,7 +189,7 @@ fn a_snapshot_is_installed_on_a_full_disk() {
     assert!(waited > 5, "waited {waited} times");
 }
 
-/// Cuts the power at every disk call of something that is done to a log on a full disk.
+/// Runs an operation on a log with a full disk, cutting the power at each disk call in turn.
 fn at_every_call(deed: impl Fn(&SimDisk, &mut Log<SimDisk>), check: impl Fn(u64, &Log<SimDisk>)) {
     for call in 1.. {
         let disk = SimDisk::new();
@@ -280,7 +280,7 @@ fn a_torn_end_is_cut_on_a_full_disk() {
     assert!(disk.flip_bit(segment, torn, 0));
     disk.remove(Path::new("/log/reserve")).unwrap();
     disk.sync_dir(Path::new("/log")).unwrap();
-    // What follows the torn bytes is a hole, for which there is no room.
+    // The torn bytes are followed by a hole, which the full disk could not fill.
     disk.set_capacity_bytes(Some(0));
     assert_whole(&open(&disk), 1);
     assert_eq!(disk.content(segment).unwrap()[torn as usize], 0);

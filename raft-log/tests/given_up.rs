@@ -1,5 +1,5 @@
-//! Damage among entries that were synced and never committed: what the group has in their place proves it,
-//! and they are taken back. Power may go during any disk call.
+//! Corrupt entries that were synced but never committed are truncated, once the group's conflicting entries prove that.
+//! Power may fail during any disk call.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/hurt.rs"]
@@ -22,7 +22,7 @@ use support::{ENTRIES, entry, now, options};
 
 type Count = fn() -> u64;
 
-/// What is hit, and how many entries there are when that is mended.
+/// Corruption cases, each with the expected entry count after repair.
 const GIVEN_UP: &[(&str, Count, Hurt)] = &[
     ("the first of them", || SHARED + 1, |disk| flip_again(disk, SHARED + 1, 17)),
     ("one of them", || SHARED + 4, |disk| flip_again(disk, SHARED + 6, 17)),
@@ -100,7 +100,7 @@ fn nothing_is_taken_back_that_may_have_been_committed() {
     flip_again(&disk, SHARED + 3, 17);
     let unproven = fill_patch(&mut damaged(&disk).patch(), &peer, SHARED + 1);
     assert_eq!(unproven, Err(PatchRefused::OtherPast(LogIndex(SHARED + 3))));
-    // Who knew it to be committed contradicts the group.
+    // If the member knew its entry to be committed, the peer's conflicting entry is rejected.
     let disk = filled("n0");
     flip_again(&disk, SHARED + 1, 17);
     let contradiction = fill_patch(&mut damaged(&disk).patch(), &peer, ENTRIES);
@@ -133,7 +133,7 @@ fn a_term_newer_than_what_was_claimed_comes_before_anything_is_taken_back() {
     assert_eq!((state.term, state.vote), (held + 1, 0));
 }
 
-/// An entry whose message contains what reads as the header of the entry behind it.
+/// Returns an entry whose payload contains a forged header for the next entry.
 fn forged() -> Entry {
     let index = SHARED + 1;
     let disk = SimDisk::new();
@@ -173,7 +173,7 @@ fn a_header_that_somebody_sent_proves_nothing() {
     assert_eq!(log_bytes(&disk), bytes);
 }
 
-/// Hurts the first entry of the last segment. The segment before has its index.
+/// Ways to corrupt the first entry of the last segment. The previous segment has an index file.
 const BEHIND_A_SEALED_SEGMENT: &[Hurt] = &[
     |disk| assert!(disk.flip_bit(&segment(3 * SEGMENT_BYTES_MIN), 17, 5)),
     |disk| assert!(disk.lose_page(&segment(3 * SEGMENT_BYTES_MIN), 0)),
@@ -216,7 +216,8 @@ fn what_fits_before_the_end_of_a_sealed_segment_is_another_entry() {
     }
 }
 
-/// What is hit behind what the group at rest has, and leaves entries before it in which the two differ.
+/// Ways to corrupt the log beyond the end of an idle group's log, leaving diverging entries intact before the
+/// corruption.
 const FURTHER_ON: &[Hurt] = &[
     |disk| flip_again(disk, SHARED + 9, 17),
     |disk| flip_again(disk, SHARED + 9, 300),
@@ -224,7 +225,7 @@ const FURTHER_ON: &[Hurt] = &[
     |disk| lose(disk, SHARED + 9, 0),
 ];
 
-/// Takes back what a peer shows to be given up that is not as far as the damage.
+/// Truncates superseded entries, using an entry from a peer whose log ends before the corruption.
 fn take_back(disk: &SimDisk, shown: u64) -> Result<(), LogError> {
     let Opened::Damaged(damaged) = examine(disk)? else { return Ok(()) };
     let patch = damaged.patch_without(&other(shown), LogIndex(shown)).unwrap();
@@ -260,14 +261,14 @@ fn a_group_at_rest_that_is_not_as_far_shows_that_damage_was_given_up() {
     }
 }
 
-/// What is hit where the group at rest has committed one entry.
+/// Ways to corrupt the log around the only new entry that the idle group has committed.
 const AROUND_THE_LAST: &[Hurt] = &[
     |disk| lose(disk, SHARED + 1, 0),
     |disk| lose(disk, SHARED + 1, 400),
     |disk| (SHARED - 3..=SHARED + 3).for_each(|index| flip_again(disk, index, 17)),
 ];
 
-/// What a start does with a peer that has committed one entry behind the shared ones.
+/// Runs the startup repair against a peer that has committed one entry after the common prefix.
 fn repair_at_rest(disk: &SimDisk, peer: &Log<SimDisk>) -> Result<(), LogError> {
     let mut opened = examine(disk)?;
     for _ in 0..9 {
@@ -328,7 +329,7 @@ fn what_a_peer_has_as_well_or_may_give_up_itself_shows_nothing() {
     flip_again(&disk, SHARED + 9, 17);
     let knew = damaged(&disk).patch_without(&other(SHARED + 5), LogIndex(ENTRIES));
     assert!(knew.is_none(), "this member knew its own to be committed");
-    // The same is asked of a log that is open.
+    // Repeat the check on an open log.
     let given_up = |disk: &SimDisk, entry: Entry, committed| {
         now(open(disk, "n0").reader().was_given_up(entry, LogIndex(committed)))
     };

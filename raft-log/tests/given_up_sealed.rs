@@ -1,6 +1,6 @@
-//! Damage in a full segment, whose index is sound, among entries that were synced and never committed. The log
-//! opens; what the group has in their place proves that they are given up, and the log is opened again with
-//! that segment doubted. Power may go during any disk call.
+//! Corruption of synced but uncommitted entries in a sealed segment with a valid index. The log opens, the group's
+//! conflicting entries prove that they are superseded, and the log is reopened with a forced scan of that segment.
+//! Power may fail during any disk call.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/hurt.rs"]
@@ -21,18 +21,18 @@ use raft_log::{
 };
 use support::{ENTRIES, now, options};
 
-/// What becomes of the damage in an open log.
+/// The outcome of an online repair.
 #[derive(Debug, PartialEq)]
 enum Met {
-    /// There is none, or no more.
+    /// No corruption remains.
     Nothing,
-    /// An entry lies there that the group gave up.
+    /// The corrupt entry at this position is superseded by a committed one.
     GivenUp(Position),
-    /// What the peer has is of no help for this entry.
+    /// The peer cannot repair this entry.
     NoHelp(LogIndex),
 }
 
-/// Checks an open log behind what is known to be committed, and mends it with what the peer has.
+/// Scrubs an open log after its commit index, and repairs it from the peer.
 fn mend_open(log: &Log<SimDisk>, peer: &Log<SimDisk>, committed: u64) -> Result<Met, LogError> {
     let (reader, last) = (log.reader(), log.last_index());
     let mut next = LogIndex(log.initial_state().unwrap().hard_state.commit + 1);
@@ -54,7 +54,7 @@ fn mend_open(log: &Log<SimDisk>, peer: &Log<SimDisk>, committed: u64) -> Result<
     Ok(Met::Nothing)
 }
 
-/// What a start does until the log is whole, and nothing of it that raft reads is damaged.
+/// Runs the startup repair until the log opens and no entry that Raft reads is corrupt.
 fn start(disk: &SimDisk, peer: &Log<SimDisk>, committed: u64) -> Result<(), LogError> {
     let mut doubted = None;
     for _ in 0..9 {
@@ -80,31 +80,31 @@ fn start(disk: &SimDisk, peer: &Log<SimDisk>, committed: u64) -> Result<(), LogE
     panic!("it does not end");
 }
 
-/// The log is whole as far as its index says.
+/// Returns whether the log opens as intact, trusting its index files.
 fn opens(disk: &SimDisk) -> bool {
     matches!(examine(disk).unwrap(), Opened::Whole(_))
 }
 
-/// Hurts a byte of an entry, and leaves the indexes.
+/// Corrupts a byte of an entry, keeping the index files.
 fn flip(disk: &SimDisk, index: u64, offset: u64) {
     let (path, begin) = place(&filled("n0"), index);
     assert!(disk.flip_bit(&path, begin + offset, 5));
 }
 
-/// The same with the page around it.
+/// Makes a page of an entry unreadable, keeping the index files.
 fn lose_sealed(disk: &SimDisk, index: u64, offset: u64) {
     let (path, begin) = place(&filled("n0"), index);
     assert!(disk.lose_page(&path, begin + offset));
 }
 
-/// The last entry of the segment in which the group goes other ways.
+/// Returns the last index of the segment in which the group's log diverges.
 fn last_of_sealed() -> u64 {
     first_of(&filled("n0"), 3) - 1
 }
 
 type Least = fn() -> u64;
 
-/// What is hit, and how many entries are there at least when that is mended.
+/// Corruption cases, each with the minimum entry count after repair.
 const GIVEN_UP: &[(&str, Least, Hurt)] = &[
     ("a header, the first of them", || SHARED + 1, |disk| flip(disk, SHARED + 1, 17)),
     ("a payload, the first of them", || SHARED + 1, |disk| flip(disk, SHARED + 1, 300)),
@@ -214,7 +214,7 @@ fn an_index_that_is_doubted_still_tells_damage_from_a_torn_end() {
     let index = last_of_sealed() - 2;
     let doubted = Some(open(&disk, "n0").reader().position_of(LogIndex(index)).unwrap());
     flip(&disk, index, 17);
-    // The trailers of the segments before say nothing.
+    // The trailers of the earlier segments hold no sync markers.
     disk.remove(&segment(3 * SEGMENT_BYTES_MIN)).unwrap();
     let doubting = LogOptions { doubted, ..options("n0") };
     let opened = Log::examine(disk.clone(), Path::new(DIR), doubting).unwrap();

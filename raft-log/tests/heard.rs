@@ -1,4 +1,4 @@
-//! What was heard of other members, through crashes at every call, and what a log claims of itself.
+//! Claims (reported term and last index), both the peers' and the log's own, survive a crash at any disk call.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/empty.rs"]
@@ -34,7 +34,7 @@ fn a_crash_while_it_is_stored_leaves_what_was_heard_before_or_after() {
         assert!(found == heard(1) || found == heard(2), "call {call}: {found:?}");
         assert!(stored.is_err() || found == heard(2), "call {call}");
         changed_at = changed_at.or((found == heard(2)).then_some(call));
-        // Whatever was left behind is in nobody's way.
+        // Leftovers from the crash do not block the next write.
         log.heard_file().store(&heard(3)).wait().unwrap();
         drop(log);
         disk.restart(Loss::All);
@@ -57,7 +57,7 @@ fn a_damaged_file_and_a_full_disk_end_nothing() {
     assert!(log.check_space().is_ok());
 }
 
-/// Steps of a member's life after each of which its claim is told.
+/// Runs one step of a scripted history, after which the member reports its term and last index.
 fn live(log: &mut Log<SimDisk>, step: u64) -> Result<(), raft_log::LogError> {
     let entry = |index, term| Entry { index, term, data: vec![7; 600].into(), ..Entry::default() };
     let state = |term| HardState { term, vote: 1, ..HardState::default() };
@@ -65,7 +65,7 @@ fn live(log: &mut Log<SimDisk>, step: u64) -> Result<(), raft_log::LogError> {
         0 => log.set_hard_state(state(1)),
         1 => log.append(&[entry(1, 1), entry(2, 1), entry(3, 1)])?,
         2 => log.append(&[entry(4, 1)])?,
-        // A newer leader has less: its term first, then what it takes back.
+        // A new leader has a shorter log: the term is raised first, then entries are truncated.
         3 => log.set_hard_state(state(2)),
         4 => log.append(&[entry(3, 2)])?,
         5 => log.append(&[entry(4, 2), entry(5, 2)])?,

@@ -1,9 +1,9 @@
 //! A process is killed before it synced, or ends because a sync failed; the next one finds its writes in
 //! the machine's cache, and after a failed sync they count as clean there although they are not durable.
 //!
-//! Whatever the next process is told by its log it will act on without another sync: it reports
-//! entries as stored and answers a repeated request for a vote. So all of it must be durable by the
-//! time the log is open, or a loss of power takes back what was promised.
+//! The next process acts on the recovered state without another sync: it reports entries as stored and replies to a
+//! repeated vote request. So that state must be durable once the log is open, or a power loss would undo
+//! acknowledgements and votes.
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
@@ -55,7 +55,7 @@ fn what_is_found_after_a_kill_survives_a_loss_of_power() {
 
 #[test]
 fn a_vote_found_after_a_kill_survives_a_loss_of_power() {
-    // The power goes in the middle of each of the sync's calls; the cache stays, as after a kill.
+    // Crash during each disk call of the sync. The page cache survives, as after a kill.
     for call in 1..20 {
         let disk = SimDisk::new();
         let mut log = open(&disk);

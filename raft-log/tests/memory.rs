@@ -1,4 +1,4 @@
-//! What the newest entries keep in memory is what the log counts, whatever buffers they came in.
+//! The tail cache's memory accounting is accurate, whatever buffers the entries arrived in.
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
@@ -15,7 +15,7 @@ fn open(dir: &Path, tail_bytes_max: usize) -> Log<RealDisk> {
     Log::open(RealDisk::new(), dir, options).unwrap()
 }
 
-/// A buffer into which frames were read; who holds a clone knows whether it is still kept.
+/// A network receive buffer. Its reference count shows whether the log still retains it.
 struct Received(Arc<Vec<u8>>);
 
 impl AsRef<[u8]> for Received {
@@ -24,7 +24,7 @@ impl AsRef<[u8]> for Received {
     }
 }
 
-/// Appends an entry whose payload is a part of a buffer; the buffer.
+/// Appends an entry whose payload is a slice of a larger buffer, and returns that buffer.
 fn append(log: &mut Log<RealDisk>, index: u64, payload_bytes: usize) -> Arc<Vec<u8>> {
     let buffer = Arc::new(vec![index as u8; payload_bytes + 1000]);
     let data = Bytes::from_owner(Received(buffer.clone())).slice(500..500 + payload_bytes);

@@ -31,7 +31,7 @@ fn entry(index: u64, term: u64, payload: Vec<u8>) -> Entry {
     Entry { index, term, data: Bytes::from(payload), ..Entry::default() }
 }
 
-/// Payload sizes that are small, large, empty, and that leave odd rests.
+/// Returns a payload that is small, large, empty or unaligned, depending on the index.
 fn payload(index: u64, term: u64) -> Vec<u8> {
     let bytes = [0, 1, 7, 100, 5000, 30_000][(index % 6) as usize] + term as usize;
     (0..bytes).map(|nth| (nth as u64 * 31 + index * 7 + term) as u8).collect()
@@ -118,7 +118,7 @@ fn a_conflicting_suffix_is_replaced_and_slices_of_it_stay_as_they_were() {
         assert_eq!(entry.data, payload(entry.index, 1), "a slice changed under its holder");
     }
     drop(held);
-    // The same without slices, which goes another way.
+    // Truncate again without live slices, which takes a different code path.
     fill(&mut log, 15..=16, 3);
     sync(&mut log);
     let check = |log: &Log<RealDisk>| {
@@ -164,7 +164,7 @@ fn snapshots_allow_compaction_and_carry_a_log_to_another_member() {
     assert_eq!(log.compact_to(tail).unwrap(), boundary.position);
     assert_eq!(log.first_index().unwrap(), boundary.index.0 + 1);
     assert!(matches!(reader.read(Position(0), 1), Err(LogError::Compacted { .. })));
-    // The helper removes the files, in its own time and in the order of what it is given.
+    // Wait for the background thread, which removes the files and runs jobs in order.
     let (tell, told) = mpsc::channel();
     drop(disk.offload(Lane::Prepare, move || tell.send(()).unwrap()));
     told.recv().unwrap();
@@ -204,7 +204,7 @@ fn a_directory_has_one_owner_and_one_member() {
     std::fs::remove_file(dir.path().join("identity")).unwrap();
     let mut log = Log::open(RealDisk::new(), dir.path(), options());
     if let Ok(log) = &mut log {
-        // Nothing was ever written: the directory counts as one whose creation was cut short.
+        // Nothing was ever written, so the directory counts as an interrupted creation.
         fill(log, 1..=1, 1);
         sync(log);
     }
@@ -227,13 +227,13 @@ fn damage_is_an_error_wherever_it_is() {
     let mut log = open(dir.path());
     fill(&mut log, 1..=40, 1);
     sync(&mut log);
-    // At rest the log writes down how far it is durable.
+    // An idle sync records the durable position in the trailer.
     sync(&mut log);
     let reader = log.reader();
     let in_tail_segment = reader.position_of(LogIndex(40)).unwrap();
     drop((log, reader));
     let name = |position: u64| format!("{:020}", position - position % SEGMENT_BYTES_MIN);
-    // In the segment that is being written.
+    // Corruption in the active segment.
     let path = dir.path().join(name(in_tail_segment.0));
     flip(&path, in_tail_segment.0 % SEGMENT_BYTES_MIN + 20);
     let error = Log::open(RealDisk::new(), dir.path(), options()).err().unwrap();
@@ -242,7 +242,7 @@ fn damage_is_an_error_wherever_it_is() {
         "{error}"
     );
     flip(&path, in_tail_segment.0 % SEGMENT_BYTES_MIN + 20);
-    // In a sealed one, which opening sees to: found when read.
+    // Corruption in a sealed segment is detected on read. Opening the log seals the segment.
     drop(open(dir.path()));
     flip(&dir.path().join(name(0)), 300);
     let log = open(dir.path());
@@ -275,7 +275,7 @@ fn damage_that_raft_meets_is_told_before_raft_is() {
     log.on_read_failure(move |error| telling.lock().unwrap().push(error.clone()));
     fill(&mut log, 1..=40, 1);
     sync(&mut log);
-    // What is in files need not be in memory any more.
+    // Another append lets the tail cache evict the written entries.
     fill(&mut log, 41..=41, 1);
     let damaged = log.reader().position_of(LogIndex(5)).unwrap();
     let path = dir.path().join(format!("{:020}", 0));
@@ -301,7 +301,7 @@ fn who_reads_into_the_next_segment_does_not_need_the_padding_before_it() {
     sync(&mut log);
     drop(log);
     let mut log = open(dir.path());
-    // It is in memory, and so is the padding, which nobody has written yet.
+    // The second entry and the padding before it are in memory, and not yet written.
     log.append(&[entry(2, 1, vec![2; 40_000])]).unwrap();
     assert!(log.reader().position_of(LogIndex(2)).unwrap() == Position(SEGMENT_BYTES_MIN));
     assert_eq!(all(&log).len(), 2);

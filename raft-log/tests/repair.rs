@@ -1,5 +1,5 @@
-//! Damage in what was durable: opening names it and changes nothing, a peer's entries mend it to the
-//! bytes that were there, and nothing else is taken for them. Power may go during any disk call.
+//! Corruption of durable data: opening reports it and changes nothing, a peer's entries restore the original bytes, and
+//! other entries are rejected. Power may fail during any disk call.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/hurt.rs"]
@@ -25,7 +25,7 @@ fn flip(disk: &SimDisk, index: u64, offset: u64) {
     assert!(disk.flip_bit(&path, begin + offset, 5));
 }
 
-/// What can be hit, and how many damages opening finds one after the other.
+/// Corruption cases, each with the number of corrupt ranges that successive opens find.
 const PLACES: &[(&str, u32, Hurt)] = &[
     ("header of an entry", 1, |disk| flip(disk, 60, 17)),
     ("magic of an entry", 1, |disk| flip(disk, 60, 0)),
@@ -187,7 +187,7 @@ fn power_may_go_while_a_damaged_log_is_given_up() {
             drop((log, given_up));
             disk.restart(Loss::Torn(nth));
             let case = format!("{what}, power lost during call {nth}");
-            // What is left meanwhile is damaged still, or a lost member's.
+            // After the crash, either the log is still corrupt or the member is marked lost.
             let whole = match examine(&disk).unwrap() {
                 Opened::Whole(whole) => whole,
                 Opened::Headless(_) => panic!("{case}: it needs no snapshot"),
@@ -402,7 +402,7 @@ fn a_torn_tail_is_still_cut_and_not_asked_for() {
 
 const MARKER: &str = "/log/install";
 
-/// Another member's snapshot at its sixth segment, behind all that [`filled`] has.
+/// Returns a peer's snapshot at its sixth segment, beyond the end of the log from [`filled`].
 fn donated() -> Snapshot {
     let mut donor = open(&SimDisk::new(), "n1");
     donor.append(&(1..=300).map(entry).collect::<Vec<_>>()).unwrap();
@@ -410,7 +410,7 @@ fn donated() -> Snapshot {
     BoundarySnapshot::decode(snapshot_at(&donor, 5)).unwrap().to_raft()
 }
 
-/// A member whose power went while it installed that: its marker is there. None when power went before or after.
+/// Returns a disk that lost power during a snapshot installation, or `None` if the crash left no install marker.
 fn with_marker(call: u64) -> Option<SimDisk> {
     let disk = filled_from(1);
     let mut log = open(&disk, "n0");
@@ -422,7 +422,7 @@ fn with_marker(call: u64) -> Option<SimDisk> {
     disk.exists(Path::new(MARKER)).unwrap().then_some(disk)
 }
 
-/// Ways in which it cannot be read.
+/// Ways to make the install marker unreadable.
 const UNREADABLE: &[Hurt] = &[
     |disk| assert!(disk.flip_bit(Path::new(MARKER), 9, 3)),
     |disk| assert!(disk.lose_page(Path::new(MARKER), 0)),
@@ -461,7 +461,7 @@ fn an_unreadable_marker_stands_for_the_newest_snapshot_or_for_nothing() {
     assert_eq!(whole.standing(), Standing::Lost);
     drop((log, whole));
 
-    // One that was committed behind cannot be what was being installed.
+    // A snapshot older than the commit index cannot be the one that was being installed.
     let disk = (1..).find_map(with_marker).unwrap();
     UNREADABLE[0](&disk);
     disk.remove(&snapshot).unwrap();

@@ -1,4 +1,4 @@
-//! Files of removed segments are used again: old content never counts, and never hides damage.
+//! Recycled segment files: stale data is never accepted as entries, and never hides corruption.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "looks at real files")]
 
 #[path = "support/small.rs"]
@@ -39,7 +39,7 @@ fn grow<D: Disk>(log: &mut Log<D>, to: u64) -> Result<(), LogError> {
     Ok(())
 }
 
-/// Removes the segments before this one, and waits until that is done.
+/// Removes the segments before the `nth`, and waits for the removal.
 fn retain<D: Disk>(disk: &D, log: &mut Log<D>, nth: u64) {
     let boundary = log.reader().boundary_before(Position(nth * SEGMENT)).unwrap().unwrap();
     log.snapshots().save(boundary, b"state").unwrap();
@@ -49,7 +49,7 @@ fn retain<D: Disk>(disk: &D, log: &mut Log<D>, nth: u64) {
     is_done.recv().unwrap();
 }
 
-/// A log whose fourth segment is full and whose fifth has begun. With spare files, both are in old ones.
+/// Returns a log with a full fourth segment and a partial fifth. If spare files are allowed, both use recycled files.
 fn retained(spares_max: usize) -> (SimDisk, Log<SimDisk>) {
     let disk = SimDisk::new();
     let mut log = open(&disk, Path::new(DIR), spares_max);
@@ -171,7 +171,7 @@ fn real_files_are_used_again_unless_a_backup_has_a_link_and_count_as_free_meanwh
     let (dir, backup) = (&folder.path().join("log"), folder.path().join("backup"));
     let mut log = open(&disk, dir, 2);
     grow(&mut log, 2 * SEGMENT + 1).unwrap();
-    // In the page cache, and mapped.
+    // Bring the segment into the page cache and map it.
     log.reader().read(Position(SEGMENT + 100), 2_000).unwrap();
     std::fs::hard_link(segment(dir, 0), &backup).unwrap();
     let (linked, second) = (std::fs::read(&backup).unwrap(), std::fs::File::open(segment(dir, 1)));

@@ -1,4 +1,4 @@
-//! A machine that has no descriptor or no memory for a file refuses it for a moment. The log goes on.
+//! The log keeps working when opening files temporarily fails for lack of descriptors or memory.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -10,7 +10,7 @@ use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Log, LogIndex, Position, SEGMENT_BYTES_MIN};
 use support::{ENTRIES, entry, fill, options};
 
-/// Attempts that the machine refuses before it opens a file: for want of descriptors, and of memory.
+/// Number of times each open fails, for lack of descriptors or memory, before it succeeds.
 const REFUSED: u32 = 3;
 
 fn open(disk: &SimDisk) -> Log<SimDisk> {
@@ -38,7 +38,7 @@ fn a_log_goes_on_while_files_are_refused() {
     let mut log = open(&disk);
     assert_whole(&log, 1, ENTRIES);
 
-    // A snapshot, after which the first segment goes.
+    // Save a snapshot, then compact the first segment away.
     let second = Position(SEGMENT_BYTES_MIN);
     let boundary = log.reader().boundary_before(second).unwrap().unwrap();
     log.snapshots().save(boundary, b"state").unwrap();

@@ -1,5 +1,5 @@
-//! Damage in a log that is in use: a scrub finds it, nobody reads it, and only the entry that was there
-//! takes its place. Power may go during any disk call of that.
+//! Corruption in an open log: a scrub finds it, readers never see it, and only the original entry can replace it. Power
+//! may fail during any disk call.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -34,7 +34,7 @@ fn place(log: &Log<SimDisk>, index: u64) -> (PathBuf, u64) {
     (Path::new(DIR).join(format!("{start:020}")), position - start)
 }
 
-/// Looks through the whole log; the indexes of what is damaged.
+/// Scrubs the whole log and returns the indexes of corrupt entries.
 fn scrub(log: &Log<SimDisk>) -> Result<Vec<u64>, LogError> {
     let (reader, mut next) = (log.reader(), LogIndex(1));
     while next <= reader.last_index() {
@@ -57,7 +57,7 @@ fn mend(log: &Log<SimDisk>, index: u64) -> Result<Mended, MendError> {
 fn whatever_is_hit_is_found_kept_from_readers_and_mended() {
     let disk = filled();
     let mut log = open(&disk);
-    // Behind it, so that nothing that is hit lies where the log ends.
+    // Append more entries, so that no corruption is at the log's end.
     log.append(&(ENTRIES + 1..=ENTRIES + 9).map(entry).collect::<Vec<_>>()).unwrap();
     log.begin_sync().wait().unwrap();
     let told = Arc::new(AtomicUsize::new(0));
@@ -265,7 +265,7 @@ fn mending_may_lose_power_during_any_disk_call() {
             }
             drop(log);
             disk.restart(Loss::Torn(nth));
-            // A start reads the newest segment, and finds the damage if it is still there.
+            // Startup reads the newest segment, and finds the damage if it is still there.
             let Ok(log) = Log::open(disk.clone(), Path::new(DIR), options("n0")) else {
                 assert!(index == ENTRIES && disk.flip_bit(&path, offset + at, 1));
                 assert_eq!(disk.content(&path).unwrap(), before, "power lost during call {nth}");

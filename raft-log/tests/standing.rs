@@ -1,4 +1,4 @@
-//! What a log says of the memory in its directory, through starts, losses and crashes.
+//! The recovery stage that a log reports across restarts, data loss and crashes.
 #![allow(clippy::unwrap_used)]
 
 #[path = "support/empty.rs"]

@@ -1,4 +1,4 @@
-//! Reading a stopped log: it changes nothing, agrees with a start, and goes on past damage.
+//! Reading a stopped log changes nothing, agrees with startup recovery, and continues past corruption.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -21,7 +21,7 @@ fn open(disk: &SimDisk) -> Log<SimDisk> {
 fn filled() -> (SimDisk, Vec<u64>) {
     let disk = SimDisk::new();
     fill(&mut open(&disk));
-    // A start writes the index files that are missing.
+    // Opening the log writes the missing index files.
     let log = open(&disk);
     let position = |index| log.reader().position_of(LogIndex(index)).unwrap().0;
     let positions = (1..=ENTRIES).map(position).collect();

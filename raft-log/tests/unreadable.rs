@@ -1,5 +1,5 @@
-//! Pages that the disk cannot read where nothing tells what they held: the end of the log, term and vote,
-//! and files that can do without. What may have been promised is never forgotten in silence.
+//! Unreadable pages whose contents cannot be inferred: the log's tail, term and vote, and dispensable files. Possible
+//! votes and acknowledgements are never lost silently.
 #![allow(clippy::unwrap_used)]
 
 use std::path::{Path, PathBuf};
@@ -14,9 +14,9 @@ use raft_log::{
 };
 
 const DIR: &str = "/log";
-/// What the trailers know to be durable.
+/// The last index that the trailers record as durable.
 const WITNESSED: u64 = 10;
-/// What was synced, and may have been acknowledged.
+/// The last index that was synced, and may have been acknowledged.
 const SYNCED: u64 = 20;
 
 fn options(voters: u64) -> LogOptions {
@@ -46,7 +46,7 @@ fn append(log: &mut Log<SimDisk>, from: u64, to: u64) {
     log.begin_sync().wait().unwrap();
 }
 
-/// A voter's log, of which the end was synced and no witness says so.
+/// Returns a voter's log whose tail was synced but is not covered by a sync marker.
 fn filled(voters: u64) -> SimDisk {
     let disk = SimDisk::new();
     let mut log = try_open(&disk, voters).unwrap();
@@ -172,7 +172,7 @@ fn files_that_can_be_done_without_are() {
     let derived: [(&str, Standing); 3] = [
         ("index", Standing::Voter),
         ("trailer", Standing::Voter),
-        // In another boot, or in one that nobody can tell, the end of the log is in doubt.
+        // With a different or unknown boot id, the log's tail may be missing.
         ("unsynced", Standing::Doubtful),
     ];
     for (what, standing) in derived {
@@ -184,7 +184,7 @@ fn files_that_can_be_done_without_are() {
             log.answer_unsynced(true).unwrap();
         }
         drop(log);
-        // With what the last one had no time to write.
+        // Reopen once, to write the files that the previous process had no time to write.
         drop(open(&disk));
         let (path, offset) = match what {
             "index" => (file(&format!("{:020}.index", 0)), 100),
@@ -241,7 +241,7 @@ fn a_snapshot_that_the_disk_does_not_give_is_waited_for() {
     assert!(refused > 0, "the disk was never asked");
 }
 
-/// A log that begins at its second segment, and what its snapshot there was.
+/// Returns a log that starts at its second segment, and the snapshot at that start.
 fn compacted(voters: u64) -> (SimDisk, Bytes) {
     let disk = filled(voters);
     let mut log = try_open(&disk, voters).unwrap();
@@ -276,7 +276,7 @@ fn a_log_whose_first_snapshot_cannot_be_read_takes_a_peer_s() {
     let other = {
         let disk = filled(3);
         let mut log = open(&disk);
-        // The same position, in a log that was never this one.
+        // A snapshot at the same position, but from a different log.
         let entry = |index| Entry { term: 4, ..entry(index) };
         log.append(&(SYNCED + 1..=3 * SYNCED).map(entry).collect::<Vec<_>>()).unwrap();
         let boundary = log.reader().boundary_before(Position(SEGMENT_BYTES_MIN)).unwrap().unwrap();

@@ -19,7 +19,7 @@ use crate::options::LogOptions;
 const IF_REPLACED: &str = "mount its disk, or if the disk was replaced, run raftmq disk replace";
 
 impl<D: Disk> SpreadDisk<D> {
-    /// The disk for a log in these directories. Directories that are new to the log are taken into use.
+    /// Returns the disk for a log in these directories, and initializes directories that are new to the log.
     ///
     /// # Errors
     /// `WrongIdentity` when a directory is missing or another log's.
@@ -35,7 +35,7 @@ impl<D: Disk> SpreadDisk<D> {
             return Ok(Self::new(disk, None));
         }
         let _lock = open::lock(&disk, first)?;
-        // Opening the log reports an identity that cannot be read.
+        // An unreadable identity file is reported later, when the log is opened.
         if let Ok(Some(identity)) = Identity::load(&disk, first) {
             identity.check(options, first)?;
         }
@@ -58,7 +58,7 @@ impl<D: Disk> SpreadDisk<D> {
         Ok(Self::new(disk, Some(Spread { first: first.clone(), writable, gauge, places })))
     }
 
-    /// The disk for a reader of the log whose first directory this is. Changes nothing.
+    /// Returns a disk for reading the log whose primary directory is `first`. Modifies no file.
     ///
     /// # Errors
     /// When a directory cannot be read, or a segment is missing.
@@ -84,7 +84,7 @@ pub(super) fn refusal(dir: &Path, reason: impl Into<String>) -> LogError {
     LogError::WrongIdentity { dir: dir.to_owned(), reason: reason.into() }
 }
 
-/// Checks a further directory, and takes a new one over. False if a new one cannot be written.
+/// Validates an additional directory, and claims it if it is new. Returns false if a new directory is not writable.
 fn is_usable<D: Disk>(
     disk: &D,
     first: &Path,
@@ -103,14 +103,14 @@ fn is_usable<D: Disk>(
         }
         None if is_listed => Err(refusal(dir, format!("it is missing or empty: {IF_REPLACED}"))),
         None if !segments.is_empty() => Err(refusal(dir, "it holds segments of no known owner")),
-        // Earlier releases ignored further directories, and a file that started then must start now.
+        // Earlier releases ignored additional directories, and a configuration that worked then must still start.
         None => Ok(records::take_over(disk, dir, options)
             .inspect_err(|error| tracing::error!(%error, "a directory gets no segments"))
             .is_ok()),
     }
 }
 
-/// The directories that hold each segment. An interrupted drain leaves a segment in two.
+/// Returns the directories that hold each segment. An interrupted drain can leave a segment in two directories.
 fn find_segments<D: Disk>(
     disk: &D,
     first: &Path,
@@ -137,7 +137,8 @@ fn find_segments<D: Disk>(
     Err(refusal(first, format!("segment {missing:020} is in none of its directories; {advice}")))
 }
 
-/// Completes what a process left undone: each segment is in one directory, and has a marker if that is a further one.
+/// Finishes interrupted work, so that each segment is in exactly one directory, and has a marker file if that is not
+/// the primary directory.
 fn settle<D: Disk>(
     disk: &D,
     first: &Path,
@@ -149,7 +150,7 @@ fn settle<D: Disk>(
         for name in records::names(disk, dir)?.iter().filter(|name| name.ends_with(".tmp")) {
             files::remove_if_exists(disk, &dir.join(name))?;
         }
-        // The last process may have ended before this sync.
+        // The previous process may have crashed before syncing this directory.
         files::sync_dir(disk, dir)?;
     }
     files::sync_dir(disk, first)?;

@@ -1,10 +1,11 @@
 //! A log whose segments lie in several directories.
 //!
-//! The *first* directory holds every other file. [`SpreadDisk`] shows the segments of the further directories as its
-//! files too, so nothing else in this crate knows of them. Where a segment lies is a member's own affair.
+//! The primary (*first*) directory holds all files other than segments. [`SpreadDisk`] makes the segments of the
+//! additional (*further*) directories appear in it too, so the rest of this crate sees a single directory. Segment
+//! placement is local to each member.
 //!
-//! Invariant: a segment in a further directory has a marker in the first one from before its first entry is written
-//! until it is about to be removed. So a missing disk is never taken for a log that begins later or ends earlier.
+//! Invariant: a segment in an additional directory has a marker file in the primary directory from before its first
+//! write until just before its removal. So a missing disk is never mistaken for a shorter log.
 
 mod attach;
 mod records;
@@ -15,18 +16,19 @@ use std::path::{Path, PathBuf};
 
 pub use self::spread::SpreadDisk;
 
-/// Tells how full the disk of a directory is, in percent.
+/// Returns the usage of a directory's disk, in percent.
 pub type DiskGauge = Box<dyn Fn(&Path) -> u8 + Send + Sync>;
 
 /// The directories of one log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Directories {
-    /// Holds all files but the segments that lie elsewhere.
+    /// The primary directory. Holds all files except the segments placed in other directories.
     pub first: PathBuf,
-    /// These get new segments. The first directory may be among them, and gets the segments if none of them can.
+    /// Directories that receive new segments. May include the primary directory, which is also the fallback if none is
+    /// usable.
     pub writable: Vec<PathBuf>,
-    /// Their segments are read, and removed by retention.
+    /// Directories that receive no new segments. Existing segments are still read, and removed by retention.
     pub read_only: Vec<PathBuf>,
 }
 
@@ -37,7 +39,7 @@ impl Directories {
         Directories { first, writable, read_only }
     }
 
-    /// All but the first, each once.
+    /// Returns all directories except the primary one, without duplicates.
     pub fn further(&self) -> Vec<PathBuf> {
         let mut further = [&self.writable[..], &self.read_only[..]].concat();
         further.sort();

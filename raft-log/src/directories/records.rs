@@ -8,13 +8,13 @@ use crate::error::{IoContext as _, LogError};
 use crate::files::{self, FileKind, sealed_text};
 use crate::options::LogOptions;
 
-/// In the first directory: the further ones that are in use.
+/// File in the primary directory that lists the additional directories in use.
 const LIST: &str = "directories";
 const LIST_TITLE: &str = "raftmq directories, format 1";
-/// In a further directory: whose segments it holds.
+/// File in an additional directory that names the member owning its segments.
 const OWNER: &str = "owner";
 const OWNER_TITLE: &str = "raftmq segments, format 1";
-/// In the first directory, behind the name of a segment that lies in a further one.
+/// Suffix of the marker file that the primary directory holds for each segment stored elsewhere.
 const MARKER: &str = ".elsewhere";
 
 pub(super) fn load_list<D: Disk>(disk: &D, first: &Path) -> Result<Vec<PathBuf>, LogError> {
@@ -44,7 +44,7 @@ fn owner_text(options: &LogOptions) -> String {
     sealed_text::seal(OWNER_TITLE, &format!("cluster={cluster}\ngroup={group}\nmember={member}\n"))
 }
 
-/// Whether the directory is this member's; none if it names no owner.
+/// Returns whether this member owns the directory, or `None` if it has no owner file.
 pub(super) fn is_owned<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -101,7 +101,7 @@ fn is_absent(error: &std::io::Error) -> bool {
 
 fn read<D: Disk>(disk: &D, path: &Path) -> Result<Option<String>, LogError> {
     use crate::disk::DiskFile as _;
-    // A small file of ours is far shorter.
+    // Far more than any valid metadata file needs.
     const BYTES_MAX: u64 = 1 << 20;
     let file = match disk.open_to_read(path) {
         Err(error) if is_absent(&error) => return Ok(None),

@@ -1,4 +1,4 @@
-//! A disk on which the segments of a log's further directories appear in its first one.
+//! A disk wrapper that makes the segments of a log's additional directories appear in its primary directory.
 //!
 //! Invariant: a segment and its temporary file lie in one directory, so renaming never crosses file systems.
 
@@ -13,7 +13,7 @@ use super::records::{marker_path, segment_of};
 use crate::disk::{Disk, Lane, SpareRoom};
 use crate::files;
 
-/// See the module. For a log in one directory it only passes calls on.
+/// Presents a log's directories as one. For a single-directory log it only forwards calls.
 #[derive(Clone)]
 pub struct SpreadDisk<D: Disk> {
     disk: D,
@@ -30,9 +30,9 @@ pub(super) struct Spread {
 
 #[derive(Default)]
 pub(super) struct Places {
-    /// The further directory of each file that lies in one, by the file's name.
+    /// Directory of each file stored outside the primary directory, by file name.
     pub files: BTreeMap<String, PathBuf>,
-    /// Further directories whose names have changed since their last sync.
+    /// Additional directories whose entries have changed since their last fsync.
     pub unsynced: BTreeSet<PathBuf>,
 }
 
@@ -41,7 +41,7 @@ impl Spread {
         self.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The further directory of a file.
+    /// Returns the additional directory that holds the file, if any.
     fn dir_of(&self, name: &str) -> Option<PathBuf> {
         self.places().files.get(name).cloned()
     }
@@ -52,12 +52,12 @@ impl<D: Disk> SpreadDisk<D> {
         Self { disk, spread: spread.map(Arc::new) }
     }
 
-    /// The directories that get new segments; none if the log has only its first.
+    /// Returns the directories that receive new segments. Empty for a single-directory log.
     pub fn writable(&self) -> &[PathBuf] {
         self.spread.as_ref().map_or(&[], |spread| &spread.writable)
     }
 
-    /// If the path is that of a segment or of its temporary file: the file's name, and the segment's first position.
+    /// Returns the file name and the segment's start position, if the path names a segment or its temporary file.
     fn segment<'a>(&self, path: &'a Path) -> Option<(&Spread, &'a str, u64)> {
         let spread = self.spread.as_deref().filter(|it| path.parent() == Some(&it.first))?;
         let name = path.file_name()?.to_str()?;
@@ -70,7 +70,7 @@ impl<D: Disk> SpreadDisk<D> {
         self.segment(path).and_then(further).unwrap_or_else(|| path.to_owned())
     }
 
-    /// The directory for a new file of a segment: the emptiest disk, and on one disk the directory with the fewest.
+    /// Chooses the directory for a new segment file: the emptiest disk, then the directory with the fewest segments.
     fn place(&self, spread: &Spread, start: u64) -> io::Result<PathBuf> {
         let segment = files::segment_path(&spread.first, start);
         for path in [files::temporary_path(&segment), segment] {
@@ -87,7 +87,8 @@ impl<D: Disk> SpreadDisk<D> {
         Ok(rated.into_iter().min().map_or(&spread.first, |(_, _, dir)| dir).clone())
     }
 
-    /// Gives a segment in a further directory its marker. The next sync of the first directory makes that durable.
+    /// Creates the marker file for a segment in an additional directory. The next fsync of the primary directory makes
+    /// the marker durable.
     fn mark(&self, spread: &Spread, dir: &Path, start: u64) -> io::Result<()> {
         // A marker without its segment would keep the member from starting.
         self.disk.sync_dir(dir)?;
@@ -132,7 +133,7 @@ impl<D: Disk> Disk for SpreadDisk<D> {
         if segment_of(name).is_some()
             && let Err(error) = self.mark(spread, &dir, start)
         {
-            // The next attempt must find the name free.
+            // Remove the file so that a retry can create it again.
             self.disk.remove(&dir.join(name))?;
             return Err(error);
         }
@@ -170,7 +171,7 @@ impl<D: Disk> Disk for SpreadDisk<D> {
     }
 
     fn room_for_reuse(&self, path: &Path) -> io::Result<Option<SpareRoom>> {
-        // A new segment belongs on the emptiest disk, and a file cannot move there.
+        // A new segment belongs on the emptiest disk, and a recycled file cannot be renamed across disks.
         if self.spread.is_some() { Ok(None) } else { self.disk.room_for_reuse(path) }
     }
 
@@ -199,7 +200,7 @@ impl<D: Disk> Disk for SpreadDisk<D> {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         if let Some(spread) = self.spread.as_ref().filter(|spread| spread.first == dir) {
-            // Locked meanwhile, so that no other caller returns before this sync has ended.
+            // Hold the lock so that no concurrent caller returns before this fsync completes.
             let mut places = spread.places();
             places.unsynced.iter().try_for_each(|further| self.disk.sync_dir(further))?;
             places.unsynced.clear();

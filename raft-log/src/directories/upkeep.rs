@@ -1,7 +1,7 @@
-//! What an operator does to the directories of a stopped member: drain one, or declare its disk replaced.
+//! Offline maintenance of a member's directories: drain a directory, or declare its disk replaced.
 //!
-//! Invariant: every step can be repeated, and a crash leaves each segment whole in one directory at least. The member
-//! is `lost` before the log forgets a segment.
+//! Invariant: every step is idempotent, and a crash leaves each segment intact in at least one directory. The member is
+//! marked `lost` before a segment is dropped from the log.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ use crate::options::LogOptions;
 const STEP_BYTES: u64 = 1 << 20;
 
 impl Directories {
-    /// Moves the segments out of the directories that get no new ones. `moved` is told the new place of each.
+    /// Moves all segments out of the directories that receive no new ones. Calls `moved` with each segment's new path.
     ///
     /// # Errors
     /// When the member runs, a directory is missing, or a disk fails or is full.
@@ -68,12 +68,13 @@ impl Directories {
         Ok(to)
     }
 
-    /// Accepts that the segments in `replaced` are lost, and returns how many segments the next start fetches from the
-    /// other members; none if that is the whole log. Without the first directory, the other segments are of no use and
-    /// are removed.
+    /// Declares the segments in `replaced` lost. Returns how many segments the next startup fetches from other members,
+    /// or `None` if it fetches the whole log. If the primary directory was replaced, the remaining segments are useless
+    /// and are removed.
     ///
     /// # Errors
-    /// When the member runs, the first directory is named and still has its files, or another directory is missing too.
+    /// When the member is running, `replaced` includes a primary directory that still has its files, or another
+    /// directory is also missing.
     pub fn replace<D: Disk>(
         &self,
         disk: &D,
@@ -121,7 +122,8 @@ impl Directories {
         if let Some(&oldest) = lost.first() {
             Standing::Lost.store(disk, first)?;
             if found.first().is_none_or(|intact| oldest < *intact) {
-                // Recovery would take the next segment for the log's beginning. It finds an empty one damaged.
+                // Recovery would mistake the next segment for the log's start. An empty placeholder is detected as
+                // corrupt.
                 files::remove_durably(disk, first, &files::index_path(first, oldest))?;
                 let path = files::segment_path(first, oldest);
                 let bytes = options.segment_bytes;
@@ -140,7 +142,8 @@ impl Directories {
     }
 }
 
-/// Copies a segment's file. Zeros stay holes, except in the trailer: a witness is written even on a full disk.
+/// Copies a segment file sparsely. The trailer is always allocated, so that the sync marker (witness) can be written
+/// even on a full disk.
 fn copy_data<F: DiskFile>(from: &F, to: &F) -> std::io::Result<()> {
     let bytes = from.len()?;
     to.set_len(bytes)?;

@@ -1,22 +1,20 @@
-//! Counting what the system lends this process a limited number of: open files and maps.
+//! Budgets for limited OS resources: open files and memory maps.
 //!
-//! A borrower takes a slot for each thing that it is lent, and keeps the slot as long as the thing exists. So the
-//! number of slots is the number of things. When too many are lent, borrowers that were not used since the last
-//! look give theirs back.
+//! A borrower holds one slot for the lifetime of each resource, so the slot count equals the resource count. Over
+//! budget, borrowers not used since the last sweep release their resource (clock eviction).
 //!
-//! Invariant: no lock is held while a borrower gives something back, because the borrower may have to wait for the
-//! disk.
+//! Invariant: no lock is held while a borrower releases its resource, because that may block on disk I/O.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 
-/// How many borrowers are asked to give way for a new one. To ask more would make the new one wait too long.
+/// Maximum eviction attempts per new resource. Bounds how long the caller waits.
 const ASKED_MAX: usize = 64;
 
-/// Something that can give back what it was lent.
+/// The holder of a resource that can be evicted.
 pub(super) trait Borrower {
-    /// Gives it back, unless it is in use or was used since the last call. When `pressed`, many more are lent than
-    /// should be.
+    /// Releases the resource, unless it is in use or was used since the last call. `pressed` means that usage is far
+    /// over budget.
     fn give_back(&self, pressed: bool);
 }
 
@@ -28,11 +26,11 @@ pub(super) struct Budget<T: 'static> {
 struct Slots<T> {
     taken: BTreeMap<u64, Weak<T>>,
     next: u64,
-    /// Number of the slot whose borrower is asked next, or the first one behind it.
+    /// The clock hand: the next eviction candidate is the first slot at or after this number.
     hand: u64,
 }
 
-/// Counts for something that was lent.
+/// Counts one resource against the budget until dropped.
 pub(super) struct Slot<T: 'static> {
     budget: &'static Budget<T>,
     number: u64,
@@ -43,7 +41,7 @@ impl<T: Borrower> Budget<T> {
         Budget { slots: Mutex::new(Slots { taken: BTreeMap::new(), next: 0, hand: 0 }) }
     }
 
-    /// Takes a slot for something that is lent to the borrower now.
+    /// Takes a slot for a resource that the borrower has just acquired.
     pub(super) fn take_slot(&'static self, borrower: Weak<T>) -> Slot<T> {
         let mut slots = self.slots();
         let number = slots.next;
@@ -52,12 +50,12 @@ impl<T: Borrower> Budget<T> {
         Slot { budget: self, number }
     }
 
-    /// How many are lent.
+    /// Returns the number of slots in use.
     pub(super) fn taken(&self) -> usize {
         self.slots().taken.len()
     }
 
-    /// Has borrowers give way until fewer than `max` are lent. False if too many of them cannot.
+    /// Evicts until fewer than `max` slots are in use. Returns false if not enough could be evicted.
     pub(super) fn make_room(&self, max: usize) -> bool {
         for _ in 0..ASKED_MAX {
             let (borrower, pressed) = {
@@ -135,7 +133,7 @@ mod tests {
         readers[2].is_used.store(true, Ordering::Relaxed);
         assert!(BUDGET.make_room(8));
         assert_eq!(kept(), [0, 2, 5, 6, 7, 8, 9]);
-        // It goes on where it stopped, and comes round.
+        // The sweep resumes where it stopped, and wraps around.
         assert!(BUDGET.make_room(2));
         assert_eq!(kept(), [2]);
         drop(readers);

@@ -1,21 +1,18 @@
-//! What happens when a page under a map cannot be read: the kernel raises SIGBUS in the thread that touched the
-//! page.
+//! Handles SIGBUS, which the kernel raises in a thread that touches an unreadable page of a mapped file.
 //!
-//! The process cannot go on, because the bytes that the thread asked for do not exist. Only the handler of the
-//! signal knows which bytes they are. So it writes a line into a file beside the one that was read, makes that line
-//! durable, and ends the process with an exit code of its own. The next start checks the page before anybody reads
-//! it under a map (see `files::noted`). At an address that is no map of a file of ours, the signal does what it
-//! does without this handler.
+//! The process cannot continue, and only the signal handler knows which page failed. So the handler appends a line to a
+//! note file in the same directory, fsyncs it, and exits with a dedicated code. The next startup checks the page before
+//! it is read through a map (see `files::noted`). For an address outside our mapped files, the signal has its default
+//! effect.
 //!
-//! These are read under maps:
-//! - the messages that consumers get from files, as slices that sockets take without a copy
-//!   ([`crate::LogReader::read`]);
+//! Data that is read through memory maps:
+//! - messages served to consumers from files, as zero-copy slices for sockets ([`crate::LogReader::read`]);
 //! - the records of index files;
-//! - the files of the broker's extents.
+//! - the broker's extent files.
 //!
-//! Followers, appliers and repairs get entries by calls. There, a page that cannot be read is an ordinary error.
+//! Replication, apply and repair use read system calls, for which an unreadable page is an ordinary error.
 //!
-//! Invariant: the handler neither allocates nor locks, and calls nothing but what a handler of signals may call.
+//! Invariant: the handler neither allocates nor locks, and calls only async-signal-safe functions.
 
 use std::ffi::CStr;
 use std::io;
@@ -28,20 +25,20 @@ use libc::{c_int, c_void, siginfo_t};
 use super::watched::{self, Found, PATH_BYTES_MAX};
 use crate::fatal::Fatal;
 
-/// The note's name.
+/// Name of the note file that records unreadable pages.
 pub(crate) const NOTE: &CStr = c"unreadable";
-/// What a line begins with; its number is the format's version. Then, between blanks, the page's offset and
-/// bytes, and the file's name up to the end of the line.
+/// Prefix of each line in the note file; the number is the format version. It is followed by the page's offset, its
+/// length and the file name, separated by spaces.
 pub(crate) const LINE_TITLE: &str = "page 1";
 
-/// The kernel reads under maps by whole pages of this size.
+/// The system's page size, which is the unit in which mapped files are read.
 static PAGE_BYTES: AtomicUsize = AtomicUsize::new(4096);
 
-/// Takes over what this process does at a bus error.
+/// Installs the SIGBUS handler, once per process.
 pub(super) fn install() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
-        // SAFETY: no memory is passed.
+        // SAFETY: the call takes no pointers.
         let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
         if let Ok(bytes @ 1..) = usize::try_from(page_bytes) {
             PAGE_BYTES.store(bytes, Ordering::Relaxed);
@@ -59,8 +56,8 @@ pub(super) fn install() {
 }
 
 fn set_action(handler: usize, flags: c_int) -> c_int {
-    // SAFETY: all zeros is an action, the default one; it outlives the call, which only reads it. The
-    // handler has the signature that the flags say.
+    // SAFETY: an all-zero `sigaction` is valid (the default action). It outlives the call, which only reads it. The
+    // handler's signature matches the flags.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = handler;
@@ -69,9 +66,9 @@ fn set_action(handler: usize, flags: c_int) -> c_int {
     }
 }
 
-/// To be called when the kernel refused to take bytes from this process, as a write to a socket does. If the bytes
-/// are a map of a file, the kernel could not read them, and it raises no signal for that. Touching them here raises
-/// the signal, and the process ends as it does for every other reader.
+/// Turns `EFAULT` from a system call, such as a socket write, into SIGBUS. If the buffer is a mapped file with an
+/// unreadable page, the kernel fails the call without a signal. Touching the pages here raises the signal, so the
+/// process exits as it does for any other reader.
 pub fn touch_what_the_kernel_could_not_read<'a>(
     error: &io::Error,
     refused: impl IntoIterator<Item = &'a [u8]>,
@@ -80,7 +77,7 @@ pub fn touch_what_the_kernel_could_not_read<'a>(
         return;
     }
     for bytes in refused {
-        // The least that a page has.
+        // Step by the smallest possible page size.
         let each = bytes.chunks(super::PAGE_BYTES as usize);
         each.for_each(|page| {
             std::hint::black_box((page[0], page[page.len() - 1]));
@@ -89,33 +86,33 @@ pub fn touch_what_the_kernel_could_not_read<'a>(
 }
 
 extern "C" fn on_bus_error(signal: c_int, info: *mut siginfo_t, _context: *mut c_void) {
-    // SAFETY: a handler that asked for it is given what happened.
+    // SAFETY: the kernel passes a valid `info` to a handler installed with `SA_SIGINFO`.
     let (code, address) = unsafe { ((*info).si_code, (*info).si_addr() as usize) };
     let of_the_kernel = code > 0;
     if of_the_kernel && let Some(found) = watched::find(address) {
         end(&found);
     }
-    // The address is not ours. On return the thread touches it again, and the system does what it does by itself.
-    // A signal that was only sent is sent again.
+    // The address is not in our maps, so restore the default action. A real fault recurs on return; a signal sent by a
+    // process is raised again.
     set_action(libc::SIG_DFL, 0);
     if !of_the_kernel {
-        // SAFETY: no memory is passed.
+        // SAFETY: the call takes no pointers.
         unsafe { libc::raise(signal) };
     }
 }
 
-/// Leaves the note, says so, and ends the process.
+/// Records the unreadable page in the note file, reports it on stderr, and exits.
 fn end(found: &Found) -> ! {
     static ENDING: AtomicBool = AtomicBool::new(false);
     while ENDING.swap(true, Ordering::Relaxed) {
-        // Another thread is at it.
-        // SAFETY: no memory is passed.
+        // Another thread is already exiting the process.
+        // SAFETY: the call takes no pointers.
         unsafe { libc::pause() };
     }
     let page_bytes = PAGE_BYTES.load(Ordering::Relaxed);
     let offset = found.offset - found.offset % page_bytes;
     let noted = leave_note(found, offset, page_bytes);
-    // A disk that does not take a line either is not helped by another start.
+    // If the disk cannot even write the note, a restart will not help.
     let fatal = if noted { Fatal::PageUnreadable } else { Fatal::DiskFailed };
     let mut line = Line::new();
     line.push(b"raftmq: the disk cannot read ").number(page_bytes).push(b" bytes at byte ");
@@ -124,25 +121,25 @@ fn end(found: &Found) -> ! {
     line.push(b"Exit code ").number(fatal.exit_code().unsigned_abs() as usize).push(b": ");
     line.push(fatal.advice().as_bytes()).push(b"\n");
     write(libc::STDERR_FILENO, line.bytes());
-    // SAFETY: it does not return, and runs nothing of this process.
+    // SAFETY: `_exit` does not return and runs no exit handlers.
     unsafe { libc::_exit(fatal.exit_code()) }
 }
 
-/// Whether the note is durable.
+/// Appends the unreadable page to the note file. Returns whether the note is durable.
 fn leave_note(found: &Found, offset: usize, bytes: usize) -> bool {
     let mut line = Line::new();
-    // An older line may have been cut short.
+    // Start with a newline, because the previous line may be torn.
     line.push(b"\n").push(LINE_TITLE.as_bytes()).push(b" ").number(offset).push(b" ");
     line.number(bytes).push(b" ").push(found.name()).push(b"\n");
     let flags = libc::O_WRONLY | libc::O_CREAT | libc::O_APPEND | libc::O_CLOEXEC;
-    // SAFETY: the name ends with a zero and is static.
+    // SAFETY: the name is NUL-terminated and static.
     let note = unsafe { libc::openat(found.dir, NOTE.as_ptr(), flags, 0o644) };
-    // Not closed: the process ends.
+    // The file is not closed, because the process is about to exit.
     note >= 0 && write(note, line.bytes()) && sync(note) && sync(found.dir)
 }
 
 fn sync(file: RawFd) -> bool {
-    // SAFETY: no memory is passed.
+    // SAFETY: the call takes no pointers.
     unsafe { libc::fsync(file) == 0 }
 }
 
@@ -158,7 +155,7 @@ fn write(file: RawFd, mut bytes: &[u8]) -> bool {
     true
 }
 
-/// A line of text on the stack. What does not fit is left out.
+/// A line of text on the stack. Excess text is truncated.
 struct Line {
     bytes: [u8; Line::BYTES_MAX],
     used: usize,

@@ -1,23 +1,24 @@
 //! A disk in memory that loses power, tears writes, fails, fills up and runs out of open files, all from a seed.
 //!
-//! What it models:
-//! - Written bytes live in a cache of 512-byte sectors until their file is synced. When power is lost, every
-//!   unsynced sector is lost or kept by itself.
-//! - Names are durable only after a sync of their directory. Creations, renames and removals that were not synced
-//!   are each lost or kept.
-//! - A sync that fails leaves its sectors clean and not durable, so that a later sync succeeds without them. This
-//!   is what Linux does.
-//! - A page may become unreadable, until all of it is written at once and that write reaches the medium. A write of
-//!   a part of the page fails, because it has to read the rest first.
-//! - A process that reads an unreadable page under a map gets what the cache had. If asked for, it ends instead: it
-//!   leaves the note that a real process leaves, and whoever plays the process is told.
-//! - The machine may refuse to open a file, for want of descriptors or of memory. The disk tries again, with the
-//!   same code as the real one (see `scarce`).
+//! The model:
+//! - Written bytes stay in a cache of 512-byte sectors until their file is synced. On power loss, each unsynced sector
+//!   is lost or kept independently.
+//! - Directory entries are durable only after a directory sync. Each unsynced create, rename and remove is lost or kept
+//!   independently.
+//! - A failed sync marks its sectors clean without making them durable, so a later sync succeeds without them, as on
+//!   Linux.
+//! - A page can become unreadable until a write of the whole page reaches the medium. A partial write fails, because it
+//!   has to read the rest first.
+//! - Reading an unreadable page through a map returns the cached bytes. Optionally it simulates SIGBUS instead: the
+//!   note file is written as by a real process, and the test harness is notified.
+//! - Opening a file can fail for lack of descriptors or memory. The disk retries with the same code as the real disk
+//!   (see `scarce`).
 //!
-//! Everything is counted in disk calls, so power can be cut at any of them, and the same calls with the same seed
-//! give the same disk.
+//! Faults are scheduled by call count, so power can be cut at any disk call. The same calls and seed always give the
+//! same disk state.
 //!
-//! Invariant: it is never kinder than the contract of [`Disk`], and never breaks it unless told to.
+//! Invariant: this disk guarantees no more than the contract of [`Disk`], and violates it only when a test requests
+//! that.
 
 mod file;
 mod inode;
@@ -41,8 +42,8 @@ use self::world::{Renaming, SharedWorld, World, name_of, power_lost};
 use super::scarce::patiently;
 use super::{Disk, Lane};
 
-/// A hostile disk. Clones share it. Work for [`Lane::Prepare`] is done at once, work for
-/// [`Lane::Sync`] when its future is first polled.
+/// A fault-injecting disk. Clones share its state. Work for [`Lane::Prepare`] runs immediately, work for [`Lane::Sync`]
+/// when its future is first polled.
 #[derive(Clone, Default)]
 pub struct SimDisk {
     world: SharedWorld,
@@ -63,7 +64,7 @@ impl SimDisk {
         self.world.call(life, deed)
     }
 
-    /// Opens something as the real disk does: it tries until the machine has what that takes.
+    /// Runs `open`, retrying on resource exhaustion as the real disk does.
     fn open_patiently<T>(&self, open: impl Fn(&mut World) -> io::Result<T>) -> io::Result<T> {
         let attempt = || {
             self.now(|world| {
@@ -71,12 +72,11 @@ impl SimDisk {
                 open(world)
             })
         };
-        // The next attempt follows at once: nothing here waits for a clock.
+        // Retry immediately: the simulated disk never sleeps.
         patiently(attempt, || true)
     }
 
-    /// From now on the machine refuses so many attempts to open a file before it lets one succeed, for want of
-    /// descriptors or of memory.
+    /// Makes every later open fail `attempts` times, for lack of descriptors or memory, before it succeeds.
     pub fn refuse_opens(&self, attempts: u32) {
         self.world().refused_opens = attempts;
     }
@@ -97,7 +97,7 @@ impl SimDisk {
         world.power_off_at = Some(world.calls + nth);
     }
 
-    /// The power does not go during a call that was named before.
+    /// Cancels a scheduled power loss.
     pub fn keep_power(&self) {
         self.world().power_off_at = None;
     }
@@ -107,8 +107,8 @@ impl SimDisk {
         self.world().powered_off
     }
 
-    /// Loses power, if that has not happened yet, and starts again with what survived. Handles from
-    /// before are dead. Planned faults are forgotten, the capacity stays.
+    /// Cuts the power if it is still on, and restarts with the surviving data. Invalidates existing handles and clears
+    /// scheduled faults, but keeps the capacity.
     pub fn restart(&self, loss: Loss) {
         let mut world = self.world();
         let mut dice = Dice(if let Loss::Torn(seed) = loss { seed } else { 0 });
@@ -137,22 +137,22 @@ impl SimDisk {
         world.bus_error = None;
     }
 
-    /// Whether a process that reads a lost page under a map ends, from now on.
+    /// Sets whether reading an unreadable page through a map simulates a fatal SIGBUS.
     pub fn end_by_maps(&self, maps_end: bool) {
         self.world().maps_end = maps_end;
     }
 
-    /// Whether the present process met a lost page, of which nobody has been told yet.
+    /// Returns whether a simulated SIGBUS is pending for the current process.
     pub fn has_bus_error(&self) -> bool {
         self.world().bus_error.is_some()
     }
 
-    /// What ends the present process, if it met a lost page.
+    /// Takes the pending simulated SIGBUS, if the current process has read an unreadable page.
     pub fn take_bus_error(&self) -> Option<BusError> {
         self.world().bus_error.take()
     }
 
-    /// A copy of what this disk would hold if power went right now and took everything that it may.
+    /// Returns a copy of the disk as it would be after losing all unsynced data right now.
     pub fn medium(&self) -> SimDisk {
         let copy = SimDisk::new();
         {
@@ -169,7 +169,7 @@ impl SimDisk {
         copy
     }
 
-    /// Everything on the disk is gone, for good. Handles from before are dead.
+    /// Erases the whole disk and invalidates existing handles.
     pub fn wipe(&self) {
         let mut world = self.world();
         let (life, calls, syncs) = (world.life + 1, world.calls, world.syncs);
@@ -188,7 +188,7 @@ impl SimDisk {
         self.world().fail_next_write = true;
     }
 
-    /// Forgets all planned faults but a loss of power.
+    /// Cancels all scheduled faults except a power loss.
     pub fn forget_failures(&self) {
         let mut world = self.world();
         world.fail_sync_at = None;
@@ -196,7 +196,7 @@ impl SimDisk {
         world.refused_opens = 0;
     }
 
-    /// Another disk that holds, durably, what some directories of this one do, each under another name.
+    /// Returns a new disk with durable copies of the given directories, each under a new path.
     pub fn copy_of(&self, renamed: &[(&Path, &Path)]) -> SimDisk {
         let copy = SimDisk::new();
         {
@@ -218,8 +218,7 @@ impl SimDisk {
         copy
     }
 
-    /// Everything on the disk is gone, and what another holds, durably, is in its place. Handles from
-    /// before are dead.
+    /// Replaces this disk's contents with a durable copy of `other`, and invalidates existing handles.
     pub fn become_copy_of(&self, other: &SimDisk) {
         self.wipe();
         let copied = other.copy_of(&[(Path::new("/"), Path::new("/"))]);
@@ -237,8 +236,8 @@ impl SimDisk {
         world.names.iter().map(|(name, inode)| (name.clone(), checksum(inode))).collect()
     }
 
-    /// Makes the page of a file in which a byte lies unreadable, until it is written whole and synced. What a
-    /// cache had of it is gone. False when there is no such byte.
+    /// Makes the page that contains `offset` unreadable until it is fully rewritten and synced, and drops it from the
+    /// cache. Returns false if the byte does not exist.
     pub fn lose_page(&self, path: &Path, offset: u64) -> bool {
         let mut world = self.world();
         let Some(inode) = world.names.get(path.as_os_str()).copied() else { return false };
@@ -252,14 +251,14 @@ impl SimDisk {
         true
     }
 
-    /// Whether the medium lacks some page of a file.
+    /// Returns whether the file has an unreadable page.
     pub fn has_lost_pages(&self, path: &Path) -> bool {
         let world = self.world();
         let inode = world.names.get(path.as_os_str());
         inode.is_some_and(|inode| !world.inodes[inode].unreadable.is_empty())
     }
 
-    /// The files that lack some page and are there, or are there again when power goes now.
+    /// Returns the files with unreadable pages, including removed files that a power loss would bring back.
     pub fn files_with_lost_pages(&self) -> BTreeSet<PathBuf> {
         let world = self.world();
         let named = world.names.iter().chain(&world.durable_names);
@@ -267,8 +266,8 @@ impl SimDisk {
         lost.map(|(name, _)| PathBuf::from(name)).collect()
     }
 
-    /// Bounds the space that files may take beyond what they take now, in blocks of 4096 bytes; `None`
-    /// for no bound. What was written once may be written again without room.
+    /// Limits the additional space that files may allocate, in 4096-byte blocks; `None` removes the limit. Overwrites
+    /// need no free space.
     pub fn set_capacity_bytes(&self, more: Option<u64>) {
         let mut world = self.world();
         world.capacity = more.map(|bytes| world.used() + bytes as usize / BLOCK_BYTES);
@@ -287,12 +286,12 @@ impl SimDisk {
         true
     }
 
-    /// What maps answer to [`super::DiskMap::has_slices`].
+    /// Sets the result of [`super::DiskMap::has_slices`] for all maps.
     pub fn set_slices_alive(&self, alive: bool) {
         self.world().slices_alive = alive;
     }
 
-    /// Lends what a range of a file, or the part of it that there is, would be if power went right now.
+    /// Calls `look` with the durable bytes of a file range, clamped to the file's durable length.
     pub fn durable<R>(
         &self,
         path: &Path,
@@ -315,7 +314,7 @@ impl SimDisk {
 
 #[cfg(madsim)]
 thread_local! {
-    /// A mistake that simulations have the log make: parts of entries leave their files unchecked.
+    /// Injected bug for simulations: partial reads of entries skip checksum verification.
     pub static BELIEVES_FILES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 

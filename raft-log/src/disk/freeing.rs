@@ -3,8 +3,8 @@
 //! A file system frees all blocks of a file when the file is closed for the last time. If it also discards them, every
 //! sync on the device waits meanwhile: about half a second for a segment of 1 GiB.
 //!
-//! Invariant: a file is shortened only if it has no name left, and nothing else in this process has it open or mapped.
-//! So a crash at any step leaves what an ordinary removal leaves.
+//! Invariant: a file is truncated only if it has no links left, and nothing else in this process has it open or mapped.
+//! So a crash at any step has the same result as an ordinary removal.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -15,13 +15,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// One step delays a sync by about a millisecond.
+/// Bytes freed per step. One step delays a concurrent fsync by about a millisecond.
 const STEP_BYTES: u64 = 2 << 20;
 const PAUSE_MAX: Duration = Duration::from_millis(16);
-/// Pauses get shorter when all that waits would take longer than this. So freeing keeps up with a fast writer.
+/// Target time to free the whole backlog. Pauses shrink to meet it, so freeing keeps up with a fast writer.
 const BACKLOG_TIME: Duration = Duration::from_secs(30);
 
-/// A file without a name.
+/// An unlinked file that is still open.
 #[derive(Clone)]
 struct Removed {
     file: Arc<File>,
@@ -29,20 +29,20 @@ struct Removed {
     bytes: u64,
 }
 
-/// The files to free. A thread runs as long as there are any, and works on the first.
+/// Locks the queue of files to free. A thread works on the first file while the queue is not empty.
 fn backlog() -> MutexGuard<'static, VecDeque<Removed>> {
     static BACKLOG: Mutex<VecDeque<Removed>> = Mutex::new(VecDeque::new());
     BACKLOG.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The bytes of files that wait to be used again, by device.
+/// Locks the total size of files kept for recycling, by device.
 fn spare_bytes() -> MutexGuard<'static, BTreeMap<u64, u64>> {
     static SPARE_BYTES: Mutex<BTreeMap<u64, u64>> = Mutex::new(BTreeMap::new());
     SPARE_BYTES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The room of a file that waits to be used again. [`bytes_being_freed`] counts it until this is dropped. The default
-/// counts nothing.
+/// The disk space of a file kept for recycling. [`bytes_being_freed`] counts it until this guard is dropped. The
+/// default value counts nothing.
 #[derive(Debug, Default)]
 pub struct SpareRoom {
     device: u64,
@@ -50,7 +50,7 @@ pub struct SpareRoom {
 }
 
 impl SpareRoom {
-    /// None if the file has another name too: a backup may have a hard link to it.
+    /// Accounts for the file's space. Returns `None` if the file has another hard link, for example from a backup.
     pub(super) fn of(path: &Path) -> io::Result<Option<SpareRoom>> {
         let metadata = path.metadata()?;
         let (device, bytes) = (metadata.dev(), metadata.len());
@@ -69,8 +69,8 @@ impl Drop for SpareRoom {
     }
 }
 
-/// How much this process has removed and not freed yet, or keeps to use it again, on the file system of a directory.
-/// Whoever removes files until a disk has room must count these bytes as free.
+/// Returns the bytes on the directory's file system that this process has removed but not yet freed, or keeps for
+/// recycling. A caller that removes files to reach a free space target must count these bytes as free.
 pub fn bytes_being_freed(directory: &Path) -> u64 {
     let Ok(device) = directory.metadata().map(|directory| directory.dev()) else { return 0 };
     let spare_bytes = spare_bytes().get(&device).copied().unwrap_or(0);
@@ -81,7 +81,8 @@ fn backlog_bytes(device: u64) -> u64 {
     backlog().iter().filter(|removed| removed.device == device).map(|removed| removed.bytes).sum()
 }
 
-/// Closes the last descriptor of a removed file: at once if `files_max` files wait already.
+/// Queues the last descriptor of a removed file for gradual freeing, or closes it immediately if `files_max` files are
+/// already queued.
 pub(super) fn close_gradually(file: File, files_max: usize) {
     let Ok(metadata) = file.metadata() else { return };
     // A backup may have a hard link to the file.
@@ -115,7 +116,7 @@ fn free_backlog() {
     }
 }
 
-/// The pause after a step. There is none on a disk that needs the room.
+/// Returns the pause after a step: zero if the disk is short of free space.
 fn pause(backlog_bytes: u64, free_bytes: u64) -> Duration {
     if free_bytes < backlog_bytes {
         return Duration::ZERO;
@@ -133,14 +134,14 @@ mod tests {
 
     const FILE_BYTES: u64 = 3 * STEP_BYTES;
 
-    /// A file that ends with "end", and a descriptor of it that the disk does not know.
+    /// Creates a file that ends with "end", and a second descriptor that `RealDisk` does not track.
     fn watched_file(path: &Path) -> (RealFile, File) {
         let file = RealDisk::new().create(path).unwrap();
         file.write_at(b"end", FILE_BYTES - 3).unwrap();
         (file, OpenOptions::new().read(true).open(path).unwrap())
     }
 
-    /// Files are freed in order. So all earlier ones are done when one more is.
+    /// Waits for the backlog by freeing one more file, since files are freed in order.
     fn await_backlog(dir: &Path) {
         let (file, watched) = watched_file(&dir.join("last"));
         drop(file);

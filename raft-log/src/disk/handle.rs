@@ -1,15 +1,13 @@
-//! Files that are open while they are used, and closed when other files need their place.
+//! A file descriptor cache: files are opened on demand and closed when other files need the descriptors.
 //!
-//! A log has a file for each segment and one for its index, thousands of them, and a process may have a thousand
-//! files open. So a file is opened when something is asked of it, and may be closed when nobody uses it any more.
+//! A log has one file per segment and one per index, thousands in total, while a process may be limited to about a
+//! thousand descriptors. So idle files may be closed, and are reopened on their next use.
 //!
 //! Invariants:
-//! - A handle always stands for the same file, whatever becomes of the file's name. Before the name is removed or
-//!   given to another file, the handle opens its file for good. If another file is found under the name, the handle
-//!   refuses it.
-//! - A file with bytes that no sync has covered stays open, because the next sync must hear of a write-back that
-//!   failed. When too many files are open, such a file is synced before it is closed, and an error of that sync is
-//!   kept for the next one.
+//! - A handle always refers to the same file, whatever happens to its path. Before the path is unlinked or replaced,
+//!   the handle pins its file open. Reopening fails if the path refers to a different file.
+//! - A file with unsynced writes stays open, so that the next fsync reports a failed write-back. If too many files are
+//!   open, such a file is synced before it is closed, and any error is returned by the next sync.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -31,24 +29,24 @@ use super::scarce::patiently;
 
 static OPEN: Budget<Handle> = Budget::new();
 
-/// How many files of the disk this process keeps open at once. Each may take two descriptors. Most descriptors are
-/// for others, above all for clients' connections.
+/// Returns the maximum number of files kept open. Each may use two descriptors. Most descriptors are left for other
+/// uses, mainly client connections.
 fn open_files_max() -> usize {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     usize::try_from(limit / 24).unwrap_or(usize::MAX).clamp(8, 256)
 }
 
-/// Opens something as soon as the system lets this process. Files that are not needed are closed for it.
+/// Retries `attempt` while the process is out of OS resources, closing idle files to free descriptors.
 pub(super) fn open_patiently<T>(attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     patiently(attempt, || OPEN.make_room(OPEN.taken()))
 }
 
-/// A file of the operating system, open or not.
+/// A reference to an OS file, which is reopened on demand.
 pub(super) struct Handle {
     number: u64,
     place: Mutex<Place>,
     was_used: AtomicBool,
-    /// Grows before and after each write that is not durable by itself.
+    /// Incremented before and after each write that needs a later fsync.
     writes: AtomicU64,
     /// What `writes` was when the last successful sync began.
     synced: AtomicU64,
@@ -56,36 +54,35 @@ pub(super) struct Handle {
 
 struct Place {
     path: PathBuf,
-    /// Device and number: no other file has them as long as this one exists.
+    /// Device and inode number, unique while the file exists.
     identity: (u64, u64),
     open: Option<Arc<Opened>>,
-    /// The name is gone, or another file's.
+    /// Whether the path has been unlinked or now refers to another file.
     is_nameless: bool,
-    /// The last handle has the file freed in steps.
+    /// Whether the file is freed incrementally when its last handle is dropped.
     is_freed_gradually: bool,
-    /// The error of the last sync, if nobody was told of it.
+    /// An fsync error that has not been reported to a caller yet.
     unheard: Option<io::Error>,
 }
 
 /// An open file.
 pub(super) struct Opened {
     pub(super) file: File,
-    /// The same file, opened past the page cache when first needed; none where the file system
-    /// cannot.
+    /// The same file, lazily opened for direct I/O. `None` if the file system does not support that.
     direct: OnceLock<Option<File>>,
     _slot: Slot<Handle>,
 }
 
 impl Opened {
-    /// Zeros that went through the page cache would have to be copied there, would push out what
-    /// consumers read, and would make every sync of the tail wait for them.
+    /// Returns the direct I/O descriptor. Buffered zero-filling would cost a copy, evict pages that consumers read, and
+    /// delay every fsync of the tail.
     pub(super) fn direct(&self, handle: &Handle) -> Option<&File> {
         self.direct.get_or_init(|| open_direct(&self.file, &handle.path())).as_ref()
     }
 }
 
-/// Opens the same file past the page cache: by its descriptor, because its name may stand for
-/// another one by now. Where there is no `/proc` the name has to do, if it is still this file's.
+/// Reopens the file for direct I/O through its descriptor, because the path may refer to another file by now. Without
+/// `/proc`, falls back to the path if it still refers to this file.
 fn open_direct(file: &File, path: &Path) -> Option<File> {
     let direct = i32::try_from(OFlags::DIRECT.bits()).ok()?;
     let by_descriptor = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
@@ -102,10 +99,10 @@ fn identity(file: &File) -> io::Result<(u64, u64)> {
 }
 
 impl Handle {
-    /// Opens a file with these options, or makes it.
+    /// Opens or creates a file with these options.
     pub(super) fn open(path: &Path, options: &OpenOptions) -> io::Result<Arc<Handle>> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        // The file is opened whether there is room or not: somebody needs it.
+        // Eviction is best effort: the file is opened even when over budget.
         OPEN.make_room(open_files_max());
         let file = open_patiently(|| options.open(path))?;
         let identity = identity(&file)?;
@@ -124,7 +121,7 @@ impl Handle {
             synced: AtomicU64::new(0),
         });
         names().insert((hash(path), handle.number), Arc::downgrade(&handle));
-        // Whoever removed the file a moment ago did not know this handle, and may shorten the file.
+        // A concurrent removal did not see this handle, and may truncate the file.
         if !path.try_exists()? {
             return Err(Errno::NOENT.into());
         }
@@ -135,7 +132,7 @@ impl Handle {
         self.place.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Where the file is by now.
+    /// Returns the file's current path.
     pub(super) fn path(&self) -> PathBuf {
         self.place().path.clone()
     }
@@ -164,7 +161,7 @@ impl Handle {
         Ok(opened)
     }
 
-    /// Does something that writes, and that the next sync has to cover.
+    /// Runs a write operation and marks the file as needing an fsync.
     pub(super) fn write<T>(
         self: &Arc<Handle>,
         write: impl FnOnce(&Opened) -> io::Result<T>,
@@ -176,7 +173,7 @@ impl Handle {
         written
     }
 
-    /// Makes durable what was written.
+    /// Fsyncs the file.
     pub(super) fn sync(self: &Arc<Handle>) -> io::Result<()> {
         let opened = {
             let mut place = self.place();
@@ -199,12 +196,12 @@ impl Handle {
         self.synced.load(Ordering::Acquire) == self.writes.load(Ordering::Acquire)
     }
 
-    /// To be called before the name is removed or given to another file.
+    /// Pins the file open. Call before its path is unlinked or replaced.
     fn lose_name(self: &Arc<Handle>) {
         let mut place = self.place();
-        // A log that is given up may have more files than can be open. A file that somebody reads from is open.
+        // A discarded log may have more files than the descriptor budget allows. Files being read are already open.
         if place.open.is_some() || OPEN.taken() < open_files_max() {
-            // Nobody can read a file that is not there any more.
+            // Ignore errors: a file that is already gone cannot be read anyway.
             let _ = self.opened(&mut place);
         }
         place.is_nameless = true;
@@ -219,7 +216,7 @@ impl Opened {
 
 impl Borrower for Handle {
     fn give_back(&self, pressed: bool) {
-        // Whoever holds the lock uses the file.
+        // If the lock is held, the file is in use.
         let Ok(mut place) = self.place.try_lock() else { return };
         let is_idle = place.open.as_ref().is_some_and(|opened| Arc::strong_count(opened) == 1);
         if !is_idle || place.is_nameless || self.was_used.swap(false, Ordering::Relaxed) {
@@ -283,13 +280,13 @@ fn handles_of(path: &Path) -> Vec<Arc<Handle>> {
     handles
 }
 
-/// Removes a name. Handles of the file go on working.
+/// Unlinks a file. Its handles remain usable.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     handles_of(path).iter().for_each(Handle::lose_name);
     std::fs::remove_file(path)
 }
 
-/// Removes a name. The file is freed in steps when its last handle is gone.
+/// Unlinks a file. Its blocks are freed incrementally once its last handle is dropped.
 pub(super) fn remove_gradually(path: &Path) -> io::Result<()> {
     // The file may have no handle. A file that cannot be opened is freed at once.
     let _handle = Handle::open(path, OpenOptions::new().read(true).write(true));
@@ -299,11 +296,11 @@ pub(super) fn remove_gradually(path: &Path) -> io::Result<()> {
     remove(path)
 }
 
-/// Gives a file another name, which may have been another file's.
+/// Renames a file, replacing any file at `to`.
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     handles_of(to).iter().for_each(Handle::lose_name);
     let moved = handles_of(from);
-    // Locked, so that nobody looks for one of them by its old name.
+    // Lock the handles so that none reopens the file by its old path.
     let mut places: Vec<_> = moved.iter().map(|handle| (handle.number, handle.place())).collect();
     std::fs::rename(from, to)?;
     for (number, place) in &mut places {
@@ -329,7 +326,7 @@ mod tests {
         handle
     }
 
-    /// Asks often enough for its place; whether it gave it back.
+    /// Runs two eviction sweeps on the handle, and returns whether its file was closed.
     fn gives_way(handle: &Handle) -> bool {
         handle.give_back(false);
         handle.give_back(false);
@@ -353,7 +350,7 @@ mod tests {
         drop(used);
         assert!(gives_way(&handle));
         assert_eq!(content(&handle).unwrap(), *b"one");
-        // Too many are open: it is synced for that.
+        // Far over budget, the file is synced so that it can be closed.
         handle.write(|opened| opened.file.write_all_at(b"two", 0)).unwrap();
         handle.give_back(true);
         handle.give_back(true);

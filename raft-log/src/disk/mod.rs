@@ -1,4 +1,4 @@
-//! What the log asks of a disk: two narrow traits, with a real implementation and one that fails on demand.
+//! The log's disk abstraction: two narrow traits, with a real and a fault-injecting implementation.
 //!
 //! Every implementation keeps this contract:
 //! - Written bytes are visible to `read_at` and to maps at once. They are durable after a sync of the file.
@@ -34,16 +34,16 @@ pub(crate) use scarce::is_scarce;
 pub use scarce::start_thread;
 pub use watched::WATCHED_MAPS_MAX;
 
-/// Whether the disk said that it cannot give some bytes back: a bad sector, or a checksum of the device or
-/// file system that does not match. The bytes are lost, and what is written in their place is kept.
+/// Returns whether the error means unreadable data: a bad sector, or a checksum mismatch in the device or file system.
+/// The data is lost, but the range can be overwritten.
 pub fn is_unreadable(error: &io::Error) -> bool {
     let code = error.raw_os_error();
-    // A medium error is one of the first two, depending on who read.
+    // A medium error is reported as one of the first two codes, depending on the read path.
     let said = [Errno::IO, Errno::NODATA, Errno::ILSEQ, Errno::BADMSG, Errno::UCLEAN];
     code.is_some_and(|code| said.iter().any(|said| said.raw_os_error() == code))
 }
 
-/// Reads as [`DiskFile::read_at`]; false when the disk does not have the bytes any more.
+/// Like [`DiskFile::read_at`], but returns false if the data is unreadable.
 pub(crate) fn read_or_lost<F: DiskFile>(
     file: &F,
     bytes: &mut [u8],
@@ -52,7 +52,7 @@ pub(crate) fn read_or_lost<F: DiskFile>(
     there_or_lost(file.read_at(bytes, offset))
 }
 
-/// Whether what was read is there; false when the disk does not have it any more.
+/// Maps a successful read to true and an unreadable-data error to false.
 pub(crate) fn there_or_lost(read: io::Result<()>) -> io::Result<bool> {
     match read {
         Err(error) if is_unreadable(&error) => Ok(false),
@@ -60,23 +60,23 @@ pub(crate) fn there_or_lost(read: io::Result<()>) -> io::Result<bool> {
     }
 }
 
-/// Files are written past the cache in pages of this size.
+/// Page size and alignment of direct I/O.
 pub const PAGE_BYTES: u64 = 4096;
 
-/// Which of the log's two helpers does a piece of work.
+/// Selects which of the log's two background threads runs a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
-    /// Group syncs: what acknowledgements wait for.
+    /// Group commit fsyncs, which acknowledgements wait for.
     Sync,
-    /// Preparation ahead of the tail and other work nobody waits for.
+    /// Preallocation ahead of the tail, and other background work.
     Prepare,
 }
 
-/// A place for files. Cheap to clone; clones share the same helpers.
+/// A file system. Cheap to clone; clones share the background threads.
 pub trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
-    /// Keeps a directory to one owner until dropped.
+    /// An exclusive directory lock, released on drop.
     type Lock: Send + Sync + 'static;
 
     /// Creates a directory and its parents; succeeds when it exists.
@@ -93,15 +93,15 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn exists(&self, path: &Path) -> io::Result<bool>;
     /// The names of the files in a directory, sorted.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
-    /// Removes a name. Open files and maps stay readable.
+    /// Unlinks a file. Open handles and maps stay readable.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// As [`Disk::remove`], for a large file whose room nobody waits for. The disk may free it in steps, so that syncs
-    /// of other files go on.
+    /// Like [`Disk::remove`], for a large file whose space is not urgently needed. The disk may free it incrementally,
+    /// so that fsyncs of other files do not stall.
     fn remove_gradually(&self, path: &Path) -> io::Result<()> {
         self.remove(path)
     }
-    /// Whether a file that is no longer needed may be renamed and overwritten instead of removed. Its room counts as
-    /// free while the answer lives.
+    /// Returns a guard if an obsolete file may be recycled (renamed and overwritten) instead of removed. The file's
+    /// space counts as free while the guard lives.
     fn room_for_reuse(&self, _path: &Path) -> io::Result<Option<SpareRoom>> {
         Ok(None)
     }
@@ -113,12 +113,12 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
     /// Renames within a directory, replacing `to` when it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Makes the names in a directory durable.
+    /// Makes a directory's entries durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
     /// Takes the lock file at `path`; [`io::ErrorKind::WouldBlock`] when another owner has it.
     fn lock(&self, path: &Path) -> io::Result<Self::Lock>;
-    /// Runs blocking work away from the caller. Work of one lane runs in the order it was handed in.
-    /// An error means that the work was not, and never will be, done.
+    /// Runs blocking work in the background, in submission order within each lane. An error means that the work has not
+    /// run and never will.
     fn offload<T: Send + 'static>(
         &self,
         lane: Lane,
@@ -141,21 +141,21 @@ pub trait DiskFile: Send + Sync + 'static {
     fn set_len(&self, bytes: u64) -> io::Result<()>;
     /// Fills `buffer` from `offset` on; fails when the file ends before.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
-    /// Reads whole pages as the medium has them and leaves nothing in a cache, where that is possible:
-    /// offset, length and address of `pages` are multiples of [`PAGE_BYTES`].
+    /// Reads whole pages from the medium, bypassing the page cache if possible. The offset, length and address of
+    /// `pages` must be multiples of [`PAGE_BYTES`].
     fn read_pages(&self, pages: &mut [u8], offset: u64) -> io::Result<()> {
         self.read_at(pages, offset)
     }
     /// Writes all of `bytes`.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
-    /// Writes whole pages that nobody reads soon, past the cache where that is possible: offset, length
-    /// and address of `pages` are multiples of [`PAGE_BYTES`]. When `durable`, they are on return,
-    /// and so is what was written past the cache before.
+    /// Writes whole pages that will not be read soon, bypassing the page cache if possible. The offset, length and
+    /// address of `pages` must be multiples of [`PAGE_BYTES`]. If `durable`, these pages and all earlier direct writes
+    /// are durable on return.
     fn write_pages(&self, pages: &[u8], offset: u64, durable: bool) -> io::Result<()>;
-    /// Overwrites a range with zeros; for large ranges that nobody reads soon, so that an
-    /// implementation may go past its cache. Nobody else writes to the range meanwhile.
+    /// Zero-fills a large range that will not be read soon, possibly bypassing the page cache. The range must have no
+    /// concurrent writer.
     fn write_zeros(&self, range: Range<u64>) -> io::Result<()>;
-    /// Takes room on the disk for a range that holds nothing but zeros. Nobody else writes to the range meanwhile.
+    /// Allocates disk space for a range that holds only zeros. The range must have no concurrent writer.
     fn allocate(&self, range: Range<u64>) -> io::Result<()> {
         self.write_zeros(range)
     }
@@ -169,19 +169,19 @@ pub trait DiskFile: Send + Sync + 'static {
 
 /// A shared read-only view of a file.
 pub trait DiskMap: Send + Sync + 'static {
-    /// Bytes that stay readable after the file is closed and removed. The caller asks only for ranges
-    /// that nobody writes to as long as the slice lives.
+    /// Returns a slice that stays readable after the file is closed and removed. The range must not be written while
+    /// the slice lives.
     fn slice(&self, range: Range<u64>) -> Bytes;
-    /// Lends a range. Same condition as for [`DiskMap::slice`].
+    /// Calls `look` with the bytes of a range. Same precondition as [`DiskMap::slice`].
     fn with<R>(&self, range: Range<u64>, look: impl FnOnce(&[u8]) -> R) -> R;
-    /// As [`DiskMap::slice`], for a caller that can go on without the bytes.
+    /// Fallible version of [`DiskMap::slice`].
     ///
     /// # Errors
     /// When the file cannot be read.
     fn try_slice(&self, range: Range<u64>) -> io::Result<Bytes> {
         Ok(self.slice(range))
     }
-    /// As [`DiskMap::with`], for a caller that can go on without the bytes.
+    /// Fallible version of [`DiskMap::with`].
     ///
     /// # Errors
     /// When the file cannot be read.

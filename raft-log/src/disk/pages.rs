@@ -1,10 +1,10 @@
-//! Memory for whole pages, which are read and written past the page cache.
+//! Page-aligned buffers for direct I/O.
 
 use std::ops::Range;
 
 use super::PAGE_BYTES;
 
-/// Memory at an address that access past the page cache accepts.
+/// A buffer aligned for direct I/O.
 pub(crate) struct Pages {
     memory: Vec<u8>,
     shift: usize,
@@ -12,7 +12,7 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    /// Zeros; `bytes` is a multiple of a page.
+    /// Allocates a zeroed buffer. `bytes` must be a multiple of the page size.
     pub(crate) fn zeroed(bytes: usize) -> Self {
         let memory = vec![0; bytes + PAGE_BYTES as usize];
         let shift = memory.as_ptr().align_offset(PAGE_BYTES as usize);
@@ -23,23 +23,23 @@ impl Pages {
         &mut self.memory[self.shift..self.shift + self.bytes]
     }
 
-    /// How many bytes there are.
+    /// Returns the length in bytes.
     pub(crate) fn len(&self) -> usize {
         self.bytes
     }
 
-    /// Leaves out the first page.
+    /// Drops the first page.
     pub(crate) fn drop_first(&mut self) {
         self.shift += PAGE_BYTES as usize;
         self.bytes -= PAGE_BYTES as usize;
     }
 
-    /// Leaves out the last page, if there is one.
+    /// Drops the last page, if any.
     pub(crate) fn drop_last(&mut self) {
         self.bytes = self.bytes.saturating_sub(PAGE_BYTES as usize);
     }
 
-    /// A part of the bytes.
+    /// Converts a range of the buffer into a vector.
     pub(crate) fn into_part(mut self, part: Range<usize>) -> Vec<u8> {
         self.memory.truncate(self.shift + part.end);
         self.memory.drain(..self.shift + part.start);
@@ -47,7 +47,7 @@ impl Pages {
     }
 }
 
-/// The first byte of the page of `offset`.
+/// Rounds `offset` down to a page boundary.
 pub(crate) fn page_begin(offset: u64) -> u64 {
     offset - offset % PAGE_BYTES
 }

@@ -1,17 +1,16 @@
-//! The real disk: writes past the page cache, syncs on a thread of their own, read-only maps.
+//! The real disk: direct I/O writes, fsyncs on a dedicated thread, and read-only memory maps.
 //!
-//! The log is written past the page cache. A page that only passes through the cache has to be allocated, copied
-//! to, tracked and written back, which costs more than the write. After a failed write-back the cache would call
-//! the page clean. Maps stay coherent: the kernel drops a page from the cache when the page is written directly,
-//! and nobody reads a range before its write has returned.
+//! Log writes bypass the page cache. Allocating, copying, tracking and writing back a cached page costs more than the
+//! write itself, and after a failed write-back the cache would mark the page clean. Maps stay coherent: a direct write
+//! evicts the page from the cache, and no range is read before its write has returned.
 //!
 //! Invariants:
 //! - Bytes reach a file only through write calls, so errors come back as [`io::Error`].
 //! - Maps are for reading. Storing through a map dirties whole folios and reports errors as a signal.
 //! - A page that cannot be read under a map ends the process (see `bus_error`).
 //!
-//! Each [`RealDisk::new`] owns its two helper threads. Give every log its own disk, so that one log's preparation
-//! never delays another's sync.
+//! Each [`RealDisk::new`] owns two background threads. Give every log its own disk, so that one log's preallocation
+//! never delays another's fsync.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::future::Future;
@@ -32,7 +31,7 @@ use super::{Disk, DiskFile, Lane, PAGE_BYTES, SpareRoom, is_unreadable};
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// Files of the operating system.
+/// A disk backed by the OS file system.
 #[derive(Clone, Default)]
 pub struct RealDisk {
     helpers: Arc<Helpers>,
@@ -45,8 +44,8 @@ struct Helpers {
 }
 
 impl Helpers {
-    /// The queue is unbounded by type; its bound is that a log has at most a few group syncs and one
-    /// preparation outstanding.
+    /// Queues a job. The channel is unbounded, but a log has at most a few group syncs and one preallocation
+    /// outstanding.
     fn submit(&self, lane: Lane, work: Work) {
         let (cell, name) = match lane {
             Lane::Sync => (&self.sync, "log-sync"),
@@ -59,14 +58,13 @@ impl Helpers {
                     work();
                 }
             };
-            // Without the thread the receiver is dropped, and every work handed in reports that it
-            // was never done.
+            // If the thread cannot start, the receiver is dropped and every submitted job fails without running.
             if let Err(error) = start_thread(name, run) {
                 tracing::error!(%error, thread = name, "cannot start a thread of the log");
             }
             sender
         });
-        // A failed send drops the work and with it the sender of its result: the future says so.
+        // A failed send drops the job and its result sender, so the future returns an error.
         let _ = queue.send(work);
     }
 
@@ -79,7 +77,7 @@ impl Helpers {
         self.submit(
             lane,
             Box::new(move || {
-                // Nobody has to wait for the result.
+                // The caller may have dropped the receiver.
                 let _ = done.send(work());
             }),
         );
@@ -178,14 +176,14 @@ impl Disk for RealDisk {
     }
 }
 
-/// A file of the operating system. It is open while it is used.
+/// An OS file, opened on demand.
 pub struct RealFile {
     handle: Arc<Handle>,
 }
 
 const ZEROS_BYTES: usize = 256 * 1024;
 
-/// Zeros at an address that writes past the page cache accept.
+/// A zero buffer aligned for direct I/O.
 #[repr(align(4096))]
 struct Zeros([u8; ZEROS_BYTES]);
 static ZEROS: Zeros = Zeros([0; ZEROS_BYTES]);
@@ -196,7 +194,7 @@ fn write_directly(
     mut offset: u64,
     durable: bool,
 ) -> Result<(), Errno> {
-    // One call instead of a write and a sync, and on disks that can, no flush of the whole cache.
+    // `DSYNC` needs one call instead of a write and an fsync, and avoids a full cache flush on disks that support it.
     let flags = if durable { ReadWriteFlags::DSYNC } else { ReadWriteFlags::empty() };
     while !pages.is_empty() {
         match rustix::io::pwritev2(file, &[IoSlice::new(pages)], offset, flags) {
@@ -232,9 +230,9 @@ impl DiskFile for RealFile {
         let opened = self.handle.get()?;
         match opened.direct(&self.handle).map(|direct| direct.read_exact_at(pages, offset)) {
             Some(Ok(())) => Ok(()),
-            // The cache may still have it, but nothing else has.
+            // No buffered fallback: the page cache might hide that the medium has lost the data.
             Some(Err(error)) if is_unreadable(&error) => Err(error),
-            // A file system may refuse what it let us open the file for.
+            // A file system may accept `O_DIRECT` on open but reject direct reads.
             Some(Err(_)) | None => opened.file.read_exact_at(pages, offset),
         }
     }
@@ -247,7 +245,7 @@ impl DiskFile for RealFile {
         let write = |opened: &Opened| {
             if let Some(direct) = opened.direct(&self.handle) {
                 match open_patiently(|| Ok(write_directly(direct, pages, offset, durable)?)) {
-                    // A file system may refuse what it let us open the file for.
+                    // A file system may accept `O_DIRECT` on open but reject direct writes.
                     Err(error) if is_refusal(&error) => {}
                     written => return written,
                 }
@@ -271,7 +269,7 @@ impl DiskFile for RealFile {
             Ok(allocated?)
         };
         match self.handle.write(allocate) {
-            // A file system may know only of bytes that were written.
+            // The file system does not support `fallocate`.
             Err(error) if is_refusal(&error) => self.write_zeros(range),
             allocated => allocated,
         }
@@ -289,14 +287,14 @@ impl DiskFile for RealFile {
         match rustix::fs::seek(&self.handle.get()?.file, SeekFrom::Data(from)) {
             Ok(offset) => Ok(Some(offset)),
             Err(rustix::io::Errno::NXIO) => Ok(None),
-            // A file system that knows no holes: everything may be data.
+            // The file system cannot report holes, so treat everything as data.
             Err(rustix::io::Errno::INVAL | rustix::io::Errno::OPNOTSUPP) => Ok(Some(from)),
             Err(error) => Err(error.into()),
         }
     }
 }
 
-/// Whether a file system does not write past its cache.
+/// Returns whether the error means that the file system does not support the operation.
 fn is_refusal(error: &io::Error) -> bool {
     let code = error.raw_os_error();
     [Errno::INVAL, Errno::OPNOTSUPP].iter().any(|refusal| Some(refusal.raw_os_error()) == code)
@@ -310,7 +308,7 @@ fn write_zeros(handle: &Handle, opened: &Opened, range: Range<u64>) -> io::Resul
         let step = (stop - at).min(ZEROS_BYTES as u64);
         let zeros = &ZEROS.0[..step as usize];
         let whole = at >= aligned && step.is_multiple_of(PAGE_BYTES);
-        // A file system may refuse a direct write that it let us open the file for.
+        // A file system may accept `O_DIRECT` on open but reject direct writes.
         let done =
             whole && opened.direct(handle).is_some_and(|file| file.write_all_at(zeros, at).is_ok());
         if !done {

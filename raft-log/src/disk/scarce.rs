@@ -1,7 +1,6 @@
-//! What the machine limits for a process: open files, maps, threads and memory.
+//! Retries on exhaustion of OS resources: open files, memory maps, threads and memory.
 //!
-//! Invariant: a limit that is reached is load, and no fault of the disk. The call that met the limit is tried again
-//! until it is done.
+//! Invariant: hitting an OS limit counts as overload, not as a disk failure. The call is retried until it completes.
 
 use std::io;
 use std::thread;
@@ -9,19 +8,19 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-/// The pause before the next attempt, when nothing could be given back.
+/// Backoff before the next attempt, if no resource could be released.
 const PAUSE: Duration = Duration::from_millis(20);
-/// One in so many attempts is logged.
+/// Number of failed attempts per logged warning.
 const ATTEMPTS_PER_LINE: u32 = 500;
 
-/// Whether the system lacked files, memory or threads at that moment.
+/// Returns whether the error is a temporary lack of descriptors, memory or threads.
 pub(crate) fn is_scarce(error: &io::Error) -> bool {
     let scarce = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS, Errno::AGAIN];
     error.raw_os_error().is_some_and(|code| scarce.iter().any(|known| known.raw_os_error() == code))
 }
 
-/// Repeats an attempt as long as it fails because of a limit of the machine. `make_room` says whether it gave
-/// something back, so that another attempt at once may help.
+/// Retries `attempt` while it fails on an OS limit. If `make_room` returns true, it has released a resource and the
+/// retry is immediate.
 pub(super) fn patiently<T>(
     mut attempt: impl FnMut() -> io::Result<T>,
     make_room: impl Fn() -> bool,
@@ -41,7 +40,7 @@ pub(super) fn patiently<T>(
                     );
                 }
                 failed += 1;
-                // Nobody says when the system has some again.
+                // Poll, because the OS does not notify when resources become available.
                 thread::park_timeout(PAUSE);
             }
             done => return done,
@@ -49,15 +48,15 @@ pub(super) fn patiently<T>(
     }
 }
 
-/// Starts a thread, as soon as the system has one to give.
+/// Spawns a thread, retrying while the OS is out of threads or memory.
 ///
 /// # Errors
-/// When the thread cannot be started for another reason than want of threads or memory.
+/// When spawning fails for a reason other than a lack of threads or memory.
 pub fn start_thread(
     name: &str,
     run: impl FnOnce() + Send + 'static,
 ) -> io::Result<thread::JoinHandle<()>> {
-    // An attempt that fails drops what it was given.
+    // A failed spawn drops its closure, so `run` is shared between attempts.
     let run = std::sync::Arc::new(std::sync::Mutex::new(Some(run)));
     let attempt = || {
         let run = run.clone();

@@ -1,10 +1,10 @@
-//! Maps of files: a file is mapped when somebody reads from it, and unmapped when other files need its place.
+//! A cache of memory maps: a file is mapped on first read, and unmapped when other files need its slot.
 //!
-//! The system lends a process a limited number of maps (`vm.max_map_count`, 65,530 by default, for everything that
-//! the process has in memory). A log would need one for each segment and each index.
+//! The OS limits the total number of maps in a process (`vm.max_map_count`, 65,530 by default). Without eviction, a log
+//! would need one per segment and one per index.
 //!
-//! Invariants: bytes that were handed out keep their map. When the system has no map to give, the bytes are read
-//! into memory instead, and the reader notices nothing but the time that this takes.
+//! Invariants: a slice returned to a reader keeps its map alive. If no map is available, the bytes are read into a
+//! buffer instead, which only affects latency.
 
 use std::io;
 use std::ops::Range;
@@ -23,8 +23,8 @@ use super::{DiskMap, bus_error};
 
 static MAPPED: Budget<View> = Budget::new();
 
-/// Files that are mapped at once: no more than are watched, and a small part of what the system lends, because
-/// threads and large allocations take of that too.
+/// Returns the maximum number of mapped files: no more than the SIGBUS handler can track, and a small share of the OS
+/// limit, because threads and large allocations also use maps.
 fn maps_max() -> usize {
     static MAX: OnceLock<usize> = OnceLock::new();
     *MAX.get_or_init(|| {
@@ -46,13 +46,13 @@ struct View {
     was_used: AtomicBool,
 }
 
-/// A mapping that the handler of bus errors finds.
+/// A mapping that is registered with the SIGBUS handler.
 struct Mapping {
     /// Dropped first.
     _watched: Option<Watched>,
     map: MmapRaw,
     _slot: Slot<View>,
-    /// A removed file is shortened after its last handle is gone.
+    /// Keeps a removed file from being truncated, which happens once its last handle is dropped.
     _handle: Arc<Handle>,
 }
 
@@ -90,7 +90,7 @@ impl View {
         self.mapping.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The mapping; none when the system has none to give.
+    /// Returns the mapping, creating it if needed, or `None` if no map is available.
     fn mapping(self: &Arc<View>) -> io::Result<Option<Arc<Mapping>>> {
         if !self.was_used.load(Ordering::Relaxed) {
             self.was_used.store(true, Ordering::Relaxed);
@@ -115,14 +115,14 @@ impl View {
                 mapped => break mapped?,
             }
         };
-        // Only advice; see `read_ahead`.
+        // Only a hint, so errors are ignored; see `read_ahead`.
         let _ = map.advise(Advice::Random);
         let watched = Watched::new(map.as_ptr() as usize, map.len(), &self.handle.path());
         let slot = MAPPED.take_slot(Arc::downgrade(self));
         Ok(Some(Mapping { _watched: watched, map, _slot: slot, _handle: self.handle.clone() }))
     }
 
-    /// The bytes that the mapping would show, read by a call.
+    /// Reads a range with a system call instead of through the mapping.
     fn read(&self, range: &Range<usize>) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; range.len()];
         self.handle.get()?.file.read_exact_at(&mut bytes, range.start as u64)?;
@@ -132,7 +132,7 @@ impl View {
 
 impl Borrower for View {
     fn give_back(&self, _: bool) {
-        // Whoever holds the lock uses the mapping.
+        // If the lock is held, the mapping is in use.
         let Ok(mut held) = self.mapping.try_lock() else { return };
         let is_idle = held.as_ref().is_some_and(|mapping| Arc::strong_count(mapping) == 1);
         if is_idle && !self.was_used.swap(false, Ordering::Relaxed) {
@@ -178,7 +178,7 @@ impl DiskMap for RealMap {
 
     fn will_need(&self, range: Range<u64>) {
         let range = in_memory(range);
-        // Only advice: what it does not fetch is fetched when it is read.
+        // Only a hint: pages that are not prefetched are loaded on access.
         if let Ok(Some(mapping)) = self.view.mapping() {
             let _ = mapping.map.advise_range(Advice::WillNeed, range.start, range.len());
         }

@@ -1,9 +1,7 @@
-//! Which addresses are maps of which files: a table for the handler of bus errors, which may neither lock nor
-//! allocate.
+//! A table from mapped addresses to files, for the SIGBUS handler, which must not lock or allocate.
 //!
-//! Invariant: a place in the table names a file only while that file is mapped. The place is filled after the map
-//! exists and emptied before the map goes. So a thread that fails to read a mapped address finds the file that it
-//! was reading, and no other.
+//! Invariant: a slot names a file only while that file is mapped. The slot is filled after mapping and cleared before
+//! unmapping, so a faulting thread finds exactly the file that it was reading.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -16,18 +14,18 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::handle::open_patiently;
 
-/// How many maps are watched at the same time. When a thread reads a lost page of any other map, the system does
-/// what it does by itself: the process ends by a signal and leaves no note.
+/// Maximum number of maps that the SIGBUS handler tracks. An unreadable page in any other map kills the process with
+/// the default signal action, and is not recorded.
 pub const WATCHED_MAPS_MAX: usize = 4096;
 
 const PATH_WORDS: usize = 32;
-/// What is kept of a path is its end; names alone are shorter in every directory of ours.
+/// Maximum stored path length. Longer paths keep their end, which always includes the whole name of our files.
 pub(super) const PATH_BYTES_MAX: usize = PATH_WORDS * 8;
 
-/// A view, or room for one.
+/// A table slot for one mapping.
 struct Place {
     taken: AtomicBool,
-    /// Its first address; 0 for none.
+    /// Start address of the mapping, or 0 if the slot is empty.
     begin: AtomicUsize,
     bytes: AtomicUsize,
     /// Descriptor of the directory in which the file is.
@@ -51,7 +49,7 @@ impl Place {
 
 static PLACES: [Place; WATCHED_MAPS_MAX] = [const { Place::empty() }; WATCHED_MAPS_MAX];
 
-/// Open directories with views in them: one descriptor each, however many views there are.
+/// Directories that contain mapped files, with one shared descriptor each.
 static DIRECTORIES: Mutex<BTreeMap<PathBuf, Weak<File>>> = Mutex::new(BTreeMap::new());
 
 fn directory(path: &Path) -> io::Result<Arc<File>> {
@@ -65,14 +63,15 @@ fn directory(path: &Path) -> io::Result<Arc<File>> {
     Ok(directory)
 }
 
-/// Keeps a view in the table. To be dropped before the view goes.
+/// Keeps a mapping registered in the table. Must be dropped before unmapping.
 pub(super) struct Watched {
     place: &'static Place,
     _directory: Arc<File>,
 }
 
 impl Watched {
-    /// A view of a file's first `bytes` bytes at `address`. None when it finds no room.
+    /// Registers a mapping of the file's first `bytes` bytes at `address`. Returns `None` if it does not fit in the
+    /// table.
     pub(super) fn new(address: usize, bytes: usize, path: &Path) -> Option<Watched> {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = directory(parent.unwrap_or(Path::new("."))).ok()?;
@@ -102,7 +101,7 @@ impl Drop for Watched {
     }
 }
 
-/// What an address is a view of.
+/// The file and offset that a mapped address refers to.
 pub(super) struct Found {
     /// The directory's descriptor.
     pub(super) dir: RawFd,
@@ -126,7 +125,7 @@ impl Found {
     }
 }
 
-/// The file that an address is a view of. Neither locks nor allocates.
+/// Returns the file mapped at an address. Neither locks nor allocates.
 pub(super) fn find(address: usize) -> Option<Found> {
     for place in &PLACES {
         let begin = place.begin.load(Ordering::Acquire);
@@ -144,8 +143,8 @@ pub(super) fn find(address: usize) -> Option<Found> {
         for (bytes, word) in found.path.chunks_mut(8).zip(&place.path) {
             bytes.copy_from_slice(&word.load(Ordering::Relaxed).to_ne_bytes());
         }
-        // The values may belong to two maps if the place was filled anew meanwhile. The place of the map that this
-        // thread failed to read stays as it is.
+        // If the slot was reused concurrently, the values may come from two maps. The slot of the map on which this
+        // thread faulted cannot change.
         fence(Ordering::Acquire);
         if place.begin.load(Ordering::Relaxed) == begin {
             return Some(found);

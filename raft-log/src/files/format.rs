@@ -1,17 +1,17 @@
-//! How stored headers begin, and telling one that a newer program wrote from a damaged one.
+//! The common prefix of stored headers, which distinguishes a newer format from corruption.
 //!
 //! Invariant: magic, version and the place of the first checksum stay where they are in every later format.
 //! Without that, an older program would take a newer file for a damaged one.
 
 use crate::entry::be32;
 
-/// How a stored header or slot begins, and what it is protected by.
+/// The magic number, version and checksum range of a stored header or slot.
 pub(crate) struct Format {
-    /// The first four bytes.
+    /// The magic number in the first four bytes.
     pub(crate) magic: u32,
-    /// The next two: the newest version that this program reads.
+    /// The newest format version that this program reads; stored in the two bytes after the magic.
     pub(crate) version: u16,
-    /// So many bytes are covered by the checksum that follows them.
+    /// Number of leading bytes covered by the checksum that follows them.
     pub(crate) checked_bytes: usize,
 }
 
@@ -24,12 +24,12 @@ impl Format {
         rest[..4].copy_from_slice(&crc32fast::hash(checked).to_be_bytes());
     }
 
-    /// Whether the bytes begin with a whole header of this program's version.
+    /// Returns whether the bytes start with a valid header of the current version.
     pub(crate) fn is_valid(&self, bytes: &[u8]) -> bool {
         self.version_of(bytes) == Some(self.version)
     }
 
-    /// The version of a whole header that a newer program wrote.
+    /// Returns the version of a valid header if it is newer than this program supports.
     pub(crate) fn newer(&self, bytes: &[u8]) -> Option<u32> {
         self.version_of(bytes).filter(|&version| version > self.version).map(u32::from)
     }

@@ -10,7 +10,7 @@ use crate::files;
 
 const NAME: &str = "former-keys";
 
-/// The file in a log's directory. Its calls block on the disk.
+/// The retired-keys file in a log's directory. Its methods do blocking I/O.
 #[derive(Clone)]
 pub struct FormerKeysFile<D: Disk> {
     disk: D,
@@ -18,7 +18,7 @@ pub struct FormerKeysFile<D: Disk> {
 }
 
 impl<D: Disk> FormerKeysFile<D> {
-    /// The file of the log in `dir`.
+    /// Returns a handle to the retired-keys file in `dir`.
     pub fn new(disk: D, dir: &Path) -> Self {
         Self { disk, dir: dir.to_owned() }
     }
@@ -26,7 +26,7 @@ impl<D: Disk> FormerKeysFile<D> {
     /// The content; empty if the file is missing or unreadable. Each wrapped key has a tag, which its reader checks.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn load(&self) -> Result<Vec<u8>, LogError> {
         let path = self.dir.join(NAME);
         match files::exists(&self.disk, &path)? {
@@ -38,7 +38,7 @@ impl<D: Disk> FormerKeysFile<D> {
     /// Replaces the content; durable on return. The caller holds the log's lock.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn store(&self, wrapped: &[u8]) -> Result<(), LogError> {
         let (disk, dir) = (&self.disk, &self.dir);
         disk.create_dir_all(dir).during("create", dir)?;

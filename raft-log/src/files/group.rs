@@ -1,10 +1,10 @@
-//! Writing what was appended into its segments: whole pages, past the page cache.
+//! Writes batches of appended entries (group commit) to their segments, as whole pages with direct I/O.
 //!
-//! The page in which the log ends is written again with every group. The bytes before the new ones stay the same,
-//! so a torn write of the page changes no byte that was durable.
+//! Every batch rewrites the log's last partial page. The existing bytes are rewritten unchanged, so a torn write of the
+//! page cannot alter durable data.
 //!
-//! Invariants: pieces are written in the order in which they were appended. When a durable write returns, its
-//! pieces and all that was written before are durable.
+//! Invariants: entries are written in append order. When a durable write returns, its entries and all earlier writes
+//! are durable.
 
 use std::sync::Arc;
 
@@ -15,34 +15,34 @@ use crate::entry::HEADER;
 use crate::error::{IoContext, LogError};
 use crate::files::segment::Segment;
 
-/// Bytes gathered for one write; few in a simulation, whose groups are small.
+/// Size of the write buffer. Smaller in simulations, whose batches are small.
 const BUFFER_BYTES: usize = if cfg!(madsim) { 16 << 10 } else { 1 << 20 };
 const PAGE: usize = PAGE_BYTES as usize;
 static ZEROS: [u8; PAGE] = [0; PAGE];
 
-/// One entry on its way into its segment, or the header that says that the segment's rest is empty.
+/// A pending write: one entry, or the padding header that marks the rest of a segment as unused.
 pub(crate) struct Piece<D: Disk> {
     pub(crate) segment: Arc<Segment<D>>,
     pub(crate) offset: u64,
     pub(crate) header: [u8; HEADER],
     pub(crate) payload: Bytes,
-    /// Length with the zeros behind the payload.
+    /// Size on disk, including the zero padding after the payload.
     pub(crate) stored_bytes: u64,
 }
 
 impl<D: Disk> Piece<D> {
-    /// Position of its first byte.
+    /// Returns the start position in the log.
     pub(crate) fn position(&self) -> u64 {
         self.segment.start + self.offset
     }
 
-    /// Position behind it.
+    /// Returns the end position in the log (exclusive).
     pub(crate) fn end(&self) -> u64 {
         self.position() + self.stored_bytes
     }
 }
 
-/// Pages on their way to a segment.
+/// A page-aligned write buffer.
 struct PageBuffer {
     pages: Pages,
     filled: usize,
@@ -58,7 +58,7 @@ impl PageBuffer {
         &mut self.pages.bytes()[..bytes]
     }
 
-    /// Takes as much as fits; returns the rest.
+    /// Appends as many bytes as fit, and returns the rest.
     fn take<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
         let count = bytes.len().min(BUFFER_BYTES - self.filled);
         let (now, rest) = bytes.split_at(count);
@@ -67,7 +67,7 @@ impl PageBuffer {
         rest
     }
 
-    /// Adds at least so many zeros, and more up to the end of a page.
+    /// Appends at least `zeros_min` zeros, padding to a page boundary.
     fn pad_page(&mut self, zeros_min: usize) {
         let padded = (self.filled + zeros_min).next_multiple_of(PAGE);
         self.pages.bytes()[self.filled..padded].fill(0);
@@ -75,14 +75,14 @@ impl PageBuffer {
     }
 }
 
-/// Where the next byte goes.
+/// The write cursor: the segment and offset to which the buffer belongs.
 struct Place<D: Disk> {
     segment: Arc<Segment<D>>,
     /// Offset in the segment of the buffer's first byte, the beginning of a page.
     page_offset: u64,
 }
 
-/// Writes groups. It remembers the page in which the log ends.
+/// Writes batches of entries. Caches the log's last partial page.
 pub(crate) struct GroupWriter<D: Disk> {
     buffer: PageBuffer,
     place: Option<Place<D>>,
@@ -95,26 +95,26 @@ impl<D: Disk> GroupWriter<D> {
         Self { buffer: PageBuffer::new(), place: None, unsynced: Vec::new() }
     }
 
-    /// The log was cut: what is remembered of its end is void.
+    /// Resets the cached last page and the list of unsynced segments, after a truncation.
     pub(crate) fn forget(&mut self) {
         self.place = None;
         self.unsynced.clear();
     }
 
-    /// The log was cut at this position. Something before it may be written and not durable.
+    /// Resets the cached last page after a truncation at `position`. Earlier segments may still need an fsync.
     pub(crate) fn forget_from(&mut self, position: u64) {
         self.place = None;
         self.unsynced.retain(|segment| segment.start <= position);
     }
 
-    /// Something else was written to this segment. The next durable write covers it too.
+    /// Marks a segment as dirty, so that the next durable write also syncs it.
     pub(crate) fn covers(&mut self, segment: &Arc<Segment<D>>) {
         if !self.unsynced.iter().any(|known| Arc::ptr_eq(known, segment)) {
             self.unsynced.push(segment.clone());
         }
     }
 
-    /// Writes pieces; durable on return when told so. After an error the same ones can be written again.
+    /// Writes the entries, and makes them durable if `durable`. Can be retried after an error.
     pub(crate) fn write(&mut self, pieces: &[Piece<D>], durable: bool) -> Result<(), LogError> {
         let written = self.write_runs(pieces, durable);
         if written.is_err() {
@@ -147,7 +147,7 @@ impl<D: Disk> GroupWriter<D> {
         Ok(())
     }
 
-    /// Makes the buffer continue where the piece begins.
+    /// Positions the buffer at the start of `piece`.
     fn seek(&mut self, piece: &Piece<D>) -> Result<(), LogError> {
         if let Some(place) = &self.place
             && Arc::ptr_eq(&place.segment, &piece.segment)
@@ -185,7 +185,7 @@ impl<D: Disk> GroupWriter<D> {
         let filled = self.buffer.filled;
         let Some(Place { segment, page_offset }) = &self.place else { return Ok(()) };
         let (segment, left) = (segment.clone(), segment.bytes - page_offset - filled as u64);
-        // A start looks for a header behind the last entry. It must not find the body of an old message there.
+        // Recovery looks for a header after the last entry, and must not find a recycled file's old message body there.
         let zeros_min = if segment.is_reused() { left.min(HEADER as u64) as usize } else { 0 };
         if filled + zeros_min == 0 {
             return Ok(());

@@ -1,13 +1,11 @@
 //! Raft's hard state (term, vote and commit) in two alternating slots.
 //!
 //! Invariants:
-//! - The slot that was made durable last is never written to, so a torn write costs at most what was not durable
-//!   yet.
-//! - Term and vote never go back behind a finished sync.
-//! - The stored commit never exceeds what the log held durably when the commit was written. So a log that is
-//!   shorter than the commit was damaged, not torn.
-//! - A slot that the disk cannot read may have held a newer vote than the other one, so whoever opens the file is
-//!   told.
+//! - The most recently synced slot is never overwritten, so a torn write loses only unsynced state.
+//! - Term and vote never regress past a completed fsync.
+//! - The stored commit index never exceeds what the log held durably when it was written. So a log that ends before the
+//!   commit index is corrupt, not torn.
+//! - An unreadable slot may have held the newer vote, so opening the file reports it to the caller.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +24,7 @@ const SLOT_BYTES: usize = 48;
 pub(crate) const SLOT_OFFSETS: [u64; 2] = [0, 4096];
 const FILE_BYTES: u64 = 8192;
 
-/// The three numbers.
+/// Raft's term, vote and commit index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct HardStateValue {
     pub(crate) term: u64,
@@ -54,8 +52,8 @@ pub(crate) fn decode_slot(bytes: &[u8]) -> Option<(u64, HardStateValue)> {
     Some((be64(slot, 8), value))
 }
 
-/// Term and vote in the bytes of a hard-state file, for whoever examines a member from outside; none
-/// when no slot of it is whole.
+/// Decodes term and vote from the contents of a hard-state file, for external inspection. Returns `None` if no slot is
+/// valid.
 pub fn term_and_vote(file: &[u8]) -> Option<(Term, u64)> {
     let slots = SLOT_OFFSETS
         .iter()
@@ -64,14 +62,14 @@ pub fn term_and_vote(file: &[u8]) -> Option<(Term, u64)> {
     Some((Term(newest.term), newest.vote))
 }
 
-/// Writes a slot's whole page: nothing has to be read for that, so a bad sector does not prevent it.
+/// Writes a slot as a whole page. That needs no prior read, so it succeeds even on a bad sector.
 fn write_slot<F: DiskFile>(file: &F, slot: usize, bytes: &[u8; SLOT_BYTES]) -> std::io::Result<()> {
     let mut page = [0; PAGE_BYTES as usize];
     page[..SLOT_BYTES].copy_from_slice(bytes);
     file.write_at(&page, SLOT_OFFSETS[slot])
 }
 
-/// The file, open.
+/// An open hard-state file.
 pub(crate) struct HardStateFile<F> {
     file: F,
     path: PathBuf,
@@ -96,7 +94,7 @@ impl<F: DiskFile> HardStateFile<F> {
         Ok(Self { file, path, sequence, durable_slot, durable: value, written: value, other_lost })
     }
 
-    /// None when there is no file, or one without a whole slot: the votes are gone.
+    /// Opens the file. Returns `None` if it is missing or has no valid slot, which means that the vote is lost.
     pub(crate) fn open<D: Disk<File = F>>(disk: &D, dir: &Path) -> Result<Option<Self>, LogError> {
         let path = dir.join(files::HARD_STATE);
         if !files::exists(disk, &path)? {
@@ -118,9 +116,8 @@ impl<F: DiskFile> HardStateFile<F> {
             }
         }
         let Some((durable_slot, sequence, durable)) = found else { return Ok(None) };
-        // After the death of a process the newest slot may be in the page cache only, and after a failed
-        // sync it counts as clean there: only what is written again is sure to reach the disk. The bytes
-        // stay the same, so that a torn write changes nothing.
+        // After a process crash the newest slot may exist only in the page cache, where a failed fsync leaves it marked
+        // clean. Rewriting it ensures that it reaches the disk. The bytes are identical, so a torn write is harmless.
         let bytes = encode_slot(sequence, durable);
         write_slot(&file, durable_slot, &bytes).during("rewrite", &path)?;
         file.sync_now().map_err(|source| LogError::sync(&path, source))?;
@@ -146,8 +143,8 @@ impl<F: DiskFile> HardStateFile<F> {
         self.durable
     }
 
-    /// Stores `value`; durable on return when term or vote changed or `must_sync` says so. A new
-    /// commit alone is only written: raft learns it again from its peers.
+    /// Stores `value`, and fsyncs if term or vote changed or `must_sync` is set. A change of only the commit index is
+    /// not synced, because Raft relearns it from peers.
     pub(crate) fn store(&mut self, value: HardStateValue, must_sync: bool) -> Result<(), LogError> {
         let changed =
             (value.term, value.vote) != (self.durable.term, self.durable.vote) || must_sync;

@@ -1,12 +1,11 @@
-//! What the other members said that they hold durably. It is kept for the day on which one of them comes back with
-//! an older copy of its directory.
+//! Records how far each peer reported its log to be durable, to detect a peer that restarts from a stale copy of its
+//! directory.
 //!
-//! A member's [`Claim`] never goes back as long as its directory is its own: terms only grow, and once the log's
-//! last entry is of the current term, no entry is taken back in that term. So a member that starts with less than
-//! it once claimed has started on an older copy.
+//! A member's [`Claim`] (term and last index) is monotonic: terms only grow, and once the last entry has the current
+//! term, nothing is truncated in that term. So a member that starts with a lower claim than before was rolled back.
 //!
-//! Invariants: a remembered claim was made by that member. After a crash the file has its old or its new content.
-//! Nothing rests on the file being there: without it, older copies go unnoticed.
+//! Invariants: every recorded claim was really made by that member. The file is replaced atomically. It is optional:
+//! without it, rollbacks just go undetected.
 
 use std::collections::BTreeMap;
 
@@ -15,43 +14,43 @@ use crate::files::standing::Past;
 
 const TITLE: &str = "raftmq heard, format 1";
 
-/// How far a member's directory reaches: its term, and the index of the log's last entry if that entry is of this
-/// term, otherwise zero. A member's later claim is never smaller than an earlier one.
+/// A member's durable progress: its term, and its last log index if that entry has this term, otherwise zero. A
+/// member's claim never decreases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Claim {
     /// The term.
     pub term: u64,
-    /// The last entry, if it is of that term.
+    /// The last log index if that entry has `term`, otherwise zero.
     pub index: u64,
 }
 
 impl Claim {
-    /// That of a directory in `term` whose log ends with this entry.
+    /// Returns the claim of a member in `term` whose log ends with the given entry.
     pub fn of(term: u64, last_term: u64, last_index: u64) -> Claim {
         Claim { term, index: if last_term == term { last_index } else { 0 } }
     }
 }
 
 impl From<Past> for Claim {
-    /// What a member claims at the least once it reaches that far again.
+    /// Returns the lowest claim of a member that has caught up to `past`.
     fn from(past: Past) -> Claim {
         Claim::of(past.term, past.last_term, past.last_index)
     }
 }
 
-/// The greatest claims heard of a member.
+/// The highest claims (term and last index) received from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Heard {
-    /// The greatest claim of the member's earlier processes.
+    /// The highest claim (term and last index) of the peer's earlier incarnations.
     before: Claim,
-    /// The member's process that was heard from last.
+    /// Id of the peer's most recently seen incarnation.
     instance: u64,
-    /// The greatest claim of that process.
+    /// The highest claim (term and last index) of the latest incarnation.
     current: Claim,
 }
 
 impl Heard {
-    /// A process of the member makes a claim.
+    /// Records the term and last index reported by one incarnation of the peer.
     pub fn note(&mut self, instance: u64, claim: Claim) {
         if self.instance != instance {
             let before = self.before_that_of(instance);
@@ -60,23 +59,23 @@ impl Heard {
         self.current = self.current.max(claim);
     }
 
-    /// The greatest claim of the process that was heard from last.
+    /// Returns the highest claim (term and last index) of the peer's latest incarnation.
     pub fn current(&self) -> Claim {
         self.current
     }
 
-    /// What was claimed before this process of the member began.
+    /// Returns the highest claim (term and last index) that the peer made before incarnation `instance`.
     pub fn before_that_of(&self, instance: u64) -> Claim {
         if self.instance == instance { self.before } else { self.before.max(self.current) }
     }
 
-    /// Whether they differ in more than the index of the last entry.
+    /// Returns whether the incarnation or term differs, rather than only the last index.
     pub fn differs_much(&self, from: &Heard) -> bool {
         (self.instance, self.current.term) != (from.instance, from.current.term)
     }
 }
 
-/// What was heard of each other member.
+/// The highest reported term and last index of each peer, by member id.
 pub type HeardOf = BTreeMap<u64, Heard>;
 
 pub(crate) fn encode(all: &HeardOf) -> String {
@@ -129,7 +128,7 @@ mod tests {
             Claim::of(3, 2, 90),
             Claim::of(3, 3, 91),
             Claim::of(3, 3, 95),
-            // The next leader takes entries back, and gives others.
+            // The next leader truncates entries and appends different ones.
             Claim::of(4, 3, 92),
             Claim::of(4, 4, 93),
         ];

@@ -1,10 +1,10 @@
-//! The high-water mark of a segment whose file had an earlier use: how far the present use may have written.
+//! The high-water mark of a recycled segment file: an upper bound on what was written since recycling.
 //!
-//! Such a file has old entries behind the log's tail. None of them can pass for a new one: each names its position,
-//! and a file is only used again for a later part of the log. But a start has to clear what a crash left of the
-//! present use, and the mark spares it the rest of the file.
+//! A recycled file has stale entries after the log's tail. They cannot be mistaken for new ones, because each stores
+//! its position and a file is only reused for later positions. But recovery must clear writes torn by a crash, and the
+//! mark saves it from clearing the rest of the file.
 //!
-//! Invariant: no entry is written at or behind the durable mark. A file without a valid mark is cleared to its end.
+//! Invariant: no entry is written at or after the durable mark. A file without a valid mark is cleared to its end.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,9 +17,9 @@ const MAGIC: u32 = 0x524d_5155; // "RMQU"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 24 };
 const MARK_BYTES: usize = 28;
-/// Its place in the trailer: in a sector that has no witness.
+/// Offset of the mark in the trailer, in a different sector from the sync markers.
 pub(crate) const OFFSET: u64 = 1024;
-/// Each step of the mark costs a sync, and a start clears up to one step.
+/// Maximum advance of the mark at a time. Each advance costs an fsync, and recovery clears up to one step.
 const STEP_BYTES_MAX: u64 = 16 << 20;
 const STEPS_MIN: u64 = 8;
 
@@ -32,16 +32,16 @@ pub(crate) fn encode(start: u64, offset: u64) -> [u8; MARK_BYTES] {
     out
 }
 
-/// The mark of an open segment.
+/// The high-water mark of an open segment.
 pub(crate) struct HighWater {
-    /// What the trailer said when the segment was opened.
+    /// The mark read from the trailer when the segment was opened.
     found: u64,
-    /// What this process has synced. After a failed sync, `found` may have come from the page cache alone.
+    /// The mark that this process has synced. After a failed fsync, `found` may exist only in the page cache.
     durable: AtomicU64,
 }
 
 impl HighWater {
-    /// The mark in the trailer of the segment that begins at `start` and has so many bytes, if there is a valid one.
+    /// Reads the mark from the trailer of the segment at `start` of size `bytes`. Returns `None` if it is not valid.
     pub(crate) fn read<F: DiskFile>(file: &F, start: u64, bytes: u64) -> io::Result<Option<Self>> {
         let mut mark = [0; MARK_BYTES];
         let is_valid = read_or_lost(file, &mut mark, bytes + OFFSET)?
@@ -56,7 +56,7 @@ impl HighWater {
         self.found
     }
 
-    /// Has `store` make a higher mark durable, if a write that ends at `end` needs one.
+    /// Calls `store` to persist a higher mark if a write ending at `end` would exceed the current one.
     pub(crate) fn raise_to<E>(
         &self,
         end: u64,

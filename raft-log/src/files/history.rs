@@ -1,7 +1,8 @@
-//! The name of a group's history, and the file that says to which history a log belongs.
+//! History ids, and the file that records a log's history. A history is the lineage of logs that descend from one
+//! bootstrap.
 //!
-//! Raft tells entries apart by index and term. That works only among logs that began together: two groups both begin
-//! with term 1. So members compare the ids of their histories before they exchange entries.
+//! Raft identifies entries by index and term, which works only among logs with a common origin: any two groups both
+//! start at term 1. So members compare history ids before they exchange entries.
 //!
 //! Invariant: after a crash the file has its old or its new content. A damaged file is never taken for a missing one.
 
@@ -15,32 +16,32 @@ use crate::files::{self, sealed_text};
 
 pub(crate) const TITLE: &str = "raftmq history, format 1";
 
-/// Among predecessors, stands for the time in which a group had no id.
+/// Sentinel in the predecessor list for the period in which the group had no history id.
 const UNNAMED: u64 = 0;
-/// Among predecessors, stands before the time at which an operator began the history. Earlier releases take both for
-/// the ids of histories that they never meet.
+/// Sentinel in the predecessor list, followed by the time at which an operator started the history. Earlier releases
+/// read both values as ids of unknown histories.
 const BEGUN_AT: u64 = u64::MAX;
-/// Among predecessors, marks a rehearsal.
+/// Sentinel in the predecessor list that marks a test restore (rehearsal).
 const REHEARSAL: u64 = u64::MAX - 1;
-/// A history names so many predecessors. Members of still older ones are refused, but not fenced.
+/// Maximum length of the predecessor list. Members of older histories are rejected, but not fenced.
 const PREDECESSORS_MAX: usize = 32;
 
 /// How a history began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Origin {
-    /// With the first entry of a new group.
+    /// Began with the bootstrap of a new group.
     Founded,
-    /// The log is older than its id: an earlier release or an import wrote it.
+    /// The id was assigned to an existing log, written by an earlier release or an import.
     Upgraded,
-    /// With a forced recovery.
+    /// Began with a forced recovery.
     Recovered,
 }
 
 impl Origin {
     const ALL: [Origin; 3] = [Origin::Founded, Origin::Upgraded, Origin::Recovered];
 
-    /// The word in files and reports.
+    /// Returns the name used in files and reports.
     pub fn word(self) -> &'static str {
         match self {
             Origin::Founded => "founded",
@@ -50,11 +51,11 @@ impl Origin {
     }
 }
 
-/// One history of a group. It is displayed as its id.
+/// One history (log lineage) of a group. Displayed as its id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct History {
-    /// Random, and never zero.
+    /// The history id: random and nonzero.
     pub id: u64,
     /// How the history began.
     pub origin: Origin,
@@ -89,16 +90,16 @@ impl History {
         }
     }
 
-    /// The history of a restore that is only tried. Every other history replaces it.
+    /// Creates the history of a test restore (rehearsal). Every other history supersedes it.
     pub fn rehearsal(random: u64) -> History {
         History { predecessors: vec![REHEARSAL], ..History::successor_of(None, random) }
     }
 
-    /// This history, as a successor of one more. The successor of a rehearsal is a rehearsal.
+    /// Adds `former` to this history's predecessors. The successor of a rehearsal (test restore) is also a rehearsal.
     #[must_use]
     pub fn replacing(self, former: &History) -> History {
         let mut added = former.replaced();
-        // A member that was away may not have learned the id of an upgraded group.
+        // A member that was offline may not have learned the id of an upgraded group.
         added.extend((former.origin == Origin::Upgraded).then_some(UNNAMED));
         added.push(former.id);
         let mut replaced = self.replaced();
@@ -109,8 +110,8 @@ impl History {
         History { generation, ..self }.with(replaced, begun_ms)
     }
 
-    /// This history, with the time at which an operator begins it. Of two that have a predecessor in common and do not
-    /// know each other, the later replaces the earlier.
+    /// Sets the time at which an operator started this history. If two histories share a predecessor and neither lists
+    /// the other, the later one supersedes the earlier.
     #[must_use]
     pub fn begun_at(self, time_ms: i64) -> History {
         let replaced = self.replaced();
@@ -118,7 +119,7 @@ impl History {
     }
 
     fn with(self, mut predecessors: Vec<u64>, begun_ms: Option<i64>) -> History {
-        // The oldest ids are dropped, and never that mark.
+        // Sort the rehearsal sentinel last, so that dropping the oldest ids keeps it.
         predecessors.sort_by_key(|id| *id == REHEARSAL);
         predecessors.extend(begun_ms.into_iter().flat_map(|ms| [BEGUN_AT, ms.cast_unsigned()]));
         predecessors.drain(..predecessors.len().saturating_sub(PREDECESSORS_MAX));
@@ -135,14 +136,14 @@ impl History {
         self.predecessors.contains(&REHEARSAL)
     }
 
-    /// The predecessors without the time.
+    /// Returns the predecessor ids, without the embedded timestamp.
     fn replaced(&self) -> Vec<u64> {
         let mut parts = self.predecessors.splitn(2, |id| *id == BEGUN_AT);
         let before = parts.next().unwrap_or_default();
         before.iter().chain(parts.flatten().skip(1)).copied().collect()
     }
 
-    /// Whether this history replaces `other`, or a history without an id.
+    /// Returns whether this history supersedes `other`. `None` stands for a history without an id.
     pub fn succeeds(&self, other: Option<&History>) -> bool {
         let own = self.replaced();
         let Some(other) = other else { return own.contains(&UNNAMED) };
@@ -157,7 +158,7 @@ impl History {
             || (is_sibling && self.begun_ms() > other.begun_ms())
     }
 
-    /// One word for the file, for other members and for name servers.
+    /// Encodes the history as a single token for the file, peers and name servers.
     pub fn encode(&self) -> String {
         let predecessors = Vec::from_iter(self.predecessors.iter().map(|id| format!("{id:016x}")));
         format!("{self}:{}:{}:{}", self.origin.word(), self.generation, predecessors.join(","))
@@ -184,11 +185,11 @@ impl fmt::Display for History {
     }
 }
 
-/// What a history means for the log beside the file.
+/// How the recorded history relates to the local log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HistoryState {
-    /// A leader has drawn the id. A later leader may still replace it, as it may replace an uncommitted entry.
+    /// A leader has generated the id. A later leader may still replace it, like an uncommitted entry.
     Proposed,
     /// The log belongs to this history.
     Committed,
@@ -200,7 +201,7 @@ impl HistoryState {
     const ALL: [HistoryState; 3] =
         [HistoryState::Proposed, HistoryState::Committed, HistoryState::Fenced];
 
-    /// The word in files and reports.
+    /// Returns the name used in files and reports.
     pub fn word(self) -> &'static str {
         match self {
             HistoryState::Proposed => "proposed",
@@ -210,7 +211,7 @@ impl HistoryState {
     }
 }
 
-/// The content of the file.
+/// The contents of the history file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HistoryRecord {
@@ -218,12 +219,12 @@ pub struct HistoryRecord {
     pub state: HistoryState,
     /// The log's history; that of its successor if the log is fenced.
     pub history: History,
-    /// Members that took part with a program that keeps no id. After their upgrade they have entries and no id.
+    /// Members that ran a release without history ids. After their upgrade they have entries but no id.
     pub unnamed_members: BTreeSet<u64>,
 }
 
 impl HistoryRecord {
-    /// A record that names no members.
+    /// Creates a record with empty `unnamed_members`.
     pub fn new(state: HistoryState, history: History) -> HistoryRecord {
         HistoryRecord { state, history, unnamed_members: BTreeSet::new() }
     }
@@ -246,7 +247,7 @@ impl HistoryRecord {
     }
 }
 
-/// The file in a log's directory. Its calls block on the disk, and are for whoever has the log open.
+/// The history file in a log's directory. Its methods do blocking I/O, and the caller must have the log open.
 #[derive(Clone)]
 pub struct HistoryFile<D: Disk> {
     disk: D,
@@ -254,7 +255,7 @@ pub struct HistoryFile<D: Disk> {
 }
 
 impl<D: Disk> HistoryFile<D> {
-    /// The file of the log in `dir`.
+    /// Returns a handle to the history file in `dir`.
     pub fn new(disk: D, dir: &Path) -> Self {
         HistoryFile { disk, dir: dir.to_owned() }
     }
@@ -262,7 +263,7 @@ impl<D: Disk> HistoryFile<D> {
     /// The record; none while the log's history has no id.
     ///
     /// # Errors
-    /// When the file is damaged. Without it, a fenced member would take part again.
+    /// When the file is corrupt. Ignoring it would let a fenced member rejoin.
     pub fn load(&self) -> Result<Option<HistoryRecord>, LogError> {
         let advice = "the history cannot be read; start this member with an empty directory";
         files::load_sealed(&self.disk, &self.dir, files::HISTORY, HistoryRecord::decode, advice)
@@ -271,7 +272,7 @@ impl<D: Disk> HistoryFile<D> {
     /// Replaces the record; durable on return.
     ///
     /// # Errors
-    /// Of the disk; fatal, except `NoSpace`.
+    /// When disk I/O fails. All errors are fatal, except `NoSpace`.
     pub fn store(&self, record: &HistoryRecord) -> Result<(), LogError> {
         files::store_sealed(&self.disk, &self.dir, files::HISTORY, &record.encode())
     }

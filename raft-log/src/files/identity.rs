@@ -34,7 +34,7 @@ impl Identity {
         }
     }
 
-    /// Text, because operators look here when two directories got mixed up.
+    /// Encodes the identity as text, so that operators can read it when directories get mixed up.
     pub(crate) fn encode(&self) -> String {
         let voters: Vec<String> = self.voters.iter().map(u64::to_string).collect();
         let lines = format!(
@@ -61,7 +61,8 @@ impl Identity {
         Some(Self { cluster, group, member, segment_bytes, voters })
     }
 
-    /// Refuses a directory that was created for somebody else. The voters may have changed since.
+    /// Rejects a directory created for a different member or segment size. Voters are not compared, since they may
+    /// change.
     pub(crate) fn check(&self, options: &LogOptions, dir: &Path) -> Result<(), LogError> {
         let pairs = [
             ("cluster", self.cluster.clone(), options.cluster.clone()),

@@ -1,13 +1,12 @@
-//! From raft index to position and term without reading entries: in memory for segments that are being written, in
-//! a file of fixed-size records for sealed ones.
+//! Maps a Raft index to position and term without reading entries: in memory for unsealed segments, in a file of
+//! fixed-size records for sealed ones.
 //!
 //! Invariants:
-//! - An index file is written only after its segment, and the first entry behind the segment, are durable. It is
-//!   removed durably before anything in its segment is taken back. So an index file is a witness that every entry
-//!   it names was durable.
-//! - An index file is derived. A damaged one is made again from its segment, whose chain of checksums then has to
-//!   be whole.
-//! - Terms are answered from memory, because raft asks for them on a task that must not wait for the disk.
+//! - An index file is written only after its segment and the next segment's first entry are durable. It is durably
+//!   removed before its segment is truncated. So an index file proves that every entry in it was durable.
+//! - An index file is derived data. A corrupt one is rebuilt from its segment, whose checksum chain must then be
+//!   intact.
+//! - Terms are served from memory, because Raft looks them up on a task that must not block on the disk.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +25,7 @@ pub(crate) const RECORD_BYTES: usize = 24;
 /// Records encoded at a time when the file is written.
 const RECORDS_PER_WRITE: usize = 16 * 1024;
 
-/// Where one entry is.
+/// The location, header checksum and term of one entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexRecord {
     /// Offset of the entry's header in its segment.
@@ -106,8 +105,8 @@ pub(crate) fn decode_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
     })
 }
 
-/// As [`decode_record`], also if one bit has flipped. In so few bytes, two valid records differ in at least six bits.
-/// So the member goes on with the file until its next start writes the index anew.
+/// Like [`decode_record`], but corrects a single flipped bit. At this length, two valid records differ in at least six
+/// bits. The member can then keep using the file until the next startup rebuilds it.
 fn correct_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
     let stored: &[u8; RECORD_BYTES] = bytes.first_chunk()?;
     let flipped = |bit: usize| {
@@ -120,10 +119,10 @@ fn correct_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
 
 /// A segment's index.
 pub(crate) enum SegmentIndex<D: Disk> {
-    /// Of a segment that may still change.
+    /// The in-memory index of a segment that may still change.
     Memory(Vec<IndexRecord>),
-    /// Of a sealed segment. Shared, so that nobody has to keep the table locked while the disk is asked for
-    /// records.
+    /// The index file of a sealed segment. Shared, so that records can be read from disk without holding the table
+    /// lock.
     Sealed(Arc<SealedIndex<D>>),
 }
 
@@ -133,12 +132,12 @@ pub(crate) struct SealedIndex<D: Disk> {
     map: <D::File as DiskFile>::Map,
 }
 
-/// The terms of a segment's entries: each with the number of the first entry that has it, ascending.
+/// The run-length encoded terms of a segment: ascending pairs of the first entry's ordinal and its term.
 #[derive(Debug, Default)]
 struct TermRuns(Vec<(u64, u64)>);
 
 impl TermRuns {
-    /// The next entry, the `nth` of its segment, has this term.
+    /// Records the term of the segment's `nth` entry.
     fn push(&mut self, nth: u64, term: u64) {
         if self.0.last().is_none_or(|(_, last)| *last != term) {
             self.0.push((nth, term));
@@ -163,7 +162,7 @@ impl<D: Disk> SegmentIndex<D> {
         matches!(self, Self::Sealed(_))
     }
 
-    /// The `nth` record, none beyond the end or when the stored record does not check.
+    /// Returns the `nth` record, or `None` if it is out of range or corrupt.
     pub(crate) fn get(&self, nth: u64) -> Option<IndexRecord> {
         match self {
             Self::Memory(records) => records.get(usize::try_from(nth).ok()?).copied(),
@@ -181,7 +180,7 @@ impl<D: Disk> SegmentIndex<D> {
         }
     }
 
-    /// The term of the `nth` entry, none beyond the end. Never asks the disk.
+    /// Returns the term of the `nth` entry, or `None` if it is out of range. Does no disk I/O.
     pub(crate) fn term(&self, nth: u64) -> Option<u64> {
         match self {
             Self::Memory(records) => records.get(usize::try_from(nth).ok()?).map(|held| held.term),
@@ -189,7 +188,7 @@ impl<D: Disk> SegmentIndex<D> {
         }
     }
 
-    /// The first `count` records, as a vector to go on with.
+    /// Copies the first `count` records into a vector that can be appended to.
     pub(crate) fn to_memory(&self, count: u64) -> Option<Vec<IndexRecord>> {
         (0..count).map(|nth| self.get(nth)).collect()
     }
@@ -203,7 +202,7 @@ impl<D: Disk> SealedIndex<D> {
         }
         let at = HEADER_BYTES as u64 + nth * RECORD_BYTES as u64;
         let decode = |bytes: &[u8]| correct_record(self.header.base_index + nth, bytes);
-        // A file that is gone is as good as damaged.
+        // Treat a missing file as corrupt.
         self.map.try_with(at..at + RECORD_BYTES as u64, decode).ok().flatten()
     }
 
@@ -213,8 +212,8 @@ impl<D: Disk> SealedIndex<D> {
             let (records, _) = bytes.as_chunks::<RECORD_BYTES>();
             let intact =
                 |nth: usize| decode_record(self.header.base_index + nth as u64, &records[nth]);
-            // To check each record on the way would cost more than to read a small entry. Two neighbours prove the
-            // result.
+            // Verifying every record during the search would cost more than reading a small entry. Verifying the result
+            // and its successor is enough.
             let count = records.partition_point(|record| be32(record, 0) <= offset);
             let found = count.checked_sub(1).and_then(intact);
             if found.is_some() && (count == records.len() || intact(count).is_some()) {
@@ -282,7 +281,7 @@ impl<D: Disk> SealedIndex<D> {
         if expected != Some(bytes) || header.segment != segment || header.count == 0 {
             return Ok(None);
         }
-        // Through the file first: a bad sector under a map is a signal.
+        // Verify with read calls first: a bad sector read through a map raises SIGBUS.
         let mut buffer = vec![0; RECORDS_PER_WRITE * RECORD_BYTES];
         let (mut at, mut index) = (HEADER_BYTES as u64, header.base_index);
         let mut terms = TermRuns::default();

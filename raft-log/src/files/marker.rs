@@ -1,8 +1,8 @@
-//! The marker of an installation: a small file that says that a snapshot is replacing the log.
+//! The install marker: a small file that records that a snapshot is replacing the log.
 //!
-//! Invariant: the marker is the moment of change. Before it is durable, a crash leaves the old log. From then on,
-//! opening the log carries the installation through before looking at anything else. The marker goes when the
-//! new log is whole, and every step until then can be repeated.
+//! Invariant: the marker is the commit point. A crash before it is durable leaves the old log. After that, opening the
+//! log first completes the installation. The marker is removed once the new log is complete, and every step until then
+//! is idempotent.
 
 use std::path::Path;
 
@@ -33,8 +33,8 @@ pub(crate) fn decode_marker(bytes: &[u8]) -> Option<u64> {
     sound.then(|| be64(marker, 8))
 }
 
-/// Replaces whatever log there is by an empty one that begins behind the snapshot at `position`, with the segment that
-/// `create` gives once the old ones are gone.
+/// Replaces the log with an empty one that starts after the snapshot at `position`. Calls `create` for the new segment
+/// once the old ones are removed.
 pub(crate) fn carry_out<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -57,7 +57,7 @@ pub(crate) fn carry_out<D: Disk>(
             disk.remove(&path).during("remove", &path)?;
         }
     }
-    // The names must be gone before one of them is used again.
+    // The removals must be durable before a file name is reused.
     files::sync_dir(disk, dir)?;
     let segment = create()?;
     let old = hard_state.durable();

@@ -1,4 +1,4 @@
-//! The members of a group, and the file that names them once they have changed.
+//! Group membership, and the file that stores it after the first membership change.
 //!
 //! Invariant: the file holds only a membership that the group has committed. It is the same on all members that know
 //! that membership.
@@ -16,11 +16,11 @@ pub(crate) const TITLE: &str = "raftmq members, format 1";
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct GroupMembers {
-    /// Zero for the first members. Each step of a change adds one.
+    /// Zero for the initial membership. Each step of a membership change adds one.
     pub version: u64,
     /// Elections and commits need a majority of these members.
     pub voters: BTreeSet<u64>,
-    /// During joint consensus they also need a majority of these, the voters from before the change. Otherwise empty.
+    /// The old voters during joint consensus, of which a majority is also required. Otherwise empty.
     pub outgoing: BTreeSet<u64>,
     /// The voters at the end of the change. Those that do not vote yet are learners.
     pub goal: BTreeSet<u64>,
@@ -31,7 +31,7 @@ pub struct GroupMembers {
 }
 
 impl GroupMembers {
-    /// The first members of a group.
+    /// Creates the initial membership of a group.
     pub fn first(voters: BTreeSet<u64>, addresses: BTreeMap<u64, String>) -> GroupMembers {
         GroupMembers { goal: voters.clone(), voters, addresses, ..GroupMembers::default() }
     }
@@ -52,7 +52,7 @@ impl GroupMembers {
         self.votes(id) || self.goal.contains(&id) || self.standbys.contains(&id)
     }
 
-    /// Whether the member follows without a vote, and is not about to get one.
+    /// Returns whether the member is a non-voting replica that is not being promoted.
     pub fn is_standby(&self, id: u64) -> bool {
         self.standbys.contains(&id) && !self.votes(id)
     }
@@ -62,7 +62,7 @@ impl GroupMembers {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
-    /// Whether this was a member and is none any more.
+    /// Returns whether `id` is a former member.
     pub fn has_removed(&self, id: u64) -> bool {
         self.version > 0 && !self.is_member(id) && self.addresses.contains_key(&id)
     }
@@ -72,7 +72,7 @@ impl GroupMembers {
         !self.outgoing.is_empty()
     }
 
-    /// Whether a change has begun and not ended.
+    /// Returns whether a membership change is in progress.
     pub fn is_changing(&self) -> bool {
         self.is_joint() || self.goal != self.voters
     }
@@ -82,7 +82,7 @@ impl GroupMembers {
         std::iter::once(&self.voters).chain(self.is_joint().then_some(&self.outgoing))
     }
 
-    /// Whether the members that `counts` accepts can elect a leader and commit entries.
+    /// Returns whether the members for which `counts` is true form a quorum.
     pub fn is_quorum(&self, counts: impl Fn(u64) -> bool) -> bool {
         self.electorates().all(|voters| GroupMembers::is_majority(voters, &counts))
     }
@@ -92,7 +92,7 @@ impl GroupMembers {
         voters.iter().filter(|id| counts(**id)).count() * 2 > voters.len()
     }
 
-    /// The text for the file, for an entry and for other members. An address must have no white space.
+    /// Encodes the membership as text for the file, log entries and peers. Addresses must not contain whitespace.
     pub fn encode(&self) -> String {
         let list = |ids: &BTreeSet<u64>| Vec::from_iter(ids.iter().map(u64::to_string)).join(",");
         let [voters, outgoing, goal] = [&self.voters, &self.outgoing, &self.goal].map(list);
@@ -101,7 +101,7 @@ impl GroupMembers {
         let mut lines = format!(
             "version={version}\nvoters={voters}\noutgoing={outgoing}\ngoal={goal}\naddresses={addresses}\n"
         );
-        // Tools of earlier releases read up to here.
+        // Tools of earlier releases read only the fields above.
         if !self.standbys.is_empty() {
             lines += &format!("standbys={}\n", list(&self.standbys));
         }
@@ -134,7 +134,7 @@ impl GroupMembers {
     }
 }
 
-/// The file in a log's directory. Its calls block on the disk, and are for whoever has the log open.
+/// The membership file in a log's directory. Its methods do blocking I/O, and the caller must have the log open.
 #[derive(Clone)]
 pub struct MembersFile<D: Disk> {
     disk: D,
@@ -142,15 +142,15 @@ pub struct MembersFile<D: Disk> {
 }
 
 impl<D: Disk> MembersFile<D> {
-    /// The file of the log in `dir`.
+    /// Returns a handle to the membership file in `dir`.
     pub fn new(disk: D, dir: &Path) -> Self {
         MembersFile { disk, dir: dir.to_owned() }
     }
 
-    /// The membership; none while the group has its first members.
+    /// Returns the stored membership, or `None` if the initial membership has never changed.
     ///
     /// # Errors
-    /// When the file is damaged. A member that went back to the first members could found a second group.
+    /// When the file is corrupt. Falling back to the initial membership could bootstrap a second group.
     pub fn read(&self) -> Result<Option<GroupMembers>, LogError> {
         let advice = "the list of members cannot be read; copy this file from the group's leader";
         files::load_sealed(&self.disk, &self.dir, files::MEMBERS, GroupMembers::decode, advice)
@@ -159,7 +159,7 @@ impl<D: Disk> MembersFile<D> {
     /// Replaces the membership; durable on return.
     ///
     /// # Errors
-    /// Of the disk; fatal, except `NoSpace`.
+    /// When disk I/O fails. All errors are fatal, except `NoSpace`.
     pub fn write(&self, membership: &GroupMembers) -> Result<(), LogError> {
         files::store_sealed(&self.disk, &self.dir, files::MEMBERS, &membership.encode())
     }

@@ -1,4 +1,4 @@
-//! The files of a log's directory: their names, how a small one is replaced, and a module for each kind.
+//! The files of a log's directory: naming, atomic replacement, and one module per kind of file.
 //!
 //! Invariant: after a crash, a file written by [`replace`] has its old or its new content, never a mixture. Once
 //! the call has returned, the file has the new content.
@@ -43,7 +43,7 @@ const TEMPORARY: &str = ".tmp";
 const INDEX: &str = ".index";
 const SNAPSHOT: &str = ".snapshot";
 
-/// What a name in the directory stands for; the number is a segment's first position.
+/// The kind of a file, derived from its name. The number is a segment's start position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FileKind {
     Segment(u64),
@@ -84,7 +84,7 @@ pub(crate) fn snapshot_path(dir: &Path, position: u64) -> PathBuf {
     dir.join(format!("{position:020}{SNAPSHOT}"))
 }
 
-/// The file of a removed segment while it waits to be used again.
+/// Returns the path of a removed segment's file that is kept for recycling.
 pub(crate) fn spare_path(dir: &Path, start: u64) -> PathBuf {
     dir.join(format!("{start:020}.spare{TEMPORARY}"))
 }
@@ -107,7 +107,7 @@ pub(crate) fn replace<D: Disk>(
     remove_if_exists(disk, &temporary)?;
     let file = disk.create(&temporary).during("create", &temporary)?;
     if let Err(error) = fill(&file).during("write", &temporary) {
-        // On a full disk, everything else needs the room that this part of a file takes.
+        // Remove the partial file: on a full disk, other writes need its space.
         drop(file);
         remove_if_exists(disk, &temporary)?;
         return Err(error);
@@ -144,7 +144,7 @@ pub(crate) fn read_all<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>, LogErr
     Ok(content)
 }
 
-/// [`read_all`] of a file that may be lost; none when the disk cannot read it.
+/// Like [`read_all`], but returns `None` if the disk cannot read the file.
 pub(crate) fn read_if_readable<D: Disk>(
     disk: &D,
     path: &Path,
@@ -167,7 +167,7 @@ pub(crate) fn load_sealed<D: Disk, T>(
     if !exists(disk, &path)? {
         return Ok(None);
     }
-    // The last process may have ended between the rename and this sync.
+    // The previous process may have crashed between the rename and the directory sync.
     sync_dir(disk, dir)?;
     let content = read_if_readable(disk, &path)?.unwrap_or_default();
     decode(&content).map(Some).ok_or_else(|| LogError::corrupt(&path, 0, advice))
@@ -195,7 +195,7 @@ pub(crate) fn remove_if_exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, L
         return Ok(false);
     }
     match disk.remove(path) {
-        // Another thread was faster, as happens with the reserve when the disk fills.
+        // Another thread removed the file first, as happens with the reserve file on a full disk.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
         removed => removed.during("remove", path).map(|()| true),
     }

@@ -1,12 +1,11 @@
-//! Notes of pages that an earlier process could not read under a map, and ended by.
+//! Notes about unreadable mapped pages that made an earlier process exit.
 //!
-//! The last act of that process was to add a line to a file `unreadable`, beside the file that it was reading (see
-//! `disk::bus_error`). Whoever uses the directory next checks these pages before anybody reads them. In a log, a
-//! page that cannot be read is damage like any other.
+//! Before exiting, that process appended a line to the note file `unreadable`, next to the file that it was reading
+//! (see `disk::bus_error`). The next process checks these pages before serving reads. In a log, an unreadable page is
+//! treated like any other corruption.
 //!
-//! Invariants: a note is a hint, never a fact. The page that it names is read before anything follows from the
-//! note, and a line that makes no sense is passed over. The note is removed, durably, once nothing that it names is
-//! damaged.
+//! Invariants: a note is only a hint. Each listed page is read before any action is taken, and malformed lines are
+//! skipped. The note is durably removed once no listed page is corrupt.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,10 +14,10 @@ use crate::disk::{Disk, DiskFile, LINE_TITLE, NOTE, is_unreadable};
 use crate::error::{IoContext, LogError};
 use crate::files;
 
-/// A note is read up to here: one process adds one line.
+/// Maximum bytes read from a note file. Each process adds only one line.
 const NOTE_BYTES_MAX: u64 = 64 * 1024;
 
-/// A place that could not be read.
+/// A file range that an earlier process could not read.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NotedPage {
     pub(crate) file: String,
@@ -37,7 +36,7 @@ impl NotedPage {
     }
 }
 
-/// All whole lines that make sense.
+/// Parses all complete, well-formed lines.
 fn parse(note: &[u8]) -> BTreeSet<NotedPage> {
     let lines = note.split_inclusive(|byte| *byte == b'\n');
     let whole = lines.filter_map(|line| str::from_utf8(line.strip_suffix(b"\n")?).ok());
@@ -48,7 +47,7 @@ fn note_path(dir: &Path) -> std::path::PathBuf {
     dir.join(NOTE.to_string_lossy().as_ref())
 }
 
-/// What is noted of a directory's files, on whichever disk they lie; none where there is no note.
+/// Loads the pages noted as unreadable in all of the log's directories. Returns `None` if there is no note file.
 pub(crate) fn load<D: Disk>(disk: &D, dir: &Path) -> Result<Option<BTreeSet<NotedPage>>, LogError> {
     let mut noted = load_one(disk, dir)?;
     for further in disk.further_directories(dir) {
@@ -81,11 +80,11 @@ pub(crate) fn forget<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     files::remove_durably(disk, dir, &note_path(dir))
 }
 
-/// Removes files that an earlier process could not read all of: for a directory of files that are made
-/// again when they are missing.
+/// Removes files in which an earlier process found an unreadable page. For directories whose files are rebuilt when
+/// missing.
 ///
 /// # Errors
-/// Of the disk.
+/// When disk I/O fails.
 pub fn remove_unreadable_files<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     let Some(noted) = load(disk, dir)? else { return Ok(()) };
     for page in noted {
@@ -106,7 +105,7 @@ fn is_lost<D: Disk>(disk: &D, path: &Path, page: &NotedPage) -> Result<bool, Log
     let end = file.len().during("measure", path)?.min(page.offset + page.bytes);
     let bytes = end.saturating_sub(page.offset);
     if bytes == 0 {
-        // A loss of power took it before it was durable; whoever opens the file sees that it is too short.
+        // The page was lost in a power failure before it was durable. Opening the file detects that it is too short.
         return Ok(false);
     }
     let mut content = vec![0; usize::try_from(bytes).expect("a page is small")];
@@ -131,11 +130,11 @@ mod tests {
         let note = b"\npage 1 4096 4096 00000000000000000000\n\npage 1 0 16384 0-9.extent\n";
         let both = [page("0-9.extent", 0, 16384), page("00000000000000000000", 4096, 4096)];
         assert_eq!(parse(note), both.into());
-        // Cut at any byte, it says less and nothing else.
+        // A note truncated at any byte yields a subset of its pages.
         for cut in 0..note.len() {
             let left = parse(&note[..cut]);
             assert!(left.iter().all(|page| both_holds(note, page)), "{cut} bytes: {left:?}");
-            // What is written behind a torn line is read.
+            // A line appended after a torn line is still read.
             let mut torn = note[..cut].to_vec();
             torn.extend_from_slice(b"\npage 1 8192 4096 behind\n");
             assert!(parse(&torn).contains(&page("behind", 8192, 4096)), "{cut} bytes");

@@ -1,16 +1,16 @@
-//! Reading and writing a segment by whole pages, past the page cache.
+//! Whole-page reads and writes of a segment, with direct I/O.
 //!
-//! A page with a bad sector cannot be read, and so no part of it can be written: the rest would have to be read
-//! first. When the whole page is written, it is sound again.
+//! A page with a bad sector cannot be partly written, because the rest would have to be read first. Writing the whole
+//! page makes it readable again.
 //!
-//! Invariant: a page is written with what stands around the new bytes. Where that cannot be read, the caller has
-//! said what stands there, or has taken into account that zeros take its place.
+//! Invariant: a page write preserves the bytes around the new data. If they are unreadable, the caller either supplies
+//! them or accepts that they become zeros.
 
 use crate::disk::{Disk, DiskFile, PAGE_BYTES, Pages, page_begin, read_or_lost};
 use crate::error::{IoContext, LogError};
 use crate::files::segment::Segment;
 
-/// Bytes `from..to` as the medium has them.
+/// Reads bytes `from..to`, bypassing the page cache.
 pub(crate) fn read<D: Disk>(segment: &Segment<D>, from: u64, to: u64) -> std::io::Result<Vec<u8>> {
     let (begin, end) = (page_begin(from), to.next_multiple_of(PAGE_BYTES));
     let mut pages = Pages::zeroed(usize::try_from(end - begin).map_err(std::io::Error::other)?);
@@ -18,18 +18,18 @@ pub(crate) fn read<D: Disk>(segment: &Segment<D>, from: u64, to: u64) -> std::io
     Ok(pages.into_part((from - begin) as usize..(to - begin) as usize))
 }
 
-/// Bytes of a segment on their way to it, with what its first and its last page hold around them.
+/// A pending write to a segment, extended to whole pages with the existing surrounding bytes.
 pub(crate) struct Patchwork {
     begin: u64,
     pages: Pages,
-    /// What precedes the bytes in their first page cannot be read, and is zeros now.
+    /// Whether the first page's bytes before the new data were unreadable and are now zeros.
     pub(crate) lost_before: bool,
-    /// What follows them in their last page cannot be read, and is zeros now.
+    /// Whether the last page's bytes after the new data were unreadable and are now zeros.
     pub(crate) lost_behind: bool,
 }
 
 impl Patchwork {
-    /// For bytes at an offset of a segment.
+    /// Prepares a write of `bytes` at `offset`, reading the rest of the first and last page.
     pub(crate) fn around<D: Disk>(
         segment: &Segment<D>,
         offset: u64,
@@ -56,30 +56,30 @@ impl Patchwork {
         Ok(Self { begin, pages, lost_before, lost_behind })
     }
 
-    /// What precedes the bytes in their first page is this.
+    /// Sets the bytes that precede the new data in the first page.
     pub(crate) fn put_before(&mut self, bytes: &[u8]) {
         self.pages.bytes()[..bytes.len()].copy_from_slice(bytes);
     }
 
-    /// What follows them in their last page is this.
+    /// Sets the bytes that follow the new data in the last page.
     pub(crate) fn put_behind(&mut self, bytes: &[u8]) {
-        // Of a page that was dropped nothing follows.
+        // Nothing to set if the page was dropped.
         let Some(begin) = self.pages.len().checked_sub(bytes.len()) else { return };
         self.pages.bytes()[begin..].copy_from_slice(bytes);
     }
 
-    /// The first page is not written.
+    /// Excludes the first page from the write.
     pub(crate) fn drop_first_page(&mut self) {
         self.begin += PAGE_BYTES;
         self.pages.drop_first();
     }
 
-    /// The last page is not written.
+    /// Excludes the last page from the write.
     pub(crate) fn drop_last_page(&mut self) {
         self.pages.drop_last();
     }
 
-    /// Not durable before the segment is synced.
+    /// Writes the pages. They are not durable until the segment is synced.
     pub(crate) fn write<D: Disk>(mut self, segment: &Segment<D>) -> Result<(), LogError> {
         if self.pages.len() == 0 {
             return Ok(());

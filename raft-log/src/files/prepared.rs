@@ -1,15 +1,15 @@
-//! How far a segment is prepared for entries, and who may write where.
+//! Tracks how far a segment is preallocated ("prepared"), and keeps preallocation and appends from overlapping.
 //!
-//! Invariant: preparation never touches a range that the appender has claimed, and the appender never writes into a
-//! range that is being prepared.
+//! Invariant: preallocation never touches a range that the appender has claimed, and the appender never writes to a
+//! range that is being preallocated.
 
 use std::ops::Range;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-/// What is done to a part of a segment before entries are written there.
+/// How a segment range is preallocated before entries are written to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Preparation {
-    /// The file system sets blocks aside, so that entries find room. No data is written.
+    /// Reserves blocks in the file system so that entries will fit. Writes no data.
     Allocate,
     /// Zeros are written, so that a later sync need not change the file's metadata.
     Fill,
@@ -19,7 +19,7 @@ pub(crate) enum Preparation {
 struct Marks {
     allocated_to: u64,
     filled_to: u64,
-    /// The range that is being prepared.
+    /// The range currently being preallocated.
     busy: Option<Range<u64>>,
 }
 
@@ -39,14 +39,14 @@ impl Marks {
     }
 }
 
-/// The prepared part of one segment. One thread prepares, and another one appends.
+/// The preallocation state of one segment. One thread preallocates while another appends.
 pub(crate) struct Prepared {
     marks: Mutex<Marks>,
     step_ended: Condvar,
 }
 
 impl Prepared {
-    /// For a segment that has data up to this offset, and nothing prepared behind it.
+    /// Creates the state for a segment with data up to `data_end` and nothing preallocated after it.
     pub(crate) fn new(data_end: u64) -> Self {
         let marks = Marks { allocated_to: data_end, filled_to: data_end, busy: None };
         Self { marks: Mutex::new(marks), step_ended: Condvar::new() }
@@ -56,12 +56,12 @@ impl Prepared {
         self.marks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The offset up to which the segment is written, or prepared in this way.
+    /// Returns the offset up to which the segment is written, or preallocated in the given mode.
     pub(crate) fn end_of(&self, preparation: Preparation) -> u64 {
         self.marks().end_of(preparation)
     }
 
-    /// Nothing behind `offset` counts as prepared any more. No entry may lie there.
+    /// Marks everything from `offset` on as not preallocated. That range must hold no entries.
     pub(crate) fn forget_from(&self, offset: u64) {
         let mut marks = self.marks();
         marks.allocated_to = marks.allocated_to.min(offset);
@@ -77,7 +77,7 @@ impl Prepared {
         marks.unwrap_or_else(PoisonError::into_inner).advance(Preparation::Fill, range.end);
     }
 
-    /// Calls `prepare` with the range below `to` that is neither prepared in this way nor claimed, if there is one.
+    /// Calls `prepare` with the range below `to` that is neither preallocated in the given mode nor claimed, if any.
     pub(crate) fn extend<E>(
         &self,
         preparation: Preparation,

@@ -1,8 +1,8 @@
 //! The reserve: a file that holds room on the disk for what must be written even when the disk is full.
 //!
-//! Entries that were accepted, a segment for them, snapshots and standings cannot wait until somebody has deleted
-//! something: on a full disk they are what lets the log drop its oldest segments. Whoever finds the disk full
-//! removes the reserve and tries again.
+//! Accepted entries, their segment, snapshots and the recovery stage cannot wait for space to be freed: on a full disk,
+//! the log needs them to drop its oldest segments. A writer that finds the disk full removes the reserve file and
+//! retries.
 
 use std::path::Path;
 
@@ -10,7 +10,8 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::files;
 
-/// Removes the reserve, durably: a file system may keep the blocks until then. False when there is none.
+/// Removes the reserve file durably, since a file system may hold its blocks until then. Returns false if there is
+/// none.
 pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError> {
     let there = files::remove_if_exists(disk, &dir.join(files::RESERVE))?;
     if there {
@@ -20,7 +21,7 @@ pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError> {
     Ok(there)
 }
 
-/// Writes what must be written. If there is no room, gives up the reserve and writes again.
+/// Runs an essential write. If the disk is full, removes the reserve file and retries.
 pub(crate) fn with_reserve<D: Disk, T>(
     disk: &D,
     dir: &Path,
@@ -43,7 +44,7 @@ mod tests {
         let (disk, dir) = (SimDisk::new(), Path::new("/"));
         let race = || {
             for _ in 0..20_000 {
-                // The other thread may have made it.
+                // The other thread may already have created the file.
                 drop(disk.create(&dir.join(files::RESERVE)));
                 give_up(&disk, dir).unwrap();
             }

@@ -2,28 +2,27 @@
 //!
 //! Invariant: a text of which a bit has changed is not accepted.
 
-/// The text of a file with these lines, each with its end.
+/// Returns the file text: the title, the newline-terminated `lines`, and a checksum.
 pub(crate) fn seal(title: &str, lines: &str) -> String {
     let body = format!("{title}\n{lines}");
     let crc = crc32fast::hash(body.as_bytes());
     format!("{body}crc32={crc:08x}\n")
 }
 
-/// The lines behind the title; none when the checksum or the title is another.
+/// Returns the fields after the title, or `None` if the checksum or title does not match.
 pub(crate) fn open<'a>(title: &str, text: &'a str) -> Option<Fields<'a>> {
     let mut lines = body(text)?.lines();
     (lines.next()? == title).then_some(Fields { lines })
 }
 
-/// All but the checksum; none when it is another.
+/// Returns the text without its checksum line, or `None` if the checksum does not match.
 fn body(text: &str) -> Option<&str> {
     let (body, sum) = text.split_at(text.rfind("crc32=")?);
     let crc = u32::from_str_radix(sum.strip_prefix("crc32=")?.strip_suffix('\n')?, 16).ok()?;
     (crc32fast::hash(body.as_bytes()) == crc).then_some(body)
 }
 
-/// The format in the title of a whole text that a newer program wrote; `title` ends with the newest
-/// format that this one knows.
+/// Returns the format version in the title of an intact text, if it is newer than the version at the end of `title`.
 pub(crate) fn newer(title: &str, text: &str) -> Option<u32> {
     let (kind, known) = title.rsplit_once(' ')?;
     let (found_kind, found) = text.lines().next()?.rsplit_once(' ')?;

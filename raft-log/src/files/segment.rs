@@ -1,12 +1,11 @@
-//! One segment file: a fixed stretch of the log, and behind it the trailer, a block that remembers how far the log
-//! was durable.
+//! One segment file: a fixed-size range of the log, followed by a trailer block. The trailer's sync marker ("witness")
+//! records how far the log was durable.
 //!
 //! Invariants:
-//! - Bytes behind the log's tail are zeros, or what an earlier use of the file left there (see [`high_water`]).
-//! - A byte has one writer at a time: preparing and appending claim their ranges.
-//! - Published bytes never change while somebody may hold a slice of them.
-//! - The witness that is written before a sync speaks only of earlier syncs that have finished, so it never claims
-//!   more than was durable.
+//! - Bytes after the log's tail are zeros, or stale data in a recycled file (see [`high_water`]).
+//! - Each byte has one writer at a time: preallocation and appends claim their ranges.
+//! - Published bytes never change while a reader may hold a slice of them.
+//! - A sync marker covers only fsyncs that completed before it was written, so it never claims more than was durable.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -27,20 +26,20 @@ const MAGIC: u32 = 0x524d_5157; // "RMQW"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 36 };
 const WITNESS_BYTES: usize = 40;
-/// The block behind a segment's entries.
+/// Size of the trailer block after a segment's entries.
 pub(crate) const TRAILER_BYTES: u64 = 4096;
-/// Two slots in different sectors of that block, so that a torn write spares one of them.
+/// Offsets of the two sync marker slots in the trailer. They are in different sectors, so one survives a torn write.
 pub(crate) const WITNESS_OFFSETS: [u64; 2] = [0, 2048];
-/// Copying and clearing go in steps of this many bytes: the disk is busy for a fraction of a
-/// millisecond with each, and no sync of the tail waits longer for it.
+/// Chunk size for copying and clearing. Each chunk takes a fraction of a millisecond, which bounds the delay for an
+/// fsync of the tail.
 const STEP_BYTES: u64 = 256 * 1024;
 
-/// How far the log was durable at some time in the past.
+/// A sync marker (witness): a record of how far the log was durable at some earlier time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, PartialOrd, Ord)]
 pub(crate) struct Witness {
     /// End of the last durable entry.
     pub(crate) position: u64,
-    /// Its index.
+    /// Index of the last durable entry.
     pub(crate) index: u64,
 }
 
@@ -61,7 +60,7 @@ pub(crate) fn decode_witness(bytes: &[u8]) -> Option<(u64, Witness)> {
     Some((be64(slot, 8), Witness { position: be64(slot, 16), index: be64(slot, 24) }))
 }
 
-/// Stands for a reader of a segment. As long as it exists, the segment's published bytes do not change.
+/// A read guard for a segment. The segment's published bytes do not change while it exists.
 pub(crate) struct Reading {
     _readers: Arc<()>,
 }
@@ -81,7 +80,7 @@ pub(crate) struct Segment<D: Disk> {
     witness_sequence: AtomicU64,
     /// The trailer was found unreadable.
     pub(crate) trailer_lost: bool,
-    /// Only a file that had an earlier use has one.
+    /// The high-water mark; present only in recycled files.
     high_water: Option<HighWater>,
 }
 
@@ -91,7 +90,7 @@ impl<D: Disk> Segment<D> {
         let path = files::segment_path(dir, start);
         let file = disk.create(&path).during("create", &path)?;
         if let Err(error) = Self::lay_out(&file, bytes).during("extend", &path) {
-            // A full disk has room again some time: the next attempt must find the name free.
+            // Remove the file so that a retry can create it once the disk has free space.
             files::remove_if_exists(disk, &path)?;
             return Err(error);
         }
@@ -119,7 +118,7 @@ impl<D: Disk> Segment<D> {
         Ok(file)
     }
 
-    /// Gives a provided file its name; durable on return.
+    /// Renames a precreated segment file to its final name; durable on return.
     pub(crate) fn place(
         disk: &D,
         dir: &Path,
@@ -134,8 +133,7 @@ impl<D: Disk> Segment<D> {
         Self::around(file, path, start, bytes, 0, Slots::default())
     }
 
-    /// Makes the file at `spare`, which held an earlier segment, the one that begins at `start`; its name is durable on
-    /// return.
+    /// Recycles the old segment file at `spare` as the segment that begins at `start`. The rename is durable on return.
     pub(crate) fn reuse(
         disk: &D,
         dir: &Path,
@@ -174,7 +172,7 @@ impl<D: Disk> Segment<D> {
         Ok(Self { high_water, ..Self::around(file, path, start, bytes, bytes, slots)? })
     }
 
-    /// A copy of the first `keep` bytes of `self` under the same name, zeros behind them.
+    /// Atomically replaces the file with a copy of its first `keep` bytes, followed by zeros.
     pub(crate) fn replace_by_prefix(
         &self,
         disk: &D,
@@ -223,49 +221,49 @@ impl<D: Disk> Segment<D> {
         })
     }
 
-    /// Position behind the last byte.
+    /// Returns the segment's end position (exclusive).
     pub(crate) fn end(&self) -> u64 {
         self.start + self.bytes
     }
 
-    /// Whether the file had an earlier use. Then it needs no preparation, and has old content behind the tail.
+    /// Returns whether the file is recycled. If so, it needs no preallocation and has stale data after the tail.
     pub(crate) fn is_reused(&self) -> bool {
         self.high_water.is_some()
     }
 
-    /// How far an earlier process may have written entries, in a segment in which the log ends at `tail`.
+    /// Returns the offset up to which an earlier process may have written entries, given that the log ends at `tail`.
     pub(crate) fn reach_behind(&self, tail: u64) -> u64 {
-        // A repair, or a release that knows no marks, may have written beyond the mark.
+        // A repair, or a release without high-water marks, may have written beyond the mark.
         let mark = self.high_water.as_ref().map(HighWater::found).filter(|mark| *mark >= tail);
         mark.unwrap_or(self.bytes)
     }
 
-    /// Announces a reader. To be called while the table is locked, so that a truncation sees every reader.
+    /// Registers a reader. Call with the table locked, so that a truncation sees every reader.
     pub(crate) fn reading(&self) -> Reading {
         Reading { _readers: self.readers.clone() }
     }
 
-    /// Whether a slice exists, or somebody reads from the file.
+    /// Returns whether the segment has an active reader or a live slice.
     pub(crate) fn is_being_read(&self) -> bool {
         let has_readers = Arc::strong_count(&self.readers) > 1;
-        // A reader that has just finished holds its slice by now.
+        // The fence makes visible the slice taken by a reader that has just finished.
         fence(Ordering::Acquire);
         has_readers || self.map.has_slices()
     }
 
-    /// Offset up to which the segment is written, or prepared in this way.
+    /// Returns the offset up to which the segment is written, or preallocated in the given mode.
     pub(crate) fn prepared_to(&self, preparation: Preparation) -> u64 {
         self.prepared.end_of(preparation)
     }
 
-    /// Says that no data lies behind this offset, and that nothing is prepared there.
+    /// Records that nothing is written or preallocated after `offset`.
     pub(crate) fn set_data_end(&self, offset: u64) {
         if !self.is_reused() {
             self.prepared.forget_from(offset.next_multiple_of(PAGE_BYTES));
         }
     }
 
-    /// Writes whole pages of entries; durable on return when told so.
+    /// Writes whole pages of entries, and makes them durable if `durable`.
     pub(crate) fn write(&self, pages: &[u8], offset: u64, durable: bool) -> Result<(), LogError> {
         let end = offset + pages.len() as u64;
         assert!(end <= self.bytes, "an entry never straddles a segment");
@@ -275,7 +273,7 @@ impl<D: Disk> Segment<D> {
         }
         let written = self.file.write_pages(pages, offset, durable);
         written.map_err(|source| match LogError::io("write", &self.path, source) {
-            // What a durable write that failed left on the disk is as unknown as after a sync.
+            // A failed durable write leaves the disk state unknown, just like a failed fsync.
             LogError::Io { file, source, .. } if durable => LogError::SyncFailed { file, source },
             error => error,
         })
@@ -287,7 +285,7 @@ impl<D: Disk> Segment<D> {
         self.sync()
     }
 
-    /// Prepares the segment up to `to`, and syncs it.
+    /// Preallocates the segment up to `to`, and syncs it.
     pub(crate) fn prepare(&self, preparation: Preparation, to: u64) -> Result<(), LogError> {
         let to = to.next_multiple_of(PAGE_BYTES).min(self.bytes);
         self.prepared.extend(preparation, to, |range| match preparation {
@@ -301,8 +299,8 @@ impl<D: Disk> Segment<D> {
         self.file.sync_now().map_err(|source| LogError::sync(&self.path, source))
     }
 
-    /// Writes a range again as it is, so that the next sync makes it durable even if the last one failed: after
-    /// that, the kernel takes the pages for clean.
+    /// Rewrites a range unchanged, so that the next fsync makes it durable even if a failed fsync left its pages marked
+    /// clean.
     pub(crate) fn rewrite(&self, range: Range<u64>) -> Result<(), LogError> {
         let mut buffer = vec![0; STEP_BYTES.min(range.end.saturating_sub(range.start)) as usize];
         let mut at = range.start;
@@ -315,17 +313,17 @@ impl<D: Disk> Segment<D> {
         Ok(())
     }
 
-    /// Overwrites by zeros each page that has anything but zeros, or cannot be read, in a range that ends with a page.
-    /// Says whether there was one. It writes nowhere else, because a full disk has no room for what is a hole so far.
+    /// Zeroes each nonzero or unreadable page in a range that ends on a page boundary, and returns whether there was
+    /// one. Other pages are not written, because filling holes would fail on a full disk.
     pub(crate) fn clear(&self, range: Range<u64>) -> Result<bool, LogError> {
-        // Past the page cache: most of it is zeros that nobody reads again.
+        // Bypass the page cache: the range is mostly zeros that are not read again.
         let mut pages = Pages::zeroed(STEP_BYTES as usize);
         let (mut at, mut cleared) = (range.start, false);
         while let Some(data) = self.file.next_data(at).during("scan", &self.path)? {
             if data >= range.end {
                 break;
             }
-            // Up to where a page ends: a page that cannot be read is written whole.
+            // End on a page boundary, because an unreadable page must be overwritten whole.
             let end = (data + 1).next_multiple_of(STEP_BYTES).min(range.end);
             let begin = page_begin(data);
             let step = &mut pages.bytes()[..(end - begin) as usize];
@@ -350,7 +348,7 @@ impl<D: Disk> Segment<D> {
         Ok(cleared)
     }
 
-    /// Reads pages of which some are lost. Those are filled with ones.
+    /// Reads pages one by one, filling unreadable ones with `0xff`.
     fn read_page_by_page(&self, pages: &mut [u8], begin: u64) -> Result<(), LogError> {
         for (page, at) in
             pages.chunks_mut(PAGE_BYTES as usize).zip((begin..).step_by(PAGE_BYTES as usize))
@@ -363,13 +361,13 @@ impl<D: Disk> Segment<D> {
         Ok(())
     }
 
-    /// The newest witness in the trailer.
+    /// Returns the newest sync marker in the trailer.
     pub(crate) fn witness(&self) -> Result<Option<Witness>, LogError> {
         let slots = read_slots(&self.file, self.bytes).during("read", &self.path)?;
         Ok(slots.newest.map(|(_, witness)| witness))
     }
 
-    /// Replaces a trailer that cannot be read by one without a witness, which can be written again.
+    /// Zeroes the trailer if it is unreadable, so that sync markers can be written again.
     pub(crate) fn renew_lost_trailer(&self) -> Result<(), LogError> {
         if !self.trailer_lost {
             return Ok(());
@@ -379,7 +377,7 @@ impl<D: Disk> Segment<D> {
         self.sync()
     }
 
-    /// Writes a witness into the older slot; the next sync makes it durable.
+    /// Writes a sync marker to the older slot. The next fsync makes it durable.
     pub(crate) fn write_witness(&self, witness: Witness) -> Result<(), LogError> {
         let sequence = self.witness_sequence.fetch_add(1, Ordering::Relaxed) + 1;
         let offset = self.bytes + WITNESS_OFFSETS[(sequence % 2) as usize];
@@ -388,7 +386,7 @@ impl<D: Disk> Segment<D> {
             .during("write the trailer of", &self.path)
     }
 
-    /// Writes a witness into both slots: the log is about to become shorter than either says.
+    /// Overwrites both sync marker slots, before the log is truncated below what they record.
     pub(crate) fn lower_witness(&self, witness: Witness) -> Result<(), LogError> {
         self.write_witness(witness)?;
         self.write_witness(witness)?;
@@ -400,7 +398,7 @@ impl<D: Disk> Segment<D> {
 #[derive(Default)]
 struct Slots {
     newest: Option<(u64, Witness)>,
-    /// The disk cannot read it.
+    /// Whether the trailer is unreadable.
     lost: bool,
 }
 

@@ -1,8 +1,7 @@
 //! Snapshots of the state machine at segment boundaries.
 //!
-//! Invariants: a snapshot stands for the log before its boundary, so it carries what the entry behind the boundary
-//! must match: index, term, position and chain checksum. Another member is sent the bytes of the file as they are.
-//! A file is there whole or not at all.
+//! Invariants: a snapshot replaces the log before its boundary, so it stores what the next entry must match: index,
+//! term, position and chain checksum. The file is sent to peers unchanged, and is written atomically.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -28,13 +27,13 @@ const HEADER_BYTES: usize = 64;
 /// A snapshot in memory.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BoundarySnapshot {
-    /// The log before it.
+    /// The end of the log prefix that the snapshot covers.
     pub boundary: Boundary,
     /// The group's members at the boundary.
     pub conf_state: ConfState,
     /// The state machine's bytes.
     pub state: Bytes,
-    /// The stored form of all of it.
+    /// The whole snapshot in its on-disk encoding.
     encoded: Bytes,
 }
 
@@ -118,10 +117,10 @@ impl BoundarySnapshot {
         Ok(Self { boundary: header.boundary, conf_state, state, encoded })
     }
 
-    /// Reads what another member sent.
+    /// Decodes a snapshot received from a peer.
     ///
     /// # Errors
-    /// `BadSnapshot` when its bytes do not check or contradict its metadata.
+    /// `BadSnapshot` when the data is corrupt or contradicts the snapshot's metadata.
     pub fn from_raft(snapshot: &Snapshot) -> Result<Self, LogError> {
         let decoded = Self::decode(snapshot.data.clone())?;
         let metadata = snapshot.get_metadata();
@@ -135,7 +134,7 @@ impl BoundarySnapshot {
         Ok(decoded)
     }
 
-    /// In the form in which raft sends it.
+    /// Converts to a Raft snapshot message.
     pub fn to_raft(&self) -> Snapshot {
         let mut snapshot = Snapshot { data: self.encoded.clone(), ..Snapshot::default() };
         let metadata = snapshot.mut_metadata();
@@ -145,7 +144,7 @@ impl BoundarySnapshot {
         snapshot
     }
 
-    /// The stored form.
+    /// Returns the on-disk encoding.
     pub fn encoded(&self) -> &[u8] {
         &self.encoded
     }
@@ -165,7 +164,7 @@ impl<D: Disk> Clone for SnapshotStore<D> {
 struct Inner<D: Disk> {
     disk: D,
     dir: PathBuf,
-    /// Members as of now; locked while files change.
+    /// The current membership. Its lock also serializes changes to snapshot files.
     conf_state: Mutex<ConfState>,
 }
 
@@ -186,7 +185,7 @@ impl<D: Disk> SnapshotStore<D> {
     /// return. Blocks on the disk.
     ///
     /// # Errors
-    /// Of the disk. A full disk leaves the older snapshots as they were.
+    /// When disk I/O fails. A full disk leaves the older snapshots as they were.
     pub fn save(&self, boundary: Boundary, state: &[u8]) -> Result<BoundarySnapshot, LogError> {
         let conf_state = self.lock();
         let snapshot = BoundarySnapshot::new(boundary, &conf_state, state)?;
@@ -210,7 +209,7 @@ impl<D: Disk> SnapshotStore<D> {
     /// Positions of the snapshots, ascending.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn positions(&self) -> Result<Vec<Position>, LogError> {
         let dir = &self.inner.dir;
         let names = self.inner.disk.list(dir).during("list", dir)?;
@@ -224,7 +223,7 @@ impl<D: Disk> SnapshotStore<D> {
     /// Whether there is a snapshot at a position, readable or not.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn contains(&self, position: Position) -> Result<bool, LogError> {
         files::exists(&self.inner.disk, &files::snapshot_path(&self.inner.dir, position.0))
     }
@@ -232,7 +231,7 @@ impl<D: Disk> SnapshotStore<D> {
     /// The snapshot at a position.
     ///
     /// # Errors
-    /// `Corrupt` when the file does not check.
+    /// `Corrupt` when the file fails validation.
     pub fn at(&self, position: Position) -> Result<Option<BoundarySnapshot>, LogError> {
         if !self.contains(position)? {
             return Ok(None);
@@ -246,10 +245,10 @@ impl<D: Disk> SnapshotStore<D> {
         }
     }
 
-    /// The stored form of the snapshot at a position, for a peer; read away from the caller.
+    /// Reads the encoded snapshot at a position in the background, for sending to a peer.
     ///
     /// # Errors
-    /// `Corrupt` when the file does not check.
+    /// `Corrupt` when the file fails validation.
     pub fn fetch(
         &self,
         position: Position,
@@ -262,19 +261,19 @@ impl<D: Disk> SnapshotStore<D> {
         }
     }
 
-    /// The newest snapshot that can be read; a damaged one is passed over.
+    /// Returns the newest readable snapshot, skipping corrupt ones.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn latest(&self) -> Result<Option<BoundarySnapshot>, LogError> {
         self.at_or_below(Position(u64::MAX))
     }
 
-    /// The boundary of the newest snapshot at or below `position` that can be read: where the log may begin
-    /// when nothing before that position is needed. Blocks on the disk.
+    /// Returns the boundary of the newest readable snapshot at or below `position`. The log can be compacted up to
+    /// there if nothing before `position` is needed. Blocks on the disk.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn boundary_at_or_below(&self, position: Position) -> Result<Option<Boundary>, LogError> {
         Ok(self.at_or_below(position)?.map(|snapshot| snapshot.boundary))
     }
@@ -297,11 +296,11 @@ impl<D: Disk> SnapshotStore<D> {
     /// Removes the snapshots from `position` on that cover later entries than `index`.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn remove_later(&self, position: Position, index: LogIndex) -> Result<(), LogError> {
         let _guard = self.lock();
         for later in self.positions()?.into_iter().filter(|later| *later >= position) {
-            // One that cannot be read is of no use.
+            // Unreadable snapshots are removed too.
             if !matches!(self.at(later), Ok(Some(found)) if found.boundary.index <= index) {
                 let path = files::snapshot_path(&self.inner.dir, later.0);
                 files::remove_if_exists(&self.inner.disk, &path)?;

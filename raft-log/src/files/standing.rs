@@ -1,11 +1,11 @@
-//! What a member may still promise: whether its directory holds everything that the member ever promised.
+//! A member's recovery stage (standing): whether its directory still holds all its votes and acknowledged entries.
 //!
-//! A directory that was created anew holds no votes and no entries, but its member may have given votes and
-//! acknowledged entries before. Until the member has found out, a small file says how far it has got. The file is
-//! removed when the member is an ordinary voter.
+//! A newly created directory holds no votes or entries, but the member may have voted and acknowledged entries before.
+//! Until that is resolved, a small file records the recovery stage. The file is removed once the member is an ordinary
+//! voter.
 //!
-//! Invariants: in a new directory the file is durable before anything else, so a member without the file has lost
-//! nothing. A file that cannot be read counts as [`Standing::Lost`], which promises least.
+//! Invariants: in a new directory this file is made durable first, so a member without it has lost nothing. An
+//! unreadable file counts as [`Standing::Lost`], the most conservative stage.
 
 use std::path::Path;
 
@@ -16,31 +16,31 @@ use crate::files::sealed_text;
 
 pub(crate) const TITLE: &str = "raftmq standing, format 1";
 
-/// How much of a member's past its directory knows.
+/// The recovery stage of a member that may have lost votes or acknowledged entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// The directory is new. Whether the member is new too is not known yet.
     New,
-    /// A majority of the members is as new as this one, so the group is.
+    /// A majority of the members is new too, so the group is bootstrapping.
     Founding,
     /// The group is not new. This member lost its votes and its log, or never had any.
     Lost,
     /// The votes are all there, but entries that were acknowledged may be missing at the log's end.
     Doubtful,
-    /// What the member can have promised before it lost its memory is bounded.
+    /// The member has learned an upper bound on the votes and acknowledgements that it gave before losing its state.
     Recovering(Past),
-    /// The directory holds everything that the member ever promised.
+    /// The directory holds all of the member's votes and acknowledged entries.
     Voter,
 }
 
-/// A bound on all that a member can have promised before it lost its memory.
+/// An upper bound on the votes and acknowledgements that a member gave before losing its state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Past {
-    /// It voted in no term after this one.
+    /// The highest term in which the member may have voted.
     pub term: u64,
-    /// It acknowledged nothing beyond a log that ends with an entry of this term ...
+    /// Term of the last entry that the member may have acknowledged.
     pub last_term: u64,
-    /// ... and this index.
+    /// Index of the last entry that the member may have acknowledged.
     pub last_index: u64,
 }
 
@@ -63,7 +63,7 @@ impl Standing {
         }
     }
 
-    /// Text, because an operator who wonders why a member does not vote looks here.
+    /// Encodes the stage as text, so that an operator can see why a member does not vote.
     pub(crate) fn encode(self) -> String {
         let Past { term, last_term, last_index } = match self {
             Standing::Recovering(past) => past,
@@ -109,7 +109,7 @@ impl Standing {
         }))
     }
 
-    /// Durable on return.
+    /// Persists the recovery stage; durable on return.
     pub(crate) fn store<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), LogError> {
         let path = dir.join(files::STANDING);
         if self == Standing::Voter {
@@ -118,10 +118,10 @@ impl Standing {
         files::replace_with(disk, dir, &path, &[self.encode().as_bytes()]).map(drop)
     }
 
-    /// After the votes in this directory turned out to be unreadable.
+    /// Returns the recovery stage after the stored vote was found unreadable.
     pub(crate) fn without_votes(self) -> Self {
         match self {
-            // There were none yet.
+            // The member has not voted yet.
             Standing::New | Standing::Founding => self,
             Standing::Lost | Standing::Doubtful | Standing::Recovering(_) | Standing::Voter => {
                 Standing::Lost
@@ -129,11 +129,11 @@ impl Standing {
         }
     }
 
-    /// After what was acknowledged last may have been forgotten.
+    /// Returns the recovery stage after the last acknowledged entries may have been lost.
     pub(crate) fn without_end(self) -> Self {
         match self {
             Standing::New | Standing::Founding | Standing::Lost | Standing::Doubtful => self,
-            // It acknowledged entries since the others told it its past.
+            // The bound learned from peers is stale, because the member has acknowledged entries since.
             Standing::Recovering(_) => Standing::Lost,
             Standing::Voter => Standing::Doubtful,
         }

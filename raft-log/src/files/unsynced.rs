@@ -1,12 +1,11 @@
 //! Whether this member may have acknowledged entries that only the page cache held.
 //!
-//! A member that acknowledges entries before it syncs them leaves a small file that names the machine's boot. As
-//! long as the boot is the same, the page cache has survived, whatever the process died of. In another boot the end
-//! of the log may be missing, and the member must hear from the others how far its log can have reached:
-//! [`Standing::Doubtful`].
+//! A member that acknowledges entries before syncing them stores the machine's boot id in a small file. If the boot id
+//! is unchanged, the page cache has survived any process crash. After a reboot the log's tail may be missing, and the
+//! member must learn from its peers how far its log may have reached: [`Standing::Doubtful`].
 //!
-//! Invariants: the file is durable before the first entry is acknowledged unsynced, and is removed only when all
-//! entries are synced. A file that cannot be read names no boot, so it raises the doubt.
+//! Invariants: the file is durable before the first unsynced entry is acknowledged, and is removed only when all
+//! entries are synced. An unreadable file is treated as a reboot.
 
 use std::path::Path;
 
@@ -26,8 +25,8 @@ fn decode(content: &[u8]) -> Option<&str> {
     sealed_text::open(TITLE, std::str::from_utf8(content).ok()?)?.next("boot")
 }
 
-/// The standing of a member whose directory says `standing`, in the machine's boot of this name. An empty name
-/// stands for a boot that nobody can tell from another.
+/// Returns the recovery stage `standing`, downgraded if a reboot may have lost acknowledged entries. An empty `boot` id
+/// is unknown and counts as a reboot.
 pub(crate) fn judge<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -54,13 +53,13 @@ pub(crate) fn judge<D: Disk>(
     Ok(doubtful)
 }
 
-/// From now on entries may be acknowledged unsynced. Durable on return.
+/// Durably records that entries may be acknowledged before they are synced.
 pub(crate) fn begin<D: Disk>(disk: &D, dir: &Path, boot: &str) -> Result<(), LogError> {
     let path = dir.join(files::UNSYNCED);
     files::replace_with(disk, dir, &path, &[encode(boot).as_bytes()]).map(drop)
 }
 
-/// All entries are synced, and from now on they are before they are acknowledged.
+/// Records that all entries are synced, and that future entries are synced before they are acknowledged.
 pub(crate) fn end<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     files::remove_durably(disk, dir, &dir.join(files::UNSYNCED))
 }

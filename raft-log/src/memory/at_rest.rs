@@ -1,25 +1,26 @@
-//! Whether the log is at rest: whether its tail has hardly moved for a while.
+//! Detects when the log is idle, meaning that its tail has hardly moved for a while.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-/// A log that grows by no more from one look to the next is at rest: offsets and the like are always written.
+/// Maximum growth between two polls of an idle log. Not zero, because consumer offsets and the like are always being
+/// written.
 pub(crate) const REST_BYTES: u64 = 128 << 10;
-/// Looks in a row that must find the log at rest.
+/// Number of consecutive idle polls after which the log counts as idle.
 pub(crate) const POLLS_AT_REST: u32 = 10;
 
-/// What was seen of the log's tail.
+/// Idle detection state, based on polls of the log's tail.
 #[derive(Default)]
 pub(crate) struct AtRest {
-    /// How far ahead the log is filled at rest.
+    /// How far ahead of the tail an idle log is zero-filled.
     pub(crate) ahead_bytes: AtomicU64,
-    /// At the last look.
+    /// The tail position at the last poll.
     tail: AtomicU64,
-    /// Looks in a row that found the log at rest.
+    /// Number of consecutive polls that found the log idle.
     looks: AtomicU32,
 }
 
 impl AtRest {
-    /// Looks at the log's tail. True when this look and enough of those before found the log at rest.
+    /// Records the tail position. Returns true once enough consecutive polls have found the log idle.
     pub(crate) fn look(&self, tail: u64) -> bool {
         let grown_bytes = tail.abs_diff(self.tail.swap(tail, Ordering::Relaxed));
         if grown_bytes > REST_BYTES {
@@ -33,7 +34,7 @@ impl AtRest {
         looks >= POLLS_AT_REST
     }
 
-    /// The looks until now do not count any more.
+    /// Resets the count of idle polls.
     pub(crate) fn count_anew(&self) {
         self.looks.store(0, Ordering::Relaxed);
     }

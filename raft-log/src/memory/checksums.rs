@@ -1,10 +1,10 @@
 //! Checksums of the parts of large entries, so that a reader of one record need not check its whole entry.
 //!
-//! The checksum of a payload is computed from its first byte to its last. Its value after each block is kept. Some
-//! blocks are intact if the value before them, continued over their bytes, gives the value behind them.
+//! The payload's running checksum is cached after each block. A range of blocks is intact if continuing the checksum
+//! from the value before the range yields the value after it.
 //!
-//! Invariants: the values come from the one pass that found the entry intact. They say what the bytes have to be,
-//! never that the bytes still are so. To forget them changes no result.
+//! Invariants: the cached values come from the same pass that verified the entry. They are expected checksums, not
+//! proof that the bytes are still intact. Evicting them changes no result.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -14,14 +14,14 @@ use crc32fast::Hasher;
 
 use crate::entry::{ENTRY_HEADER_BYTES, EntryDamage, EntryHeader, HEADER};
 
-/// A reader checks whole blocks. The checksums take 0.4 % of the bytes that they cover.
+/// Size of the blocks that readers verify. The checksums take 0.4 % of the bytes that they cover.
 const BLOCK_BYTES: usize = 1 << 10;
-/// An entry of fewer blocks is checked whole in about the time that a lookup takes.
+/// Minimum blocks in an entry whose checksums are cached. Verifying a smaller entry costs about as much as a lookup.
 const KEPT_BLOCKS_MIN: usize = 4;
-/// What an entry's checksums take in memory beside the values, about.
+/// Approximate memory overhead per cached entry, excluding the checksum values.
 const OVERHEAD_BYTES: usize = 200;
 
-/// What the bytes of an entry have to be.
+/// The expected per-block checksums of an entry.
 pub(crate) struct EntryChecksums {
     pub(crate) header: EntryHeader,
     /// The checksum of the payload up to the end of each block but the last. Empty for a small entry, which is one
@@ -30,7 +30,8 @@ pub(crate) struct EntryChecksums {
 }
 
 impl EntryChecksums {
-    /// Of an entry that is checked whole at each read; none if it is too large for that.
+    /// Returns the checksum of a small entry, which is verified whole on each read, or `None` if the entry is too
+    /// large.
     pub(crate) fn of_small(header: EntryHeader) -> Option<Self> {
         let is_small = (header.payload_bytes as usize) < KEPT_BLOCKS_MIN * BLOCK_BYTES;
         is_small.then(|| Self { header, running: Box::default() })
@@ -55,13 +56,13 @@ impl EntryChecksums {
         self.header.position..self.header.position + self.header.stored_bytes()
     }
 
-    /// The positions of its payload.
+    /// Returns the position range of the payload.
     pub(crate) fn payload(&self) -> Range<u64> {
         let begin = self.header.position + ENTRY_HEADER_BYTES;
         begin..begin + u64::from(self.header.payload_bytes)
     }
 
-    /// The blocks that hold a part of the payload, which is not empty.
+    /// Returns the blocks that cover `part`, a non-empty range of the payload.
     pub(crate) fn blocks_around(&self, part: &Range<u64>) -> Blocks {
         let payload = self.payload();
         let block_of = |position: u64| {
@@ -90,7 +91,7 @@ pub(crate) struct Blocks {
 }
 
 impl Blocks {
-    /// Whether these pieces, one after the other, are the blocks' bytes.
+    /// Returns whether the concatenation of `pieces` matches the blocks' checksum.
     pub(crate) fn are(&self, pieces: [&[u8]; 3]) -> bool {
         let mut hasher = Hasher::new_with_initial(self.before);
         pieces.into_iter().for_each(|piece| hasher.update(piece));
@@ -101,7 +102,7 @@ impl Blocks {
 /// The checksums of the large entries that were read from files last.
 pub(crate) struct KnownChecksums {
     by_position: BTreeMap<u64, Arc<EntryChecksums>>,
-    /// Their positions, in the order in which they are forgotten.
+    /// Positions of the cached entries, in eviction order.
     oldest_first: VecDeque<u64>,
     memory_bytes: usize,
     memory_bytes_max: usize,
@@ -114,18 +115,18 @@ impl KnownChecksums {
         Self { by_position, oldest_first, memory_bytes: 0, memory_bytes_max, cuts: 0 }
     }
 
-    /// Those of the entry in which `position` lies.
+    /// Returns the cached checksums of the entry that contains `position`.
     pub(crate) fn around(&self, position: u64) -> Option<Arc<EntryChecksums>> {
         let (_, entry) = self.by_position.range(..=position).next_back()?;
         entry.stored().contains(&position).then(|| Arc::clone(entry))
     }
 
-    /// How often entries were taken back.
+    /// Returns the number of truncations so far.
     pub(crate) fn cuts(&self) -> u64 {
         self.cuts
     }
 
-    /// Keeps an entry's checksums, unless the log was cut since its reader saw `cuts`.
+    /// Caches an entry's checksums, unless the log was truncated since the reader saw the counter `cuts`.
     pub(crate) fn keep(&mut self, entry: &Arc<EntryChecksums>, cuts: u64) {
         let position = entry.header.position;
         if cuts != self.cuts || self.by_position.contains_key(&position) {
@@ -142,8 +143,7 @@ impl KnownChecksums {
         self.oldest_first.push_back(position);
     }
 
-    /// Other entries may stand at `position` and behind it from now on. To be called while the table is locked for
-    /// that change.
+    /// Invalidates cached checksums from `position` on. Call while the table is locked for the truncation.
     pub(crate) fn cut(&mut self, position: u64) {
         self.cuts += 1;
         let forgotten = self.by_position.split_off(&position);

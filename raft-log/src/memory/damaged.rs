@@ -13,7 +13,7 @@ pub(crate) struct DamagedEntries(BTreeMap<u64, Extent>);
 struct Extent {
     end: u64,
     index: u64,
-    /// Its stored bytes, given by a peer and proved, until the pages that it shares with others can be written.
+    /// A verified copy of the entry from a peer, held until the pages that it shares with other entries can be written.
     held: Option<Bytes>,
 }
 
@@ -22,26 +22,26 @@ impl DamagedEntries {
         self.0.is_empty()
     }
 
-    /// Where the first damaged entry begins that ends behind `position`.
+    /// Returns the start of the first corrupt entry that ends after `position`.
     pub(crate) fn first_behind(&self, position: u64) -> Option<u64> {
         let around = self.0.range(..=position).next_back();
         let around = around.filter(|(_, extent)| extent.end > position).map(|(&begin, _)| begin);
         around.or_else(|| self.0.range(position..).next().map(|(&begin, _)| begin))
     }
 
-    /// Keeps the stored bytes of the damaged entry at `position` until its pages can be written.
+    /// Holds the replacement bytes for the corrupt entry at `position` until its pages can be written.
     pub(crate) fn hold(&mut self, position: u64, bytes: Bytes) {
         if let Some(extent) = self.0.get_mut(&position) {
             extent.held = Some(bytes);
         }
     }
 
-    /// The stored bytes of the damaged entry at `position`, if they wait to be written.
+    /// Returns the pending replacement bytes for the corrupt entry at `position`, if any.
     pub(crate) fn held(&self, position: u64) -> Option<&Bytes> {
         self.0.get(&position)?.held.as_ref()
     }
 
-    /// Positions of the damaged entries that wait to be written and have bytes in `from..to`.
+    /// Returns the positions of corrupt entries that overlap `from..to` and have a pending replacement.
     pub(crate) fn waiting(&self, from: u64, to: u64) -> Vec<u64> {
         let within = self.0.range(..to).rev().take_while(|(_, extent)| extent.end > from);
         within.filter(|(_, extent)| extent.held.is_some()).map(|(&begin, _)| begin).collect()
@@ -56,22 +56,22 @@ impl DamagedEntries {
         vacant
     }
 
-    /// The entry at `position` is whole again.
+    /// Marks the entry at `position` as repaired.
     pub(crate) fn remove(&mut self, position: u64) {
         self.0.remove(&position);
     }
 
-    /// The log was cut: entries from `index` on are no more.
+    /// Drops entries from `index` on, after a truncation.
     pub(crate) fn cut(&mut self, index: u64) {
         self.0.retain(|_, extent| extent.index < index);
     }
 
-    /// The log begins at `position` now.
+    /// Drops entries before `position`, after a compaction.
     pub(crate) fn compact(&mut self, position: u64) {
         self.0 = self.0.split_off(&position);
     }
 
-    /// Position and index of each, and whether it waits to be written.
+    /// Yields each corrupt entry's position and index, and whether a replacement is pending.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, u64, bool)> {
         self.0.iter().map(|(&position, extent)| (position, extent.index, extent.held.is_some()))
     }

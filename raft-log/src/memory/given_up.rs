@@ -1,11 +1,11 @@
-//! Whether the group gave up entries that this log has.
+//! Detects local entries that conflict with the group's committed log.
 //!
-//! A leader's log replaces what a follower has behind the point where the two differ. A member that hears which
-//! entry is committed at an index can tell by itself: if its own entry there is of another term, the group gave
-//! up that entry and all behind it.
+//! A leader overwrites a follower's log after the point where the two diverge. A member that learns which entry is
+//! committed at an index can detect this itself: if its own entry there has a different term, that entry and all later
+//! ones are superseded.
 //!
-//! Invariant: nothing that this member knew to be committed counts as given up. An entry of the same index and term
-//! is the same entry.
+//! Invariant: an entry that this member knew to be committed never counts as superseded. Entries with equal index and
+//! term are identical.
 
 use raft::eraftpb::Entry;
 
@@ -13,14 +13,14 @@ use crate::disk::Disk;
 use crate::memory::table::Table;
 use crate::types::LogIndex;
 
-/// Whether the group gave up entry `index` of this log. A peer has another entry there, and knows everything up to
-/// `committed` to be committed. This member never knew its own entry to be committed.
+/// Returns whether local entry `index`, for which a peer has a different entry, is superseded: the peer's commit index
+/// `committed` covers it, and this member never knew it to be committed.
 pub(crate) fn is_given_up(index: LogIndex, known_committed: LogIndex, committed: LogIndex) -> bool {
     known_committed < index && index <= committed
 }
 
 impl<D: Disk> Table<D> {
-    /// Whether the group has committed `entry` in the place of another one here.
+    /// Returns whether `entry` is committed and conflicts with the local entry at its index.
     pub(crate) fn went_another_way(
         &self,
         entry: &Entry,

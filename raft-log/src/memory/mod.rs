@@ -1,8 +1,7 @@
-//! What memory holds of a log. The log's writer, its readers and the disk's two helper threads share it.
+//! The log's in-memory state, shared by the writer, the readers and the disk's two background threads.
 //!
-//! Locks are taken in this order: `background`, `persist`, `next`, `table`, then `unwritten` or `checksums`.
-//! `background` is held through a piece of preparation, `persist` through a group sync, and the others only for
-//! moments.
+//! Lock order: `background`, `persist`, `next`, `table`, then `unwritten` or `checksums`. `background` is held during a
+//! preallocation step, `persist` during a group sync, and the others only briefly.
 
 pub(crate) mod at_rest;
 pub(crate) mod checksums;
@@ -37,32 +36,32 @@ use crate::memory::spares::Spares;
 use crate::memory::table::{Located, Table, TableSegment};
 use crate::types::LogIndex;
 
-/// The checksums of entries that were read may take this part of the memory that the tail may take, and at least so
-/// much. With a tail of 64 MiB they cover up to 4 GiB of the log.
+/// The checksum cache may use the tail cache's memory budget divided by this, and at least `CHECKSUMS_BYTES_MIN`. With
+/// a 64 MiB tail it covers up to 4 GiB of log.
 const CHECKSUMS_PER_TAIL: usize = 4;
 const CHECKSUMS_BYTES_MIN: usize = 1 << 20;
 
 /// State of what is durable; locked while a group sync runs.
 pub(crate) struct Persist<D: Disk> {
     pub(crate) hard_state: HardStateFile<D::File>,
-    /// Number of the group whose hard state was staged last.
+    /// Sequence number of the sync batch whose hard state was staged last.
     pub(crate) hard_state_number: u64,
-    /// Hard state that the next durable group stores. The group that was to store it may have found no room.
+    /// Hard state for the next durable batch to store. Its own batch may have failed on a full disk.
     pub(crate) staged: Option<HardStateValue>,
     /// How far the log is durable.
     pub(crate) durable: Witness,
-    /// What the newest trailer says.
+    /// The durable position recorded in the newest segment trailer.
     pub(crate) witnessed: Witness,
-    /// Changes whenever the log is cut, so that a sync begun before does not speak for what came after.
+    /// Changes on every truncation, so that a sync started earlier cannot mark later entries as durable.
     pub(crate) epoch: u64,
     pub(crate) writer: GroupWriter<D>,
 }
 
-/// The segment behind the active one.
+/// The segment after the active one.
 pub(crate) struct Next<D: Disk> {
-    /// Where it begins. Preparation that finds another value is late and leaves it alone.
+    /// Start position of the next segment. A preallocation job that expects another value is stale and does nothing.
     pub(crate) start: u64,
-    /// Created in advance, or not yet.
+    /// The segment, if it has been precreated.
     pub(crate) segment: Option<Arc<Segment<D>>>,
 }
 
@@ -73,28 +72,28 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) prepare_ahead_bytes: u64,
     table: RwLock<Table<D>>,
     persist: Mutex<Persist<D>>,
-    /// What was appended, and no write has taken yet.
+    /// Appended entries that are waiting to be written.
     unwritten: Mutex<Vec<Piece<D>>>,
-    /// Files hold the log up to here. Goes back only when the log is truncated.
+    /// The position up to which the log is written to files. Decreases only on truncation.
     pub(crate) written_position: AtomicU64,
-    /// Whether the trailers say less than what is durable.
+    /// Whether the sync markers in the trailers lag the durable position.
     pub(crate) unwitnessed: AtomicBool,
     /// A copy of `Persist::durable.position` that needs no lock.
     pub(crate) durable_position: AtomicU64,
     background: Mutex<()>,
-    /// Asks running preparation to end soon.
+    /// Requests that running preallocation stop early.
     pub(crate) interrupt: AtomicBool,
-    /// Whether preparation was handed in and has not begun.
+    /// Whether a preallocation job is queued and has not started.
     pub(crate) preparing: AtomicBool,
     pub(crate) next: Mutex<Next<D>>,
     pub(crate) spares: Spares<D>,
     pub(crate) at_rest: AtRest,
     pub(crate) group_size: GroupSize,
-    /// Room that is kept for what must be written on a full disk; zero: a full disk is a failure.
+    /// Space reserved for essential writes on a full disk. Zero makes a full disk fatal.
     pub(crate) reserve_bytes: AtomicU64,
-    /// Whether the reserve is there.
+    /// Whether the reserve file exists.
     pub(crate) reserved: AtomicBool,
-    /// Why there is no room ahead of the tail, while that is so.
+    /// The disk-full error, while no space can be allocated ahead of the tail.
     pub(crate) no_space: Mutex<Option<LogError>>,
     failure: OnceLock<LogError>,
     /// How often an entry was found damaged.
@@ -104,15 +103,15 @@ pub(crate) struct Shared<D: Disk> {
     /// The directory has a note of pages that could not be read.
     pub(crate) noted: AtomicBool,
     pub(crate) snapshots: SnapshotStore<D>,
-    /// The snapshot at the log's start was found unreadable, and was not found whole since.
+    /// Whether the snapshot at the log's start is unreadable and not yet repaired.
     pub(crate) snapshot_lost: AtomicBool,
     pub(crate) closed: AtomicBool,
     readers: Mutex<Readers>,
     checksums: Mutex<KnownChecksums>,
 }
 
-/// Takes a lock, even if a thread panicked while it held the lock. Half a change that the thread left behind does
-/// not matter: every failed change of the disk was latched before.
+/// Takes a lock, ignoring poisoning. A partial update left by a panic is harmless, because every failed disk write was
+/// already latched as fatal.
 fn held<'a, T>(lock: &'a Mutex<T>) -> MutexGuard<'a, T> {
     lock.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -179,7 +178,7 @@ impl<D: Disk> Shared<D> {
         self.table.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Where the entry `index` is. Locks the table, but not while the disk is asked.
+    /// Locates entry `index`. The table lock is not held during disk I/O.
     pub(crate) fn locate(&self, index: u64) -> Result<Located, LogError> {
         let place = self.table().place_of(index)?;
         place.look()
@@ -224,12 +223,12 @@ impl<D: Disk> Shared<D> {
         held(&self.checksums)
     }
 
-    /// Waits for preparation.
+    /// Takes the background lock, waiting for any running preallocation.
     pub(crate) fn background(&self) -> MutexGuard<'_, ()> {
         held(&self.background)
     }
 
-    /// Ends preparation that is under way, and keeps it from beginning again while the guard lives.
+    /// Interrupts running preallocation, and blocks it while the guard lives.
     pub(crate) fn pause_background(&self) -> MutexGuard<'_, ()> {
         self.interrupt.store(true, Ordering::Relaxed);
         let guard = self.background();
@@ -237,7 +236,7 @@ impl<D: Disk> Shared<D> {
         guard
     }
 
-    /// The reason why nothing more may be written, if there is one.
+    /// Returns the latched error if the log no longer accepts writes.
     pub(crate) fn check_writable(&self) -> Result<(), LogError> {
         match self.failure.get() {
             Some(error) => Err(error.clone()),
@@ -245,7 +244,7 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// Remembers a failure for good: nobody knows any more what is on the disk.
+    /// Latches an error permanently, because the state on disk is now unknown.
     pub(crate) fn latch<T>(&self, result: Result<T, LogError>) -> Result<T, LogError> {
         if let Err(error) = &result
             && self.failure.set(error.clone()).is_ok()
@@ -255,7 +254,7 @@ impl<D: Disk> Shared<D> {
         result
     }
 
-    /// [`Self::latch`], unless the log goes on after the failure: a full disk has room again some time.
+    /// Like [`Self::latch`], but does not latch a recoverable disk-full error.
     pub(crate) fn conclude<T>(&self, result: Result<T, LogError>) -> Result<T, LogError> {
         match result {
             Err(error) if self.outlives(&error) => {

@@ -1,24 +1,24 @@
-//! Who reads through the log, and how far the disk was asked to fetch ahead of each of them.
+//! Tracks sequential readers and their read-ahead windows.
 
 use std::ops::Range;
 
-/// How much is fetched ahead of a reader.
+/// Size of the read-ahead window.
 const AHEAD_BYTES: u64 = 1 << 20;
-/// The next step is fetched when less than this is left ahead.
+/// The next read-ahead starts when fewer prefetched bytes than this remain.
 const LEFT_BYTES: u64 = AHEAD_BYTES / 2;
-/// Readers that are remembered; more take turns.
+/// Maximum number of tracked readers. Slots are replaced round-robin.
 const READERS: usize = 16;
 
-/// What was fetched ahead of the last readers, by position.
+/// The prefetched position ranges of recent readers.
 #[derive(Default)]
 pub(crate) struct Readers {
     fetched: [Range<u64>; READERS],
-    /// Whose place is taken next.
+    /// The slot to replace next.
     turn: usize,
 }
 
 impl Readers {
-    /// What to fetch for a reader of `from..to`.
+    /// Returns the range to prefetch for a read of `from..to`, if any.
     pub(crate) fn wanted(&mut self, from: u64, to: u64) -> Option<Range<u64>> {
         let known = self.fetched.iter_mut().find(|fetched| fetched.contains(&from));
         let end = to + AHEAD_BYTES;

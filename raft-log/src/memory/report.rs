@@ -1,6 +1,6 @@
-//! Telling the log's owner what was found damaged while the log is in use.
+//! Notifies the log's owner of corruption found while the log is in use.
 //!
-//! Whoever reads something that does not check reports it here. The owner then asks other members for it.
+//! Readers report data that fails verification here. The owner then fetches it from peers.
 
 use std::sync::atomic::Ordering;
 
@@ -11,7 +11,7 @@ use crate::memory::Shared;
 use crate::types::Position;
 
 impl<D: Disk> Shared<D> {
-    /// Passes the result of a read on, and notes the entry that did not check.
+    /// Returns a read's result unchanged, and marks the entry as corrupt if verification failed.
     pub(crate) fn noting_damage<T>(&self, read: Result<T, LogError>) -> Result<T, LogError> {
         if let Err(LogError::Corrupt { position, reason, .. }) = &read {
             self.note_damage(position.0, reason);
@@ -19,7 +19,7 @@ impl<D: Disk> Shared<D> {
         read
     }
 
-    /// The entry at `position` was read and did not check.
+    /// Marks the entry at `position` as corrupt.
     pub(crate) fn note_damage(&self, position: u64, reason: &str) {
         let found = self.with_segment(position, |held, data_end| {
             let index = held.index_around(position)?;
@@ -31,7 +31,7 @@ impl<D: Disk> Shared<D> {
         let Some((file, index, end)) = found.flatten() else { return };
         {
             let mut table = self.table_mut();
-            // It may have been taken back or compacted meanwhile.
+            // The entry may have been truncated or compacted in the meantime.
             let is_held = table.segment_at(position).is_some() && end <= table.end.position.0;
             if !is_held || !table.damaged.insert(position, end, index) {
                 return;
@@ -45,14 +45,14 @@ impl<D: Disk> Shared<D> {
         self.tell_damage();
     }
 
-    /// Wakes whoever mends.
+    /// Wakes the repair task.
     pub(crate) fn tell_damage(&self) {
         if let Some(tell) = self.on_damage.get() {
             tell();
         }
     }
 
-    /// The snapshot at the log's start cannot be read. The owner asks other members for it.
+    /// Reports that the snapshot at the log's start is unreadable, so that the owner fetches it from peers.
     pub(crate) fn note_lost_snapshot(&self, position: Position) {
         if !self.snapshot_lost.swap(true, Ordering::AcqRel) {
             tracing::error!(

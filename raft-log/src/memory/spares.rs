@@ -1,4 +1,4 @@
-//! The files of removed segments that wait to be used again.
+//! Files of removed segments that are kept for recycling (spare files).
 //!
 //! Invariant: no other lock is taken while that of the list is held.
 
@@ -14,14 +14,14 @@ use crate::files::segment::Segment;
 /// The spare files of a log.
 pub(crate) struct Spares<D: Disk> {
     files_max: AtomicUsize,
-    /// The oldest first.
+    /// The spare files, oldest first.
     files: Mutex<VecDeque<Spare<D>>>,
 }
 
 /// The file of a removed segment.
 pub(crate) struct Spare<D: Disk> {
     pub(crate) path: PathBuf,
-    /// What the file was. Readers that began before the removal still hold it.
+    /// The segment that the file held. Readers that started before its removal may still reference it.
     pub(crate) former: Arc<Segment<D>>,
     pub(crate) _room: SpareRoom,
 }
@@ -47,7 +47,7 @@ impl<D: Disk> Spares<D> {
         held(&self.files).push_back(spare);
     }
 
-    /// A file that nobody reads, and whose entries have earlier positions than those of the segment at `start`.
+    /// Takes a spare file that has no readers and held positions before `start`.
     pub(crate) fn take_for(&self, start: u64) -> Option<Spare<D>> {
         let fits = |Spare { former, .. }: &Spare<D>| {
             former.start < start && Arc::strong_count(former) == 1 && !former.is_being_read()
@@ -57,7 +57,7 @@ impl<D: Disk> Spares<D> {
         files.remove(nth)
     }
 
-    /// All files but so many.
+    /// Takes all spare files except the newest `kept`.
     pub(crate) fn take_beyond(&self, kept: usize) -> Vec<Spare<D>> {
         let mut files = held(&self.files);
         let count = files.len().saturating_sub(kept);

@@ -1,7 +1,7 @@
 //! An entry to be checked against the log's index.
 //!
-//! The index of a log in use is known to be whole. It holds the header checksum of every entry, and that vouches
-//! for every byte of the entry.
+//! The index of an open log is known to be intact. It holds every entry's header checksum, which covers every byte of
+//! the entry.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use crate::memory::table::{Table, TableSegment};
 /// An entry to be checked, by its offsets in the segment.
 pub(crate) struct Suspect {
     pub(crate) offset: u64,
-    /// Where it ends at the latest.
+    /// Upper bound on the entry's end offset.
     pub(crate) end: u64,
     pub(crate) header_crc: u32,
 }
 
 impl Suspect {
-    /// What is wrong with the entry, whose bytes these are.
+    /// Verifies the entry's bytes against the indexed checksum, and describes any mismatch.
     pub(crate) fn judge(&self, bytes: &[u8]) -> Result<(), String> {
         match decode_entry(bytes) {
             Ok((_, crc, _)) if crc == self.header_crc => Ok(()),
@@ -29,14 +29,14 @@ impl Suspect {
         }
     }
 
-    /// The length of what is to be checked.
+    /// Returns the number of bytes to verify.
     pub(crate) fn bytes(&self) -> usize {
         usize::try_from(self.end - self.offset).expect("an entry fits in memory")
     }
 }
 
 impl<D: Disk> TableSegment<D> {
-    /// Entry `index` as a suspect, when what the segment holds ends at `data_end`.
+    /// Returns the range and expected checksum of entry `index`, given that the segment's data ends at `data_end`.
     pub(crate) fn suspect(&self, index: u64, data_end: u64) -> Option<Suspect> {
         let nth = index.checked_sub(self.base_index)?;
         let record = self.index.get(nth)?;
@@ -49,7 +49,7 @@ impl<D: Disk> TableSegment<D> {
 }
 
 impl<D: Disk> Table<D> {
-    /// Entry `index` as it stands in its segment, up to the next one.
+    /// Returns the segment of entry `index`, with the entry's expected checksum and its range up to the next entry.
     pub(crate) fn suspect(&self, index: u64) -> Result<(Arc<Segment<D>>, Suspect), LogError> {
         let located = self.locate(index)?;
         let held = self.segment_at(located.position).expect("a located entry has a segment");

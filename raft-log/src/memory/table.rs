@@ -1,4 +1,4 @@
-//! The published shape of the log: which entries exist, and where. It has one writer and many readers.
+//! The segment table: which entries are visible to readers, and where they are. It has one writer and many readers.
 //!
 //! Invariants:
 //! - Segments are contiguous and of equal size. Every segment holds at least one entry, except a first one that is
@@ -23,9 +23,9 @@ use crate::types::{Boundary, LogIndex, Position, Term};
 pub(crate) struct TableSegment<D: Disk> {
     pub(crate) segment: Arc<Segment<D>>,
     pub(crate) base_index: u64,
-    /// What the segment's first entry chains to.
+    /// The header checksum that the segment's first entry chains to.
     pub(crate) previous_crc: u32,
-    /// Where the entry before the segment ends. Only padding is between.
+    /// End position of the last entry before this segment. Only padding lies in between.
     pub(crate) previous_end: u64,
     pub(crate) index: SegmentIndex<D>,
 }
@@ -44,10 +44,10 @@ impl<D: Disk> TableSegment<D> {
         })
     }
 
-    /// Index of the entry, padding behind it included, in which `position` lies.
+    /// Returns the index of the entry that contains `position`, counting its trailing padding.
     pub(crate) fn index_around(&self, position: u64) -> Option<u64> {
         let offset = u32::try_from(position.checked_sub(self.segment.start)?).ok()?;
-        // The number of entries that begin there or before.
+        // Binary search for the number of entries that start at or before the offset.
         let (mut low, mut high) = (0, self.index.count());
         while low < high {
             let middle = low + (high - low) / 2;
@@ -68,10 +68,10 @@ pub(crate) struct Located {
     pub(crate) record: IndexRecord,
 }
 
-/// What the table knows of an entry's place.
+/// The result of an index lookup: the entry's location, or where to read it from disk.
 pub(super) enum Place<D: Disk> {
     Known(Located),
-    /// The record is in a file: the `nth` of this index.
+    /// The location is in the `nth` record of this index file.
     InFile {
         segment: Arc<Segment<D>>,
         index: Arc<SealedIndex<D>>,
@@ -95,14 +95,14 @@ impl<D: Disk> Place<D> {
 
 pub(crate) struct Table<D: Disk> {
     pub(crate) segment_bytes: u64,
-    /// The log before the first segment.
+    /// The boundary just before the first segment.
     pub(crate) start: Boundary,
     pub(crate) segments: Vec<TableSegment<D>>,
-    /// The log as a whole; its position is the tail.
+    /// The boundary after the last entry; its position is the tail.
     pub(crate) end: Boundary,
     /// The newest entries in memory; what is not among them is read from files.
     pub(crate) tail: Tail,
-    /// Entries that nobody may read.
+    /// Corrupt entries, which must not be read.
     pub(crate) damaged: DamagedEntries,
 }
 
@@ -137,8 +137,8 @@ impl<D: Disk> Table<D> {
         self.segments.get(usize::try_from(offset / self.segment_bytes).ok()?)
     }
 
-    /// Where the entries end in the segment that holds `position`. Behind that is padding, which may be in
-    /// no file yet.
+    /// Returns the end of the entries in the segment that contains `position`. Padding follows, which may not be
+    /// written yet.
     pub(crate) fn data_end(&self, position: u64) -> Option<u64> {
         let end = self.segment_at(position)?.segment.end();
         Some(self.segment_at(end).map_or(self.end.position.0, |next| next.previous_end))
@@ -175,7 +175,7 @@ impl<D: Disk> Table<D> {
         Ok((held, index - held.base_index))
     }
 
-    /// Where the segment begins that holds the entry `index`; none when the log does not.
+    /// Returns the start of the segment that holds entry `index`, or `None` if the entry is not in the log.
     pub(crate) fn segment_start_of(&self, index: u64) -> Option<u64> {
         self.entry_of(index).ok().map(|(held, _)| held.segment.start)
     }
@@ -193,12 +193,12 @@ impl<D: Disk> Table<D> {
         Ok(Place::Known(Located { position: segment.start + u64::from(record.offset), record }))
     }
 
-    /// Where the entry `index` is. May wait for the disk: use `Shared::locate` where others need the table.
+    /// Locates entry `index`. May block on the disk, so use `Shared::locate` if other threads need the table lock.
     pub(crate) fn locate(&self, index: u64) -> Result<Located, LogError> {
         self.place_of(index)?.look()
     }
 
-    /// The term of entry `index`. Never asks the disk.
+    /// Returns the term of entry `index`, without disk I/O.
     pub(crate) fn term(&self, index: u64) -> Result<u64, LogError> {
         if index == self.start.index.0 {
             return Ok(self.start.term.0);
@@ -210,7 +210,7 @@ impl<D: Disk> Table<D> {
         Ok(held.index.term(nth).expect("a segment knows the terms of its entries"))
     }
 
-    /// The log as it is up to and including `index`. Its position is where that entry ends.
+    /// Returns the boundary just after entry `index`. Its position is the entry's end.
     pub(crate) fn boundary_at(&self, index: u64) -> Result<Boundary, LogError> {
         if index == self.start.index.0 {
             return Ok(self.start);
@@ -252,7 +252,7 @@ impl<D: Disk> Table<D> {
         }))
     }
 
-    /// Index of the entry, padding behind it included, in which `position` lies.
+    /// Returns the index of the entry that contains `position`, counting its trailing padding.
     pub(crate) fn index_around(&self, position: u64) -> Option<u64> {
         self.segment_at(position)?.index_around(position)
     }

@@ -2,10 +2,10 @@
 //! served from here, and touch no file.
 //!
 //! Invariants:
-//! - An entry that no file holds yet is here.
-//! - What is here was checked when it was appended.
-//! - The bytes that are counted are those that the entries keep in memory, whatever their size. A payload may be a
-//!   slice of a far larger buffer. So a small payload gets storage of its own, and a large one is kept as it came.
+//! - Every entry not yet written to a file is in this cache.
+//! - Cached entries were validated on append.
+//! - Accounting reflects the memory that entries really retain. A payload may be a slice of a much larger buffer, so
+//!   small payloads are copied and large ones are shared.
 
 use std::collections::VecDeque;
 use std::mem::size_of;
@@ -17,15 +17,15 @@ use raft::eraftpb::Entry;
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind, HEADER, StoredEntry, stored_bytes};
 use crate::types::{LogIndex, Position, Term};
 
-/// Payloads up to this size are copied. Buffers into which frames are read have about this size, so what is
-/// larger fills most of its own.
+/// Payloads up to this size are copied. Network read buffers are about this size, so a larger payload fills most of its
+/// buffer.
 const COPIED_BYTES_MAX: usize = 64 << 10;
 
-/// What an entry keeps in memory beside its payload, about. The queue of entries may have twice the room that
-/// it needs, and a payload has a count of its owners, and an allocator's rounding.
+/// Approximate memory overhead per cached entry. Covers a queue with up to twice the needed capacity, the payload's
+/// reference count, and allocator rounding.
 pub const ENTRY_MEMORY_BYTES: usize = 2 * size_of::<TailEntry>() + 64;
 
-/// A payload that keeps no more memory than it needs.
+/// Copies a small payload so that it does not pin a larger buffer.
 pub(crate) fn own_payload(payload: &Bytes) -> Bytes {
     if payload.len() <= COPIED_BYTES_MAX {
         Bytes::copy_from_slice(payload)
@@ -45,7 +45,7 @@ pub(crate) struct TailEntry {
 }
 
 impl TailEntry {
-    /// What it keeps in memory.
+    /// Returns the memory that the entry retains.
     fn memory_bytes(&self) -> usize {
         ENTRY_MEMORY_BYTES + self.payload.len()
     }
@@ -75,7 +75,7 @@ impl TailEntry {
         entry
     }
 
-    /// Adds what the entry stores of `from..to`, which must begin inside it.
+    /// Appends the entry's on-disk bytes within `from..to` to `out`. `from` must lie inside the entry.
     fn copy_into(&self, from: u64, to: u64, out: &mut BytesMut) {
         let mut at = from;
         let payload_begin = self.position + ENTRY_HEADER_BYTES;
@@ -94,7 +94,7 @@ impl TailEntry {
     }
 }
 
-/// The first of some entries, and as many more as `max_bytes` allow, counted as raft does.
+/// Collects entries up to `max_bytes`, measured as Raft does, but always at least one.
 pub(crate) fn within(entries: impl Iterator<Item = Entry>, max_bytes: u64) -> Vec<Entry> {
     let (mut taken, mut bytes) = (Vec::new(), 0_u64);
     for entry in entries {
@@ -107,7 +107,7 @@ pub(crate) fn within(entries: impl Iterator<Item = Entry>, max_bytes: u64) -> Ve
     taken
 }
 
-/// A gapless run of entries that ends where the log ends.
+/// The tail cache: a contiguous run of entries up to the log's end.
 pub(crate) struct Tail {
     entries: VecDeque<TailEntry>,
     memory_bytes: usize,
@@ -115,12 +115,12 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// What all entries keep in memory.
+    /// Returns the memory used by all cached entries.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.memory_bytes
     }
 
-    /// The most of that, if it is more than one entry.
+    /// Returns the cache's memory budget, which a single entry may exceed.
     pub(crate) fn memory_bytes_max(&self) -> usize {
         self.memory_bytes_max
     }
@@ -130,12 +130,13 @@ impl Tail {
         Self { entries: VecDeque::new(), memory_bytes: 0, memory_bytes_max }
     }
 
-    /// What lies before is in files only. The greatest position there is when the tail is empty.
+    /// Returns the position of the first cached entry, or `u64::MAX` if the cache is empty. Earlier entries are only in
+    /// files.
     pub(crate) fn first_position(&self) -> u64 {
         self.entries.front().map_or(u64::MAX, |first| first.position)
     }
 
-    /// Index of its first entry; the greatest there is when the tail is empty.
+    /// Returns the index of the first cached entry, or `u64::MAX` if the cache is empty.
     pub(crate) fn first_index(&self) -> u64 {
         self.entries.front().map_or(u64::MAX, |first| first.index)
     }
@@ -161,13 +162,13 @@ impl Tail {
         self.entries.range(self.entries.len().min(usize::try_from(skipped).unwrap_or(usize::MAX))..)
     }
 
-    /// The entries whose headers are at or behind this position.
+    /// Iterates over the entries that start at or after `position`.
     pub(crate) fn starting_at(&self, position: u64) -> impl Iterator<Item = &TailEntry> {
         self.entries.range(self.entries.partition_point(|entry| entry.position < position)..)
     }
 
-    /// The stored bytes `from..to`, when all of them are here: a slice of one payload as a rule, a
-    /// copy when they are more than that.
+    /// Returns the on-disk bytes `from..to` if all are cached: a slice if they lie within one payload, otherwise a
+    /// copy.
     pub(crate) fn bytes(&self, from: u64, to: u64) -> Option<Bytes> {
         let nth = self.entries.partition_point(|entry| entry.position <= from).checked_sub(1)?;
         let first = &self.entries[nth];
@@ -187,7 +188,7 @@ impl Tail {
         (out.len() as u64 == to - from).then(|| out.freeze())
     }
 
-    /// Where the payload lies of the last entry that begins at or before a position.
+    /// Returns the payload range of the last entry that starts at or before `position`.
     pub(crate) fn payload_around(&self, position: u64) -> Option<Range<u64>> {
         let nth =
             self.entries.partition_point(|entry| entry.position <= position).checked_sub(1)?;
@@ -196,7 +197,7 @@ impl Tail {
         Some(begin..begin + entry.payload.len() as u64)
     }
 
-    /// Drops the oldest entries while there are too many, as far as files hold them and the padding behind them.
+    /// Evicts the oldest entries while over budget, but only those written to disk with their trailing padding.
     pub(crate) fn shrink(&mut self, written_to: u64) {
         while self.memory_bytes > self.memory_bytes_max
             && let [first, second] = [self.entries.front(), self.entries.get(1)]
@@ -207,7 +208,7 @@ impl Tail {
         }
     }
 
-    /// Drops the entries at and behind a position.
+    /// Drops the entries at and after `position`.
     pub(crate) fn cut(&mut self, position: u64) {
         while self.entries.back().is_some_and(|last| last.position >= position) {
             self.memory_bytes -= self.entries.pop_back().map_or(0, |last| last.memory_bytes());

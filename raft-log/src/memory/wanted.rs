@@ -1,8 +1,7 @@
-//! Notes of what raft waits for, and of what was read for it.
+//! Raft's pending asynchronous reads, and their results.
 //!
-//! Invariants: what is offered is what the log holds at that time, because whatever raft asked for before entries
-//! were taken back is forgotten. The notes are bounded by number, and each is bounded by what raft allows in a
-//! message.
+//! Invariants: a result passed to Raft matches the current log, because reads requested before a truncation are
+//! discarded. The number of pending reads is bounded, and each is bounded by Raft's message size limit.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -12,17 +11,16 @@ use raft::eraftpb::{Entry, Snapshot};
 use crate::error::LogError;
 use crate::types::Position;
 
-/// How many things raft can wait for at a time: more than a group has members. Raft asks again for what found no
-/// room.
+/// Maximum number of pending reads; more than a group has members. Raft retries requests that did not fit.
 const WANTED_MAX: usize = 16;
-/// How many askers of the same thing are remembered. Raft repeats itself with each proposal.
+/// Maximum number of waiters per pending read. Raft repeats its request with each proposal.
 const ASKERS_MAX: usize = 16;
 
-/// Something to be read for raft.
+/// An asynchronous read requested by Raft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wanted {
     pub(crate) what: What,
-    /// The log's epoch when raft asked for it.
+    /// The log's truncation epoch at the time of the request.
     epoch: u64,
 }
 
@@ -34,16 +32,16 @@ pub(crate) enum What {
     Snapshot { position: Position },
 }
 
-/// What raft wanted it for.
+/// The waiter for an asynchronous read, which determines how Raft is resumed.
 #[derive(Debug)]
 pub enum Asker {
-    /// For a follower. Raft is told by [`raft::RawNode::on_entries_fetched`].
+    /// Entries for a follower. Raft is resumed by [`raft::RawNode::on_entries_fetched`].
     Entries(GetEntriesContext),
-    /// For this member. Raft is to send to it again.
+    /// A snapshot for the member with this id. Raft must retry sending to that member.
     Snapshot(u64),
 }
 
-/// What was read for raft, or why that failed.
+/// The result of an asynchronous read for Raft.
 pub struct Brought {
     pub(crate) wanted: Wanted,
     pub(crate) found: Result<Found, LogError>,
@@ -57,7 +55,7 @@ pub(crate) enum Found {
 
 struct Asked {
     wanted: Wanted,
-    /// Somebody is reading it.
+    /// Whether the read has started.
     begun: bool,
     askers: Vec<Asker>,
 }
@@ -68,7 +66,7 @@ struct Notes {
     offered: Option<(Wanted, Found)>,
 }
 
-/// What raft waits for. Under a lock only because raft asks through a shared reference.
+/// Raft's pending reads. The mutex is needed only because Raft calls through a shared reference.
 #[derive(Default)]
 pub(crate) struct WantedNotes(Mutex<Notes>);
 
@@ -77,7 +75,7 @@ impl WantedNotes {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that raft wants something, for this asker.
+    /// Registers a read request and its waiter.
     pub(crate) fn ask(&self, what: What, epoch: u64, asker: Asker) {
         let wanted = Wanted { what, epoch };
         let mut notes = self.notes();
@@ -90,15 +88,15 @@ impl WantedNotes {
         }
     }
 
-    /// What raft wants, if it is offered.
+    /// Returns the result for a request, if it is available.
     pub(crate) fn offered(&self, what: What) -> Option<Found> {
         let notes = self.notes();
         let (_, found) = notes.offered.as_ref().filter(|(wanted, _)| wanted.what == what)?;
-        // Another member may want the same.
+        // Clone, because another follower may need the same data.
         Some(found.clone())
     }
 
-    /// What was noted since this was called last.
+    /// Returns the read requests registered since the last call.
     pub(crate) fn take(&self) -> Vec<Wanted> {
         let mut notes = self.notes();
         let new = notes.asked.iter_mut().filter(|asked| !asked.begun);
@@ -109,7 +107,7 @@ impl WantedNotes {
         .collect()
     }
 
-    /// Offers what was read, if it was asked for in this epoch of the log. Says who asked for it.
+    /// Makes a read result available, if it was requested in the current epoch. Returns its waiters.
     pub(crate) fn offer(&self, brought: Brought, epoch: u64) -> Result<Vec<Asker>, LogError> {
         let Brought { wanted, found } = brought;
         let mut notes = self.notes();
@@ -119,13 +117,13 @@ impl WantedNotes {
         match found {
             Ok(found) if wanted.epoch == epoch => notes.offered = Some((wanted, found)),
             Err(error @ LogError::Io { .. }) => return Err(error),
-            // The log has changed, or what is damaged is being mended: raft asks again before long.
+            // The log has changed, or corruption is being repaired. Raft will retry soon.
             Ok(_) | Err(_) => return Ok(Vec::new()),
         }
         Ok(askers)
     }
 
-    /// Drops what was offered.
+    /// Drops the available read result.
     pub(crate) fn withdraw(&self) {
         self.notes().offered = None;
     }

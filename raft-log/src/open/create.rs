@@ -1,4 +1,4 @@
-//! Creating an empty log, and telling what is left of a creation that was cut short.
+//! Creates an empty log, and recognizes the leftovers of an interrupted creation.
 
 use std::path::Path;
 
@@ -12,8 +12,8 @@ use crate::files::standing::Standing;
 use crate::open::inventory::Inventory;
 use crate::options::LogOptions;
 
-/// Creates an empty log in a directory that holds none. The identity comes last: a directory with
-/// files but without it is either a creation that was cut short, or not ours to touch.
+/// Creates an empty log in a directory that holds none. The identity file is written last, so files without it are
+/// either left from an interrupted creation, or foreign and must not be touched.
 pub(super) fn create<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -48,7 +48,7 @@ pub(super) fn create<D: Disk>(
     let identity = Identity::of(options);
     identity.store(disk, dir)?;
     if let Some(parent) = dir.parent() {
-        // The directory's own name. A relative path of one component has an empty parent.
+        // Make the directory's own entry durable. A relative path of one component has an empty parent.
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
         files::sync_dir(disk, parent)?;
     }
@@ -63,7 +63,7 @@ pub(super) fn is_unused<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError>
     Ok(has_only_first && is_all_zero(disk, &files::segment_path(dir, 0))?)
 }
 
-/// Whether the directory holds nothing of a log, except perhaps a first segment whose creation was cut short.
+/// Returns whether the directory has no segments, except perhaps a partly created first one.
 pub(super) fn has_given_up<D: Disk>(
     disk: &D,
     dir: &Path,

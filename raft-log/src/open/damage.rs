@@ -1,11 +1,12 @@
-//! What is damaged in a log that ends before what was durable, and what is intact behind the damage.
+//! Determines the corrupt range of a log whose checksum chain ends before its durable end, and what is intact after
+//! that range.
 //!
-//! Recovery has followed the chain up to an entry whose successor does not check. Somewhere behind there is, most
-//! often, another header that checks. It names its own index and position, and the header checksum of the entry
-//! before it. So it is known what a repair must end with before any peer is asked.
+//! Recovery has followed the chain up to an entry whose successor is invalid. Usually a valid header follows further
+//! on. It holds its own index and position, and the previous entry's header checksum. So the checksum that a repair
+//! must end with is known before any peer is contacted.
 //!
-//! Invariants: nothing is written here. Nothing is believed of a header but what its checksum covers, and a header
-//! counts only if it stands at the position that it names.
+//! Invariants: this module writes nothing. Only checksummed header fields are trusted, and a header counts only if it
+//! is at the position that it records.
 
 use std::collections::BTreeMap;
 use std::collections::btree_set::Range;
@@ -30,31 +31,30 @@ use crate::types::{Boundary, LogIndex, Position, Term};
 /// Durable entries that are damaged or gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
-    /// The file in which they begin.
+    /// The file in which the corruption begins.
     pub file: PathBuf,
-    /// What was found there.
+    /// Description of the corruption.
     pub reason: String,
-    /// The log before them.
+    /// The end of the intact log prefix.
     pub before: Boundary,
-    /// What closes the gap.
+    /// Where the corrupt range ends.
     pub end: DamageEnd,
 }
 
-/// How a repair knows that it is complete and right.
+/// The end of a corrupt range, used to verify that a repair is complete and correct.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamageEnd {
-    /// The checksums tell: the last missing entry has this index and this header checksum.
+    /// The checksum chain gives the index and header checksum of the last missing entry.
     Chain {
-        /// Index of the last missing entry; that before the gap when only padding is damaged.
+        /// Index of the last missing entry, or of the entry before the gap if only padding is corrupt.
         index: LogIndex,
-        /// The checksum of its header.
+        /// Header checksum of the last missing entry.
         crc: u32,
-        /// Where the entry behind it begins. None if the last missing entry is there, and only its payload is
-        /// damaged.
+        /// Position of the next entry. `None` if only the payload of the last missing entry is corrupt.
         next: Option<Position>,
     },
-    /// Nothing behind the damage is intact, or it contradicts itself. The log was durable up to this index at
-    /// least. What a peer gives has to be committed.
+    /// Nothing after the corruption is intact and consistent. The log was durable at least up to this index. Only
+    /// committed entries are accepted from peers.
     Open(LogIndex),
 }
 
@@ -73,11 +73,11 @@ impl Damage {
         };
         let end = match survey.headers.first_key_value() {
             None => DamageEnd::Open(durable_to),
-            // One of the headers may be a part of some message.
+            // One of the apparent headers may really be part of a message body.
             Some(_) if !survey.is_one_chain() => DamageEnd::Open(durable_to),
             Some((&index, found)) if index == before.index.0 + 1 && found.damage.is_some() => {
                 let lost = found.damage == Some(EntryDamage::Unreadable);
-                // Entries that share a page with it are lost too.
+                // Entries that share a page with an unreadable entry are lost too.
                 match survey.headers.range(index + 1..).next().filter(|_| lost) {
                     Some((&index, behind)) => up_to(index, behind),
                     None => DamageEnd::Chain { index: LogIndex(index), crc: found.crc, next: None },
@@ -101,27 +101,27 @@ impl Damage {
     }
 }
 
-/// A header behind the damage.
+/// A valid header found after the corruption.
 pub(crate) struct Found<D: Disk> {
     pub(crate) segment: Arc<Segment<D>>,
     pub(crate) offset: u64,
     previous_crc: u32,
     crc: u32,
     term: Term,
-    /// What is wrong with its payload. Asked only of the first one.
+    /// The payload's corruption, if any. Checked only for the first header found.
     damage: Option<EntryDamage>,
 }
 
-/// What is intact behind the end of the chain.
+/// The intact data found after the break in the checksum chain.
 pub(crate) struct Survey<D: Disk> {
-    /// Segments from the one in which the chain ends on.
+    /// The segment in which the chain breaks, and all later ones.
     pub(crate) segments: BTreeMap<u64, Arc<Segment<D>>>,
     /// Headers by their index.
     pub(crate) headers: BTreeMap<u64, Found<D>>,
 }
 
 impl<D: Disk> Survey<D> {
-    /// Whether every header repeats the checksum of the one before it, where that is there.
+    /// Returns whether each header chains to its predecessor, wherever both were found.
     pub(crate) fn is_one_chain(&self) -> bool {
         let behind = self.headers.iter().skip(1);
         self.headers.iter().zip(behind).all(|((&index, found), (&next, behind))| {
@@ -130,7 +130,7 @@ impl<D: Disk> Survey<D> {
     }
 }
 
-/// Looks for headers in the segments that begin at `starts`, behind what ends with `before`.
+/// Scans the segments at `starts` for valid headers after the boundary `before`.
 pub(crate) fn survey<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -143,14 +143,14 @@ pub(crate) fn survey<D: Disk>(
         let path = files::segment_path(dir, start);
         let file = disk.open(&path).during("open", &path)?;
         if file.len().during("measure", &path)? != segment_bytes + TRAILER_BYTES {
-            // Its creation was cut short; any other wrong length was an error before.
+            // Its creation was interrupted; recovery has already rejected any other wrong length.
             continue;
         }
         let segment = Arc::new(Segment::open(disk, dir, start, segment_bytes)?);
         let from = before.position.0.saturating_sub(start).min(segment_bytes);
         headers_of(&segment, from, |offset, header, crc| {
             let follows = header.index == before.index.0 + 1;
-            // What claims to be next but does not chain contradicts everything before it.
+            // Skip a header that has the next index but does not chain: it contradicts the intact prefix.
             if header.kind == EntryKind::Padding
                 || header.index <= before.index.0
                 || (follows && header.previous_crc != before.chain_crc)
@@ -175,7 +175,7 @@ pub(crate) fn survey<D: Disk>(
     Ok(survey)
 }
 
-/// Calls `found` for each header in the segment that stands where it says, from `from` on.
+/// Calls `found` for each valid header from `from` on whose recorded position matches its location.
 fn headers_of<D: Disk>(
     segment: &Segment<D>,
     from: u64,
@@ -203,8 +203,8 @@ fn headers_of<D: Disk>(
     Ok(())
 }
 
-/// The entry at `offset`, read through the file: what is wrong with it, or the entry and the header
-/// checksum that it repeats.
+/// Reads and verifies the entry at `offset` without the memory map. Returns the entry and its header, or the kind of
+/// corruption.
 pub(crate) fn read_entry<D: Disk>(
     segment: &Segment<D>,
     offset: u64,
@@ -255,7 +255,7 @@ pub struct DamagedLog<D: Disk> {
 }
 
 impl<D: Disk> DamagedLog<D> {
-    /// The first damage; there may be more behind it.
+    /// Returns the first corrupt range. More may follow.
     pub fn damage(&self) -> &Damage {
         &self.damage
     }
@@ -265,25 +265,25 @@ impl<D: Disk> DamagedLog<D> {
         self.commit
     }
 
-    /// Everything that is known of the log, intact or not, lies up to here.
+    /// Returns the highest index that the log is known to have held, intact or not.
     pub fn reach(&self) -> LogIndex {
         let intact = self.survey.headers.last_key_value().map_or(0, |(&index, _)| index);
         self.durable_to.max(self.damage.last()).max(LogIndex(intact))
     }
 
-    /// The newest term that a missing entry can be of, if what is intact behind the gap tells: the terms of a
-    /// log never go down.
+    /// Returns the highest term that a missing entry can have, if an intact header after the gap bounds it. Terms never
+    /// decrease along a log.
     pub(crate) fn term_behind(&self) -> Option<Term> {
         let DamageEnd::Chain { index: LogIndex(last), .. } = self.damage.end else { return None };
         self.survey.headers.range(last..).next().map(|(_, found)| found.term)
     }
 
-    /// The snapshots beside the log, for peers that lack one.
+    /// Returns the snapshot store, to serve peers that lack a snapshot.
     pub fn snapshots(&self) -> SnapshotStore<D> {
         SnapshotStore::new(self.disk.clone(), self.dir.clone(), ConfState::default())
     }
 
-    /// Index of the first entry that may be there.
+    /// Returns the log's first index, whether or not that entry is intact.
     pub fn first_index(&self) -> LogIndex {
         LogIndex(self.table.start.index.0 + 1)
     }

@@ -41,12 +41,12 @@ impl<D: Disk> HeadlessLog<D> {
         Ok(Self { disk, dir, options, lock, position, first })
     }
 
-    /// Where the missing snapshot stands.
+    /// Returns the position of the missing snapshot.
     pub fn position(&self) -> Position {
         self.position
     }
 
-    /// The same as an error, for a caller that cannot repair it.
+    /// Returns the missing snapshot as an error, for a caller that cannot repair it.
     pub fn error(&self) -> LogError {
         LogError::corrupt(
             &files::snapshot_path(&self.dir, self.position.0),
@@ -61,7 +61,7 @@ impl<D: Disk> HeadlessLog<D> {
     }
 }
 
-/// What the first entry of the segment at `position` says of itself and of what was before it.
+/// Returns the index and previous-header checksum of the first entry in the segment at `position`.
 fn first_entry<D: Disk>(
     disk: &D,
     dir: &Path,

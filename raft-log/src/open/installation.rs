@@ -1,7 +1,7 @@
-//! Carrying through an installation of a snapshot that a crash cut short.
+//! Completes a snapshot installation that a crash interrupted.
 //!
-//! Invariant: a marker that cannot be read is followed only after the member has noted, durably, that it forgot
-//! what it promised.
+//! Invariant: an unreadable install marker is acted on only after the member has durably recorded that it may have lost
+//! votes and acknowledged entries.
 
 use std::path::Path;
 
@@ -17,16 +17,16 @@ use crate::files::snapshot::{SnapshotStore, boundary_of};
 use crate::files::standing::Standing;
 use crate::types::Position;
 
-/// An installation that was cut short.
+/// An interrupted snapshot installation.
 pub(crate) struct Begun {
-    /// Where the installed snapshot stands.
+    /// Position of the snapshot being installed.
     pub(crate) position: Position,
-    /// Whether the marker says so. If not, the marker cannot be read.
+    /// Whether `position` was read from the marker. False if the marker is unreadable.
     pub(crate) is_stated: bool,
 }
 
-/// The installation that was cut short, if there is a marker of one. An installed snapshot is behind all that is
-/// committed. So it is the newest one if the marker cannot be read.
+/// Returns the interrupted installation, if there is an install marker. An installed snapshot covers all committed
+/// entries, so if the marker is unreadable it must be the newest snapshot.
 pub(crate) fn begun<D: Disk>(disk: &D, dir: &Path, commit: u64) -> Result<Option<Begun>, LogError> {
     let path = dir.join(files::INSTALL);
     if !files::exists(disk, &path)? {
@@ -50,9 +50,8 @@ pub(crate) fn begun<D: Disk>(disk: &D, dir: &Path, commit: u64) -> Result<Option
     ))
 }
 
-/// The marker of an installation cannot be read, and the newest snapshot is taken for the installed one. If there
-/// was a newer one, the member goes back behind what it acknowledged. So it must hear from all others before it
-/// votes.
+/// Downgrades the recovery stage when the install marker is unreadable and the newest snapshot is assumed. If a newer
+/// snapshot existed, the member loses acknowledged entries, so it must hear from all peers before voting.
 pub(crate) fn without_marker<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -68,7 +67,7 @@ pub(crate) fn without_marker<D: Disk>(
     Ok(standing)
 }
 
-/// Carries an installation through. False when its snapshot cannot be read.
+/// Completes a snapshot installation. Returns false if the snapshot is unreadable.
 pub(crate) fn finish<D: Disk>(
     disk: &D,
     dir: &Path,

@@ -1,4 +1,4 @@
-//! The files of a log's directory, by what they are.
+//! Lists the files of a log's directory by kind.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,7 +7,7 @@ use crate::disk::Disk;
 use crate::error::{IoContext, LogError};
 use crate::files::FileKind;
 
-/// The files of a directory by what they are.
+/// The positions of a directory's segments, index files and snapshots.
 #[derive(Default)]
 pub(super) struct Inventory {
     pub(super) segments: BTreeSet<u64>,
@@ -16,7 +16,7 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    /// Removes files that were being written when a process ended.
+    /// Lists the directory, and removes temporary files left by an earlier process.
     pub(super) fn of<D: Disk>(disk: &D, dir: &Path) -> Result<Self, LogError> {
         let mut inventory = Self::default();
         for name in disk.list(dir).during("list", dir)? {

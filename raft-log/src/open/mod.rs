@@ -1,4 +1,4 @@
-//! Opening a log's directory: recovery of the log's end, and what is damaged before it.
+//! Opens a log's directory: recovers the tail and detects corruption before it.
 
 mod create;
 pub(crate) mod damage;
@@ -33,7 +33,7 @@ use crate::options::LogOptions;
 use crate::types::LogIndex;
 use crate::write::Log;
 
-/// What a directory holds.
+/// The result of opening a log's directory.
 #[allow(clippy::large_enum_variant, reason = "there is one, at a start, and it is taken apart")]
 pub enum Opened<D: Disk> {
     /// A log that can be used.
@@ -45,8 +45,8 @@ pub enum Opened<D: Disk> {
 }
 
 impl<D: Disk> Log<D> {
-    /// Opens the log in `dir`, creating it at the first start, and recovers it: a torn tail beyond
-    /// what was durable is cut, zeroed and synced; anything else that does not check is an error.
+    /// Opens and recovers the log in `dir`, creating it on first startup. A torn tail beyond the durable end is
+    /// truncated, zeroed and synced. Any other invalid data is an error.
     ///
     /// # Errors
     /// See [`LogError`]; all but `Options` are fatal.
@@ -64,7 +64,7 @@ impl<D: Disk> Log<D> {
     /// As [`Log::open`].
     pub fn examine(disk: D, dir: &Path, options: LogOptions) -> Result<Opened<D>, LogError> {
         options.check()?;
-        // A start that was cut short can be begun again.
+        // An interrupted open is safe to retry.
         with_reserve(&disk, dir, || open(&disk, dir, &options))
     }
 }
@@ -107,7 +107,7 @@ pub(crate) fn open_locked<D: Disk>(
         && hard_state.durable().term == 0
         && is_unused(disk, dir)?
     {
-        // The operator has corrected the list of members, and nothing rests on the wrong one.
+        // The operator has corrected the member list, and no state depends on the old one yet.
         identity = Identity::of(options);
         identity.store(disk, dir)?;
     }

@@ -1,8 +1,7 @@
 //! Refusing a directory that a newer program wrote.
 //!
-//! Invariant: a directory in which a newer program wrote something that this one cannot read is refused before
-//! anything in it is changed. If it were taken for damage, its votes would count as lost and its snapshots would
-//! be removed.
+//! Invariant: a directory with files in a newer format is rejected before anything is modified. If they were treated as
+//! corrupt, the votes would count as lost and the snapshots would be removed.
 
 use std::path::Path;
 
@@ -15,14 +14,14 @@ use crate::files::{
     segment, snapshot, standing, unsynced,
 };
 
-/// Refuses a directory that a newer program wrote. Entries are looked at when they are read.
+/// Rejects a directory that a newer release wrote. Entry versions are checked later, when entries are read.
 pub(crate) fn check<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     for name in disk.list(dir).during("list", dir)? {
         let path = dir.join(&name);
         let newer = match FileKind::of(&name) {
             FileKind::Segment(_) => in_trailer(disk, &path)?,
             FileKind::Snapshot(_) => in_header(disk, &path, &snapshot::FORMAT, &[0])?,
-            // Written again from the entries.
+            // Index files are rebuilt from the entries.
             FileKind::Index(_) | FileKind::Temporary => None,
             FileKind::Other => in_named(disk, &path, &name)?,
         };
@@ -82,7 +81,7 @@ fn newest<F: DiskFile>(
         if offset + header.len() as u64 > bytes {
             continue;
         }
-        // What cannot be read is damaged, whoever wrote it.
+        // Unreadable data counts as corrupt, whichever release wrote it.
         if read_or_lost(file, &mut header, offset).during("read", path)? {
             newest = newest.max(format.newer(&header));
         }

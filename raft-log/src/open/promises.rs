@@ -1,7 +1,7 @@
-//! Whether a directory still holds everything that its member promised.
+//! Determines whether a directory still holds all of its member's votes and acknowledged entries.
 //!
-//! Invariant: when something of it may be lost, that is noted durably before anything follows from it. The member
-//! then votes only after it has heard from the others what it can have promised.
+//! Invariant: a possible loss is recorded durably before it is acted on. The member then votes only after learning from
+//! its peers what it may have voted for and acknowledged.
 
 use std::path::Path;
 
@@ -13,9 +13,8 @@ use crate::files::unsynced;
 use crate::memory::table::Table;
 use crate::open::recovery::ChainEnd;
 
-/// Term, vote and commit, and whether they and the log are all that the member ever promised. When they
-/// cannot be read the member goes on without them, and may vote only after it has heard what it can have
-/// promised.
+/// Loads the hard state and the recovery stage. If the hard state is unreadable, the member continues without it, but
+/// may vote only after learning from its peers what it may have voted for and acknowledged.
 pub(super) fn load<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -34,7 +33,7 @@ pub(super) fn load<D: Disk>(
     );
     standing.store(disk, dir)?;
     match found {
-        // This may be the older slot, but its numbers were true once.
+        // The surviving slot may be the older one, but its values were valid once.
         Some(mut hard_state) => {
             hard_state.renew_lost_slot()?;
             Ok((hard_state, standing))
@@ -43,9 +42,8 @@ pub(super) fn load<D: Disk>(
     }
 }
 
-/// The log ends where the disk cannot read what follows, and no witness says whether that was ever
-/// durable. The member goes on without it as one that forgot what it acknowledged: before it votes it
-/// hears from all others how far that can have been.
+/// Handles an unreadable tail when nothing records whether it was durable. The member drops the tail and counts as
+/// having lost acknowledged entries: before voting, it must learn from all peers how far its log may have reached.
 pub(super) fn without_end<D: Disk>(
     disk: &D,
     dir: &Path,

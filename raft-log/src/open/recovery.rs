@@ -1,17 +1,16 @@
-//! Following the log to its end, and telling a torn end from damage.
+//! Crash recovery: finds the log's end, and distinguishes a torn tail from corruption.
 //!
-//! The log is followed along its chain of checksums until something does not check. What lies behind was either
-//! never durable (a torn end, to be cut), or it was (damage, never cut). Three witnesses tell which: a trailer
-//! written by an earlier sync, an index file, and the commit index in the hard state. None of them ever claims more
-//! than was durable when it was written. A valid record behind an invalid one is no witness by itself: when power
-//! fails, the sectors of one unsynced group survive in any order. Damage is left as it is: see `damage` and
-//! `repair`.
+//! Recovery follows the checksum chain up to the first invalid entry. The rest either was never durable (a torn tail,
+//! which is truncated) or was durable (corruption, which never is). Three kinds of evidence ("witnesses") decide: a
+//! sync marker in a segment trailer, an index file, and the commit index in the hard state. None claims more than was
+//! durable when it was written. A valid entry after an invalid one proves nothing, because on power loss the sectors of
+//! an unsynced batch survive in any order. Corrupt data is left untouched: see `damage` and `repair`.
 //!
-//! When the disk cannot read what follows the end of the chain, and no witness speaks of it, it may have been
-//! durable or not. It is cut only after the member has noted, durably, that it forgot what it promised.
+//! If the data after the chain's end is unreadable and no evidence covers it, it may or may not have been durable. It
+//! is truncated only after the member has durably recorded that it may have lost acknowledged entries.
 //!
-//! Invariants: nothing durable is removed. After opening, everything that the table shows is durable, and
-//! nothing behind it is of this log. Opening twice gives the same log.
+//! Invariants: nothing durable is removed. After opening, every entry in the segment table is durable, and no later
+//! bytes belong to this log. Opening is idempotent.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -43,30 +42,31 @@ pub(super) struct Recovery<'a, D: Disk> {
     /// The entries of the segment that holds this position are read, whatever its index file says.
     pub(super) doubted: Option<Position>,
     pub(super) tail_bytes_max: usize,
-    /// The commit index in the hard state: a witness.
+    /// The commit index in the hard state, which is evidence of durability.
     pub(super) commit: u64,
     pub(super) inventory: Inventory,
     pub(super) conf_state: ConfState,
-    /// Segments whose entries were read one by one, so which may not be durable yet.
+    /// Segments that were scanned entry by entry, and so may not be durable yet.
     pub(super) scanned: Vec<Arc<Segment<D>>>,
     /// Segments whose index file must be written again.
     pub(super) rebuilt: Vec<u64>,
-    /// The furthest that any trailer or index file vouches for.
+    /// The highest durable position proven by any trailer or index file.
     pub(super) witness: Witness,
 }
 
 /// Where the log begins.
 pub(super) enum Start {
     At(Boundary),
-    /// The log begins here, but the snapshot that stands for what was before cannot be read.
+    /// The log starts at this position, but the snapshot there is unreadable.
     Lost(Position),
 }
 
-/// Where the chain ended.
+/// Where and why the checksum chain ended.
 pub(super) struct ChainEnd {
     pub(super) path: PathBuf,
     reason: String,
-    /// The disk cannot read what stands there, or the witness that would tell damage from a torn write.
+    /// Whether the disk cannot read the data there, or the sync marker that would distinguish corruption from a torn
+    /// write.
     unreadable: bool,
 }
 
@@ -76,17 +76,17 @@ impl ChainEnd {
     }
 }
 
-/// What the end of the chain is.
+/// How the end of the checksum chain relates to the log's durable end.
 pub(super) enum Verdict {
-    /// The end of what was durable.
+    /// The chain covers everything that was durable.
     Whole,
-    /// The end of what was durable, or before it: what follows cannot be read.
+    /// The data after the chain is unreadable, and may have been durable.
     Unknown(ChainEnd),
-    /// Before the end of what was durable.
+    /// The chain ends before the durable end.
     Missing(Missing),
 }
 
-/// The chain ended too early.
+/// Describes a checksum chain that ends before the log's durable end.
 pub(super) struct Missing {
     pub(super) path: PathBuf,
     pub(super) reason: String,
@@ -95,7 +95,7 @@ pub(super) struct Missing {
 }
 
 impl<'a, D: Disk> Recovery<'a, D> {
-    /// Of the log in `dir`, whose hard state says that everything up to `commit` is committed.
+    /// Starts recovery of the log in `dir`. `commit` is the commit index from its hard state.
     pub(super) fn new(
         disk: &'a D,
         dir: &'a Path,
@@ -119,7 +119,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
         }
     }
 
-    /// The log as far as its chain reaches, and what the end of the chain is. Changes nothing that matters.
+    /// Builds the segment table up to the end of the checksum chain, and classifies that end. Modifies no log data.
     pub(super) fn follow_and_judge(
         &mut self,
         start: Boundary,
@@ -138,13 +138,13 @@ impl<'a, D: Disk> Recovery<'a, D> {
         Ok((table, verdict))
     }
 
-    /// The log before its first segment.
+    /// Determines the boundary at which the log starts.
     pub(super) fn start(&mut self) -> Result<Start, LogError> {
         self.finish_compaction()?;
         let Some(&first) = self.inventory.segments.first() else {
             return Err(LogError::corrupt(self.dir, 0, "all segments are missing"));
         };
-        // Left behind by a compaction that was cut short.
+        // Remove index files left by an interrupted compaction.
         for stale in self.inventory.indexes.range(..first) {
             files::remove_if_exists(self.disk, &files::index_path(self.dir, *stale))?;
         }
@@ -162,8 +162,8 @@ impl<'a, D: Disk> Recovery<'a, D> {
         Ok(Start::At(boundary))
     }
 
-    /// A compaction over several segments may have been cut short where no snapshot stands. Its
-    /// target has one, and every segment before it was to go.
+    /// Completes a multi-segment compaction that was interrupted at a segment without a snapshot. Its target has a
+    /// snapshot, and all earlier segments were due for removal.
     fn finish_compaction(&mut self) -> Result<(), LogError> {
         let inventory = &mut self.inventory;
         let Some(&first) = inventory.segments.first() else { return Ok(()) };
@@ -225,7 +225,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
         Ok(chain_end)
     }
 
-    /// `None` when the file is one whose creation was cut short.
+    /// Opens a segment. Returns `None` if its creation was interrupted.
     fn open_segment(&mut self, start: u64) -> Result<Option<Segment<D>>, LogError> {
         let path = files::segment_path(self.dir, start);
         let file = self.disk.open(&path).during("open", &path)?;
@@ -242,8 +242,8 @@ impl<'a, D: Disk> Recovery<'a, D> {
         Ok(Some(segment))
     }
 
-    /// The index file of the segment that continues the chain, when there is one that is sound and not
-    /// doubted. One that is doubted is a witness like any other.
+    /// Returns the segment's index file if it is valid, continues the chain, and no rescan is forced by `doubted`. With
+    /// a forced rescan it still counts as evidence of durability.
     fn sealed_index(
         &mut self,
         table: &Table<D>,
@@ -268,8 +268,8 @@ impl<'a, D: Disk> Recovery<'a, D> {
         Ok(continues.then_some(sealed))
     }
 
-    /// A segment is sealed only when an entry behind it is durable, unless it is full to the last
-    /// byte: then a truncation may have taken everything behind it.
+    /// Returns the durable position that an index file proves. A segment is sealed only once a later entry is durable.
+    /// If the segment is exactly full, though, a truncation may since have removed all later entries.
     fn vouched_by(&self, header: &IndexHeader) -> Witness {
         let padded = u64::from(header.data_end) < self.segment_bytes;
         let position =
@@ -302,7 +302,8 @@ impl<'a, D: Disk> Recovery<'a, D> {
         });
     }
 
-    /// Padding belongs to the entry behind it: without that entry, the log ends before the padding.
+    /// Drops trailing empty segments. Padding belongs to the following entry: without that entry, the log ends before
+    /// the padding.
     fn drop_empty_segments(&mut self, table: &mut Table<D>) {
         while table.segments.len() > 1
             && table.segments.last().is_some_and(|last| last.index.count() == 0)
@@ -313,7 +314,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
         }
     }
 
-    /// Whether what lies behind the end of the chain was ever durable, and if so, up to which index.
+    /// Determines whether data after the chain's end was ever durable, and if so, up to which index.
     fn judge(&mut self, table: &Table<D>, chain_end: ChainEnd) -> Result<Verdict, LogError> {
         let end = table.end;
         let last = table.segments.last().expect("the first one was found").segment.start;
@@ -340,13 +341,13 @@ impl<'a, D: Disk> Recovery<'a, D> {
             "the log ends after index {} ({}), but it was durable up to {claim}",
             end.index, chain_end.reason
         );
-        // A witness beyond the end speaks of one entry more at least.
+        // A durable position beyond the end implies at least one more entry.
         let durable_to = self.witness.index.max(self.commit).max(end.index.0 + 1);
         let durable_to = LogIndex(durable_to);
         Ok(Verdict::Missing(Missing { path: chain_end.path, reason, durable_to }))
     }
 
-    /// What is intact behind the end of the chain.
+    /// Scans for intact entries after the break in the checksum chain.
     pub(super) fn survey(&self, table: &Table<D>) -> Result<Survey<D>, LogError> {
         let last = table.segments.last().expect("the first one was found").segment.start;
         let starts = self.inventory.segments.range(last..);

@@ -17,12 +17,12 @@ use crate::types::{Boundary, LogIndex, Position, Term};
 
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// What a segment holds.
+/// The result of scanning a segment.
 pub(crate) struct Scan {
     pub(crate) records: Vec<IndexRecord>,
-    /// The log up to the last valid entry.
+    /// The boundary after the last valid entry.
     pub(crate) end: Boundary,
-    /// Why it ends there; `None` when the segment is full and the next one continues.
+    /// Why the scan stopped. `None` if the segment is full and the chain continues in the next one.
     pub(crate) rest: Option<EntryDamage>,
 }
 
@@ -57,7 +57,7 @@ impl<'a, D: Disk> Window<'a, D> {
         Ok(&self.bytes[begin..])
     }
 
-    /// Fills the window with what can be read.
+    /// Fills the window page by page, skipping unreadable pages.
     fn read_pages(&mut self) -> Result<(), LogError> {
         let mut rest = &mut self.bytes[..];
         let mut offset = self.at;
@@ -75,7 +75,7 @@ impl<'a, D: Disk> Window<'a, D> {
         Ok(())
     }
 
-    /// Whether some of these bytes, which were asked for before, cannot be read.
+    /// Returns whether a previously requested range includes an unreadable page.
     fn lacks(&self, offset: u64, bytes: u64) -> bool {
         let first = offset - offset % PAGE_BYTES;
         self.unreadable.range(first..offset + bytes).next().is_some()
@@ -95,8 +95,8 @@ pub(crate) fn scan<D: Disk>(segment: &Segment<D>, before: Boundary) -> Result<Sc
                 offset = end.position.0 - segment.start;
             }
             Ok(None) => return Ok(scan),
-            // The entry is whole, but a newer program wrote it: it is neither torn nor damaged. In a file that is used
-            // again it may be part of an old message; a newer program says so in the trailer there.
+            // An intact entry from a newer release is neither torn nor corrupt. In a recycled file it may be part of an
+            // old message; there, a newer release is detected from the trailer.
             Err(Problem::Damage(EntryDamage::Version(version), _)) if !segment.is_reused() => {
                 let file = segment.path.clone();
                 return Err(LogError::NewerFormat { file, version: version.into() });
@@ -113,7 +113,7 @@ pub(crate) fn scan<D: Disk>(segment: &Segment<D>, before: Boundary) -> Result<Sc
 }
 
 enum Problem {
-    /// What is wrong, and in how many bytes it was seen.
+    /// The kind of corruption, and the number of bytes examined.
     Damage(EntryDamage, u64),
     Disk(LogError),
 }
@@ -140,7 +140,7 @@ fn next<D: Disk>(
         return Err(in_header(EntryDamage::Short));
     }
     if header.kind == EntryKind::Padding {
-        // Padding that fills a whole segment would stand for an entry that fits nowhere.
+        // Padding cannot fill a whole segment: that would imply an entry too large for any segment.
         let fills = stored == left && offset > 0;
         return if fills { Ok(None) } else { Err(in_header(EntryDamage::Chain)) };
     }

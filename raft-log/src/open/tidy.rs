@@ -1,4 +1,4 @@
-//! Leaving nothing in the directory but the log, once it is known where the log ends.
+//! Removes leftovers from the directory once recovery has found the log's end.
 //!
 //! Invariant: what is removed was never durable, or belongs to no log that this directory holds.
 
@@ -15,7 +15,7 @@ use crate::memory::table::Table;
 use crate::open::recovery::Recovery;
 
 impl<D: Disk> Recovery<'_, D> {
-    /// Leaves nothing in the directory but the log, durable.
+    /// Removes everything that is not part of the log, and makes the log durable.
     pub(super) fn tidy(mut self, mut table: Table<D>) -> Result<(Table<D>, ConfState), LogError> {
         self.tidy_segments(&mut table)?;
         self.tidy_snapshots(&table)?;
@@ -23,7 +23,7 @@ impl<D: Disk> Recovery<'_, D> {
         Ok((table, self.conf_state))
     }
 
-    /// Removes what lies behind the end, and makes durable and indexes what lies before.
+    /// Removes data after the log's end, then syncs and indexes the data before it.
     fn tidy_segments(&self, table: &mut Table<D>) -> Result<(), LogError> {
         let last = table.segments.last().expect("the first one was found");
         let (segment, sealed) = (last.segment.clone(), last.index.is_sealed());
@@ -35,7 +35,7 @@ impl<D: Disk> Recovery<'_, D> {
             let damaged_index = files::index_path(self.dir, segment.start);
             files::remove_durably(self.disk, self.dir, &damaged_index)?;
             let tail = table.end.position.0 - segment.start;
-            // In a file that is used again, what is cleared is mostly old content.
+            // In a recycled file, the cleared bytes are usually stale data and not a torn write.
             if segment.clear(tail..segment.reach_behind(tail))? && !segment.is_reused() {
                 tracing::warn!(segment = segment.start, tail, "torn tail of the log cut");
             }
@@ -45,8 +45,8 @@ impl<D: Disk> Recovery<'_, D> {
             held.segment.renew_lost_trailer()?;
         }
         for scanned in &self.scanned {
-            // What a witness vouches for was durable; the rest may never have been, even though the
-            // cache calls it clean.
+            // Data beyond the proven durable position may never have reached the disk, even if the page cache marks it
+            // clean.
             let witnessed = self.witness.position.clamp(scanned.start, scanned.end());
             let found = table.end.position.0.clamp(witnessed, scanned.end());
             scanned.rewrite(witnessed - scanned.start..found - scanned.start)?;
@@ -58,7 +58,7 @@ impl<D: Disk> Recovery<'_, D> {
                 continue;
             }
             match self.seal(table, nth) {
-                // Memory has the index. Its file is written when there is room.
+                // The index stays in memory. Its file is written once there is free space.
                 Err(error @ LogError::NoSpace { .. }) => {
                     tracing::warn!(%error, "a full segment is left without its index file");
                     break;

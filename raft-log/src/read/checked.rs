@@ -1,10 +1,10 @@
 //! Reading parts of entries, such as the records that a consumer asks for.
 //!
-//! A file may change under its map at any time. So no slice of a map leaves the log: the bytes are copied, and the
-//! copy is checked.
+//! A mapped file's contents may change at any time, so mapped slices are never returned. The bytes are copied, and the
+//! copy is verified.
 //!
-//! Invariant: every byte that comes from a file is checked at every read, by checksums that go back to its entry's
-//! header. A mismatch makes that entry known as damaged, and no other.
+//! Invariant: every byte from a file is verified on every read, against checksums derived from its entry's header. A
+//! mismatch marks only that entry as corrupt.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,9 +21,9 @@ use crate::read::LogReader;
 use crate::read::stretch::damaged;
 use crate::types::{Boundary, Position};
 
-/// Where the bytes at a position are.
+/// The source of a read: memory or a file.
 enum Source<D: Disk> {
-    /// These are the next ones.
+    /// The leading bytes of the requested range, from memory.
     Memory(Bytes),
     File(EntryInFile<D>),
 }
@@ -34,7 +34,7 @@ struct EntryInFile<D: Disk> {
     checksums: Arc<EntryChecksums>,
 }
 
-/// A segment whose published bytes nobody writes to meanwhile.
+/// A segment with a read guard, which keeps its published bytes from changing.
 struct OpenSegment<D: Disk> {
     segment: Arc<Segment<D>>,
     _reading: Reading,
@@ -45,8 +45,8 @@ impl<D: Disk> LogReader<D> {
     /// They must lie in one segment, as the parts of one entry do.
     ///
     /// # Errors
-    /// `Compacted` or `Unavailable` when the log does not hold them. `Corrupt`, with the position of the entry, when
-    /// they are damaged; the entry is known as damaged then.
+    /// `Compacted` or `Unavailable` when the range is not in the log. `Corrupt`, with the entry's position, when
+    /// verification fails; the entry is then marked corrupt.
     pub fn read(&self, position: Position, bytes: usize) -> Result<Bytes, LogError> {
         let wanted = positions(position, bytes)?;
         let mut last = match self.shared.source_of(&wanted)? {
@@ -59,8 +59,7 @@ impl<D: Disk> LogReader<D> {
         Ok(copy.into())
     }
 
-    /// Several parts of the log, each given by position and length, one after the other in one buffer. Parts of one
-    /// entry share the work of finding it.
+    /// Reads several (position, length) ranges into one buffer. Ranges within one entry share a single lookup.
     ///
     /// # Errors
     /// As [`LogReader::read`].
@@ -69,7 +68,7 @@ impl<D: Disk> LogReader<D> {
             return self.read(*position, *bytes);
         }
         let bytes = parts.iter().fold(0, |sum: usize, (_, bytes)| sum.saturating_add(*bytes));
-        // The lengths are not checked yet.
+        // Cap the allocation, because the lengths are not validated yet.
         let mut copy = Vec::with_capacity(bytes.min(self.shared.segment_bytes as usize));
         let mut last = None;
         for (position, bytes) in parts {
@@ -78,7 +77,7 @@ impl<D: Disk> LogReader<D> {
         Ok(copy.into())
     }
 
-    /// Where the payload lies that holds the byte at `position`.
+    /// Returns the range of the payload that contains `position`.
     ///
     /// # Errors
     /// As [`LogReader::read`]; `Unavailable` also when the byte belongs to no payload.
@@ -129,7 +128,7 @@ impl<D: Disk> Shared<D> {
         Ok(())
     }
 
-    /// Where the first of the wanted bytes are, if the log holds all of them.
+    /// Returns the source for the start of `wanted`. Fails unless the log holds the whole range.
     fn source_of(&self, wanted: &Range<u64>) -> Result<Source<D>, LogError> {
         let (table, at) = (self.table(), wanted.start);
         if at < table.first_position() {
@@ -169,7 +168,8 @@ impl<D: Disk> Shared<D> {
         Ok(Source::File(EntryInFile { file, checksums }))
     }
 
-    /// Finds the entry in which `position` lies. A large one is checked whole, and its checksums are kept.
+    /// Returns the checksums of the entry that contains `position`. A large entry is verified whole, and its checksums
+    /// are cached.
     fn checksums_around(
         &self,
         file: &OpenSegment<D>,
@@ -182,7 +182,7 @@ impl<D: Disk> Shared<D> {
         }
         let (segment, begin) = (&file.segment, header.position + ENTRY_HEADER_BYTES);
         let payload = begin..begin + u64::from(header.payload_bytes);
-        // Otherwise the disk would be asked for one page after the other.
+        // Prefetch, to avoid one disk read per page fault.
         segment.map.will_need(payload.start - segment.start..payload.end - segment.start);
         let derive = |payload: &[u8]| EntryChecksums::derive(header, payload);
         let checksums = Arc::new(file.check(header.position, payload, derive)?);
@@ -194,7 +194,7 @@ impl<D: Disk> Shared<D> {
     fn header_around(&self, file: &OpenSegment<D>, position: u64) -> Result<EntryHeader, LogError> {
         let segment = &file.segment;
         let offset = u32::try_from(position - segment.start).expect("offsets fit 32 bits");
-        // After a cut another file may stand for the segment, with other entries from the cut on.
+        // A truncation may have replaced the segment's file with one that has different entries from that point on.
         let record = self.with_segment(position, |held, _| {
             (held.index.last_up_to(offset), Arc::ptr_eq(&held.segment, segment))
         });
@@ -202,10 +202,10 @@ impl<D: Disk> Shared<D> {
         let record = record.filter(|_| is_same_file);
         let mut begin = segment.start + record.map_or(0, |record| u64::from(record.offset));
         let mut known_crc = record.map(|record| record.header_crc);
-        // As a rule the first entry is the one. Entries whose records are damaged in the index file are walked over.
+        // Usually the first entry contains the position. Entries with corrupt index records are scanned past.
         loop {
             let decode = |bytes: &[u8]| {
-                // The header's fields are those of the bytes that were checked.
+                // Copy first, so that the decoded fields come from the bytes that were verified.
                 let bytes: [u8; ENTRY_HEADER_BYTES as usize] =
                     bytes.try_into().map_err(|_| EntryDamage::Short)?;
                 let (header, crc) = EntryHeader::decode(&bytes)?;
@@ -227,7 +227,7 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// Why a position that the log held a moment ago cannot be read.
+    /// Returns the error for a position that was just compacted or truncated.
     fn gone(&self, position: u64) -> LogError {
         let table = self.table();
         if position < table.first_position() { table.compacted() } else { unavailable(position) }
@@ -235,7 +235,7 @@ impl<D: Disk> Shared<D> {
 }
 
 impl<D: Disk> OpenSegment<D> {
-    /// Lends `check` bytes of the entry that begins at `entry`.
+    /// Calls `check` with a byte range of the entry that starts at `entry`.
     fn check<R>(
         &self,
         entry: u64,
@@ -253,8 +253,7 @@ impl<D: Disk> OpenSegment<D> {
 }
 
 impl<D: Disk> EntryInFile<D> {
-    /// Appends the first of the wanted bytes to `out`: those of the header, the payload or the alignment, in whichever
-    /// they begin.
+    /// Appends a prefix of `wanted` to `out`, up to the end of the header, payload or alignment in which it starts.
     fn copy(&self, wanted: &Range<u64>, out: &mut Vec<u8>) -> Result<(), LogError> {
         let (stored, payload) = (self.checksums.stored(), self.checksums.payload());
         let within = |begin: u64, end: u64| {

@@ -9,7 +9,7 @@ use crate::error::LogError;
 use crate::read::LogReader;
 use crate::types::{LogIndex, Position};
 
-/// Entries of one member's log for another's.
+/// Entries read to repair a peer's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fetched {
     /// Header checksum of the entry before the first.
@@ -19,9 +19,8 @@ pub struct Fetched {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Verified entries from `first` on: up to `last`, and about `limit_bytes` of payload; none when
-    /// the log does not hold the first, or it is damaged. Work that reads the disk is done away from
-    /// the caller.
+    /// Reads verified entries `first..=last` in the background, up to about `limit_bytes` of payload. Returns `None` if
+    /// the first entry is missing or corrupt.
     pub fn fetch(
         &self,
         first: LogIndex,
@@ -30,7 +29,7 @@ impl<D: Disk> LogReader<D> {
     ) -> impl Future<Output = Result<Option<Fetched>, LogError>> + Send + 'static {
         let reader = self.clone();
         let read = self.shared.disk.offload(Lane::Prepare, move || {
-            // A closed log's files may be another's by now.
+            // After close, another log instance may own the files.
             if reader.shared.closed.load(Ordering::Acquire) {
                 return Err(LogError::Closed);
             }
@@ -39,7 +38,7 @@ impl<D: Disk> LogReader<D> {
         async move { read.await.unwrap_or(Err(LogError::Closed)) }
     }
 
-    /// Where an entry is, and the header checksum of the one before.
+    /// Returns an entry's position and the previous entry's header checksum.
     fn place_of(&self, index: LogIndex) -> Result<(Position, u32), LogError> {
         let position = Position(self.shared.locate(index.0)?.position);
         let start = self.start();

@@ -2,11 +2,11 @@
 //! (`stretch`). Parts of entries are copied from the mapped files (`checked`).
 //!
 //! Invariants:
-//! - No byte leaves a file unchecked.
-//! - Only published bytes are read. A reader announces itself at the segment while the table is locked. So a
-//!   truncation sees every reader before it decides how to take bytes back.
-//! - A file is asked only for what was written to it and is not in the tail any more.
-//! - Nobody waits for the disk with the table locked, because the task that owns the Raft node waits for that lock.
+//! - Every byte read from a file is verified.
+//! - Only published bytes are read. A reader registers with the segment while the table is locked, so a truncation sees
+//!   every reader before it decides how to remove bytes.
+//! - Files are read only for written data that has left the tail cache.
+//! - The table lock is never held during disk I/O, because the task that owns the Raft node needs it.
 
 mod checked;
 pub(crate) mod fetch;
@@ -23,11 +23,11 @@ use crate::memory::tail::TailEntry;
 use crate::read::stretch::{Stretch, damaged};
 use crate::types::{Boundary, LogIndex, Position};
 
-/// A caller that asks for less looks something up, and does not go on from there.
+/// Minimum read size that triggers read-ahead. Smaller reads are treated as point lookups.
 const THROUGH_BYTES: usize = 4 << 10;
 
-/// Reads the log from any thread. It sees entries as soon as they are appended, durable or not. A caller that needs
-/// only committed entries bounds what it asks for.
+/// Reads the log from any thread. Entries are visible as soon as they are appended, durable or not. A caller that needs
+/// only committed entries must limit the range itself.
 pub struct LogReader<D: Disk> {
     pub(crate) shared: Arc<Shared<D>>,
 }
@@ -43,8 +43,8 @@ impl<D: Disk> LogReader<D> {
         Self { shared }
     }
 
-    /// Announces that the caller reads about `bytes` bytes from `position` on next, and goes on from there. False
-    /// when memory holds them, or the log does not.
+    /// Hints that the caller will read about `bytes` bytes at `position` and continue sequentially. Returns false if
+    /// they are in memory or not in the log.
     pub fn will_read(&self, position: Position, bytes: usize) -> bool {
         self.shared.will_read(position.0, bytes as u64)
     }
@@ -54,7 +54,7 @@ impl<D: Disk> LogReader<D> {
     /// `limit_bytes` of payload allow. Empty at the tail. Blocks on the disk.
     ///
     /// # Errors
-    /// `Corrupt` when an entry does not check, `Compacted` when `position` is gone.
+    /// `Corrupt` when an entry fails verification, `Compacted` when `position` was compacted away.
     pub fn entries_from(
         &self,
         position: Position,
@@ -68,8 +68,7 @@ impl<D: Disk> LogReader<D> {
     /// payload allow. Blocks on the disk.
     ///
     /// # Errors
-    /// `Corrupt` when an entry does not check, `Compacted` or `Unavailable` when the log does not hold the
-    /// first.
+    /// `Corrupt` when an entry fails verification, `Compacted` or `Unavailable` when entry `first` is not in the log.
     pub fn entries_between(
         &self,
         first: LogIndex,
@@ -90,8 +89,8 @@ impl<D: Disk> LogReader<D> {
         held.then(|| entries().map(TailEntry::stored).collect())
     }
 
-    /// Entries from a position on, up to `last`; what lies behind that is not read. `is_known` says of an index and
-    /// a header checksum whether they belong together.
+    /// Reads entries from `position` up to index `last`, and no further. `is_known` checks that a header checksum is
+    /// the expected one for its index.
     fn walk(
         &self,
         position: Position,
@@ -140,19 +139,19 @@ impl<D: Disk> LogReader<D> {
                 left = left.saturating_sub(payload_bytes);
                 entries.push(stretch.take(&header)?);
             }
-            // Behind it are padding, entries in memory, or more segments.
+            // Continue after this range, with padding, cached entries or the next segment.
             at = stretch.position;
         }
         Ok(entries)
     }
 
-    /// Where the header of entry `index` is. Waits for the disk if memory does not hold that.
+    /// Returns the position of entry `index`. Blocks on the disk if its index record is not in memory.
     pub fn position_of(&self, index: LogIndex) -> Option<Position> {
         self.shared.locate(index.0).ok().map(|located| Position(located.position))
     }
 
-    /// The header checksum of entry `index`, which vouches for the whole log up to it. None unless the log holds that
-    /// entry or begins right behind it.
+    /// Returns the header checksum of entry `index`, which covers the whole log up to it. `None` unless the log holds
+    /// that entry or starts right after it.
     pub fn chain_crc_at(&self, index: LogIndex) -> Option<u32> {
         match self.start() {
             start if start.index == index => Some(start.chain_crc),

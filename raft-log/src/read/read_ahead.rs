@@ -1,21 +1,19 @@
-//! Fetching what is about to be read.
+//! Read-ahead for sequential readers.
 //!
-//! Most of what is read of a log is in no cache, because the log's writer goes past the cache. The kernel would
-//! read ahead as much as the device is set to, up to many megabytes at a time, and every sync of the writer would
-//! wait for that. So the kernel is told that maps are read at random, and a reader that goes through the log has it
-//! fetched in small steps.
+//! Most reads miss the page cache, because the writer bypasses it. Kernel read-ahead can fetch many megabytes at a
+//! time, depending on the device, and would delay the writer's fsyncs. So maps are advised as random access, and
+//! sequential readers prefetch in small steps.
 //!
 //! Invariant: this is only advice. What was not fetched ahead is fetched page by page when it is read.
 
 use crate::disk::{Disk, DiskMap};
 use crate::memory::Shared;
 
-/// The most that is fetched for one read.
+/// Maximum bytes prefetched for one read.
 const READ_BYTES_MAX: u64 = 4 << 20;
 
 impl<D: Disk> Shared<D> {
-    /// About `bytes` bytes from `position` on are read next, if the log has so many. False when memory holds them,
-    /// or the log does not.
+    /// Prefetches about `bytes` bytes from `position` on. Returns false if they are in memory or not in the log.
     pub(crate) fn will_read(&self, position: u64, bytes: u64) -> bool {
         let (segment, end) = {
             let table = self.table();

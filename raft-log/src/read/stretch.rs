@@ -1,10 +1,10 @@
 //! Reading the entries of one segment in their order, from its file.
 //!
-//! They are read by calls and not under a map. So the reader knows when it waits for the disk, and a page that
-//! cannot be read is an error.
+//! Uses read system calls instead of a memory map, so the reader knows when it blocks, and an unreadable page is an
+//! ordinary error.
 //!
-//! Invariants: the table is not locked while the disk is asked. Only published bytes are read, and nobody writes to
-//! them as long as a [`Stretch`] exists.
+//! Invariants: the table lock is not held during disk I/O. Only published bytes are read, and they are not modified
+//! while a [`Stretch`] exists.
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use crate::error::{IoContext, LogError};
 use crate::files::segment::{Reading, Segment};
 use crate::memory::table::Table;
 
-/// The most that is read at a time, if an entry is not larger.
+/// Maximum size of one read, unless a single entry is larger.
 const STEP_BYTES: u64 = 1 << 20;
 
-/// What is wrong with the entry at `position`.
+/// Builds the `Corrupt` error for the entry at `position`.
 pub(crate) fn damaged<D: Disk>(
     segment: &Segment<D>,
     position: u64,
@@ -30,20 +30,20 @@ pub(crate) fn damaged<D: Disk>(
     LogError::corrupt(&segment.path, position, damage.to_string())
 }
 
-/// A published stretch of one segment, and how far it was walked.
+/// A read cursor over a published range of one segment.
 pub(crate) struct Stretch<D: Disk> {
     pub(crate) segment: Arc<Segment<D>>,
     _reading: Reading,
     /// Where the next entry begins.
     pub(crate) position: u64,
     end: u64,
-    /// What was read from there on.
+    /// Buffered bytes starting at `position`.
     bytes: Bytes,
 }
 
 impl<D: Disk> Stretch<D> {
-    /// From `position` to the end of what is published in its segment, or to what is in memory or known to
-    /// be damaged. Reads nothing yet.
+    /// Creates a cursor from `position` to the segment's published end, the tail cache or the first known corrupt
+    /// entry, whichever comes first. Does no I/O.
     pub(crate) fn of(table: &Table<D>, position: u64) -> Result<Option<Self>, LogError> {
         let Some(held) = table.segment_at(position) else { return Ok(None) };
         let end = table.data_end(position).unwrap_or(0).min(table.tail.first_position());
@@ -63,8 +63,7 @@ impl<D: Disk> Stretch<D> {
         }))
     }
 
-    /// The header at the front and its checksum; `None` where the stretch ends. Of what follows about
-    /// `ahead_bytes` are read too.
+    /// Returns the next header and its checksum, or `None` at the end of the range. Reads about `ahead_bytes` ahead.
     pub(crate) fn peek(
         &mut self,
         ahead_bytes: u64,
@@ -81,7 +80,7 @@ impl<D: Disk> Stretch<D> {
         Ok(Some((header, crc)))
     }
 
-    /// The verified entry at the front, of which this is the header.
+    /// Verifies and consumes the next entry, whose header is `header`.
     pub(crate) fn take(&mut self, header: &EntryHeader) -> Result<StoredEntry, LogError> {
         let stored_bytes = header.stored_bytes();
         self.fill(stored_bytes, stored_bytes)?;
@@ -98,8 +97,7 @@ impl<D: Disk> Stretch<D> {
         damaged(&self.segment, self.position, damage)
     }
 
-    /// Has the next `bytes` bytes in memory, or as many as there are; if some of them have to be read, about
-    /// `ahead_bytes` are.
+    /// Buffers the next `bytes` bytes, or all that remain. If a read is needed, it fetches about `ahead_bytes`.
     fn fill(&mut self, bytes: u64, ahead_bytes: u64) -> Result<(), LogError> {
         let left = self.end - self.position;
         let bytes = bytes.min(left);
@@ -107,14 +105,14 @@ impl<D: Disk> Stretch<D> {
             return Ok(());
         }
         let ahead = ahead_bytes.clamp(PAGE_BYTES, STEP_BYTES).max(bytes).min(left);
-        // A page that cannot be read may be one that was not asked for.
+        // Retry without read-ahead, because the unreadable page may lie outside the needed range.
         if self.read(ahead)? || self.read(bytes)? {
             return Ok(());
         }
         Err(self.damaged(EntryDamage::Unreadable))
     }
 
-    /// Reads up to `bytes` bytes behind `position`. False when the disk does not have all of them any more.
+    /// Extends the buffer to `bytes` bytes from `position`. Returns false if any are unreadable.
     fn read(&mut self, bytes: u64) -> Result<bool, LogError> {
         let bytes = usize::try_from(bytes).expect("a segment is smaller than the address space");
         let mut buffer = BytesMut::zeroed(bytes);

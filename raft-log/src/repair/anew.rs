@@ -1,11 +1,10 @@
-//! Giving up a log that no member can make whole any more.
+//! Discards a log that no peer can repair.
 //!
-//! The member keeps its term and its vote. It counts as one that lost what it acknowledged, until the leader has
-//! sent it everything anew.
+//! The member keeps its term and vote. It counts as having lost acknowledged entries until the leader has resent
+//! everything.
 //!
-//! Invariants: before the first file is removed, the member has noted, durably, that it is lost, and nothing bears
-//! witness to the entries that go. Segments are removed from the newest on, so a crash leaves the log up to some
-//! entry.
+//! Invariants: before the first file is removed, the member has durably marked itself lost, and nothing claims that the
+//! discarded entries are durable. Segments are removed newest first, so a crash leaves a prefix of the log.
 
 use std::path::Path;
 
@@ -15,8 +14,7 @@ use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::standing::Standing;
 use crate::files::{self, FileKind};
 
-/// Removes the log in `dir`: recovery begins an empty one there, and removes what belongs to none. Every step
-/// can be repeated.
+/// Removes the log in `dir`. Recovery then creates an empty log and removes the leftovers. Every step is idempotent.
 pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     tracing::error!(
         dir = %dir.display(),
@@ -24,14 +22,14 @@ pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     );
     Standing::Lost.store(disk, dir)?;
     if let Some(mut file) = HardStateFile::open(disk, dir)? {
-        // It would bear witness to entries that are gone.
+        // Reset the commit index, which would imply that the removed entries must exist.
         let value = HardStateValue { commit: 0, ..file.durable() };
         file.store(value, true)?;
     }
     let names = disk.list(dir).during("list", dir)?;
     let is_index = |name: &&String| matches!(FileKind::of(name), FileKind::Index(_));
     let is_segment = |name: &&String| matches!(FileKind::of(name), FileKind::Segment(_));
-    // An index whose segment is missing would bear witness too.
+    // Remove index files first: one without its segment would also imply missing entries.
     for name in names.iter().filter(is_index).chain(names.iter().rev().filter(is_segment)) {
         files::remove_durably(disk, dir, &dir.join(name))?;
     }

@@ -1,16 +1,15 @@
-//! Damage that lies further on than a peer's log reaches.
+//! Repairs corruption that lies beyond the end of a peer's log.
 //!
-//! Such a peer has none of the missing entries. But the last entry that the peer knows to be committed can show
-//! that they are not missing at all:
-//! - It is of another term than this log's entry at the same index. Then the two logs went different ways before
-//!   the damage. The group gave up this log's entry there and all behind it, damaged or not.
-//! - It is the last entry before the damage, the same as here, and newer than what is intact behind the damage.
-//!   Then what is behind does not belong to it: an earlier repair was cut short.
+//! Such a peer has none of the missing entries, but its last committed entry can show that they are not needed:
+//! - Its term differs from the local entry at the same index. Then the logs diverged before the corruption, and the
+//!   local entries from there on are superseded, corrupt or not.
+//! - It equals the last local entry before the corruption, and has a newer term than the intact entries after it. Then
+//!   those are leftovers of an interrupted repair.
 //!
-//! Without this, a member would wait for a group at rest to come as far as the member's own log did.
+//! Without this check, a member would wait until an idle group's log grew as long as its own.
 //!
-//! Invariant: nothing that this member knew to be committed is given up, and nothing but what stands where the
-//! group has committed another entry, or behind that. An entry of the same term is the same one.
+//! Invariant: entries that this member knew to be committed are never discarded. Only entries at or after a conflict
+//! with a committed entry are. Entries with equal index and term are identical.
 
 use raft::eraftpb::Entry;
 
@@ -20,9 +19,8 @@ use crate::repair::patch::Patch;
 use crate::types::{LogIndex, Term};
 
 impl<D: Disk> DamagedLog<D> {
-    /// A patch that takes back the damage and all behind it, if `entry` shows that the group gave that up. The
-    /// entry is not behind the damage, and the peer that gave it knows everything up to `committed` to be
-    /// committed.
+    /// Returns a patch that truncates the corrupt range and everything after it, if the peer's `entry` shows that they
+    /// are superseded. `entry` must not lie after the corruption; `committed` is the peer's commit index.
     pub fn patch_without(&self, entry: &Entry, committed: LogIndex) -> Option<Patch> {
         if self.table.went_another_way(entry, self.commit, committed) {
             let end = self.table.boundary_at(entry.index - 1).ok()?;

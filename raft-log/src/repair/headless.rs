@@ -1,10 +1,10 @@
 //! Making a log usable whose first snapshot cannot be read.
 //!
-//! At a boundary every member's snapshot is the same, byte for byte, so one that a peer gives takes its place.
-//! When no peer has it any more, the member gives up its entries too (see [`anew`]).
+//! All members' snapshots at a boundary are byte-identical, so a peer's copy can replace it. If no peer still has the
+//! snapshot, the member discards its entries too (see [`anew`]).
 //!
-//! Invariants: a snapshot is taken only if the log's first entry, where that can be read, follows it. Every step
-//! can be repeated: after a crash between two of them the log still lacks its snapshot, or is gone.
+//! Invariants: a snapshot is accepted only if the log's first entry, if readable, chains to it. Every step is
+//! idempotent: after a crash the log either still lacks its snapshot or is gone.
 
 use bytes::Bytes;
 
@@ -17,10 +17,10 @@ use crate::repair::anew;
 use crate::types::LogIndex;
 
 impl<D: Disk> HeadlessLog<D> {
-    /// Takes the snapshot that a peer gave, and opens the log again.
+    /// Stores a snapshot fetched from a peer, and reopens the log.
     ///
     /// # Errors
-    /// `BadSnapshot` when it is another one: nothing was changed. All others are fatal.
+    /// `BadSnapshot` when the snapshot does not match the log; nothing is changed then. All other errors are fatal.
     pub fn put(&self, encoded: Bytes) -> Result<Opened<D>, LogError> {
         let snapshot = BoundarySnapshot::decode(encoded)?;
         let boundary = snapshot.boundary;
@@ -33,10 +33,10 @@ impl<D: Disk> HeadlessLog<D> {
         self.open_again()
     }
 
-    /// Gives up what is there, and opens an empty log of a member that is lost.
+    /// Discards the log, marks the member as lost, and opens an empty log.
     ///
     /// # Errors
-    /// All are fatal.
+    /// All errors are fatal.
     pub fn begin_anew(&self) -> Result<Opened<D>, LogError> {
         tracing::error!(
             position = %self.position,

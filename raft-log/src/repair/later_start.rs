@@ -1,16 +1,15 @@
-//! Beginning a damaged log where another member's log begins, when no log has the missing entries any more.
+//! Repairs a log by advancing its start to a peer's log start, when no member still has the missing entries.
 //!
-//! Behind the damage this member's own log goes on. At a boundary every member's snapshot is the same, and the
-//! entry behind the boundary repeats the checksum that vouches for the whole log before. When this member's entry
-//! there repeats that checksum, the snapshot stands for everything that goes. What follows was promised and is
-//! kept. A compaction would have left the same, so term, vote and standing stay.
+//! The local log continues after the corruption. All members' snapshots at a boundary are identical, and the next entry
+//! stores the chain checksum of the whole preceding log. If the local entry there matches the snapshot's checksum, the
+//! snapshot covers everything that is dropped. Later entries were acknowledged and are kept. The result equals a
+//! compaction, so term, vote and recovery stage are unchanged.
 //!
 //! Invariants:
-//! - The snapshot is durable before the first file is removed, and is the log's first snapshot from then on.
-//!   Segments are removed from the oldest on, each durably. So a crash leaves the damaged log, or a compaction that
-//!   recovery finishes.
-//! - What bears witness is removed only with the entries of which it speaks, or where the intact entry behind the
-//!   boundary proves as much.
+//! - The snapshot is durable before the first file is removed, and is the log's first snapshot from then on. Segments
+//!   are removed oldest first, each durably. So a crash leaves the corrupt log, or a compaction that recovery finishes.
+//! - Evidence of durability is removed only with the entries that it covers, or if the intact entry after the boundary
+//!   proves the same.
 
 use bytes::Bytes;
 
@@ -23,15 +22,16 @@ use crate::open::damage::{DamagedLog, read_entry};
 use crate::types::{LogIndex, Position};
 
 impl<D: Disk> DamagedLog<D> {
-    /// Where this log can begin with entry `first`: the entry begins a segment, and is intact.
+    /// Returns the position of entry `first` if the log can start there, that is, if the entry is intact and first in
+    /// its segment.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn start_at(&self, first: LogIndex) -> Result<Option<Position>, LogError> {
         Ok(self.at_segment_start(first)?.map(|(position, _)| position))
     }
 
-    /// Position of entry `first`, if it can begin the log, and the checksum that it repeats.
+    /// Returns the position and previous-header checksum of entry `first`, if the log can start there.
     fn at_segment_start(&self, first: LogIndex) -> Result<Option<(Position, u32)>, LogError> {
         let found = self.survey.headers.get(&first.0).filter(|found| found.offset == 0);
         let Some(found) = found else { return Ok(None) };
@@ -55,11 +55,11 @@ impl<D: Disk> DamagedLog<D> {
         Ok(snapshot)
     }
 
-    /// Lets the log begin at a snapshot that [`DamagedLog::check_start`] gave, and opens it again: whole, or
-    /// with the damage that is behind.
+    /// Advances the log's start to a snapshot returned by [`DamagedLog::check_start`], and reopens the log. Later
+    /// corruption may remain.
     ///
     /// # Errors
-    /// All are fatal.
+    /// All errors are fatal.
     pub fn begin_at(&self, snapshot: &BoundarySnapshot) -> Result<Opened<D>, LogError> {
         let (disk, dir) = (&self.disk, &self.dir);
         let position = snapshot.boundary.position;
@@ -69,7 +69,7 @@ impl<D: Disk> DamagedLog<D> {
         );
         let snapshots = self.snapshots();
         snapshots.put(snapshot)?;
-        // Recovery would finish the compaction at one of these, in the midst of the damage.
+        // Otherwise recovery would finish the compaction at an older snapshot, inside the corrupt range.
         snapshots.remove_below(position)?;
         for name in disk.list(dir).during("list", dir)? {
             if let FileKind::Segment(start) = FileKind::of(&name)

@@ -1,8 +1,8 @@
-//! Mending a damaged log, before it is used, with what other members give.
+//! Repairs a corrupt log at startup, with data from peers.
 //!
-//! Invariants: only a patch that proved itself is written (see [`patch`]). It is written whole. When power goes
-//! meanwhile, parts of it are written, each of them right, and the rest is still found missing. What was committed is
-//! in the file before anything behind it is taken back.
+//! Invariants: only a verified patch is written (see [`patch`]), and it is written in full. After a power loss, the
+//! written parts are correct and the rest is detected as missing again. Committed entries are written before anything
+//! after them is truncated.
 
 mod anew;
 mod fork;
@@ -30,13 +30,12 @@ use crate::repair::patch::{Patch, Patched};
 use crate::types::{Boundary, LogIndex, Term};
 
 impl<D: Disk> DamagedLog<D> {
-    /// An empty patch for the first damage.
+    /// Returns an empty patch for the first corrupt range.
     pub fn patch(&self) -> Patch {
         Patch::new(self)
     }
 
-    /// Intact entries from `first` on: up to `last`, and about `limit_bytes` of payload. Work that
-    /// reads the disk is done away from the caller.
+    /// Reads intact entries `first..=last` in the background, up to about `limit_bytes` of payload.
     pub fn fetch(
         self: &Arc<Self>,
         first: LogIndex,
@@ -75,10 +74,10 @@ impl<D: Disk> DamagedLog<D> {
         Ok(fetched)
     }
 
-    /// Writes a patch and opens the log again: whole, or with the damage that is left.
+    /// Writes a patch and reopens the log. Further corruption may remain.
     ///
     /// # Errors
-    /// All are fatal.
+    /// All errors are fatal.
     pub fn mend(&self, patch: Patch) -> Result<Opened<D>, LogError> {
         assert_eq!(patch.state(), Patched::Ready, "only what proved itself is written");
         let segment_bytes = self.options.segment_bytes;
@@ -100,10 +99,9 @@ impl<D: Disk> DamagedLog<D> {
         self.open_again()
     }
 
-    /// Raises the member's term, durably, before anything is written or taken back. No log holds an entry of a term
-    /// that its member has not reached. What the member claimed in one term is taken back only in a newer one: the
-    /// group has reached a newer term, even if all entries that a peer gave are older. The member gave no vote in
-    /// that term.
+    /// Durably raises the member's term before anything is written or truncated, since a log must not hold entries from
+    /// a later term than the member's. Entries acknowledged in one term may be truncated only in a newer one; the group
+    /// has reached a newer term even if all fetched entries are older. The member has not voted in the new term.
     fn come_to(&self, term: Term, supersedes: bool) -> Result<(), LogError> {
         let Some(mut file) = HardStateFile::open(&self.disk, &self.dir)? else { return Ok(()) };
         let held = file.durable();
@@ -114,10 +112,11 @@ impl<D: Disk> DamagedLog<D> {
         Ok(())
     }
 
-    /// Removes what stands behind `end`, and what bears witness to it, in the order of a truncation.
+    /// Truncates the log after `end`, with the index files and sync markers that cover that part, in the same order as
+    /// an ordinary truncation.
     fn take_back(&self, end: Boundary) -> Result<(), LogError> {
         let segment_bytes = self.options.segment_bytes;
-        // Where the last byte before is, if the log has any.
+        // Position of the last byte before `end`, if the log has any.
         let last = end.position.0.max(self.table.first_position() + 1) - 1;
         let target = last - last % segment_bytes;
         tracing::warn!(
@@ -133,7 +132,7 @@ impl<D: Disk> DamagedLog<D> {
                 files::remove_durably(&self.disk, &self.dir, &files::index_path(&self.dir, start))?;
             }
         }
-        // The segments behind bear witness to themselves until they are removed.
+        // Later segments keep their own sync markers until they are removed.
         let segment = Segment::open(&self.disk, &self.dir, target, segment_bytes)?;
         segment.renew_lost_trailer()?;
         segment.lower_witness(Witness { position: end.position.0, index: end.index.0 })?;
@@ -150,7 +149,7 @@ impl<D: Disk> DamagedLog<D> {
         segment.sync()
     }
 
-    /// Writes what stood at an offset of a segment, in whole pages; durable on return.
+    /// Writes repaired bytes at an offset of a segment, in whole pages; durable on return.
     fn write_run(
         &self,
         segment: &Segment<D>,
@@ -164,7 +163,7 @@ impl<D: Disk> DamagedLog<D> {
             return Err(LogError::corrupt(&segment.path, segment.start + offset, reason));
         }
         if patchwork.lost_behind && !supersedes {
-            // Zeros take the place of what may have been acknowledged, and would be cut as a torn tail.
+            // Possibly acknowledged entries become zeros here, and recovery would truncate them as a torn tail.
             let standing = Standing::load(&self.disk, &self.dir)?.without_votes();
             tracing::error!(
                 file = %segment.path.display(), position = segment.start + offset, ?standing,
@@ -177,20 +176,20 @@ impl<D: Disk> DamagedLog<D> {
         segment.sync()
     }
 
-    /// Whether the member counts as one that has lost its log, so that no promise rests on what is left of it.
+    /// Returns whether the member is already marked as having lost its log, so that no acknowledgement depends on the
+    /// remains.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn is_lost(&self) -> Result<bool, LogError> {
         Ok(Standing::load(&self.disk, &self.dir)? == Standing::Lost)
     }
 
-    /// Gives up this log, and opens an empty one of a member that is lost. To be called only when every other
-    /// member holds everything that may go: all entries up to [`DamagedLog::reach`], committed. Or when this member
-    /// [is lost](DamagedLog::is_lost) already.
+    /// Discards the log, marks the member as lost, and opens an empty log. Call only if every peer has committed all
+    /// entries up to [`DamagedLog::reach`], or if this member [is lost](DamagedLog::is_lost) already.
     ///
     /// # Errors
-    /// All are fatal.
+    /// All errors are fatal.
     pub fn begin_anew(&self) -> Result<Opened<D>, LogError> {
         tracing::error!(
             position = %self.damage.before.position, reason = self.damage.reason,
@@ -208,12 +207,12 @@ impl<D: Disk> DamagedLog<D> {
         open::open_locked(&self.disk, &self.dir, &self.options, self.lock.clone())
     }
 
-    /// The segment that begins at `start`, made anew when it is gone.
+    /// Returns the segment at `start`, recreating it if it is missing.
     fn segment(&self, start: u64) -> Result<Arc<Segment<D>>, LogError> {
         if let Some(segment) = self.survey.segments.get(&start) {
             return Ok(segment.clone());
         }
-        // A segment whose creation was cut short may be left. It is as empty as one that is gone.
+        // A partly created segment may remain. It holds no data, so remove it.
         files::remove_durably(&self.disk, &self.dir, &files::segment_path(&self.dir, start))?;
         let bytes = self.options.segment_bytes;
         Ok(Arc::new(Segment::create(&self.disk, &self.dir, start, bytes)?))

@@ -1,17 +1,17 @@
-//! The bytes that mend a damaged log, made of entries that a peer gives, and the proof that they are right.
+//! Builds and verifies the patch that repairs a corrupt log from a peer's entries.
 //!
-//! An entry's stored form is a function of the entries before it, so a member can write what it lost exactly as it
-//! was. It does so only with proof:
-//! - The checksum of a header vouches for the whole log up to it. When the last missing entry comes out with the
-//!   checksum that is known from behind the gap, everything is as it was.
-//! - When nothing behind the gap is known, only entries that the peer knows to be committed are taken. Such an
-//!   entry is the same on every member for ever.
+//! An entry's on-disk form is determined by the entries before it, so a member can restore lost bytes exactly. It does
+//! so only after verification:
+//! - A header checksum covers the whole log up to it. If the last missing entry yields the checksum stored after the
+//!   gap, the whole range is restored correctly.
+//! - If nothing after the gap is known, only entries that the peer knows to be committed are accepted. Those are
+//!   identical on all members forever.
 //!
-//! The proof also shows when the damaged entries were never committed: the group has committed another entry in the
-//! place of one whose checksum is known here. So the group gave up that entry and all behind it, as raft would have
-//! told this member. These entries are taken back then, and nothing else is missing.
+//! Verification also detects corrupt entries that were never committed: the group has committed a different entry at an
+//! index whose checksum is known locally. That local entry and all later ones are superseded, so they are truncated, as
+//! Raft would have done, and nothing else is missing.
 //!
-//! Invariant: an entry that does not prove itself changes nothing.
+//! Invariant: an entry that fails verification changes nothing.
 
 use bytes::Bytes;
 use raft::eraftpb;
@@ -26,44 +26,44 @@ use crate::types::{Boundary, LogIndex, Position, Term};
 /// Once a patch has this many bytes, it is written before it is complete, if all of it is committed.
 const PATCH_BYTES_MAX: usize = 64 << 20;
 
-/// Why entries do not mend the damage.
+/// Why a peer's entries were rejected for a repair.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PatchRefused {
-    /// Nothing was given.
+    /// The peer sent no entries.
     #[error("it has none of the missing entries")]
     Nothing,
-    /// The giver's log differs before the damage.
+    /// The peer's log diverges before the corruption.
     #[error("its log differs before index {0}")]
     OtherPast(LogIndex),
     /// The entries do not follow each other, or are of a kind that no log holds.
     #[error("entry {0} does not follow the entry before it")]
     Disorder(LogIndex),
-    /// The last missing entry is another one.
+    /// The peer's entry differs from the last missing local entry.
     #[error("entry {0} is not the one that this log had")]
     OtherEntry(LogIndex),
-    /// Nothing proves the entry.
+    /// The entry cannot be verified: it is not known to be committed, and no later entry is intact.
     #[error("entry {0} is not known to be committed, and nothing behind it is intact")]
     Unproven(LogIndex),
 }
 
-/// What to do with a patch.
+/// The progress of a patch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Patched {
     /// More entries are missing.
     Wants(LogIndex),
-    /// It can be written.
+    /// The patch is ready to be written.
     Ready,
 }
 
-/// The bytes that mend a damage, as far as they are known.
+/// The replacement bytes collected so far for a corrupt range.
 pub struct Patch {
     segment_bytes: u64,
     payload_bytes_max: usize,
     goal: DamageEnd,
-    /// No missing entry is of a newer term.
+    /// Upper bound on the terms of the missing entries.
     term_behind: Option<Term>,
     pub(super) end: Boundary,
-    /// The log without the last entry before the damage.
+    /// The boundary one entry before the end of the intact prefix.
     shorter: Option<Boundary>,
     /// The first missing entry is not before this position, because the segment before is sealed.
     sealed_to: u64,
@@ -71,16 +71,16 @@ pub struct Patch {
     known_committed: LogIndex,
     pieces: Vec<(u64, Bytes)>,
     bytes: usize,
-    /// Every entry in it is committed.
+    /// Whether all entries in the patch are committed.
     committed: bool,
-    /// The newest term among what was given.
+    /// The highest term among the received entries.
     pub(super) term: Term,
-    /// The group has given up what the log has behind the patch.
+    /// Whether the local entries after the patch are superseded and must be truncated.
     pub(super) supersedes: bool,
 }
 
 impl Patch {
-    /// For the first damage of a log; nothing is known yet.
+    /// Creates an empty patch for the log's first corrupt range.
     pub(super) fn new<D: Disk>(log: &DamagedLog<D>) -> Self {
         let segment_bytes = log.options.segment_bytes;
         let Boundary { index: LogIndex(last), .. } = log.damage.before;
@@ -105,7 +105,7 @@ impl Patch {
         }
     }
 
-    /// A patch that takes back everything behind `end`, because the group has committed `other` there.
+    /// Creates a patch that truncates the log after `end`, because the group has committed `other` there.
     pub(super) fn ending_with<D: Disk>(
         log: &DamagedLog<D>,
         end: Boundary,
@@ -116,7 +116,7 @@ impl Patch {
         patch
     }
 
-    /// What to do now.
+    /// Returns whether the patch is ready, or which entry it needs next.
     pub fn state(&self) -> Patched {
         let complete = match self.goal {
             DamageEnd::Chain { index, .. } | DamageEnd::Open(index) => self.end.index >= index,
@@ -125,7 +125,7 @@ impl Patch {
         if complete || enough { Patched::Ready } else { Patched::Wants(self.next()) }
     }
 
-    /// Number of entries in it.
+    /// Returns the number of entries in the patch.
     pub fn entries(&self) -> usize {
         self.pieces.iter().filter(|(_, bytes)| !is_padding(bytes)).count()
     }
@@ -134,8 +134,7 @@ impl Patch {
         LogIndex(self.end.index.0 + 1)
     }
 
-    /// Adds entries. The peer that gave them knows everything up to `committed` to be committed. After an error the
-    /// patch is of no more use.
+    /// Adds entries from a peer whose commit index is `committed`. After an error, the patch must be discarded.
     ///
     /// # Errors
     /// See [`PatchRefused`].
@@ -191,8 +190,8 @@ impl Patch {
             DamageEnd::Chain { index: last, crc: wanted, .. } => last == index && crc != wanted,
             DamageEnd::Open(_) => false,
         };
-        // An entry is another one, too, if it fits where this log has padding, or is of a newer term than what
-        // follows.
+        // The entry also differs from the local one if it fits where this log has padding, or has a newer term than the
+        // entries after the gap.
         let newer = self.term_behind.is_some_and(|behind| Term(entry.term) > behind);
         let another = differs || newer || at < self.sealed_to;
         if another && !(self.committed && self.is_given_up(index, committed)) {
@@ -216,13 +215,13 @@ impl Patch {
         is_given_up(index, self.known_committed, committed)
     }
 
-    /// The log ends with what is in the patch.
+    /// Marks the log for truncation at the end of the patch.
     fn supersede(&mut self) {
         self.goal = DamageEnd::Open(self.end.index);
         self.supersedes = true;
     }
 
-    /// Says that the rest of the segment, which ends at `to`, is empty.
+    /// Pads the rest of the segment, which ends at `to`.
     fn pad_to(&mut self, to: u64) {
         let bytes = padding(self.end, to);
         self.put(self.end.position.0, bytes);
@@ -233,7 +232,7 @@ impl Patch {
         self.pieces.push((position, bytes));
     }
 
-    /// The pieces, with what follows the last missing entry if that is padding.
+    /// Returns the chunks to write, including any padding after the last missing entry.
     pub(super) fn finish(mut self) -> Vec<(u64, Bytes)> {
         if let DamageEnd::Chain { index, next: Some(next), .. } = self.goal
             && self.end.index == index

@@ -1,4 +1,4 @@
-//! Asking a log in use whether the group gave up what it has.
+//! Checks whether an open log has diverged from the group's committed log.
 
 use std::future::Future;
 
@@ -9,15 +9,15 @@ use crate::read::LogReader;
 use crate::types::LogIndex;
 
 impl<D: Disk> LogReader<D> {
-    /// Whether the group gave up what this log has at the index of `entry`, and so all behind it. The peer that
-    /// gave `entry` knows everything up to `committed` to be committed.
+    /// Returns whether the local entry at `entry`'s index, and so every later one, is superseded. `entry` comes from a
+    /// peer whose commit index is `committed`.
     pub fn was_given_up(
         &self,
         entry: Entry,
         committed: LogIndex,
     ) -> impl Future<Output = bool> + Send + 'static {
         let shared = self.shared.clone();
-        // Away from the caller: a sync may be under way.
+        // Run in the background, because a running fsync may hold the lock.
         let asked = self.shared.disk.offload(Lane::Prepare, move || {
             let known_committed = shared.known_committed();
             shared.table().went_another_way(&entry, known_committed, committed)

@@ -1,17 +1,17 @@
-//! Mending single entries of a log in use.
+//! Online repair of individual entries.
 //!
-//! An entry that a peer gives is the damaged one if, and only if, its header comes out with the checksum that the
-//! index holds. The entry is written in whole pages, because a page with a bad sector takes nothing less. The rest
-//! of such a page cannot be read either. It belongs to neighbouring entries, which are in memory, or are damaged
-//! too and fetched in their turn. Until they are there, the entry waits in memory.
+//! A peer's entry equals the corrupt one if and only if its header checksum matches the local index. The entry is
+//! written in whole pages, because a page with a bad sector cannot be partly written. The rest of such a page is
+//! unreadable too. It belongs to neighbouring entries, which are either in memory or also corrupt and fetched in turn.
+//! Until they arrive, the entry is held in memory.
 //!
-//! The group may have committed another entry in that place. Then nobody will ever give the damaged one: the group
-//! gave it up, and raft has it taken back when raft has learned so. At a start raft cannot wait for that. So the
-//! log is opened again with that segment doubted ([`doubted`](crate::LogOptions::doubted)), is found damaged, and
-//! `repair` takes the entries back.
+//! The group may have committed a different entry at that index. Then no peer can supply the corrupt one, and Raft
+//! truncates it once it detects the conflict. At startup Raft cannot wait for that. So the log is reopened with a
+//! forced scan of that segment ([`doubted`](crate::LogOptions::doubted)), which detects the corruption, and `repair`
+//! truncates the entries.
 //!
-//! Invariants: what is written over a damaged entry is what was there before the damage. The log's writer waits
-//! while the page in which the log ends is written. An entry is whole again only when it was read again and checked.
+//! Invariants: a repair restores exactly the original bytes. The log's writer is blocked while the log's last page is
+//! rewritten. An entry counts as repaired only after it has been read back and verified.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -31,42 +31,42 @@ use crate::memory::table::Table;
 use crate::read::LogReader;
 use crate::types::{Boundary, LogIndex, Position, Term};
 
-/// What became of an entry that was given.
+/// The outcome of repairing one entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mended {
-    /// It is whole again.
+    /// The entry is repaired.
     Whole,
-    /// It is in memory, and is written when the entries are there with which it shares a page.
+    /// The entry is held in memory until the entries that share its pages arrive.
     Waits,
 }
 
-/// Why an entry was not mended.
+/// Why an entry could not be repaired.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum MendError {
-    /// It is another entry than the one that was there.
+    /// The peer's entry differs from the local one.
     #[error("it is not the entry {0} that this log had")]
     OtherEntry(LogIndex),
-    /// The group has committed another entry in its place.
+    /// The group has committed a different entry at this index.
     #[error("the group has committed another entry {0} than this log had")]
     GivenUp(LogIndex),
-    /// The log's writer has not written all of it yet.
+    /// The entry has not been completely written yet.
     #[error("entry {0} lies where the log is being written")]
     TooNew(LogIndex),
-    /// The log or its disk refused.
+    /// A log or disk error.
     #[error(transparent)]
     Log(#[from] LogError),
 }
 
-/// An entry that was there, and where.
+/// A verified replacement for an entry, and its location.
 struct Proved<D: Disk> {
     segment: Arc<Segment<D>>,
     position: u64,
-    /// As it is stored, with the padding behind it.
+    /// The on-disk bytes, including trailing padding.
     bytes: Bytes,
 }
 
 impl<D: Disk> Table<D> {
-    /// Shows that `entry` is the one that the index knows.
+    /// Verifies `entry` against the header checksum in the index.
     fn prove(&self, entry: &Entry) -> Result<Proved<D>, MendError> {
         let index = LogIndex(entry.index);
         let (segment, suspect) = self.suspect(entry.index)?;
@@ -96,8 +96,7 @@ impl<D: Disk> Table<D> {
         Ok(Proved { segment, position, bytes })
     }
 
-    /// The stored bytes `from..to`, if memory holds all of them. Otherwise the positions of their entries that
-    /// memory does not hold.
+    /// Returns the on-disk bytes `from..to` if all are in memory, otherwise the positions of the entries that are not.
     fn known(&self, from: u64, to: u64) -> Result<Bytes, Vec<u64>> {
         let (mut found, mut unknown) = (BytesMut::new(), Vec::new());
         let mut index = self.index_around(from);
@@ -127,7 +126,7 @@ impl<D: Disk> Table<D> {
 }
 
 impl<D: Disk> Shared<D> {
-    /// When a peer gave another entry: whether the group gave up the one that was there.
+    /// Converts an entry mismatch into `GivenUp` if the local entry is superseded by a committed one.
     fn judge_other(&self, error: MendError, committed: LogIndex) -> MendError {
         match error {
             MendError::OtherEntry(index)
@@ -140,7 +139,7 @@ impl<D: Disk> Shared<D> {
     }
 
     fn mend_now(&self, entry: &Entry, committed: LogIndex) -> Result<Mended, MendError> {
-        // Nothing is cut, compacted or installed meanwhile.
+        // The lock excludes truncation, compaction and snapshot installation.
         let _background = self.background();
         if self.closed.load(Ordering::Acquire) {
             return Err(LogError::Closed.into());
@@ -151,7 +150,7 @@ impl<D: Disk> Shared<D> {
             proved.map_err(|error| self.judge_other(error, committed))?;
         let end = position + bytes.len() as u64;
         let (first, last) = (page_begin(position), end.next_multiple_of(PAGE_BYTES));
-        // The writer writes the page in which the log ends again with every group.
+        // The writer rewrites the log's last page with every batch.
         let written_to = || self.written_position.load(Ordering::Acquire);
         let mut persist = (last > page_begin(written_to())).then(|| self.persist());
         let written_to = written_to();
@@ -159,11 +158,11 @@ impl<D: Disk> Shared<D> {
             return Err(MendError::TooNew(LogIndex(entry.index)));
         }
         if let Some(persist) = &mut persist {
-            // It may have read the page with the damage.
+            // The writer may have cached the corrupt page.
             persist.writer.forget_from(written_to);
         }
         let mut patchwork = Patchwork::around(&segment, position - segment.start, &bytes)?;
-        // In the order of the log, so that what is behind is known from the same walk.
+        // Handle the pages in log order, so that the same pass also resolves the bytes after the entry.
         if patchwork.lost_before {
             match self.known(first, position) {
                 Some(known) => patchwork.put_before(&known),
@@ -173,7 +172,7 @@ impl<D: Disk> Shared<D> {
         if patchwork.lost_behind {
             match self.known(end, last.min(written_to)) {
                 Some(known) => {
-                    // Zeros stand behind the log's end.
+                    // Bytes after the log's end are zeros.
                     let mut behind = known.to_vec();
                     behind.resize((last - end) as usize, 0);
                     patchwork.put_behind(&behind);
@@ -196,10 +195,10 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// What stands in `from..to`, if that is in memory. Entries there that are not are damaged, all of
-    /// them: the page cannot be read.
+    /// Returns the bytes `from..to` of an unreadable page from memory. Entries in that range that are not in memory are
+    /// marked corrupt.
     fn known(&self, from: u64, to: u64) -> Option<Bytes> {
-        // Not in the match: noting damage takes the table's lock.
+        // Release the table lock before the `match`, because `note_damage` takes it.
         let known = self.table().known(from, to);
         match known {
             Ok(bytes) => Some(bytes),
@@ -212,7 +211,7 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// Reads the damaged entry at `position` again. If it is whole, it does not count as damaged any more.
+    /// Rereads the corrupt entry at `position`, and clears its mark if it is now intact.
     fn check_again(&self, position: u64) -> Result<(), LogError> {
         let index = self.table().index_around(position);
         if let Some(index) = index
@@ -232,8 +231,8 @@ impl<D: Disk> Shared<D> {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Writes an entry over a damaged one, if it is the same. The peer that gave it knows everything up to
-    /// `committed` to be committed. An entry that is whole on return is durable.
+    /// Overwrites a corrupt entry with a peer's copy, if it is the same entry. `committed` is the peer's commit index.
+    /// An entry reported as repaired is durable.
     ///
     /// # Errors
     /// See [`MendError`].

@@ -1,8 +1,8 @@
-//! Finding damaged entries in a log in use, and mending them.
+//! Scrubbing: finds and repairs corrupt entries while the log is in use.
 //!
-//! The index of a log in use is known to be whole. It holds the header checksum of every entry, which vouches for
-//! every byte of the entry. So a damaged entry is known by its index number alone. When a page cannot be read,
-//! every entry that has a byte in it is damaged.
+//! The index of an open log is known to be intact. It holds every entry's header checksum, which covers every byte of
+//! the entry, so the Raft index alone identifies a corrupt entry. An unreadable page corrupts every entry that overlaps
+//! it.
 //!
 //! Invariant: nobody reads an entry that is known to be damaged.
 
@@ -26,21 +26,21 @@ use crate::memory::table::TableSegment;
 use crate::read::LogReader;
 use crate::types::{LogIndex, Position};
 
-/// An entry that does not check.
+/// An entry that failed verification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DamagedEntry {
-    /// Its index.
+    /// The entry's Raft index.
     pub index: LogIndex,
-    /// Where it begins.
+    /// The entry's position.
     pub position: Position,
-    /// The file that holds it.
+    /// The segment file that holds the entry.
     pub file: PathBuf,
 }
 
-/// How far a scrub came.
+/// The progress of a scrub step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scrubbed {
-    /// The entry to go on with.
+    /// The next entry to scrub.
     pub next: LogIndex,
     /// Bytes that were read.
     pub bytes: u64,
@@ -50,8 +50,8 @@ pub struct Scrubbed {
 type Suspects<D> = (Arc<Segment<D>>, Vec<Suspect>);
 
 impl<D: Disk> TableSegment<D> {
-    /// Entries from `from` on: up to `to`, at least one and about `limit_bytes`, and none that is not in the
-    /// file yet.
+    /// Selects entries in `from..=to` to verify: at least one, up to about `limit_bytes`, and only those already
+    /// written to the file.
     fn suspects(
         &self,
         from: u64,
@@ -84,7 +84,7 @@ impl<D: Disk> Shared<D> {
         to: u64,
         limit_bytes: u64,
     ) -> Result<Scrubbed, LogError> {
-        // Nothing is cut, compacted or installed meanwhile.
+        // The lock excludes truncation, compaction and snapshot installation.
         let _background = self.background();
         if self.closed.load(Ordering::Acquire) {
             return Err(LogError::Closed);
@@ -127,9 +127,9 @@ impl<D: Disk> Shared<D> {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Sets what is called when an entry is found damaged. The log's owner sets it once, when it starts.
+    /// Sets the callback for detected corruption. The log's owner sets it once, at startup.
     pub fn on_damage(&self, tell: impl Fn() + Send + Sync + 'static) {
-        // Only the first one counts.
+        // Only the first callback is kept.
         let _ = self.shared.on_damage.set(Box::new(tell));
     }
 
@@ -143,7 +143,8 @@ impl<D: Disk> LogReader<D> {
         self.damaged_that(|_| true)
     }
 
-    /// The damaged entries that no peer has given yet. The others are in memory, and wait for these.
+    /// Returns the corrupt entries that have not been fetched from a peer yet. Fetched ones are held in memory until
+    /// these arrive.
     pub fn missing(&self) -> Vec<DamagedEntry> {
         self.damaged_that(|is_held| !is_held)
     }
@@ -161,7 +162,7 @@ impl<D: Disk> LogReader<D> {
         table.damaged.iter().filter(|(_, _, is_held)| counts(*is_held)).map(entry).collect()
     }
 
-    /// The last entry of the segments that are full and durable; before the first one if none is.
+    /// Returns the last index in the full, durable segments, or the index before the log's start if there are none.
     pub fn sealed_to(&self) -> LogIndex {
         let table = self.shared.table();
         let durable = self.shared.durable_position.load(Ordering::Acquire);
@@ -170,9 +171,8 @@ impl<D: Disk> LogReader<D> {
         LogIndex(last.map_or(table.start.index.0, |held| held.base_index + held.index.count() - 1))
     }
 
-    /// Checks entries from `from` on, up to `to`: at least one, then about as many as `limit_bytes`
-    /// hold. Those that do not check are known as damaged afterwards. What is read does not stay
-    /// in memory, and is read away from the caller.
+    /// Verifies entries in `from..=to`: at least one, up to about `limit_bytes`. Entries that fail are marked corrupt.
+    /// Reads in the background and bypasses the cache.
     ///
     /// # Errors
     /// When the index of the entries cannot be read.

@@ -1,6 +1,6 @@
 //! Checking the pages that an earlier process could not read and left a note of.
 //!
-//! Invariant: the note goes only when no entry is known to be damaged any more.
+//! Invariant: the note file is removed only when no entry is marked corrupt.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -13,13 +13,13 @@ use crate::memory::Shared;
 use crate::types::LogIndex;
 
 impl<D: Disk> Shared<D> {
-    /// Looks at what is noted, before anybody reads: the entries there that do not check are known as damaged
-    /// afterwards.
+    /// Verifies the entries in pages noted as unreadable, before reads are served, and marks those that fail as
+    /// corrupt.
     pub(crate) fn check_pages(&self, noted: &BTreeSet<NotedPage>) {
         let mut seen = true;
         for page in noted {
             if let Err(error) = self.check_page(page) {
-                // The note stays for the next start.
+                // Keep the note file for the next startup.
                 seen = false;
                 tracing::warn!(
                     dir = %self.dir.display(), file = page.file, offset = page.offset, %error,
@@ -38,7 +38,7 @@ impl<D: Disk> Shared<D> {
             let held = table.segment_at(start).filter(|held| held.segment.start == start);
             let Some(held) = held else { return Ok(()) };
             let first = page.offset - page.offset % PAGE_BYTES;
-            // What is behind the log's end was read by the recovery, and is written before it is read again.
+            // Recovery has read the bytes after the log's end, and they are overwritten before any further read.
             let stop = held.segment.bytes.min(table.end.position.0.saturating_sub(start));
             if first >= stop {
                 return Ok(());
@@ -55,7 +55,7 @@ impl<D: Disk> Shared<D> {
         Ok(())
     }
 
-    /// Removes the note if all that it names is whole.
+    /// Removes the note file of unreadable pages once all of them are repaired.
     pub(crate) fn forget_note(&self) {
         let done = self.noted.load(Ordering::Relaxed) && self.table().damaged.is_empty();
         if !done {
@@ -63,7 +63,7 @@ impl<D: Disk> Shared<D> {
         }
         match noted::forget(&self.disk, &self.dir) {
             Ok(()) => self.noted.store(false, Ordering::Relaxed),
-            // It stays a hint for the next start.
+            // Harmless: the note remains as a hint for the next startup.
             Err(error) => {
                 tracing::warn!(dir = %self.dir.display(), %error, "a note cannot be removed");
             }

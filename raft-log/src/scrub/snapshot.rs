@@ -1,6 +1,6 @@
 //! The snapshot at the start of a log in use: finding that it cannot be read, and replacing it.
 //!
-//! The member itself does not need it any more. Followers do that are to begin there, and so does the next start.
+//! The running member no longer needs this snapshot, but followers that start from it do, and so does the next startup.
 
 use std::future::Future;
 use std::sync::atomic::Ordering;
@@ -23,7 +23,7 @@ impl<D: Disk> Shared<D> {
                 Err(LogError::Corrupt { .. }) => false,
                 Err(error) => return Err(error),
             };
-        // The log may begin elsewhere by now. Then the snapshot is rightly gone.
+        // If the log's start has moved meanwhile, the snapshot was removed on purpose.
         if self.table().start != start {
             return Ok(());
         }
@@ -45,7 +45,7 @@ impl<D: Disk> Shared<D> {
         if snapshot.boundary != self.table().start {
             return Err(LogError::BadSnapshot("it is not the one at the log's start".to_owned()));
         }
-        // A disk that is full, or fails, is met by the next write.
+        // The next log write will detect a full or failing disk.
         self.snapshots.put(&snapshot)?;
         self.snapshot_lost.store(false, Ordering::Release);
         Ok(())
@@ -53,17 +53,16 @@ impl<D: Disk> Shared<D> {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Where the log begins, while the snapshot there is known to be unreadable.
+    /// Returns the log's start position if the snapshot there is known to be unreadable.
     pub fn lost_snapshot(&self) -> Option<Position> {
         self.shared.snapshot_lost.load(Ordering::Acquire).then(|| self.first_position())
     }
 
-    /// Looks at the snapshot at the log's start, away from the caller; one that cannot be read is known as lost
-    /// afterwards.
+    /// Verifies the snapshot at the log's start in the background, and marks it as lost if it is unreadable.
     pub fn check_snapshot(&self) -> impl Future<Output = Result<(), LogError>> + Send + 'static {
         let shared = self.shared.clone();
         let check = move || shared.check_snapshot_now();
-        // A log with its first entry needs none.
+        // A log that starts at index 1 needs no snapshot.
         let needed = self.first_index().0 > 1;
         let checked = needed.then(|| self.shared.disk.offload(Lane::Prepare, check));
         async move {
@@ -74,7 +73,7 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    /// Takes what a peer has for the snapshot at the log's start. Durable when it is done.
+    /// Durably replaces the snapshot at the log's start with a peer's copy.
     pub fn renew_snapshot(
         &self,
         encoded: Bytes,
@@ -85,7 +84,7 @@ impl<D: Disk> LogReader<D> {
         async move { renewed.await.unwrap_or(Err(LogError::Closed)) }
     }
 
-    /// The snapshots beside the log.
+    /// Returns the log's snapshot store.
     pub fn snapshots(&self) -> SnapshotStore<D> {
         self.shared.snapshots.clone()
     }

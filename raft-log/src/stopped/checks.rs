@@ -1,6 +1,6 @@
-//! What stands beside the entries of a stopped log: trailers, index files and snapshots.
+//! Verifies the metadata of a stopped log: trailers, index files and snapshots.
 //!
-//! Invariant: only bytes that pass their own checksum count as a witness.
+//! Invariant: only data with a valid checksum counts as evidence of durability.
 
 use bytes::Bytes;
 
@@ -13,7 +13,7 @@ use crate::files::index::{HEADER_BYTES, IndexHeader, IndexRecord, RECORD_BYTES, 
 use crate::files::segment::{self, TRAILER_BYTES, WITNESS_OFFSETS, Witness, decode_witness};
 use crate::files::snapshot::{self, BoundarySnapshot};
 
-/// So many records of an index file are read at a time.
+/// Number of index records per read.
 const RECORDS_PER_READ: u64 = 16 * 1024;
 
 impl<D: Disk> StoppedLog<D> {
@@ -32,7 +32,7 @@ impl<D: Disk> StoppedLog<D> {
             let file = self.disk.open_to_read(&path).during("open", &path)?;
             let bytes = file.len().during("measure", &path)?;
             if bytes != self.segment_bytes + TRAILER_BYTES {
-                // A file without data is one whose creation was cut short.
+                // A file without data is left from an interrupted creation.
                 if bytes > 0 && file.next_data(0).during("read", &path)?.is_some() {
                     let reason = format!("the segment has a wrong length, {bytes} bytes");
                     flaws.push(Flaw::in_file(&path, bytes, reason));
@@ -135,7 +135,7 @@ fn index_header<F: DiskFile>(file: &F, start: u64) -> std::io::Result<Option<Ind
     }))
 }
 
-/// The offset of the first part of an index file that does not check.
+/// Returns the offset of the first corrupt part of an index file.
 fn index_damage<F: DiskFile>(file: &F, start: u64) -> std::io::Result<Option<u64>> {
     let Some(header) = index_header(file, start)? else { return Ok(Some(0)) };
     let mut records = Vec::new();

@@ -1,7 +1,7 @@
 //! Reading the directory of a log that is not open.
 //!
-//! Invariant: nothing is created, written, synced, locked or mapped. So a directory stays as it is, may be read-only,
-//! and may be damaged anywhere: damage is a [`Flaw`] in the answer, and not an error.
+//! Invariant: nothing is created, written, synced, locked or mapped. So the directory may be read-only, and may be
+//! corrupt anywhere: corruption is reported as a [`Flaw`] in the result, not as an error.
 
 mod checks;
 mod small_files;
@@ -28,7 +28,7 @@ use crate::options::SEGMENT_BYTES_MIN;
 use crate::released::Membership;
 use crate::types::{Boundary, LogIndex, Position, Term};
 
-/// The most flaws that an [`Overview`] lists. It counts all.
+/// Maximum number of flaws that an [`Overview`] lists. Further flaws are only counted.
 const LISTED_FLAWS_MAX: usize = 1_000;
 
 /// Whose log a directory holds.
@@ -53,23 +53,23 @@ pub struct LogIdentity {
 pub struct StoredHardState {
     /// The newest term that the member knew.
     pub term: Term,
-    /// The Raft id for which it voted in that term; 0 for none.
+    /// The Raft id that the member voted for in `term`, or 0 for none.
     pub vote: u64,
-    /// It knew the entries up to here to be committed. The group may have committed more.
+    /// The member's stored commit index. The group may have committed more.
     pub commit: LogIndex,
 }
 
-/// Stored bytes that do not check, or are missing.
+/// Corrupt or missing data in a log's directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Flaw {
     /// The file.
     pub file: PathBuf,
-    /// Where in the file.
+    /// Byte offset in the file.
     pub offset: u64,
-    /// Where in the log, if entries or the snapshot at the log's start are damaged.
+    /// The log position, if the flaw is in entries or in the snapshot at the log's start.
     pub position: Option<Position>,
-    /// What was found there.
+    /// Description of the flaw.
     pub reason: String,
 }
 
@@ -93,41 +93,41 @@ impl fmt::Display for Flaw {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Depth {
-    /// What a start reads: the segments without a valid index file, which is mostly just the last one.
+    /// Only what startup reads: the segments without a valid index file, usually just the last one.
     End,
     /// Every entry, index file and snapshot.
     All,
 }
 
-/// What a directory holds.
+/// A summary of a log directory's contents and health.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Overview {
-    /// None if the file is missing or damaged.
+    /// The `identity` file. `None` if it is missing or corrupt.
     pub identity: Option<LogIdentity>,
-    /// The `members` file. None while the group has its first members, or if the file is damaged.
+    /// The `members` file. `None` if the membership has never changed or the file is corrupt.
     pub group_members: Option<GroupMembers>,
-    /// The same without the standbys.
+    /// `group_members` without the standbys.
     pub members: Option<Membership>,
     /// The `history` file. None while the history has no id, or if the file is damaged.
     pub history: Option<HistoryRecord>,
-    /// The standing in the directory, or the one that a start gives for a damaged standing or hard state.
+    /// The stored recovery stage, or the one that startup would assign if the stage or the hard state is corrupt.
     pub standing: Standing,
-    /// None if no slot is valid.
+    /// The hard state. `None` if no slot is valid.
     pub hard_state: Option<StoredHardState>,
-    /// The member acknowledged entries before it synced them, and has not stopped in good order.
+    /// Whether the member acknowledged entries before syncing them and did not shut down cleanly.
     pub is_unsynced: bool,
-    /// The log before its first entry. None if the snapshot that says so is damaged.
+    /// The boundary before the first entry. `None` if the snapshot there is corrupt.
     pub start: Option<Boundary>,
-    /// The log up to its last intact entry. It equals `start` if there are no entries.
+    /// The boundary after the last intact entry. Equals `start` if there are no entries.
     pub end: Boundary,
     /// The last entry with a payload of the application, among those that were read.
     pub last_payload: Option<StoredEntry>,
     /// No entry that was durable was found damaged or missing, and the snapshot at the start is intact.
     pub is_whole: bool,
-    /// The last write was incomplete. It was never durable, and the next start removes it.
+    /// The last write was incomplete. It was never durable, and the next startup removes it.
     pub is_torn: bool,
-    /// The first flaws.
+    /// The first flaws found, up to a limit.
     pub flaws: Vec<Flaw>,
     /// How many flaws there are.
     pub flaw_count: u64,
@@ -153,13 +153,13 @@ pub struct StoppedLog<D: Disk> {
     snapshots: BTreeSet<u64>,
     /// The position at which the log begins.
     first: u64,
-    /// The furthest that a trailer or an index file vouches for.
+    /// The highest durable position proven by a trailer or an index file.
     witness: Witness,
     trailer_flaws: Vec<Flaw>,
 }
 
 impl<D: Disk> StoppedLog<D> {
-    /// Reads the small files and the trailers of the log in `dir`.
+    /// Reads the metadata files and segment trailers of the log in `dir`.
     ///
     /// # Errors
     /// When the directory holds no log, a file may not be read, or a newer program wrote it.
@@ -184,11 +184,11 @@ impl<D: Disk> StoppedLog<D> {
         };
         let mut first = segments.first().copied().unwrap_or(0);
         if let Some(installed) = small.installed {
-            // The next start removes all segments.
+            // The next startup removes all segments.
             first = installed;
             segments.clear();
         } else if first > 0 && !snapshots.contains(&first) {
-            // The next start completes this compaction.
+            // The next startup completes this compaction.
             first = snapshots.intersection(&segments).next().copied().unwrap_or(first);
         }
         let mut log = StoppedLog {
@@ -211,7 +211,7 @@ impl<D: Disk> StoppedLog<D> {
         self.small.hard_state
     }
 
-    /// What the directory holds, and whether it is whole.
+    /// Returns a summary of the directory's contents and integrity.
     ///
     /// # Errors
     /// As [`StoppedLog::open`].
@@ -219,7 +219,7 @@ impl<D: Disk> StoppedLog<D> {
         self.overview_with(depth, |_| None)
     }
 
-    /// As [`StoppedLog::overview`]. `fault_in` sees each entry that is read, and may find fault with its payload.
+    /// Like [`StoppedLog::overview`], but calls `fault_in` on each entry read, which can report an invalid payload.
     ///
     /// # Errors
     /// As [`StoppedLog::open`].
@@ -310,7 +310,7 @@ fn longest<D: Disk>(disk: &D, dir: &Path, segments: &BTreeSet<u64>) -> Result<u6
     })
 }
 
-/// Whether a process has the log in this directory of the real disk open. The answer takes the lock for a moment.
+/// Returns whether a process has the log in `dir` open. Briefly takes the directory's lock, on the real file system.
 #[allow(clippy::disallowed_methods, reason = "a Disk creates the lock file, and opens it to write")]
 pub fn is_log_in_use(dir: &Path) -> bool {
     let lock = File::open(dir.join(files::LOCK));

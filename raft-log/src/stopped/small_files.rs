@@ -1,6 +1,6 @@
-//! The small files of a stopped log: identity, members, history, standing, hard state and install marker.
+//! The metadata files of a stopped log: identity, members, history, recovery stage, hard state and install marker.
 //!
-//! Invariant: a file that does not check is a flaw, unless a newer program wrote it; that is an error.
+//! Invariant: an invalid file is reported as a flaw, but a file in a newer format is an error.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use crate::files::standing::{self, Standing};
 use crate::files::{self, hard_state, marker, sealed_text};
 use crate::types::{LogIndex, Term};
 
-/// What the small files say.
+/// The contents of the metadata files.
 pub(super) struct SmallFiles {
     pub(super) identity: Option<LogIdentity>,
     pub(super) members: Option<GroupMembers>,
@@ -22,7 +22,7 @@ pub(super) struct SmallFiles {
     pub(super) standing: Standing,
     pub(super) hard_state: Option<StoredHardState>,
     pub(super) is_unsynced: bool,
-    /// The position of a snapshot whose installation was cut short.
+    /// The position of a snapshot whose installation was interrupted.
     pub(super) installed: Option<u64>,
     pub(super) flaws: Vec<Flaw>,
 }
@@ -136,7 +136,7 @@ impl<D: Disk> Reader<'_, D> {
     }
 }
 
-/// Whether a slot with so many checked bytes was never written.
+/// Returns whether a slot was never written, that is, its first `checked_bytes` bytes are zero.
 pub(super) fn is_unused(slot: &[u8], checked_bytes: usize) -> bool {
     slot.get(..checked_bytes).is_some_and(|checked| checked.iter().all(|byte| *byte == 0))
 }
@@ -152,8 +152,8 @@ pub(super) fn content<D: Disk>(disk: &D, path: &Path) -> Result<Option<Vec<u8>>,
     Ok(Some(content))
 }
 
-/// Fills `bytes` from `offset` on. Pages that the disk cannot read become ones, which pass no check and are not taken
-/// for unused room. Returns the offsets at which they begin.
+/// Fills `bytes` from `offset` on, and returns the offsets of unreadable pages. Those pages are filled with `0xff`,
+/// which fails every check and is not mistaken for unused space.
 pub(super) fn read_leniently<F: DiskFile>(
     file: &F,
     bytes: &mut [u8],

@@ -1,7 +1,7 @@
 //! Following the entries of a stopped log, past any damage.
 //!
-//! Where the chain of checksums breaks, the same witnesses as at a start tell a torn end from damage. After damage
-//! the walk goes on at the next intact header.
+//! Where the checksum chain breaks, the same evidence as in startup recovery distinguishes a torn tail from corruption.
+//! After corruption, the scan resumes at the next intact header.
 //!
 //! Invariants: every entry that is returned has passed its checksums, and indexes only grow. Memory holds one entry
 //! and a window of one file.
@@ -38,11 +38,11 @@ pub struct Walk<'a, D: Disk> {
     window: Option<Window<D::File>>,
     /// Where the next header is expected; none at the end.
     at: Option<u64>,
-    /// The log up to the last intact header.
+    /// The boundary after the last entry with an intact header.
     passed: Boundary,
-    /// Whether the next entry has to continue `passed`. After a gap it cannot.
+    /// Whether the next entry must chain to `passed`. False after a gap.
     is_chained: bool,
-    /// The log up to the last intact entry.
+    /// The boundary after the last intact entry.
     end: Boundary,
     is_torn: bool,
     /// The snapshot at the log's start is damaged.
@@ -85,7 +85,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         })
     }
 
-    /// The log before the next entry, if that is known.
+    /// Returns the boundary before the next entry, if known.
     pub(super) fn before_next(&self) -> Option<Boundary> {
         self.is_chained.then_some(self.passed)
     }
@@ -98,8 +98,8 @@ impl<'a, D: Disk> Walk<'a, D> {
         self.is_torn
     }
 
-    /// Takes the first segments by their index files, as long as `may` accepts where one ends. The last segment
-    /// with entries is always read.
+    /// Skips leading segments by their index files, as long as `may` accepts each end boundary. The last segment with
+    /// entries is always read.
     pub(super) fn pass_over_sealed(
         &mut self,
         may: impl Fn(Boundary) -> bool,
@@ -220,7 +220,8 @@ impl<'a, D: Disk> Walk<'a, D> {
         }))
     }
 
-    /// The chain breaks at a position. If the header there is intact, `entry` is the log up to its entry.
+    /// Handles a break in the checksum chain at `at`. If the header there is intact, `entry` is the boundary after its
+    /// entry.
     fn broken(
         &mut self,
         at: u64,
@@ -293,7 +294,8 @@ impl<D: Disk> Iterator for Walk<'_, D> {
 }
 
 impl<F: DiskFile> Window<F> {
-    /// Holds at least so many bytes from a position on, which the file has. Returns all that it holds from there.
+    /// Buffers at least `bytes` bytes from `position`, which must lie within the file. Returns all buffered bytes from
+    /// there.
     fn hold(&mut self, position: u64, bytes: u64) -> Result<&[u8], LogError> {
         if position < self.at || position + bytes > self.at + self.bytes.len() as u64 {
             self.bytes.resize(bytes.max(WINDOW_BYTES).min(self.end - position) as usize, 0);
@@ -316,7 +318,7 @@ impl<F: DiskFile> Window<F> {
         Ok(Ok(&self.bytes[(position - self.at) as usize..][..bytes as usize]))
     }
 
-    /// The first position from an aligned one on at which a header may begin.
+    /// Returns the position of the next header magic at or after the aligned `position`.
     fn next_magic(&mut self, mut position: u64) -> Result<Option<u64>, LogError> {
         while position + ENTRY_HEADER_BYTES <= self.end {
             let held = self.hold(position, ENTRY_HEADER_BYTES)?;

@@ -1,10 +1,10 @@
-//! Answering raft within its call, from files too.
+//! Synchronous `Storage` reads, which may block Raft on file I/O.
 //!
-//! Every log begins like this, until its owner reads beside raft ([`Log::read_beside_raft`]). It is enough for an
-//! owner that drives a node without heartbeats to keep up.
+//! This is the default mode until the owner enables asynchronous reads ([`Log::read_beside_raft`]). It suffices for a
+//! node without heartbeat deadlines.
 //!
-//! Invariant: what raft reads here is verified against its checksums. When an entry does not check, raft waits
-//! while the entry is mended. Where raft cannot wait, the log's owner is told of the error before raft is.
+//! Invariant: entries returned to Raft are verified against their checksums. If one is corrupt, Raft waits for its
+//! repair. Where Raft cannot wait, the log's owner is notified before Raft gets the error.
 
 use raft::eraftpb::{Entry, Snapshot};
 use raft::{GetEntriesContext, StorageError};
@@ -16,14 +16,13 @@ use crate::types::{LogIndex, Position};
 use crate::write::Log;
 
 impl<D: Disk> Log<D> {
-    /// Sets a handler that is called when raft asks for something that cannot be read. Raft panics on any error
-    /// that is not of its own kinds, so this is the only way to end the process in good order: when the handler
-    /// returns, raft panics. It is never called once the owner reads beside raft.
+    /// Sets a handler for failed reads by Raft. Raft panics on error kinds that it does not know, as soon as the
+    /// handler returns, so this is the only way to exit cleanly. Never called once asynchronous reads are enabled.
     pub fn on_read_failure(&mut self, handler: impl Fn(&LogError) + Send + Sync + 'static) {
         self.on_read_failure = Some(Box::new(handler));
     }
 
-    /// Holds no lock, because the handler may end the process.
+    /// Converts a read error for Raft. No lock may be held, because the handler may exit the process.
     fn failed_for_raft(&self, error: LogError) -> raft::Error {
         match error {
             LogError::Compacted { .. } => raft::Error::Store(StorageError::Compacted),
@@ -50,7 +49,7 @@ impl<D: Disk> Log<D> {
         let stored = self.reader().entries_between(LogIndex(low), LogIndex(high - 1), limit_bytes);
         let read = stored.map(|stored| within(stored.into_iter().map(Entry::from), max_bytes));
         read.map_err(|error| {
-            // Entries for a follower, asked for again with its next heartbeat.
+            // These entries are for a follower, so Raft retries on the next heartbeat.
             if matches!(error, LogError::Corrupt { .. }) && context.can_async() {
                 return raft::Error::Store(StorageError::LogTemporarilyUnavailable);
             }

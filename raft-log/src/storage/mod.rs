@@ -1,13 +1,13 @@
 //! The log as raft's `Storage`.
 //!
-//! Raft asks on the task that owns its node. In a member this task must never wait for the disk, because nobody
-//! would hear of the leader meanwhile. So the member reads beside raft ([`Log::read_beside_raft`]), and raft is
-//! answered from memory alone:
-//! - Raft waits for what a follower is to be sent and only files hold (see `wanted`).
-//! - Raft cannot wait when it looks for changes of membership, and when it hands on committed entries. It gets these
-//!   entries without kinds and payloads, and whoever applies them reads them by [`LogReader::entries_between`].
+//! Raft calls `Storage` on the task that owns its node. In a broker that task must never block on the disk, or
+//! heartbeats would stop. So the broker enables asynchronous reads ([`Log::read_beside_raft`]), and Raft is served from
+//! memory alone:
+//! - Data for a follower that is only on disk is fetched asynchronously (see `wanted`).
+//! - Raft cannot wait when it scans for membership changes or returns committed entries. It gets those entries without
+//!   type and payload, and the applier reads them with [`LogReader::entries_between`].
 //!
-//! Invariant: no call reads a file once the owner reads beside raft.
+//! Invariant: with asynchronous reads enabled, no `Storage` call reads a file.
 //!
 //! [`LogReader::entries_between`]: crate::LogReader::entries_between
 
@@ -22,7 +22,7 @@ use crate::error::LogError;
 use crate::memory::table::Table;
 use crate::write::Log;
 
-/// Entries without payloads that raft gets at a time.
+/// Maximum number of payload-less entries returned to Raft per call.
 const OUTLINES_MAX: u64 = 1024;
 
 fn for_raft(error: LogError) -> raft::Error {
@@ -33,7 +33,7 @@ fn for_raft(error: LogError) -> raft::Error {
 }
 
 impl<D: Disk> Table<D> {
-    /// Entries `low..high`, or the first of them, without payloads.
+    /// Returns entries `low..high`, or a prefix of them, without payloads.
     fn outlines(&self, low: u64, high: u64) -> Result<Vec<Entry>, LogError> {
         let outline = |index| Ok(Entry { index, term: self.term(index)?, ..Entry::default() });
         (low..high.min(low + OUTLINES_MAX)).map(outline).collect()

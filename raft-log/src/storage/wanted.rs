@@ -1,11 +1,11 @@
-//! What raft asks for and only files hold: somebody else reads it, and raft goes on meanwhile.
+//! Asynchronous disk reads for Raft, which keeps running while another thread reads.
 //!
-//! 1. Raft's [`Storage`] notes what is wanted, and answers that it is not there yet.
-//! 2. The owner of the node takes the notes ([`Log::take_wanted`]), and has each of them read where waiting for the
-//!    disk holds up nobody ([`LogReader::bring`]).
-//! 3. The owner offers what was read ([`Log::offer`]), and has raft ask again.
+//! 1. Raft's [`Storage`] records the request and returns "temporarily unavailable".
+//! 2. The node's owner takes the requests ([`Log::take_wanted`]) and runs each on a thread that may block
+//!    ([`LogReader::bring`]).
+//! 3. The owner supplies the result ([`Log::offer`]) and makes Raft retry.
 //!
-//! Nothing is kept beyond that: what raft does not take at once is read anew when raft asks again.
+//! Results are not cached: data that Raft does not consume immediately is read again on its next request.
 //!
 //! [`Storage`]: raft::Storage
 
@@ -21,13 +21,13 @@ use crate::types::{LogIndex, Position};
 use crate::write::Log;
 
 impl<D: Disk> Log<D> {
-    /// From now on raft is answered from memory alone. The caller reads the rest for raft: see
+    /// Enables asynchronous reads: Raft is served from memory alone, and the caller performs its disk reads. See
     /// [`Log::take_wanted`].
     pub fn read_beside_raft(&mut self) {
         self.reads_beside_raft = true;
     }
 
-    /// Entries from `first` on if they are offered; otherwise it is noted that they are wanted.
+    /// Returns the entries from `first` on if they have been fetched; otherwise registers a read request.
     pub(crate) fn offered_entries(
         &self,
         first: u64,
@@ -42,7 +42,7 @@ impl<D: Disk> Log<D> {
         None
     }
 
-    /// The snapshot at `position` if it is offered; otherwise it is noted that member `to` wants it.
+    /// Returns the snapshot at `position` if it has been fetched; otherwise registers a read request for member `to`.
     pub(crate) fn offered_snapshot(&self, position: Position, to: u64) -> Option<Snapshot> {
         let what = What::Snapshot { position };
         if let Some(Found::Snapshot(snapshot)) = self.wanted.offered(what) {
@@ -52,13 +52,13 @@ impl<D: Disk> Log<D> {
         None
     }
 
-    /// What raft asked for since this was called last, to be read by [`LogReader::bring`].
+    /// Returns Raft's read requests since the last call, to be run with [`LogReader::bring`].
     pub fn take_wanted(&self) -> Vec<Wanted> {
         self.wanted.take()
     }
 
-    /// Offers raft what was read, until the next call of this or of [`Log::withdraw`]. Returns the askers for whom
-    /// raft is to ask again; none if raft would not get it.
+    /// Makes a read result available to Raft until the next call of this method or of [`Log::withdraw`]. Returns the
+    /// waiters for which Raft should retry; none if the result is unusable.
     ///
     /// # Errors
     /// When the disk failed.
@@ -66,14 +66,14 @@ impl<D: Disk> Log<D> {
         self.wanted.offer(brought, self.epoch)
     }
 
-    /// Drops what was offered.
+    /// Drops the read result that was made available to Raft.
     pub fn withdraw(&self) {
         self.wanted.withdraw();
     }
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Reads what raft asked for. Blocks on the disk.
+    /// Performs a read that Raft requested. Blocks on the disk.
     pub fn bring(&self, wanted: Wanted) -> Brought {
         let found = match wanted.what {
             What::Entries { first, max_bytes } => self.entries_for_raft(first, max_bytes),
@@ -92,12 +92,12 @@ impl<D: Disk> LogReader<D> {
     pub(crate) fn start_snapshot(&self, position: Position) -> Result<Snapshot, LogError> {
         match self.shared.snapshots.at(position) {
             Ok(Some(snapshot)) => return Ok(snapshot.to_raft()),
-            // The log may begin elsewhere by now.
+            // Report a loss only if the log's start has not moved meanwhile.
             Ok(None) | Err(LogError::Corrupt { .. }) if self.start().position == position => {
                 self.shared.note_lost_snapshot(position);
             }
             Ok(None) => {}
-            // Nothing that was promised depends on it: the follower asks again, or another leader.
+            // Safety does not depend on this read: the follower retries, possibly with another leader.
             Err(error) => tracing::error!(%error, "a snapshot cannot be sent"),
         }
         Err(LogError::Unavailable { what: "the snapshot at position", number: position.0 })

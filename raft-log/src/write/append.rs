@@ -1,7 +1,7 @@
-//! Appending entries: publishing them in memory, and handing them to the next group that is written.
+//! Appends entries: publishes them in memory and queues them for the next write batch.
 //!
-//! Invariants: entries are published whole and in the order of their indexes. Nothing is acknowledged here, and
-//! nothing is written but a new segment: a [`SyncTicket`](crate::SyncTicket) stands for that.
+//! Invariants: entries are published whole and in index order. Appending acknowledges nothing, and does no I/O except
+//! creating a segment; a [`SyncTicket`](crate::SyncTicket) tracks the write.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -53,7 +53,7 @@ impl<D: Disk> Run<D> {
         crc
     }
 
-    /// Says that the rest of the segment is empty, where there is room to say so.
+    /// Adds a padding header for the rest of the segment, if one fits.
     fn push_padding(&mut self, segment: &Arc<Segment<D>>, before: Boundary) {
         let position = before.position.0;
         let left = segment.end() - position;
@@ -66,7 +66,7 @@ impl<D: Disk> Run<D> {
             offset: position - segment.start,
             header,
             payload: Bytes::new(),
-            // Old content would outlive its retention there, and the members' files would differ.
+            // Zero the rest of a recycled file, or stale data would outlive retention and members' files would differ.
             stored_bytes: if segment.is_reused() { left } else { HEADER as u64 },
         });
     }
@@ -78,8 +78,9 @@ impl<D: Disk> Log<D> {
     /// next sync.
     ///
     /// # Errors
-    /// `BadAppend` and `EntryTooLarge` leave the log as it was. After `NoSpace`, a log that keeps a reserve takes the
-    /// same entries once there is room; until then nothing else may be appended. Any other error is fatal.
+    /// `BadAppend` and `EntryTooLarge` leave the log unchanged. After `NoSpace`, a log with a reserve file accepts a
+    /// retry of the same entries once there is free space; nothing else may be appended until then. Any other error is
+    /// fatal.
     pub fn append(&mut self, entries: &[Entry]) -> Result<(), LogError> {
         self.shared.check_writable()?;
         self.check_entries(entries)?;
@@ -148,7 +149,7 @@ impl<D: Disk> Log<D> {
         Ok(known)
     }
 
-    /// Publishes entries in memory and hands them to the next group that is written.
+    /// Publishes entries in memory and queues them for the next write batch.
     fn add_entries(&mut self, entries: &[Entry]) -> Result<(), LogError> {
         assert!(self.cut.is_none(), "truncated entries are erased before others take their place");
         let mut end = self.shared.table().end;
@@ -162,7 +163,7 @@ impl<D: Disk> Log<D> {
                 if next.is_ok() && end.position.0 < self.active.end() {
                     run.push_padding(&self.active, end);
                 }
-                // Without a next segment, the entries up to here are in the log.
+                // Publish the entries so far, even if the next segment could not be created.
                 self.publish(std::mem::replace(&mut run, Run::new()), end);
                 self.active = next?;
             }
@@ -179,7 +180,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Makes a run of entries readable, and hands it to the next write. With it, the log ends at `end`.
+    /// Makes a run of entries readable and queues it for the next write. `end` is the log's new end.
     fn publish(&self, run: Run<D>, end: Boundary) {
         if !run.records.is_empty() {
             let written_to = self.shared.written_position.load(Ordering::Acquire);

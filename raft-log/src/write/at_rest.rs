@@ -1,10 +1,10 @@
-//! Zero-filling far ahead of the tail while the log is at rest.
+//! Zero-fills far ahead of the tail while the log is idle.
 //!
-//! A disk writes faster into a part of a segment that is filled than into new blocks. Under load it would have to
-//! fill and to write, and senders would wait for both. So what a load will need is filled before the load comes.
+//! Writing to zero-filled blocks is faster than writing to new ones. Under load, senders would wait for both the fill
+//! and the write, so the filling is done before load arrives.
 //!
-//! Invariant: the filling goes in portions, each requested by itself. An append waits for none of them, and the
-//! disk is free most of the time.
+//! Invariant: filling proceeds in separately requested chunks. Appends wait for none of them, and the disk is free most
+//! of the time.
 
 use std::sync::atomic::Ordering;
 
@@ -15,20 +15,19 @@ use crate::memory::Shared;
 use crate::read::LogReader;
 use crate::write::Log;
 
-/// Filled after one look.
+/// Bytes zero-filled per poll.
 const PORTION_BYTES: u64 = 4 << 20;
 
 impl<D: Disk> LogReader<D> {
-    /// Sets how far ahead of its tail the log is filled while it is at rest. Zero, as in the beginning, stands for
-    /// no further than under load.
+    /// Sets how far ahead of the tail an idle log is zero-filled. Zero, the default, means no further than under load.
     pub fn set_ahead_at_rest_bytes(&self, bytes: u64) {
         self.shared.at_rest.ahead_bytes.store(bytes, Ordering::Relaxed);
     }
 }
 
 impl<D: Disk> Log<D> {
-    /// Looks whether the log is at rest. If it is, the next portion ahead of the tail is filled in the background.
-    /// Call this a few times a second.
+    /// Zero-fills the next chunk ahead of the tail in the background, if the log is idle. Call this a few times a
+    /// second.
     pub fn fill_at_rest(&self) {
         let (at_rest, tail) = (&self.shared.at_rest, self.tail().0);
         if !at_rest.look(tail) {
@@ -50,7 +49,7 @@ impl<D: Disk> Shared<D> {
             return;
         }
         match self.prepare_ahead(Preparation::Fill, ahead_bytes) {
-            // What the log needs under load is there. The next look that fills anything is some time away.
+            // The space needed under load is already allocated, so just back off.
             Err(LogError::NoSpace { .. }) => self.at_rest.count_anew(),
             filled => drop(self.latch(filled)),
         }
@@ -119,7 +118,7 @@ mod tests {
         let mut log = open(&SimDisk::new());
         let large_bytes = 2 * SMALL_GROUP_BYTES as usize;
         for (payload_bytes, is_filled) in [(1_000, true), (large_bytes, false), (1_000, true)] {
-            // The log needs some groups to notice another load.
+            // The log takes a few batches to adapt to a change in load.
             (0..20).for_each(|_| append(&mut log, payload_bytes));
             for _ in 0..100 {
                 append(&mut log, payload_bytes);

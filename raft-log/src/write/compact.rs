@@ -1,9 +1,9 @@
 //! Dropping the log's oldest segments.
 //!
 //! Invariants:
-//! - Segments go from the oldest on, each durably before the next, so what remains is always contiguous and begins
-//!   where a snapshot stands.
-//! - What was written before a compaction is durable before a segment goes.
+//! - Segments are removed oldest first, each durably before the next, so the rest is always contiguous and starts at a
+//!   snapshot.
+//! - Everything written before a compaction is durable before a segment is removed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,12 +17,11 @@ use crate::types::{Boundary, Position};
 use crate::write::Log;
 
 impl<D: Disk> Log<D> {
-    /// Lets the log begin at the newest boundary at or below `position` that has a snapshot, and has
-    /// the segments before it removed by the disk's helper. Returns the log's new first position. Blocks on the
-    /// disk.
+    /// Advances the log's start to the newest snapshot at or below `position`, and removes earlier segments in the
+    /// background. Returns the new first position. Blocks on the disk.
     ///
     /// # Errors
-    /// Of the disk; fatal. The next write reports those of the removal.
+    /// Disk errors, which are fatal. Errors of the background removal are reported by the next write.
     pub fn compact_to(&mut self, position: Position) -> Result<Position, LogError> {
         self.shared.check_writable()?;
         let limit = position.min(Position(self.active.start));
@@ -39,7 +38,7 @@ impl<D: Disk> Log<D> {
     /// for the disk.
     ///
     /// # Errors
-    /// Fatal. The next write reports those of the removal.
+    /// All errors are fatal. Errors of the background removal are reported by the next write.
     pub fn begin_at(&mut self, boundary: Boundary) -> Result<Position, LogError> {
         self.shared.check_writable()?;
         if boundary.position > self.first_position() && boundary.position.0 <= self.active.start {
@@ -50,8 +49,8 @@ impl<D: Disk> Log<D> {
         Ok(self.first_position())
     }
 
-    /// Lets the log begin at its next snapshot, and removes the segments before. False when there is no such snapshot.
-    /// Blocks on the disk.
+    /// Advances the log's start to its next snapshot, and removes earlier segments. Returns false if there is no such
+    /// snapshot. Blocks on the disk.
     pub(crate) fn drop_oldest_segments(&mut self) -> Result<bool, LogError> {
         let first = self.first_position();
         let inside = |at: &Position| (first.0 + 1..=self.active.start).contains(&at.0);
@@ -93,8 +92,8 @@ impl<D: Disk> Log<D> {
         Ok(removed)
     }
 
-    /// Has the disk's helper remove files that are not part of the log any more. A busy disk takes seconds to free
-    /// a large file and to sync its directory, and the caller would acknowledge nothing meanwhile.
+    /// Removes compacted segments in the background. A busy disk takes seconds to free a large file and sync its
+    /// directory, which would stall acknowledgements.
     fn remove(&self, segments: Vec<Arc<Segment<D>>>, position: Position) {
         let shared = self.shared.clone();
         let snapshots = self.snapshots.clone();
@@ -109,23 +108,23 @@ impl<D: Disk> Log<D> {
                     }
                     snapshots.remove_below(position)
                 });
-            // Reported by whoever writes next.
+            // The next write reports the error.
             let _ = shared.latch(removed);
         });
-        // Work that was handed in is done whether or not somebody awaits it.
+        // Submitted work runs even if its future is dropped.
         drop(work);
     }
 }
 
-/// Whether somebody needs the room of removed segments.
+/// Whether the space of removed segments is needed immediately.
 #[derive(Clone, Copy)]
 enum Room {
     WantedNow,
     NotAwaited,
 }
 
-/// Removes segments one by one, each durably before the next. False when the log was closed before
-/// the last: what is left is found again, and removed by the next compaction.
+/// Removes segments one by one, each durably before the next. Returns false if the log was closed first; the rest is
+/// found on reopening and removed by the next compaction.
 fn remove_oldest_first<D: Disk>(
     shared: &Shared<D>,
     segments: Vec<Arc<Segment<D>>>,
@@ -149,7 +148,7 @@ fn remove_oldest_first<D: Disk>(
             files::sync_dir(disk, dir)?;
         }
         files::remove_durably(disk, dir, &files::index_path(dir, segment.start))?;
-        // The segment is dropped here, because its file stays open as long as somebody has it.
+        // Drop the segment here, because its file stays open as long as it is referenced.
         tracing::debug!(file = %segment.path.display(), "segment removed");
     }
     Ok(true)
@@ -164,6 +163,6 @@ fn sync_written<D: Disk>(shared: &Shared<D>) -> Result<(), LogError> {
     }
     // A sync that has failed earlier may have dropped the entries.
     shared.check_writable()?;
-    // Latched under the lock, so that no later group reports these entries as durable.
+    // Latch under the lock, so that no later batch reports these entries as durable.
     shared.latch(persist.writer.write(&[], true))
 }

@@ -1,10 +1,10 @@
-//! Keeping the reserve, and saying whether the disk has room.
+//! Maintains the reserve file, and reports whether the disk has free space.
 //!
-//! Whoever finds the disk full gives up the reserve (see [`reserve`](crate::files::reserve)) and tries again. From
-//! then on the log says that there is no space ([`Log::check_space`](crate::Log::check_space)).
+//! A writer that finds the disk full releases the reserve (see [`reserve`](crate::files::reserve)) and retries. From
+//! then on the log reports that it is out of space ([`Log::check_space`](crate::Log::check_space)).
 //!
-//! Invariant: the log says that there is space again only when there is some ahead of its end, and the reserve
-//! is whole.
+//! Invariant: the out-of-space state clears only when space is allocated ahead of the tail and the reserve is fully
+//! restored.
 
 use std::sync::atomic::Ordering;
 
@@ -14,11 +14,11 @@ use crate::files;
 use crate::files::reserve::with_reserve;
 use crate::memory::Shared;
 
-/// Taken for the reserve at a time. In between, preparation ends if somebody waits.
+/// Allocation step for the reserve file. The work can be interrupted between steps.
 const STEP_BYTES: u64 = 1 << 20;
 
 impl<D: Disk> Shared<D> {
-    /// [`with_reserve`], after which the log says that there is no space.
+    /// Like [`with_reserve`], but also marks the log as out of space if the disk is full.
     pub(crate) fn write_with_reserve<T>(
         &self,
         mut write: impl FnMut() -> Result<T, LogError>,
@@ -33,7 +33,7 @@ impl<D: Disk> Shared<D> {
         })
     }
 
-    /// Whether the log goes on after this error.
+    /// Returns whether the error is recoverable: a full disk, in a log that keeps a reserve.
     pub(crate) fn outlives(&self, error: &LogError) -> bool {
         let keeps_room = self.reserve_bytes.load(Ordering::Relaxed) > 0;
         keeps_room && matches!(error, LogError::NoSpace { .. })
@@ -45,7 +45,7 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// Makes the reserve if it is not there, unless somebody waits.
+    /// Creates the reserve file if it is missing, unless interrupted.
     pub(crate) fn keep_reserve(&self) -> Result<(), LogError> {
         let bytes = self.reserve_bytes.load(Ordering::Relaxed);
         let path = self.dir.join(files::RESERVE);
@@ -67,12 +67,12 @@ impl<D: Disk> Shared<D> {
             self.reserved.store(true, Ordering::Relaxed);
             return Ok(());
         }
-        // Others need the room that it took so far.
+        // Free the partly allocated space for other writes.
         files::remove_if_exists(&self.disk, &temporary)?;
         filled.map(drop)
     }
 
-    /// False when somebody waits.
+    /// Allocates the reserve file. Returns false if interrupted.
     fn fill_reserve(&self, file: &D::File, bytes: u64) -> std::io::Result<bool> {
         let mut at = 0;
         while at < bytes {
@@ -83,7 +83,7 @@ impl<D: Disk> Shared<D> {
             file.allocate(at..end)?;
             at = end;
         }
-        // Some file systems find out only now that there is no room.
+        // Some file systems report a full disk only on fsync.
         file.sync_now()?;
         Ok(true)
     }

@@ -1,4 +1,4 @@
-//! Reading and replacing the file of claims that the other members made, beside a log in use.
+//! Reads and replaces an open log's file of peer claims (each peer's reported term and last index).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::files::heard::{HeardOf, encode, heard_claims};
 use crate::memory::Shared;
 use crate::write::persist::SyncTicket;
 
-/// The file beside the log.
+/// The file that records each peer's reported term and last index.
 pub struct HeardFile<D: Disk> {
     shared: Arc<Shared<D>>,
 }
@@ -21,7 +21,7 @@ impl<D: Disk> HeardFile<D> {
         HeardFile { shared }
     }
 
-    /// What the file holds; nothing when the file is not there or cannot be read.
+    /// Returns the file's contents, or an empty map if it is missing or unreadable.
     pub fn load(&self) -> HeardOf {
         let path = self.shared.dir.join(files::HEARD);
         let read = || -> Result<Option<HeardOf>, LogError> {
@@ -49,13 +49,13 @@ impl<D: Disk> HeardFile<D> {
         }
     }
 
-    /// Replaces the file, away from the caller. It is durable when the future resolves to success. When the disk
-    /// has no room, the file stays as it was.
+    /// Replaces the file in the background. It is durable when the future succeeds, except that a full disk leaves the
+    /// old file in place.
     pub fn store(&self, all: &HeardOf) -> SyncTicket {
         let (shared, text) = (self.shared.clone(), encode(all));
         let done = self.shared.disk.offload(Lane::Prepare, move || {
             let _background = shared.background();
-            // Asked under the lock that closing takes: a closed log's files may be another's by now.
+            // Check under the lock that closing takes: after close, another log instance may own the files.
             if shared.closed.load(Ordering::Acquire) {
                 return Err(LogError::Closed);
             }

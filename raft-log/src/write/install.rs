@@ -1,10 +1,10 @@
 //! Replacing the log by another member's snapshot.
 //!
 //! Invariants:
-//! - A crash leaves the old log or the new one. Before the marker is durable (see [`marker`]) it is the old one, and a
-//!   snapshot file that recovery removes because it matches nothing.
-//! - Whatever takes room on the disk comes before that, and can be taken back. If there is no room, the old log gives
-//!   up what it can do without: the segment ahead of its tail, then its oldest segments.
+//! - A crash leaves the old log or the new one. Until the marker is durable (see [`marker`]) it leaves the old log,
+//!   plus an unmatched snapshot file that recovery removes.
+//! - All disk space is allocated before that point, and can be rolled back. On a full disk, the old log releases its
+//!   precreated next segment, then its oldest segments.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,8 +23,8 @@ use crate::memory::table::TableSegment;
 use crate::write::Log;
 
 impl<D: Disk> Log<D> {
-    /// Replaces the log by a snapshot of another member: the next entry is the one behind it, at the
-    /// snapshot's boundary. Durable on return; a crash leaves the old log or the new one.
+    /// Replaces the log with a peer's snapshot; the next entry starts at the snapshot's boundary. Durable on return; a
+    /// crash leaves the old log or the new one.
     ///
     /// # Errors
     /// `BadSnapshot` leaves the log as it was. So does `NoSpace` in a log that keeps a reserve, but the log may begin
@@ -73,7 +73,7 @@ impl<D: Disk> Log<D> {
 
         persist.epoch += 1;
         self.epoch = persist.epoch;
-        // The table is locked before the files change, so that nobody begins to read what is removed. What readers
+        // Lock the table before changing files, so that no new read starts on removed data. Data that readers already
         // hold stays readable.
         let mut table = shared.table_mut();
         let segment = marker::carry_out(disk, dir, position, &mut persist.hard_state, || {
@@ -113,7 +113,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Writes the snapshot, a segment to go on in, and then the marker. Without room for all of them it leaves none.
+    /// Writes the snapshot, an empty segment, and then the install marker. Rolls all of them back if the disk is full.
     fn allocate_for(&self, snapshot: &BoundarySnapshot) -> Result<D::File, LogError> {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
         let position = snapshot.boundary.position;
@@ -137,7 +137,7 @@ impl<D: Disk> Log<D> {
         taken
     }
 
-    /// Gives up something of a log that is about to be replaced. False when there is nothing more.
+    /// Frees some disk space of a log that is about to be replaced. Returns false if nothing more can be freed.
     fn release_space(&mut self) -> Result<bool, LogError> {
         let shared = self.shared.clone();
         let ahead = {

@@ -1,7 +1,7 @@
 //! The writing half of the log.
 //!
-//! [`Log`] belongs to the task that owns the Raft node. What takes long it hands to the disk's two helpers, and an
-//! error of the disk is final: the log accepts no write after it.
+//! [`Log`] belongs to the task that owns the Raft node. Slow work runs on the disk's two background threads. A disk
+//! error is final: the log accepts no further writes.
 
 mod append;
 mod at_rest;
@@ -40,7 +40,7 @@ use crate::write::heard::HeardFile;
 use crate::write::persist::{Group, GroupKind, SyncTicket};
 use crate::write::truncate::Cut;
 
-/// Told why the log cannot be read; see [`Log::on_read_failure`].
+/// Callback for read failures; see [`Log::on_read_failure`].
 type ReadFailureHandler = Box<dyn Fn(&LogError) + Send + Sync>;
 
 /// The log of one member of one group. Lives inside raft's `RawNode` as its storage.
@@ -54,7 +54,7 @@ pub struct Log<D: Disk> {
     boot: String,
     pub(crate) conf_state: ConfState,
     pub(crate) epoch: u64,
-    /// Entries were taken back, and their bytes are still in the file.
+    /// A pending truncation, whose entries' bytes are still in the file.
     cut: Option<Cut<D>>,
     groups: u64,
     pub(crate) on_read_failure: Option<ReadFailureHandler>,
@@ -78,8 +78,8 @@ impl<D: Disk> Log<D> {
             (table.segments[table.segments.len() - 1].segment.clone(), table.start, table.end)
         };
         let mut hard_state = shared.persist().hard_state.durable();
-        // An entry of a newer term is on the disk, the term itself is not: the crash came between the two.
-        // The member gave no vote in that term, or it would be here.
+        // The crash came after an entry of a newer term was written, but before the hard state. The member has not
+        // voted in that term, or the term would have been persisted.
         if end.term.0 > hard_state.term {
             hard_state.term = end.term.0;
             hard_state.vote = 0;
@@ -118,7 +118,7 @@ impl<D: Disk> Log<D> {
         self.shared.table().end.term
     }
 
-    /// Where the next entry would begin, before placement.
+    /// Returns the log's end position. The next entry starts there unless it rolls over to a new segment.
     pub fn tail(&self) -> Position {
         self.shared.table().end.position
     }
@@ -128,12 +128,12 @@ impl<D: Disk> Log<D> {
         self.shared.table().start.position
     }
 
-    /// Where the header of an entry with such a payload goes when it is appended at `at`.
+    /// Returns the position that an entry with `payload_bytes` gets when the log ends at `at`.
     pub fn place(&self, at: Position, payload_bytes: usize) -> Position {
         Position(place(self.shared.segment_bytes, at.0, payload_bytes as u64))
     }
 
-    /// Where the entry after one at `header_position` begins, before placement.
+    /// Returns the end position of an entry with `payload_bytes` that starts at `header_position`.
     pub fn end_of(&self, header_position: Position, payload_bytes: usize) -> Position {
         Position(header_position.0 + stored_bytes(payload_bytes as u64))
     }
@@ -145,7 +145,7 @@ impl<D: Disk> Log<D> {
         self.shared.table().tail.memory_bytes()
     }
 
-    /// How many of these bytes stay in memory once files hold the entries. A single entry may take more.
+    /// Returns the tail cache's memory budget for entries already written to files. A single entry may exceed it.
     pub fn tail_bytes_max(&self) -> usize {
         self.shared.table().tail.memory_bytes_max()
     }
@@ -165,7 +165,7 @@ impl<D: Disk> Log<D> {
         LogReader::new(self.shared.clone())
     }
 
-    /// The snapshots beside the log.
+    /// Returns the log's snapshot store.
     pub fn snapshots(&self) -> SnapshotStore<D> {
         self.snapshots.clone()
     }
@@ -180,16 +180,17 @@ impl<D: Disk> Log<D> {
         self.hard_state_staged = true;
     }
 
-    /// Whether the directory holds everything that the member ever promised.
+    /// Returns the recovery stage: whether the directory still holds all of the member's votes and acknowledged
+    /// entries.
     pub fn standing(&self) -> Standing {
         self.standing
     }
 
-    /// Changes the standing; durable on return. Entries and hard state that a better standing rests on
-    /// must be durable before.
+    /// Sets the recovery stage; durable on return. Entries and hard state that justify a later stage must be durable
+    /// first.
     ///
     /// # Errors
-    /// Of the disk; fatal, except `NoSpace` in a log that keeps a reserve.
+    /// When disk I/O fails. All errors are fatal, except `NoSpace` in a log that keeps a reserve.
     pub fn set_standing(&mut self, standing: Standing) -> Result<(), LogError> {
         self.shared.check_writable()?;
         let shared = &self.shared;
@@ -209,13 +210,14 @@ impl<D: Disk> Log<D> {
         HistoryFile::new(self.shared.disk.clone(), &self.shared.dir)
     }
 
-    /// What this directory may claim once all that was appended and staged so far is durable.
+    /// Returns the term and last index that this member may report to peers once everything appended and staged is
+    /// durable.
     pub fn claim(&self) -> Claim {
         let end = self.shared.table().end;
         Claim::of(self.hard_state.term, end.term.0, end.index.0)
     }
 
-    /// The file that keeps what the other members claimed.
+    /// Returns the file that records each peer's reported term and last index.
     pub fn heard_file(&self) -> HeardFile<D> {
         HeardFile::new(self.shared.clone())
     }
@@ -224,7 +226,7 @@ impl<D: Disk> Log<D> {
     /// start, and with `false` only when everything appended is synced. Durable on return.
     ///
     /// # Errors
-    /// Of the disk; fatal, except `NoSpace` in a log that keeps a reserve.
+    /// When disk I/O fails. All errors are fatal, except `NoSpace` in a log that keeps a reserve.
     pub fn answer_unsynced(&mut self, unsynced: bool) -> Result<(), LogError> {
         self.shared.check_writable()?;
         let shared = &self.shared;
@@ -240,8 +242,8 @@ impl<D: Disk> Log<D> {
         self.begin(GroupKind::Durable)
     }
 
-    /// Starts handing to the disk what was appended so far, without waiting for the medium: it then
-    /// survives this process, not a loss of power. The staged hard state waits for a sync.
+    /// Starts writing the appended entries without fsync, so that they survive a process crash but not a power loss.
+    /// The staged hard state waits for the next sync.
     pub fn begin_write(&mut self) -> SyncTicket {
         self.begin(GroupKind::Written)
     }
@@ -264,16 +266,16 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Whether a sync, even without new entries, would let a restart tell more damage from a torn end. Ask this
-    /// when the log has come to rest.
+    /// Returns whether the sync marker lags, so that even an empty sync would help recovery distinguish corruption from
+    /// a torn tail. Call this when the log is idle.
     pub fn wants_sync_at_rest(&self) -> bool {
         self.shared.unwitnessed.load(Ordering::Acquire)
     }
 }
 
 impl<D: Disk> Drop for Log<D> {
-    /// Work that was handed in and has not begun finds the log closed; work under way is waited for,
-    /// so that nothing writes after the lock is gone.
+    /// Makes queued jobs fail as closed and waits for running ones, so that nothing writes after the directory lock is
+    /// released.
     fn drop(&mut self) {
         self.shared.closed.store(true, Ordering::Release);
         drop(self.shared.pause_background());

@@ -1,11 +1,10 @@
-//! Writing what was appended and making it durable: one group at a time, away from the caller.
+//! Group commit: writes and syncs appended entries in the background, one batch ("group") at a time.
 //!
 //! Invariants:
-//! - A ticket that resolves to success covers every byte that was appended before the ticket was taken. The ticket
-//!   of a sync covers the staged hard state too.
-//! - Entries are synced before the hard state that may count them as committed.
-//! - A failed sync is final. A sync that found no room is not, if the log keeps a reserve: the next group writes
-//!   what this one was to write.
+//! - A ticket that resolves successfully covers every byte appended before the ticket was taken. A sync ticket also
+//!   covers the staged hard state.
+//! - Entries are synced before any hard state that counts them as committed.
+//! - A failed fsync is final. A full disk is not, if the log keeps a reserve: the next batch retries the write.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -21,8 +20,8 @@ use crate::files::hard_state::HardStateValue;
 use crate::files::segment::Witness;
 use crate::memory::{Persist, Shared};
 
-/// How much may become durable before the trailer says so. Damage behind what the newest trailer, index
-/// file or stored commit speaks of cannot be told from a torn end.
+/// Durable bytes between updates of the trailer's sync marker. Corruption beyond the newest sync marker, index file and
+/// stored commit index cannot be distinguished from a torn tail.
 const WITNESS_EVERY_BYTES: u64 = 1 << 20;
 
 /// Resolves when a group of writes is durable.
@@ -77,25 +76,25 @@ impl SyncTicket {
     }
 }
 
-/// What a ticket was taken for.
+/// A write batch (group commit): the work that one `SyncTicket` waits for.
 pub(crate) struct Group {
-    /// Counts the tickets.
+    /// Sequence number of the batch.
     pub(crate) number: u64,
     pub(crate) epoch: u64,
-    /// The log's end when it was taken.
+    /// The log's end when the batch was submitted.
     pub(crate) end: Witness,
     pub(crate) hard_state: Option<HardStateValue>,
     pub(crate) kind: GroupKind,
 }
 
-/// What a group writes of what was appended and staged.
+/// What a batch writes, and whether it is synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum GroupKind {
-    /// Entries, handed to the disk without waiting for the medium.
+    /// Entries, written without fsync.
     Written,
     /// Entries and hard state, durable.
     Durable,
-    /// The hard state alone, durable. That takes no room on the disk.
+    /// Only the hard state, made durable. Needs no free disk space.
     HardState,
 }
 
@@ -104,7 +103,7 @@ impl<D: Disk> Shared<D> {
         let shared = self.clone();
         let done = self.disk.offload(Lane::Sync, move || {
             let mut persist = shared.persist();
-            // Asked under the lock that closing takes: a closed log's files may be another's by now.
+            // Check under the lock that closing takes: after close, another log instance may own the files.
             if shared.closed.load(Ordering::Acquire) {
                 return Err(LogError::Closed);
             }
@@ -116,7 +115,7 @@ impl<D: Disk> Shared<D> {
     }
 
     fn write_group(&self, persist: &mut Persist<D>, group: Group) -> Result<(), LogError> {
-        // A disk may finish tickets out of order; the hard state never goes back.
+        // Batches may complete out of order, but the hard state must never regress.
         if let Some(value) = group.hard_state
             && group.number > persist.hard_state_number
         {
@@ -129,7 +128,7 @@ impl<D: Disk> Shared<D> {
         let pieces = std::mem::take(&mut *self.unwritten());
         let written = self.write_with_reserve(|| self.write_pieces(persist, &group, &pieces));
         if let Err(LogError::NoSpace { .. }) = &written {
-            // The next group writes them again, before its own.
+            // Requeue the entries, so that the next batch writes them before its own.
             let mut unwritten = self.unwritten();
             let later = std::mem::replace(&mut *unwritten, pieces);
             unwritten.extend(later);
@@ -143,7 +142,7 @@ impl<D: Disk> Shared<D> {
         group: &Group,
         pieces: &[Piece<D>],
     ) -> Result<(), LogError> {
-        // After a cut, this group's numbers mean nothing any more; its bytes are synced all the same.
+        // After a truncation, this batch's end position and index are stale. Its bytes are synced anyway.
         let current = persist.epoch == group.epoch;
         let durable = group.kind == GroupKind::Durable;
         if current && durable && witness_is_due(persist, pieces.is_empty()) {
@@ -184,8 +183,8 @@ fn store_staged<D: Disk>(persist: &mut Persist<D>) -> Result<(), LogError> {
     Ok(())
 }
 
-/// A witness costs a write of its own: under load one is written for many groups, and one more when
-/// the log has come to rest.
+/// Returns whether to write a sync marker. That costs an extra write, so it is done once per many batches under load,
+/// and once more when the log becomes idle.
 fn witness_is_due<D: Disk>(persist: &Persist<D>, at_rest: bool) -> bool {
     let behind = persist.durable.position.saturating_sub(persist.witnessed.position);
     persist.durable > persist.witnessed && (at_rest || behind >= WITNESS_EVERY_BYTES)

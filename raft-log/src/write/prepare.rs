@@ -1,11 +1,11 @@
-//! Work that nobody waits for, ahead of the tail and behind it: room for entries, the next segment, index files of
-//! full segments.
+//! Background work ("preparation"): preallocates space, precreates the next segment, and writes the index files of full
+//! segments.
 //!
-//! Room is always allocated ahead of the tail. It is also filled with zeros, but only while groups are small: zeros
-//! spare each sync a write of metadata, and they double the bytes that the disk writes.
+//! Space is always preallocated ahead of the tail. It is also zero-filled, but only while batches are small: that saves
+//! a metadata write per fsync, but doubles the bytes written.
 //!
-//! Invariant: appends are correct without any of it. Preparation only moves costs, and the news that a disk is
-//! full, away from the moment at which the log promises something.
+//! Invariant: appends are correct without any of this work. It only moves costs, and the detection of a full disk, off
+//! the acknowledgement path.
 
 use std::iter;
 use std::sync::Arc;
@@ -20,25 +20,24 @@ use crate::files::segment::Segment;
 use crate::memory::Shared;
 use crate::memory::table::Table;
 
-/// Allocated from one sync to the next.
+/// Bytes preallocated between two fsyncs.
 const ALLOCATED_AT_ONCE_BYTES: u64 = 16 << 20;
-/// Zero-filled from one sync to the next. A sync of entries flushes the disk's whole cache, so it may have to wait
-/// for this many zeros. With smaller steps, more than one in a hundred small groups would wait.
+/// Bytes zero-filled between two fsyncs. An fsync of entries flushes the disk's whole cache, so it may wait for this
+/// many zeros. With smaller steps, over 1 % of small batches would wait.
 const FILLED_AT_ONCE_BYTES: u64 = 1 << 20;
-/// How far ahead of small groups the log is filled. When half of that is left, one step fills the rest.
+/// How far ahead of the tail the log is zero-filled while batches are small. When half is left, one step refills it.
 const FILLED_AHEAD_BYTES: u64 = 3 * FILLED_AT_ONCE_BYTES / 2;
 
 impl<D: Disk> Shared<D> {
-    /// Hands in preparation when less than half of the distance ahead is left, or a segment waits
-    /// to be sealed.
+    /// Schedules background work if less than half of the preallocated space is left, or a segment needs sealing.
     pub(crate) fn request_preparation(self: &Arc<Self>) {
         if self.needs_preparation() {
             self.hand_in_preparation();
         }
     }
 
-    /// Hands in preparation when the last found no room: there may be some now. Appends cannot be relied
-    /// on to ask, since nothing is promised any more while the disk is full.
+    /// Retries preallocation if the last attempt found the disk full. Appends cannot be relied on to trigger this,
+    /// because no new writes are accepted while the disk is full.
     pub(crate) fn look_for_space(self: &Arc<Self>) {
         if self.no_space().is_some() {
             self.hand_in_preparation();
@@ -49,7 +48,7 @@ impl<D: Disk> Shared<D> {
         self.hand_in_preparation_and(|_| {});
     }
 
-    /// The same, and something more behind it. Nothing is handed in while other preparation waits to begin.
+    /// Schedules preallocation, followed by `more`. Does nothing if a job is already queued.
     pub(crate) fn hand_in_preparation_and(
         self: &Arc<Self>,
         more: impl FnOnce(&Self) + Send + 'static,
@@ -64,16 +63,17 @@ impl<D: Disk> Shared<D> {
             shared.prepare();
             more(&shared);
         });
-        // Work that was handed in is done whether or not somebody awaits it.
+        // Submitted work runs even if its future is dropped.
         drop(work);
     }
 
-    /// Asked after every append, so it must not wait: whoever holds `next` is preparing already.
+    /// Returns whether background work is due. Called after every append, so it must not block; if `next` is locked,
+    /// preallocation is already running.
     fn needs_preparation(&self) -> bool {
         let (last, tail, unsealed) = {
             let table = self.table();
             let last = table.segments[table.segments.len() - 1].segment.clone();
-            // Older ones than these have none only if a start had no room for it.
+            // Older segments lack an index file only if the disk was full at startup.
             let recent = table.segments.len().saturating_sub(5);
             (last, table.end.position.0, self.unsealed(&table, recent).is_some())
         };
@@ -83,8 +83,8 @@ impl<D: Disk> Shared<D> {
         unsealed || self.wanted_ahead().any(runs_short)
     }
 
-    /// How far the log is prepared ahead of its tail in the last segment. None while the next segment is being
-    /// created.
+    /// Returns the bytes preallocated ahead of `tail`, which lies in segment `last`. `None` while the next segment is
+    /// being created.
     pub(crate) fn ready_bytes(
         &self,
         preparation: Preparation,
@@ -100,7 +100,7 @@ impl<D: Disk> Shared<D> {
         Some(ready + next.segment.as_ref().map_or(0, |next| next.prepared_to(preparation)))
     }
 
-    /// The preparations that the present load needs, each with its distance ahead of the tail.
+    /// Returns the preallocation modes that the current load needs, each with its distance ahead of the tail.
     fn wanted_ahead(&self) -> impl Iterator<Item = (Preparation, u64)> {
         let ahead_bytes = self.prepare_ahead_bytes.min(self.segment_bytes);
         let fill = (Preparation::Fill, FILLED_AHEAD_BYTES.min(ahead_bytes / 2));
@@ -125,8 +125,8 @@ impl<D: Disk> Shared<D> {
         (table.segments[table.segments.len() - 1].segment.clone(), table.end.position.0)
     }
 
-    /// The first full segment, from the `first` on, that is durable, together with an entry beyond, and has no index
-    /// file.
+    /// Returns the first segment from `first` on that needs sealing: it has no index file, and both it and a later
+    /// entry are durable.
     fn unsealed(&self, table: &Table<D>, first: usize) -> Option<usize> {
         let durable = self.durable_position.load(Ordering::Acquire);
         let full = table.segments.len() - 1;
@@ -136,7 +136,7 @@ impl<D: Disk> Shared<D> {
         })
     }
 
-    /// Whether preparation has to end, or must not begin.
+    /// Returns whether background work must stop, or must not start.
     pub(crate) fn is_stopped(&self) -> bool {
         self.closed.load(Ordering::Acquire)
             || self.interrupt.load(Ordering::Relaxed)
@@ -185,13 +185,13 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// Makes the reserve again, and prepares the log ahead of its tail. If there is no room for both, a reserve that
-    /// was made just now is given up: members on the same disk may need the room to drop old segments.
+    /// Recreates the reserve and preallocates ahead of the tail. If both do not fit, a newly created reserve is
+    /// released again, because members on the same disk may need the space to drop old segments.
     fn regain_space(&self) -> Result<(), LogError> {
         let had_reserve = self.reserved.load(Ordering::Relaxed);
         {
-            // Until it is whole, the reserve may take all the room that is left. No entries are written while this lock
-            // is held, so none of them finds the disk full.
+            // The growing reserve may take all remaining space. This lock blocks entry writes meanwhile, so that none
+            // fails on a full disk.
             let _persist = self.persist();
             self.keep_reserve()?;
         }
@@ -203,7 +203,7 @@ impl<D: Disk> Shared<D> {
         ahead
     }
 
-    /// Prepares the log so far ahead of its tail, at most to the end of the next segment.
+    /// Preallocates `ahead_bytes` ahead of the tail, at most to the end of the next segment.
     pub(crate) fn prepare_ahead(
         &self,
         preparation: Preparation,
@@ -221,8 +221,8 @@ impl<D: Disk> Shared<D> {
         Ok(())
     }
 
-    /// Prepares a segment up to an offset, unless somebody waits. A part for which there was no room does not
-    /// count as prepared. Otherwise the next attempt would pass it over, and there would seem to be room.
+    /// Preallocates a segment up to offset `to`, unless interrupted. A range that did not fit stays unallocated;
+    /// otherwise the next attempt would skip it and wrongly report free space.
     fn prepare_segment(
         &self,
         preparation: Preparation,
@@ -240,7 +240,7 @@ impl<D: Disk> Shared<D> {
             }
             let prepared = segment.prepare(preparation, to.min(begin + step_bytes));
             if let Err(LogError::NoSpace { .. }) = &prepared {
-                // While this is locked nobody writes entries. They may have got further than the preparation.
+                // This lock blocks entry writes, which may have advanced past the preallocated range.
                 let _persist = self.persist();
                 let written = self.written_position.load(Ordering::Acquire);
                 let written = written.saturating_sub(segment.start).min(segment.bytes);
@@ -250,8 +250,7 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// Creates the segment behind `last` when it is not there yet. `None` when the log has moved on
-    /// and `last` is not its last segment any more.
+    /// Returns the segment after `last`, creating it if needed. `None` if `last` is no longer the log's last segment.
     fn next_segment(&self, last: &Segment<D>) -> Result<Option<Arc<Segment<D>>>, LogError> {
         let mut next = self.next();
         if next.start != last.end() {
@@ -263,7 +262,8 @@ impl<D: Disk> Shared<D> {
         Ok(next.segment.clone())
     }
 
-    /// Creates the next segment on a full disk, without preparing it: the entry that makes room may have to go there.
+    /// Creates the next segment on a full disk, without preallocating it, because the entry that frees space may need
+    /// it.
     fn provide_segment(&self) {
         let (last, _) = self.last_and_tail();
         match self.write_with_reserve(|| self.next_segment(&last)) {
@@ -272,7 +272,7 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// The segment behind `last`, for the appender to go on in.
+    /// Takes the segment after `last`, for the appender to roll over to.
     pub(crate) fn take_next_segment(&self, last: &Segment<D>) -> Result<Arc<Segment<D>>, LogError> {
         let taken = self.next_segment(last)?.expect("only the appender moves the log on");
         let mut next = self.next();

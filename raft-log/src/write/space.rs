@@ -1,4 +1,4 @@
-//! What the log's owner asks and says about room on the disk.
+//! Free space queries and reserve settings for the log's owner.
 
 use std::sync::atomic::Ordering;
 
@@ -17,8 +17,8 @@ impl<D: Disk> LogReader<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// Whether there is room ahead of the tail. Ask before accepting new work. Entries that are in flight still fit
-    /// into what was prepared earlier.
+    /// Checks for free space ahead of the tail. Call before accepting new work. In-flight entries still fit into the
+    /// preallocated space.
     ///
     /// # Errors
     /// `NoSpace` while the disk is full.
@@ -29,8 +29,8 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Looks again, in the background, whether a full disk has room. Call this now and again: once
-    /// [`Log::check_space`] refuses, nothing else notices that there is room, or that the disk has failed since.
+    /// Rechecks a full disk for free space in the background. Call periodically: once [`Log::check_space`] fails,
+    /// nothing else detects freed space or a later disk failure.
     ///
     /// # Errors
     /// The failure after which the log accepts no write, if there was one.
@@ -40,26 +40,26 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// From now on keeps this much room for what must be written on a full disk. It is taken in the background.
+    /// Sets the space reserved for essential writes on a full disk. It is allocated in the background.
     pub fn set_reserve_bytes(&self, bytes: u64) {
         self.shared.reserve_bytes.store(bytes, Ordering::Relaxed);
         self.shared.hand_in_preparation();
     }
 
-    /// Gives the reserve up for something else that must be written. False when there is none.
+    /// Releases the reserved space for another essential write. Returns false if there is no reserve.
     ///
     /// # Errors
-    /// Of the disk.
+    /// When disk I/O fails.
     pub fn give_up_reserve(&self) -> Result<bool, LogError> {
         give_up(&self.shared.disk, &self.shared.dir)
     }
 
-    /// Whether the reserve was not needed since it was made.
+    /// Returns whether the reserved disk space is still held.
     pub fn has_reserve(&self) -> bool {
         self.shared.reserved.load(Ordering::Relaxed)
     }
 
-    /// Whether an entry with such a payload has a segment to go to, even on a full disk. Never waits for it.
+    /// Returns whether a segment is available for an entry with `payload_bytes`, even on a full disk. Never blocks.
     pub fn has_segment_for(&self, payload_bytes: usize) -> bool {
         let end = self.end_of(self.place(self.tail(), payload_bytes), payload_bytes);
         end <= Position(self.active.end())

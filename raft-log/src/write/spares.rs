@@ -1,12 +1,12 @@
-//! Keeping the files of removed segments, and using them again for new ones.
+//! Recycles the files of removed segments (spare files) for new segments.
 //!
 //! A sync over blocks that were written before changes no metadata, so it takes less time. And a file that
 //! is not freed stalls no sync by discards.
 //!
 //! Invariants:
-//! - A spare file has a temporary name. So it is no part of the log, and every start removes it.
-//! - A file is used again only when nothing in this process reads its old segment.
-//! - Spare files never make a disk full: they are given up before the log says that it has no room.
+//! - A spare file has a temporary name, so it is not part of the log and is removed at startup.
+//! - A file is recycled only when nothing in this process reads its old segment.
+//! - Spare files never cause a full disk: they are removed before the log reports that it is out of space.
 
 use std::sync::Arc;
 
@@ -28,15 +28,15 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    /// How many files of removed segments wait to be used again.
+    /// Returns the number of segment files kept for recycling.
     pub fn spare_segments(&self) -> usize {
         self.shared.spares.count()
     }
 }
 
 impl<D: Disk> Shared<D> {
-    /// Takes a removed segment's name away, and keeps its file. False, and nothing is changed, if the file is not
-    /// wanted. The next sync of the directory makes it durable.
+    /// Renames a removed segment's file to keep it for recycling. Returns false, changing nothing, if the file is not
+    /// needed. The next directory sync makes the rename durable.
     pub(crate) fn keep_as_spare(&self, segment: &Arc<Segment<D>>) -> Result<bool, LogError> {
         if self.spares.count() >= self.spares.files_max() || self.no_space().is_some() {
             return Ok(false);
@@ -45,7 +45,7 @@ impl<D: Disk> Shared<D> {
         let Some(room) = room else { return Ok(false) };
         let path = files::spare_path(&self.dir, segment.start);
         match self.disk.rename(&segment.path, &path).during("rename", &segment.path) {
-            // The directory had to grow. A removal needs no room.
+            // The rename had to grow the directory. Fall back to removal, which needs no space.
             Err(LogError::NoSpace { .. }) => return Ok(false),
             renamed => renamed?,
         }
@@ -58,7 +58,7 @@ impl<D: Disk> Shared<D> {
         let (disk, dir, bytes) = (&self.disk, &self.dir, self.segment_bytes);
         while let Some(Spare { path, former, _room }) = self.spares.take_for(start) {
             drop(former);
-            // An operator may have removed it: it is a temporary file.
+            // An operator may have removed the spare file, since it has a temporary name.
             if !files::exists(disk, &path)? {
                 continue;
             }
@@ -73,17 +73,17 @@ impl<D: Disk> Shared<D> {
         Segment::create(disk, dir, start, bytes)
     }
 
-    /// Removes the spare files that are too many.
+    /// Removes spare files beyond the limit.
     pub(crate) fn trim_spares(&self) -> Result<(), LogError> {
         self.remove_spares(self.spares.files_max(), D::remove_gradually).map(drop)
     }
 
-    /// Frees the room of all spare files at once. False if there are none.
+    /// Frees all spare files immediately. Returns false if there are none.
     pub(crate) fn give_up_spares(&self) -> Result<bool, LogError> {
         self.remove_spares(0, D::remove)
     }
 
-    /// Runs `write`. If the disk is full and there are spare files, gives them up and runs `write` once more.
+    /// Runs `write`. If the disk is full, removes any spare files and retries once.
     pub(crate) fn write_with_spares<T>(
         &self,
         mut write: impl FnMut() -> Result<T, LogError>,
@@ -106,7 +106,7 @@ impl<D: Disk> Shared<D> {
             }
         }
         if !surplus.is_empty() {
-            // A file system may give the room back only when the removal is durable.
+            // A file system may release the space only once the removal is durable.
             files::sync_dir(&self.disk, &self.dir)?;
         }
         Ok(!surplus.is_empty())

@@ -1,14 +1,13 @@
-//! Taking back the entries at the log's end that conflict with the leader's log.
+//! Truncates the suffix of the log that conflicts with the leader's log.
 //!
 //! Invariants:
-//! - These entries never come back: they are gone from the disk, durably, before others are written in their place.
-//! - A crash in between leaves a prefix of the old log that reaches at least to the cut, and nothing that claims
-//!   that more was there. So the witnesses of these entries (index files, trailers) are taken back first, and the
-//!   last segment goes before the others.
-//! - Bytes that somebody still reads, or holds a slice of, are not changed: a copy of the segment's prefix takes
-//!   the segment's place.
-//! - A full disk may have no room for that copy. Then the log ends at the cut, but nothing is appended until the copy
-//!   is made, or nobody reads the segment any more. No other step takes room.
+//! - Truncated entries never reappear: they are durably erased before others replace them.
+//! - A crash midway leaves a prefix of the old log that reaches at least the truncation point, and nothing that claims
+//!   that more was durable. So index files and sync markers are rolled back first, and segments are removed newest
+//!   first.
+//! - Bytes that a reader still uses are not modified: the segment is replaced by a copy of its prefix instead.
+//! - That copy may not fit on a full disk. Then the log ends at the truncation point, but nothing is appended until the
+//!   copy is made or the segment has no readers. No other step needs space.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,20 +21,20 @@ use crate::memory::table::TableSegment;
 use crate::types::Boundary;
 use crate::write::Log;
 
-/// Entries that were taken back, and whose bytes are still in the segment in which the log ends now.
+/// A pending truncation: removed entries whose bytes are still in the log's last segment.
 pub(crate) struct Cut<D: Disk> {
     target: Arc<Segment<D>>,
-    /// Where the first of them began.
+    /// Position of the first truncated entry.
     from: u64,
-    /// Position behind their last byte.
+    /// End position of the truncated entries (exclusive).
     to: u64,
-    /// What the segment's trailer may say from now on.
+    /// The sync marker to write to the segment's trailer.
     witness: Witness,
 }
 
-/// What was taken out of the table.
+/// The suffix that a truncation removed from the segment table.
 struct Removed<D: Disk> {
-    /// Position behind its last byte.
+    /// End position of the removed suffix (exclusive).
     end: u64,
     target: Arc<Segment<D>>,
     target_was_sealed: bool,
@@ -65,7 +64,7 @@ impl<D: Disk> Log<D> {
         let mut prefix = std::mem::take(&mut *shared.unwritten());
         prefix.retain(|piece| piece.position() < keep.position.0);
         let written_to = match persist.writer.write(&prefix, true) {
-            // What stays goes on waiting for room.
+            // The retained entries stay queued until there is free space.
             Err(error) if shared.outlives(&error) => {
                 *shared.unwritten() = prefix;
                 persist.writer.forget_from(keep.position.0);
@@ -92,7 +91,7 @@ impl<D: Disk> Log<D> {
         self.clear_cut()
     }
 
-    /// Removes the bytes of entries that were taken back, if a full disk kept them.
+    /// Erases the bytes of truncated entries, if a full disk postponed that.
     pub(crate) fn finish_cut(&mut self) -> Result<(), LogError> {
         if self.cut.is_none() {
             return Ok(());
@@ -126,7 +125,8 @@ impl<D: Disk> Log<D> {
         Ok(Removed { end, target, target_was_sealed, segments })
     }
 
-    /// The index files go first, all of them: one that stayed would vouch for the segment behind.
+    /// Removes the segments after the truncation point. All index files are removed first, because one left over would
+    /// imply that the next segment was durable.
     fn remove_later_segments(&self, removed: &Removed<D>) -> Result<(), LogError> {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
         let sealed = removed.segments.iter().filter(|held| held.index.is_sealed());
@@ -154,14 +154,14 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Zeros what lies behind the cut, in place when nobody reads the segment.
+    /// Zeroes the bytes after the truncation point, in place if the segment has no readers.
     fn clear_cut(&mut self) -> Result<(), LogError> {
         let Some(cut) = &self.cut else { return Ok(()) };
         let target = &cut.target;
         let offset = cut.from - target.start;
         if !target.is_being_read() {
             target.lower_witness(cut.witness)?;
-            // Nothing was ever written behind the page in which the log ended.
+            // Nothing was written after the page in which the log ended.
             let end = (cut.to - target.start).next_multiple_of(PAGE_BYTES);
             target.clear(offset..end.min(target.bytes))?;
             target.sync()?;

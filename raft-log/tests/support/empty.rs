@@ -1,4 +1,4 @@
-//! A log in memory with nothing in it, for tests of what is beside its entries.
+//! An empty in-memory log, for tests of its metadata files.
 
 use std::path::Path;
 

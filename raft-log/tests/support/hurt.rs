@@ -1,4 +1,4 @@
-//! A member's log on the simulated disk that is hurt, and mended with what a peer has.
+//! Helpers that corrupt a log on the simulated disk and repair it from a peer.
 #![allow(dead_code, reason = "every test file uses a part of it")]
 
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use super::support::{ENTRIES, fill, now, options};
 pub const DIR: &str = "/log";
 const LIMIT_BYTES: usize = 3_000;
 
-/// What is done to a disk.
+/// A function that corrupts a disk.
 pub type Hurt = fn(&SimDisk);
 
 pub fn open(disk: &SimDisk, member: &str) -> Log<SimDisk> {
@@ -48,7 +48,7 @@ pub fn first_of(disk: &SimDisk, nth: u64) -> u64 {
     (1..=ENTRIES).find(|&index| reader.position_of(LogIndex(index)).unwrap().0 >= start).unwrap()
 }
 
-/// With an index file opening does not read the segment: without, it does.
+/// Removes the index files, so that opening scans every segment.
 pub fn forget_indexes(disk: &SimDisk) {
     for name in disk.list(Path::new(DIR)).unwrap() {
         if name.ends_with(".index") {
@@ -99,7 +99,7 @@ pub fn fill_patch(
     Ok(())
 }
 
-/// Mends damage after damage until the log is whole. How many there were.
+/// Repairs corrupt ranges until the log is intact, and returns their number.
 pub fn repair(disk: &SimDisk, peer: &Log<SimDisk>) -> Result<u32, LogError> {
     repair_from(disk, peer, 0)
 }
@@ -120,14 +120,14 @@ pub fn repair_from(disk: &SimDisk, peer: &Log<SimDisk>, committed: u64) -> Resul
     unreachable!()
 }
 
-/// [`flip`] when the log cannot be opened any more.
+/// Like [`flip`], but also works on a log that no longer opens.
 pub fn flip_again(disk: &SimDisk, index: u64, offset: u64) {
     let (path, begin) = place(&filled("n0"), index);
     forget_indexes(disk);
     assert!(disk.flip_bit(&path, begin + offset, 5));
 }
 
-/// The page of a byte of an entry cannot be read any more.
+/// Makes the page that holds a given byte of an entry unreadable.
 pub fn lose(disk: &SimDisk, index: u64, offset: u64) {
     let (path, begin) = place(&filled("n0"), index);
     forget_indexes(disk);

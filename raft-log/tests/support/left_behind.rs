@@ -1,4 +1,4 @@
-//! A member's log whose end the group gave up while the member was away.
+//! A log whose uncommitted suffix was superseded while its member was offline.
 #![allow(dead_code, reason = "every test file uses a part of it")]
 
 use raft::Storage as _;
@@ -9,12 +9,12 @@ use raft_log::{Log, LogIndex, Standing};
 use super::hurt::{lost_pages, open};
 use super::support::{ENTRIES, entry};
 
-/// The last entry that the group has as well.
+/// The last index of the prefix that the member shares with the group.
 pub const SHARED: u64 = 100;
 /// The term in which the group went on without this member.
 pub const LATER: u64 = 9;
 
-/// What the group has committed in the place of an entry behind the shared ones.
+/// Returns the entry that the group committed at an index after the common prefix.
 pub fn other(index: u64) -> Entry {
     let data = vec![!index as u8; 300 + (index * 53 % 1900) as usize];
     Entry { index, term: LATER, data: data.into(), ..Entry::default() }
@@ -32,7 +32,7 @@ pub fn left_behind() -> SimDisk {
     disk
 }
 
-/// The log of a member that has the shared entries and others behind them, up to `last`.
+/// Returns a peer's log: the common prefix, then different entries up to `last`.
 pub fn gone_on(last: u64) -> Log<SimDisk> {
     let mut log = open(&SimDisk::new(), "n1");
     let shared = (1..=SHARED).map(entry);
@@ -40,7 +40,7 @@ pub fn gone_on(last: u64) -> Log<SimDisk> {
     log
 }
 
-/// Whether the log has what all have, then a part of one of the two ends, and nothing else.
+/// Asserts that the log holds exactly the common prefix and part of one of the two suffixes.
 pub fn check_left(disk: &SimDisk, entries: u64, case: &str) {
     let log = open(disk, "n0");
     assert_eq!(log.last_index(), LogIndex(entries), "{case}");

@@ -1,10 +1,10 @@
-//! A log of several small segments, filled, for tests that then hurt it.
+//! A filled log of several small segments, for tests that corrupt it.
 
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{Disk, Log, LogOptions, SEGMENT_BYTES_MIN};
 
-/// Four segments of them.
+/// Number of test entries; they span four segments.
 pub const ENTRIES: u64 = 150;
 
 pub fn options(member: &str) -> LogOptions {
@@ -20,7 +20,7 @@ pub fn entry(index: u64) -> Entry {
     Entry { index, term: 1 + index / 40, data: Bytes::from(data), ..Entry::default() }
 }
 
-/// All entries, durable and committed.
+/// Appends, syncs and commits all test entries.
 pub fn fill<D: Disk>(log: &mut Log<D>) {
     let entries: Vec<Entry> = (1..=ENTRIES).map(entry).collect();
     log.append(&entries).unwrap();

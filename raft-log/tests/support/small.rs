@@ -9,7 +9,7 @@ pub const DIR: &str = "/log";
 pub fn options() -> LogOptions {
     LogOptions {
         segment_bytes: SEGMENT_BYTES_MIN,
-        // So little that most is read from files.
+        // A tiny tail cache, so that most reads go to files.
         tail_bytes_max: 6000,
         prepare_ahead_bytes: SEGMENT_BYTES_MIN / 2,
         ..LogOptions::new("cluster", "group", "n0", vec![1, 2, 3])

@@ -1,4 +1,4 @@
-//! What a process has open on the fault-injecting disk.
+//! Open files and memory maps of the fault-injecting disk.
 //!
 //! Invariant: a file or map that was opened before a loss of power is of no use after it.
 

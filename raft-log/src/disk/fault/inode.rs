@@ -1,4 +1,4 @@
-//! One file of the fault-injecting disk: what the medium has of it, and what only the cache has.
+//! One file of the fault-injecting disk: its durable and its cached contents.
 //!
 //! Invariant: the medium changes only by a sync, and by a loss of power that keeps some of the cache.
 
@@ -15,9 +15,9 @@ pub(super) struct Inode {
     pub(super) dirty: BTreeSet<usize>,
     /// Blocks that take up space.
     pub(super) allocated: BTreeSet<usize>,
-    /// Blocks that the medium does not give back.
+    /// Blocks that are unreadable on the medium.
     pub(super) unreadable: BTreeSet<usize>,
-    /// Those of them that were written whole since, so that the cache has them.
+    /// Unreadable blocks that have since been fully overwritten, and so can be read from the cache.
     pub(super) rewritten: BTreeSet<usize>,
 }
 

@@ -1,20 +1,21 @@
-//! What a loss of power takes, drawn from a seed.
+//! Seeded random choice of the data that a power loss destroys.
 
 pub(super) const SECTOR_BYTES: usize = 512;
 pub(super) const BLOCK_BYTES: usize = 4096;
 
-/// What becomes of unsynced sectors and names when power is lost.
+/// What happens to unsynced sectors and directory entries on power loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
-    /// All of it is lost.
+    /// All unsynced data is lost.
     All,
-    /// Nothing is lost yet: the process died, the machine did not. What was not synced still is not.
+    /// Nothing is lost: only the process crashed. Unsynced data remains unsynced.
     Nothing,
-    /// Each sector and each name by itself, from this seed; some files wholly.
+    /// Each sector and directory entry is lost or kept at random, using this seed. Some files lose or keep all unsynced
+    /// data.
     Torn(u64),
 }
 
-/// Numbers from a seed (splitmix64).
+/// A seeded random number generator (splitmix64).
 #[derive(Debug, Clone)]
 pub(super) struct Dice(pub(super) u64);
 

@@ -13,7 +13,7 @@ use super::inode::Inode;
 use super::loss::BLOCK_BYTES;
 use crate::disk::{LINE_TITLE, NOTE};
 
-/// The state, shared by the clones of the disk and by all that is open on it.
+/// The disk's state, shared by its clones, open files and maps.
 #[derive(Clone, Default)]
 pub(super) struct SharedWorld(Arc<Mutex<World>>);
 
@@ -22,7 +22,7 @@ impl SharedWorld {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One call of the disk. It fails if the caller's `life` was ended by a loss of power.
+    /// Runs one disk call. Fails if a power loss has ended the caller's incarnation (`life`).
     pub(super) fn call<T>(
         &self,
         life: u64,
@@ -35,14 +35,14 @@ impl SharedWorld {
     }
 }
 
-/// Files by their paths, as text: comparing paths part by part takes many times as long.
+/// Inode numbers by path. Paths are kept as strings, because comparing by component is much slower.
 pub(super) type Names = BTreeMap<OsString, u64>;
 
 pub(super) fn name_of(path: &Path) -> OsString {
     path.as_os_str().to_os_string()
 }
 
-/// A change of names that no directory sync has made durable yet.
+/// A directory entry change that no directory sync has made durable yet.
 pub(super) enum Renaming {
     Create { path: PathBuf, inode: u64 },
     Remove { path: PathBuf },
@@ -84,10 +84,10 @@ pub(super) struct World {
     pub(super) next_inode: u64,
     pub(super) names: Names,
     pub(super) durable_names: Names,
-    /// By directory.
+    /// Unsynced directory entry changes, by directory.
     pub(super) renamings: BTreeMap<PathBuf, Vec<Renaming>>,
     pub(super) locks: BTreeSet<PathBuf>,
-    /// Counts power losses; a handle of an earlier life is dead.
+    /// Incarnation number, incremented on power loss. Handles from earlier incarnations are invalid.
     pub(super) life: u64,
     pub(super) calls: u64,
     pub(super) syncs: u64,
@@ -95,33 +95,33 @@ pub(super) struct World {
     pub(super) powered_off: bool,
     pub(super) fail_sync_at: Option<u64>,
     pub(super) fail_next_write: bool,
-    /// So many attempts to open a file are refused before one succeeds.
+    /// Number of times each open fails before it succeeds.
     pub(super) refused_opens: u32,
     /// Attempts that were refused since the last one that succeeded.
     pub(super) refused: u32,
-    /// Blocks that may be taken.
+    /// Maximum number of allocated blocks.
     pub(super) capacity: Option<usize>,
     pub(super) slices_alive: bool,
-    /// Who reads a lost page under a map ends.
+    /// Whether reading an unreadable page through a map simulates a fatal SIGBUS.
     pub(super) maps_end: bool,
     pub(super) bus_error: Option<BusError>,
-    /// Inodes and blocks that ended a process since they were lost.
+    /// The (inode, block) pairs that have caused a SIGBUS since they became unreadable.
     pub(super) ended_by: BTreeSet<(u64, usize)>,
 }
 
-/// A page under a map could not be read, so the process that read it ends.
+/// A simulated SIGBUS: a mapped page was unreadable, so the process exits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BusError {
     /// The file.
     pub file: PathBuf,
     /// The page's first byte.
     pub offset: u64,
-    /// The same page has ended a process before, and was not lost again since.
+    /// Whether the same unrepaired page has caused a SIGBUS before.
     pub again: bool,
 }
 
 impl World {
-    /// Somebody reads bytes of a file under a map.
+    /// Simulates a read through a memory map, which may raise SIGBUS.
     pub(super) fn touch(&mut self, inode: u64, range: &Range<u64>) {
         if !self.maps_end || self.bus_error.is_some() {
             return;
@@ -135,7 +135,7 @@ impl World {
         self.bus_error = Some(BusError { file, offset, again });
     }
 
-    /// What a process does that ends by a bus error; durable on return.
+    /// Durably records the unreadable page in the note file, as the real SIGBUS handler does.
     pub(super) fn leave_note(&mut self, file: &Path, offset: u64) {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let line = format!("\n{LINE_TITLE} {offset} {BLOCK_BYTES} {name}\n");
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    /// Every call passes here first. `true` means: do it, then the power goes.
+    /// Starts a disk call. Returns `true` if the call is to take effect and the power then fails.
     pub(super) fn enter(&mut self, life: u64) -> io::Result<bool> {
         if self.powered_off || life != self.life {
             return Err(power_lost());
@@ -172,7 +172,7 @@ impl World {
         Ok(false)
     }
 
-    /// Every attempt to open something passes here. The machine may have no descriptor for it, or no memory.
+    /// Called on every open attempt. Injects descriptor or memory exhaustion.
     pub(super) fn lend(&mut self) -> io::Result<()> {
         if self.refused >= self.refused_opens {
             self.refused = 0;
@@ -191,14 +191,14 @@ impl World {
         self.inodes.get_mut(&inode).expect("inodes live as long as their handles' life")
     }
 
-    /// Blocks that files take. A file that was removed takes them until its directory is synced.
+    /// Returns the number of allocated blocks. A removed file counts until its directory is synced.
     pub(super) fn used(&self) -> usize {
         let named: BTreeSet<u64> =
             self.names.values().chain(self.durable_names.values()).copied().collect();
         named.iter().map(|inode| self.inodes[inode].allocated.len()).sum()
     }
 
-    /// Takes space for a write and says how many of its bytes find room.
+    /// Allocates space for a write and returns how many of its bytes fit.
     pub(super) fn allocate(&mut self, inode: u64, offset: usize, bytes: usize) -> usize {
         let blocks = offset / BLOCK_BYTES..(offset + bytes).div_ceil(BLOCK_BYTES);
         let Some(capacity) = self.capacity else {
@@ -223,7 +223,7 @@ impl World {
     pub(super) fn write(&mut self, inode: u64, bytes: &[u8], offset: u64) -> io::Result<()> {
         let offset = usize::try_from(offset).map_err(io::Error::other)?;
         if std::mem::take(&mut self.fail_next_write) {
-            // Half of it may be there.
+            // A failed write may still be partly applied.
             self.file(inode).write(&bytes[..bytes.len() / 2], offset);
             return Err(eio());
         }
@@ -266,7 +266,7 @@ pub(super) fn power_lost() -> io::Error {
     io::Error::other("power lost")
 }
 
-/// What a failing device answers.
+/// The error of a simulated device failure.
 #[derive(Debug, thiserror::Error)]
 #[error("input/output error (injected)")]
 struct Injected;
@@ -275,12 +275,12 @@ pub(super) fn eio() -> io::Error {
     io::Error::other(Injected)
 }
 
-/// What the kernel says of a sector that its device cannot read.
+/// Returns the kernel's error for an unreadable sector.
 pub(super) fn unreadable() -> io::Error {
     Errno::IO.into()
 }
 
-/// Whether the error is one that a test or simulation asked for, other than a loss of power.
+/// Returns whether the error is an injected fault other than a power loss.
 pub fn is_injected(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<Injected>())
 }
