@@ -1,6 +1,6 @@
-//! A block: the entries that begin in a fixed stretch of a segment, each with its header as the log has it.
+//! An archive block: the entries that start in a fixed range of a segment, each with its original log header.
 //!
-//! A position alone names its block, so a reader needs no table, however large the archive is.
+//! A block's name is computed from a position, so readers need no lookup table, however large the archive is.
 
 use bytes::Bytes;
 use raft_log::entry::decode_entry;
@@ -9,31 +9,31 @@ use raft_log::{ENTRY_HEADER_BYTES, EntryKind, Position, StoredEntry};
 use crate::facts::Span;
 use crate::{ArchiveError, Mark};
 
-/// Large enough that a request's delay matters little, and small enough to fetch for one message.
+/// Log bytes per block: large enough to amortize request latency, and small enough to fetch for one message.
 const BLOCK_BYTES: u64 = 4 << 20;
-/// Small segments have blocks too.
+/// Minimum number of blocks per segment, so that small segments are split too.
 const BLOCKS_IN_SEGMENT_MIN: u64 = 4;
 
 fn block_bytes(segment_bytes: u64) -> u64 {
     BLOCK_BYTES.min(segment_bytes / BLOCKS_IN_SEGMENT_MIN)
 }
 
-/// Where the block begins that covers a position.
+/// Returns the start of the block that contains `position`.
 pub fn block_start(segment_bytes: u64, position: u64) -> u64 {
     position - position % segment_bytes % block_bytes(segment_bytes)
 }
 
-/// Where the block ends that begins at `start`.
+/// Returns the end of the block that begins at `start`.
 pub fn block_end(segment_bytes: u64, start: u64) -> u64 {
     (start + block_bytes(segment_bytes)).min(start - start % segment_bytes + segment_bytes)
 }
 
-/// Checked entries. There are none if an earlier entry or padding covers the whole stretch.
+/// The verified entries of one block. Empty if an earlier entry or padding covers the block's whole range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
-    /// The log before them.
+    /// The last log entry before this block.
     pub before: Mark,
-    /// The log up to the last of them.
+    /// The last log entry up to the end of this block.
     pub last: Mark,
     /// The entries, in their order.
     pub entries: Vec<StoredEntry>,
@@ -65,7 +65,7 @@ impl Block {
         self.entries[..self.entries.partition_point(|entry| entry.position <= position)].last()
     }
 
-    /// About the memory that it takes.
+    /// Returns the block's approximate size in memory.
     pub fn bytes(&self) -> usize {
         let beside = size_of::<StoredEntry>() + ENTRY_HEADER_BYTES as usize;
         size_of::<Block>() + self.entries.iter().map(|it| beside + it.payload.len()).sum::<usize>()

@@ -1,9 +1,9 @@
-//! Keeps the blocks in memory from which consumers read, and fetches those that they ask for.
+//! An in-memory cache of archive blocks for consumers, filled on demand.
 //!
-//! A reader never waits here. It is told that its block is not there, and asks again.
+//! Readers never block here. On a cache miss they get an error and retry.
 //!
-//! Invariants: memory holds at most the budget, or one block that is larger, and the blocks that are being fetched. A
-//! block stays until the reader that asked for it has had time to come back.
+//! Invariants: memory use is bounded by the budget (or one larger block) plus the downloads in flight. A block is not
+//! evicted until the reader that requested it has had time to retry.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -18,35 +18,35 @@ use tokio::time::{Duration, Instant, sleep};
 use crate::{Archive, ArchiveError, Block, block_end, block_start, checked};
 
 const DOWNLOADS_MAX: usize = 4;
-/// Readers ask again, so wishes beyond this are dropped.
+/// Maximum length of the download queue. Excess requests are dropped, since readers retry.
 const WANTED_MAX: usize = 64;
-/// So many blocks are fetched ahead of a reader that comes from the block before.
+/// Number of blocks read ahead for a sequential reader.
 const AHEAD_BLOCKS: usize = 4;
-/// The blocks that one request prefetches take at most the budget divided by this, so that other readers keep theirs.
+/// One request may prefetch at most the cache budget divided by this, so that other readers' blocks stay cached.
 const PREFETCH_SHARE: usize = 8;
-/// A block that could not be fetched is not asked for during this time.
+/// Backoff before a failed block download is retried.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
-/// A waiting request is repeated several times within this time.
+/// How long a requested block is protected from eviction. A waiting request is retried several times in this period.
 const AWAITED_FOR: Duration = Duration::from_millis(300);
 const ROOM_POLL_PERIOD: Duration = Duration::from_millis(10);
-/// A missing or damaged block is fetched again after this time. It may have been copied back, or given up.
+/// How long a block is remembered as missing or corrupt. After that it may have been restored or tombstoned.
 const FLAW_MEMORY: Duration = Duration::from_secs(1);
-/// The same for a block that was given up. A failure is reported for so long too.
+/// How long a block is remembered as tombstoned, and how long a download failure is reported.
 const LONG_MEMORY: Duration = Duration::from_secs(60);
 
-/// Why the cache has no entry.
+/// The reason for a cache miss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Miss {
-    /// Its block is being fetched, or is missing or damaged.
+    /// The block is being downloaded, or is missing or corrupt.
     NotNow,
-    /// An operator has given its block up.
+    /// An operator has declared the block lost with a tombstone.
     GivenUp,
 }
 
-/// A run, and a block's first position.
+/// A cache key: the archive run's name and the block's start position.
 type Key = (Arc<str>, u64);
 
-/// See the module.
+/// An LRU cache of archive blocks, with background downloads.
 pub struct BlockCache {
     archive: Archive,
     segment_bytes: u64,
@@ -59,13 +59,13 @@ pub struct BlockCache {
 struct Content {
     blocks: BTreeMap<Key, Kept>,
     bytes: usize,
-    /// Counts the uses of blocks.
+    /// Access counter that serves as the LRU clock.
     uses: u64,
     wanted: VecDeque<Key>,
     fetching: BTreeSet<Key>,
-    /// Those of these two for which a reader waits. The others are read ahead.
+    /// The blocks in `wanted` or `fetching` that a reader is waiting for. The others are read-ahead.
     awaited: BTreeSet<Key>,
-    /// The blocks that were not intact, and until when that is believed.
+    /// Negative cache of missing or corrupt blocks, with expiry times.
     flawed: BTreeMap<Key, (Miss, Instant)>,
     /// The outcome of the last fetch, if it failed.
     failure: Option<(ArchiveError, Instant)>,
@@ -75,7 +75,7 @@ struct Kept {
     block: Block,
     bytes: usize,
     last_use: u64,
-    /// A reader has used it, and the blocks behind it were asked for.
+    /// Whether the block has been read, which triggers read-ahead once.
     was_read: bool,
     awaited_until: Option<Instant>,
 }
@@ -85,7 +85,7 @@ impl Content {
         self.blocks.contains_key(key) || self.fetching.contains(key) || self.wanted.contains(key)
     }
 
-    /// Evicts blocks until so many bytes fit. False while readers wait for all that are left.
+    /// Evicts blocks until `bytes` more fit. Returns false if all remaining blocks are pinned for waiting readers.
     fn make_room(&mut self, bytes: usize, bytes_max: usize) -> bool {
         let now = Instant::now();
         while self.bytes + bytes > bytes_max && !self.blocks.is_empty() {
@@ -122,7 +122,8 @@ impl Content {
         }
     }
 
-    /// The block in memory whose entry covers a position. A long entry then needs no block that it reaches into.
+    /// Returns the start of the cached block whose entry covers `position`. This avoids fetching the later blocks that
+    /// a long entry spans.
     fn covering(&self, run: &Arc<str>, position: Position) -> Option<u64> {
         let mut earlier =
             self.blocks.range((Arc::clone(run), 0)..=(Arc::clone(run), position.0)).rev();
@@ -153,7 +154,7 @@ impl BlockCache {
     /// The last entry that begins at or before a position, in a run that has blocks up to `until`.
     ///
     /// # Errors
-    /// While its block is not in memory.
+    /// When the entry's block is not cached.
     pub fn entry_at_or_before(
         &self,
         run: &Arc<str>,
@@ -163,7 +164,7 @@ impl BlockCache {
         let content = &mut *self.content.lock();
         let mut start =
             content.covering(run, position).unwrap_or(block_start(self.segment_bytes, position.0));
-        // An intact entry may reach into a flawed block, so the search goes on before that.
+        // An intact entry may extend into a missing or corrupt block, so keep searching in earlier blocks.
         let mut flaw = None;
         loop {
             let key = (Arc::clone(run), start);
@@ -185,7 +186,7 @@ impl BlockCache {
                 self.wished.notify_one();
                 return Err(Miss::NotNow);
             }
-            // A segment begins with an entry.
+            // Stop at the segment's start, because entries never span segments.
             if start.is_multiple_of(self.segment_bytes) {
                 return Err(flaw.unwrap_or(Miss::NotNow));
             }
@@ -206,7 +207,7 @@ impl BlockCache {
         }
     }
 
-    /// Fetches the blocks with these ascending positions of a run, as many as one request may.
+    /// Prefetches the blocks that contain these ascending positions, up to the per-request limit.
     pub fn prefetch(&self, run: &Arc<str>, positions: &[Position]) {
         let mut starts =
             Vec::from_iter(positions.iter().map(|it| block_start(self.segment_bytes, it.0)));
@@ -258,7 +259,7 @@ impl BlockCache {
         match checked(run.block(self.segment_bytes, key.1).await) {
             Ok(Ok(block)) => {
                 self.note(None);
-                // Nothing is awaited between making room and taking it, and all downloads run in one task.
+                // No race: there is no `await` between the eviction and the insert, and all downloads run in one task.
                 let bytes = block.bytes();
                 while !self.content.lock().make_room(bytes, self.bytes_max) {
                     sleep(ROOM_POLL_PERIOD).await;

@@ -1,4 +1,5 @@
-//! Chooses the run for a restore. Runs form a tree by their histories, and only one branch is the group.
+//! Chooses the run (contiguous archived copy of the log) to restore from. The runs' histories form a tree, and only one
+//! branch is the live group's.
 //!
 //! Invariant: nothing is guessed. A history counts as abandoned only if its successor began after its last entry.
 
@@ -6,7 +7,7 @@ use raft_log::History;
 
 use crate::{Archive, ArchiveError, Head, Moment, Run, checked};
 
-/// The last moment of a restored log.
+/// The point in time up to which a log is restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
     /// The newest entry in the archive.
@@ -18,7 +19,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// Whether the restored log has a moment.
+    /// Returns whether `moment` is at or before this restore target.
     pub fn includes(self, moment: Moment) -> bool {
         match self {
             Target::Last => true,
@@ -40,16 +41,16 @@ impl Target {
     }
 }
 
-/// Why no run is chosen.
+/// Why no archive run could be chosen for a restore.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
-    /// No run has the target.
+    /// No archive run contains the restore target.
     #[error("the archive does not have that moment")]
     Outside,
     /// Two histories ran at the same time, are unrelated, or have different entries at the target.
     #[error("several runs could be meant, so name one with --run")]
     Ambiguous,
-    /// A run that could be meant does not say how far it reaches.
+    /// A candidate run is corrupt, so its end is unknown.
     #[error("{0}, or name a run with --run and one of its moments with --to")]
     Damaged(ArchiveError),
     /// A history had entries that no run can restore.
@@ -61,19 +62,19 @@ pub enum Doubt {
 
 /// All runs of an archive.
 pub struct Runs {
-    /// Those that have a head, oldest first.
+    /// The runs with a readable manifest, oldest first.
     pub heads: Vec<Head>,
-    /// Those of which neither the tail nor a point is intact.
+    /// The runs with neither an intact tail nor an intact restore point.
     pub unreadable: Vec<(Run, ArchiveError)>,
-    /// The history that the archive's identity names.
+    /// The history that last wrote to the archive, according to its identity object.
     pub last_writer: Option<History>,
 }
 
 impl Archive {
-    /// Reads the heads of all runs. A damaged one hides no other.
+    /// Reads the current state of all runs. A corrupt run does not prevent reading the others.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn survey(&self) -> Result<Runs, ArchiveError> {
         let last_writer = checked(self.identity().await)?.ok().flatten();
         let mut runs = Runs { heads: Vec::new(), unreadable: Vec::new(), last_writer };
@@ -88,10 +89,11 @@ impl Archive {
 }
 
 impl Runs {
-    /// The runs that can be meant, oldest first. If there are several, the caller compares their entries at the target.
+    /// Returns the candidate runs for a restore, oldest first. If there are several, the caller compares their entries
+    /// at the target.
     ///
     /// # Errors
-    /// When there is none, or the operator has to choose.
+    /// When there is no candidate, or the operator has to choose.
     pub fn choose(&self, target: Target, run: Option<&str>) -> Result<Vec<&Head>, Doubt> {
         let is_named = |it: &Run| run.is_none_or(|name| it.name() == name);
         let named = self.heads.iter().filter(|head| is_named(&head.run));
@@ -133,9 +135,9 @@ impl Runs {
             .unwrap_or(0)
     }
 
-    /// The runs of the one history that was the group at the target.
+    /// Returns the runs of the single history that was live at the restore target.
     fn in_force<'a>(&self, begun: &[&'a Head], target: Target) -> Result<Vec<&'a Head>, Doubt> {
-        // Empty machines may have founded a new group after the loss. Only a time says that this one is meant.
+        // Empty machines may have bootstrapped a new group after the loss. Only a time target selects that group.
         let follows = |later: &History, head: &Head| {
             let is_unrelated = later.id != head.history.id && !head.history.succeeds(Some(later));
             let is_later = self.begun_ms(later) > self.begun_ms(&head.history);
@@ -158,7 +160,7 @@ impl Runs {
     }
 }
 
-/// Of one history's runs, the one with its newest entry.
+/// Returns the run that holds the newest entry, among the runs of one history.
 fn furthest<'a>(runs: &[&'a Head]) -> Result<&'a Head, Doubt> {
     let whole = runs.iter().copied().filter(|head| Target::Last.is_within(head));
     let has_all = |head: &&Head| {
@@ -169,7 +171,8 @@ fn furthest<'a>(runs: &[&'a Head]) -> Result<&'a Head, Doubt> {
     furthest.filter(has_all).ok_or_else(|| Doubt::Incomplete(runs[0].history.clone()))
 }
 
-/// Of one history's runs, the one that was being written at a time. If that part is pruned, `others` may have a copy.
+/// Returns the run of one history that was being written at `time_ms`. If that part was pruned, falls back to `others`,
+/// which may have a copy.
 fn at_time<'a>(runs: &[&'a Head], time_ms: i64, others: Vec<&'a Head>) -> Vec<&'a Head> {
     let target = Target::Time(time_ms);
     let mut within = runs.iter().copied().filter(|head| target.is_within(head));

@@ -9,7 +9,7 @@ use raftmq_base::text_file;
 
 use crate::{ArchiveError, Bucket};
 
-/// None if the cloud's metadata service is to be asked.
+/// Returns the bucket's credentials, or `None` if they are to come from the cloud's metadata service.
 pub(crate) fn find(
     bucket: &Bucket,
     variable: impl Fn(&str) -> Option<String>,
@@ -43,7 +43,7 @@ fn named(value: impl Fn(&str) -> Option<String>) -> Option<AwsCredential> {
     Some(AwsCredential { key_id, secret_key, token: value("AWS_SESSION_TOKEN") })
 }
 
-/// A value in a section of an INI file. One that no HTTP header could hold counts as missing.
+/// Returns a value from a section of an INI file. A value that is invalid in an HTTP header counts as missing.
 fn value_in(text: &str, section: &str, name: &str) -> Option<String> {
     let lines = text.lines().map(str::trim).skip_while(|line| !line.starts_with(section)).skip(1);
     let mut pairs =

@@ -3,18 +3,18 @@
 /// A failure of the archive.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
-    /// The store cannot be reached, or refuses.
+    /// The object store is unreachable or rejects the request.
     #[error("the archive's store fails: {0}")]
     Store(String),
-    /// An object that others refer to is not there.
+    /// A referenced object is missing.
     #[error("the archive lacks {0}; copy it back from a copy of the archive")]
     Missing(String),
-    /// An object does not check.
+    /// An object is corrupt.
     #[error("{name} in the archive is damaged: {reason}; copy it back from a copy of the archive")]
     Damaged {
         /// The object.
         name: String,
-        /// What is wrong with it.
+        /// Description of the corruption.
         reason: String,
     },
     /// A newer program wrote an object.
@@ -24,13 +24,13 @@ pub enum ArchiveError {
     Newer {
         /// The object.
         name: String,
-        /// Its format.
+        /// The object's format version.
         version: u16,
     },
 }
 
 impl ArchiveError {
-    /// The object that is missing or damaged; none for other errors, which say nothing of the objects.
+    /// Returns the name of the missing or corrupt object, or `None` for other errors.
     pub fn object(&self) -> Option<&str> {
         match self {
             ArchiveError::Missing(name) | ArchiveError::Damaged { name, .. } => Some(name),
@@ -44,13 +44,13 @@ impl ArchiveError {
     }
 }
 
-/// What was read of an object, or its *flaw*: that it is missing or damaged.
+/// The result of reading an object, where the only error is a *flaw*: the object is missing or corrupt.
 pub type Checked<T> = Result<T, ArchiveError>;
 
-/// Separates the flaw of one object, after which a caller can go on, from the other errors.
+/// Moves a missing or corrupt object's error into the inner result, since a caller can continue after it.
 ///
 /// # Errors
-/// Those other errors.
+/// Any error other than a missing or corrupt object.
 pub fn checked<T>(read: Result<T, ArchiveError>) -> Result<Checked<T>, ArchiveError> {
     match read {
         Err(error) if error.object().is_none() => Err(error),

@@ -1,21 +1,21 @@
-//! What the objects of a run say of themselves, as JSON.
+//! The JSON metadata of archive objects.
 
 use raft_log::{Boundary, StoredEntry};
 use serde::{Deserialize, Serialize};
 
-/// The log up to an entry.
+/// Identifies a log prefix by its last entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Mark {
     /// The entry's index.
     pub index: u64,
-    /// Its term.
+    /// The entry's term.
     pub term: u64,
-    /// Its header checksum, which vouches for the whole log up to it.
+    /// The entry's header checksum, which covers the whole log up to it.
     pub crc: u32,
 }
 
 impl Mark {
-    /// The log with one more entry.
+    /// Returns the mark for the log prefix extended by `entry`.
     #[must_use]
     pub fn followed_by(self, entry: &StoredEntry) -> Mark {
         Mark { index: entry.index.0, term: entry.term.0, crc: entry.header(self.crc).encode().1 }
@@ -28,17 +28,17 @@ impl From<Boundary> for Mark {
     }
 }
 
-/// An entry, and the log's time there.
+/// A point in time in the log: an entry's index and timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Moment {
     /// The entry's index.
     pub index: u64,
-    /// The last store timestamp up to it.
+    /// The last store timestamp up to and including the entry.
     pub stored_ms: i64,
 }
 
-/// How far a run reached at some time.
+/// Describes the log range that an archive run held at some time.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
@@ -48,15 +48,15 @@ pub struct Manifest {
     pub segment_bytes: u64,
     /// The position at which the run begins.
     pub first_position: u64,
-    /// From here on, the run has all segments that the group had. Before, the group still had older ones.
+    /// The earliest restorable point. Before it, the group still retained segments older than this run's start.
     pub whole_from: Moment,
     /// Blocks hold the entries that begin below this position.
     pub blocks_end: u64,
-    /// The last entry in blocks.
+    /// The last entry stored in a completed block.
     pub in_blocks: Mark,
     /// The last entry.
     pub end: Mark,
-    /// The last store timestamp up to that entry.
+    /// The last store timestamp up to `end`.
     pub last_stored_ms: i64,
     /// The version of the group's membership.
     pub members_version: u64,
@@ -65,12 +65,12 @@ pub struct Manifest {
     /// The last entry that the group had applied when the run began. Earlier versions leave it out.
     #[serde(default)]
     pub began_index: u64,
-    /// The runs that hold the group's tiers. Earlier versions leave them out.
+    /// The runs that hold the group's offloaded segments (tiered storage). Earlier versions omit this field.
     #[serde(default)]
     pub tiers: Vec<String>,
 }
 
-/// What the state at a segment's start needs of the log before it.
+/// The parts of the earlier log that the state at a segment's start depends on.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StateFacts {
@@ -80,14 +80,14 @@ pub struct StateFacts {
     pub kept_from: u64,
     /// Members had the log on their disks from this position on.
     pub local_from: u64,
-    /// The runs that hold the log between these two.
+    /// The runs that hold the offloaded log between `kept_from` and `local_from`.
     pub tiers: Vec<String>,
 }
 
-/// A segment's start. Unless that is the log's first position, the run has the snapshot there.
+/// A restore point at a segment's start. The run has a snapshot there, unless it is the log's first position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Point {
-    /// The run as it was at the segment's start. It stands in for a tail that is damaged.
+    /// The run's manifest as of the segment's start. Used as a fallback if the tail is corrupt.
     pub manifest: Manifest,
     /// See [`StateFacts`].
     pub state: StateFacts,
@@ -105,28 +105,28 @@ impl Point {
     }
 }
 
-/// The entries of a block or of a piece of the tail.
+/// The entry range of a block or tail chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Span {
     pub before: Mark,
     pub last: Mark,
 }
 
-/// The newest piece of the tail.
+/// The metadata of the newest tail chunk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TailFacts {
     pub manifest: Manifest,
     pub span: Span,
-    /// The pieces between the last block and this one, oldest first.
+    /// Names of the tail chunks between the last block and this chunk, oldest first.
     pub earlier: Vec<String>,
 }
 
-/// What pruning has left of a run.
+/// The low-water mark of an archive run after pruning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Floor {
     /// Objects below this position are removed, or about to be.
     pub position: u64,
-    /// The earliest moment that can be restored.
+    /// The earliest restorable point in time.
     pub whole_from: Moment,
 }

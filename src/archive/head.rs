@@ -1,4 +1,4 @@
-//! How far a run reaches, by its tail, and where it begins, by its floor.
+//! Determines an archive run's range: its end from the tail chunks, and its start from the pruning floor.
 
 use std::collections::BTreeSet;
 
@@ -8,25 +8,25 @@ use crate::facts::{Floor, TailFacts};
 use crate::run::{FLOOR, TAIL};
 use crate::{ArchiveError, Block, Manifest, Moment, Run, checked};
 
-/// A leader replaces the pieces of the tail while they are read. A reader begins again so often.
+/// Maximum attempts to read the tail, whose chunks the leader may replace concurrently.
 const TAIL_ATTEMPTS: usize = 5;
 
-/// What a run holds now.
+/// The current state and range of an archive run.
 #[derive(Clone)]
 pub struct Head {
-    /// The run.
+    /// The archive run that this describes.
     pub run: Run,
-    /// How far it reaches.
+    /// The run's latest manifest.
     pub manifest: Manifest,
-    /// The history of its log.
+    /// The history of the archived log.
     pub history: History,
     /// The position of the first segment that pruning has left.
     pub first_position: u64,
     /// The earliest moment that can be restored.
     pub whole_from: Moment,
-    /// Why the tail cannot be read. The manifest is then that of the last point.
+    /// The error if the tail is unreadable. The manifest then comes from the last restore point.
     pub flaw: Option<ArchiveError>,
-    /// The entries behind the last block.
+    /// The entries after the last completed block.
     pub(crate) tail: Block,
 }
 
@@ -36,7 +36,7 @@ impl Head {
         Moment { index: self.manifest.end.index, stored_ms: self.manifest.last_stored_ms }
     }
 
-    /// False while a new run has not caught up with the moment at which it began.
+    /// Returns false while a new run has not yet reached its earliest restorable point.
     pub fn is_restorable(&self) -> bool {
         self.manifest.end.index >= self.whole_from.index.max(1)
     }
@@ -46,20 +46,20 @@ impl Head {
         self.manifest.began_index.max(self.manifest.whole_from.index)
     }
 
-    /// The positions of the points that pruning has left, ascending.
+    /// Returns the positions of the unpruned restore points, ascending.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn points(&self) -> Result<Vec<u64>, ArchiveError> {
         let mut points = self.run.points().await?;
         points.retain(|at| (self.first_position..=self.manifest.blocks_end).contains(at));
         Ok(points)
     }
 
-    /// The other runs that hold tiers of this run's first or last moment.
+    /// Returns the other runs that hold offloaded segments needed to restore this run's earliest or latest state.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn needs(&self) -> Result<BTreeSet<String>, ArchiveError> {
         let (points, mut needs) =
             (self.points().await?, BTreeSet::from_iter(self.manifest.tiers.clone()));
@@ -84,7 +84,7 @@ impl Run {
     async fn floor(&self) -> Result<Floor, ArchiveError> {
         match self.get(FLOOR).await {
             Err(ArchiveError::Missing(_)) => Ok(Floor::default()),
-            // A restore finds out by itself whether its segments are still there.
+            // An estimate is safe, because a restore checks for itself that its segments still exist.
             Err(ArchiveError::Damaged { .. }) => {
                 let first = self.point(self.points().await?.first().copied().unwrap_or(0)).await?;
                 Ok(Floor { position: first.position(), whole_from: first.moment() })
@@ -93,10 +93,10 @@ impl Run {
         }
     }
 
-    /// What the run holds; none if its first leader got nothing written.
+    /// Returns the run's current state, or `None` if its first leader wrote nothing.
     ///
     /// # Errors
-    /// When neither the tail nor a point can be read.
+    /// When neither the tail nor any restore point can be read.
     pub async fn head(&self) -> Result<Option<Head>, ArchiveError> {
         let (manifest, tail, flaw) = match self.settled_tail().await {
             Ok(Some((manifest, tail))) => (manifest, tail, None),
@@ -110,7 +110,7 @@ impl Run {
                     Ok(point) => point.manifest,
                     Err(flaw) => self.last_point(&points, |_| true).await?.ok_or(flaw)?.manifest,
                 };
-                // A run's first point is written before its first tail.
+                // A run's first restore point is written before its first tail chunk.
                 let is_begun = last > manifest.first_position;
                 let missing = is_begun.then(|| ArchiveError::Missing(self.path(TAIL)));
                 let tail = Block { before: manifest.end, last: manifest.end, entries: Vec::new() };
@@ -144,7 +144,7 @@ impl Run {
         self.tail().await
     }
 
-    /// The newest piece of the tail, without those that it refers to.
+    /// Reads the newest tail chunk, without the earlier chunks that it references.
     pub(crate) async fn newest_piece(&self) -> Result<Option<(TailFacts, Block)>, ArchiveError> {
         let names = self.list(TAIL).await?;
         match names.iter().rfind(|name| name.starts_with(|it: char| it.is_ascii_digit())) {

@@ -1,7 +1,7 @@
-//! The object that makes a location the archive of a group. An empty mount point lacks it.
+//! The identity object, which marks a location as a group's archive and distinguishes it from an empty mount point.
 //!
-//! Like every object it states its own name, and so cluster and group. It also names the history that wrote last, so
-//! that a restore notices when the newest run is gone.
+//! Like every object, it records its own name, which includes cluster and group. It also records the history that wrote
+//! last, so that a restore detects when the newest run is missing.
 
 use bytes::Bytes;
 use raft_log::History;
@@ -11,7 +11,7 @@ use crate::{Archive, ArchiveError};
 const IDENTITY: &str = "identity";
 
 impl Archive {
-    /// The history that wrote last; none if the archive is only prepared.
+    /// Returns the history that wrote last, or `None` if the archive is initialized but unused.
     ///
     /// # Errors
     /// When the object is missing or damaged, or the store fails. Earlier versions wrote none.
@@ -22,7 +22,7 @@ impl Archive {
     /// Writes the identity.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn set_identity(&self, writer: Option<&History>) -> Result<(), ArchiveError> {
         self.put(IDENTITY, &writer.map(History::encode).unwrap_or_default(), Bytes::new()).await
     }

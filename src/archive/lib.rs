@@ -1,8 +1,8 @@
 //! The log of a broker group in an object store: for backups, and for messages that have left the members' disks.
 //!
-//! An archive consists of *runs*. A run is a gapless copy of one history's log from some segment on. It has *blocks*
-//! of entries, a *point* with the snapshot at each segment's start, and a *tail* with the entries behind the last
-//! block. `docs/internals/archive.md` has the objects.
+//! An archive consists of *runs*. A run is a contiguous copy of one history's log from some segment on. It has *blocks*
+//! of entries, a restore *point* with a snapshot at each segment's start, and a *tail* with the entries after the last
+//! block. `docs/internals/archive.md` describes the objects.
 //!
 //! Invariants: only committed entries are written, and an object that is written again gets the same entries. So two
 //! leaders need no lock. Every object is checked when it is read.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::ObjectStore;
 
-/// See [`Location::with_retries`].
+/// How long commands retry a request; see [`Location::with_retries`].
 const RETRY_FOR: Duration = Duration::from_secs(60);
 
 /// A directory or a bucket.
@@ -24,26 +24,26 @@ pub enum Location {
 pub struct Bucket {
     /// The store's URL; empty for Amazon's.
     pub endpoint: String,
-    /// The region in signatures.
+    /// The region used to sign requests.
     pub region: String,
     /// The bucket's name, perhaps followed by `/` and a folder.
     pub name: String,
-    /// The name of the credentials; empty if the environment has them.
+    /// The access key id; empty if the credentials come from the environment.
     pub access_key: String,
-    /// Their secret.
+    /// The secret access key.
     pub secret_key: String,
     /// A file with credentials that may change; empty if there is none.
     pub credentials_file: PathBuf,
-    /// The bucket is a part of the host's name, and not of the path.
+    /// Whether the bucket name goes in the host name instead of the path (virtual-hosted style).
     pub is_virtual_hosted: bool,
     /// Without other credentials, the cloud's metadata service may be asked for them.
     pub may_ask_metadata: bool,
-    /// How long a request is repeated while the store is busy or away. Brokers try again themselves.
+    /// How long a request is retried while the store is busy or unreachable. Brokers do their own retries.
     pub retry_for: Option<Duration>,
 }
 
 impl Location {
-    /// The location for a long command, which repeats a request while the store is busy or away.
+    /// Enables retries while the store is busy or unreachable, for long-running commands.
     #[must_use]
     pub fn with_retries(self) -> Location {
         match self {

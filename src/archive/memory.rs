@@ -44,12 +44,12 @@ impl ObjectStore for MemoryStore {
 
 #[cfg(madsim)]
 thread_local! {
-    /// A simulation lives on one thread.
+    /// The simulation's object store. Thread-local, because a simulation runs on one thread.
     static SIMULATED: std::cell::RefCell<std::sync::Arc<dyn ObjectStore>> =
         std::cell::RefCell::new(std::sync::Arc::new(MemoryStore::default()));
 }
 
-/// From now on every location is this store.
+/// Redirects every archive location to `store`.
 #[cfg(madsim)]
 pub fn simulate(store: std::sync::Arc<dyn ObjectStore>) {
     SIMULATED.set(store);

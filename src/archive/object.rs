@@ -1,6 +1,6 @@
-//! The frame of every object: a header, facts as JSON, and a body that has checksums of its own.
+//! The format of every archive object: a header, JSON metadata, and a body with its own checksums.
 //!
-//! Invariant: an object states its own name and length. So one that was cut, or put in another's place, is refused.
+//! Invariant: an object records its own name and length, so a truncated or misplaced object is rejected.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;

@@ -1,8 +1,9 @@
-//! Removes from an archive what no restore from some time on needs.
+//! Prunes archive data that is only needed for restores to before a cutoff time.
 //!
-//! Invariants: a run keeps the segments that the group kept at the last point before that time. So it keeps all that a
-//! running group reads, and its last moment. It also keeps what other runs may refer to. The floor is written before
-//! anything is removed, so an interrupted pruning leaves no moment that seems restorable and is not.
+//! Invariants: a run keeps the segments that the group retained at the last restore point before the cutoff. That
+//! includes everything that a running group reads, and the run's latest state. It also keeps data that other runs may
+//! reference. The floor (low-water mark) is written before anything is removed, so an interrupted prune leaves nothing
+//! that wrongly appears restorable.
 
 use bytes::Bytes;
 
@@ -10,10 +11,10 @@ use crate::facts::Floor;
 use crate::run::{BLOCKS, FLOOR, POINTS, SNAPSHOTS, numbered};
 use crate::{Archive, ArchiveError, Head, Moment, Run};
 
-/// What was done to a run.
+/// The result of pruning one archive run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pruned {
-    /// The run.
+    /// The name of the archive run.
     pub run: String,
     /// The number of segments that were removed.
     pub segments: usize,
@@ -22,7 +23,7 @@ pub struct Pruned {
 }
 
 impl Archive {
-    /// Gives up the moments before a time, in all runs.
+    /// Prunes all runs, so that times before `before_ms` need no longer be restorable.
     ///
     /// # Errors
     /// When a run cannot be read: it might refer to others. Nothing is removed then.
@@ -64,8 +65,8 @@ impl Archive {
 }
 
 impl Head {
-    /// Whether this run may have entries from the time in which another run was written. Only those can name the other
-    /// run as a tier.
+    /// Returns whether this run may have entries from the time when `other` was written. Only such entries can
+    /// reference segments offloaded to `other`.
     fn may_continue(&self, other: &Head) -> bool {
         let descends =
             self.history.id == other.history.id || self.history.succeeds(Some(&other.history));
@@ -74,7 +75,7 @@ impl Head {
 }
 
 impl Run {
-    /// Returns the number of segments that still had blocks.
+    /// Deletes the objects below `position`. Returns the number of segments that still had blocks.
     async fn remove_below(&self, position: u64) -> Result<usize, ArchiveError> {
         let mut segments = 0;
         for segment in self.numbers(BLOCKS).await?.into_iter().filter(|at| *at < position) {

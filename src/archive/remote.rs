@@ -1,7 +1,7 @@
 //! Directories and S3 buckets, through the crate `object_store`.
 //!
-//! Invariant: no address is asked but the configured one. That crate asks the cloud's metadata service whenever it has
-//! no credentials, so it gets them here, or is not called.
+//! Invariant: only the configured endpoint is contacted. `object_store` queries the cloud's metadata service whenever
+//! it has no credentials, so it is either given credentials here or not called.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use tokio::time::Instant;
 
 use crate::{Answer, ArchiveError, Bucket, Location, ObjectStore, credentials};
 
-/// A block has at most one segment, and a snapshot is smaller.
+/// Maximum object size. A block holds at most one segment, and a snapshot is smaller.
 const OBJECT_BYTES_MAX: u64 = raft_log::SEGMENT_BYTES_MAX + (1 << 20);
-/// Callers try again themselves, and show the error meanwhile.
+/// Default number of retries. Low, because callers retry themselves and report the error meanwhile.
 const RETRIES_MAX: usize = 2;
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
 /// Credentials are read again after this time.
 const CREDENTIALS_AGE_MAX: Duration = Duration::from_secs(1);
-/// A connection that delivers nothing for so long is given up.
+/// Read timeout for a connection that delivers no data.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 const REQUEST_LIMIT: Duration = Duration::from_secs(300);
 
@@ -58,7 +58,7 @@ impl Remote {
             former => former.map(|(_, clients)| clients),
         };
         let location = self.location.clone();
-        // A directory on a network may hang, and certificates are read from files.
+        // Use a blocking thread: a network directory may hang, and certificates are read from files.
         let renewed = tokio::task::spawn_blocking(move || renew(&location, former)).await;
         let clients = renewed.map_err(|error| failure(&error))??;
         *opened = Some((Instant::now(), Arc::clone(&clients)));
@@ -123,7 +123,7 @@ fn open_bucket(bucket: &Bucket, mut builder: AmazonS3Builder) -> Result<Client, 
             false => format!("{scheme}://{host}"),
         });
     }
-    // It fails only if a provider is installed already.
+    // This fails only if a crypto provider is already installed.
     #[allow(
         deprecated,
         reason = "aws-lc-rs has newer key exchanges, but takes much longer to build"
@@ -139,7 +139,7 @@ fn open_bucket(bucket: &Bucket, mut builder: AmazonS3Builder) -> Result<Client, 
         .with_region(&bucket.region)
         .with_virtual_hosted_style_request(bucket.is_virtual_hosted)
         .with_client_options(options)
-        // Not every store that speaks S3 has it.
+        // Not every S3-compatible store supports bulk delete.
         .with_disable_bulk_delete(true)
         .with_retry(retries(bucket))
         .build()
@@ -155,7 +155,7 @@ fn retries(bucket: &Bucket) -> RetryConfig {
     }
 }
 
-/// The crate has the status only in its text.
+/// Returns whether the error is HTTP 400. `object_store` exposes the status only in the error text.
 fn is_bad_request(error: &object_store::Error) -> bool {
     error.to_string().contains("400 Bad Request")
 }
@@ -233,7 +233,7 @@ mod tests {
 
     use super::*;
 
-    /// A bucket on loopback that answers the head of each request with a status.
+    /// Starts a mock bucket on loopback. `status` chooses the response code from each request's headers.
     async fn bucket(mut status: impl FnMut(&str) -> u16 + Send + 'static) -> Bucket {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());

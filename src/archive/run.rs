@@ -21,9 +21,9 @@ const SIZE_BOUNDS: &[u64] = &[1 << 10, 10 << 10, 100 << 10, 1 << 20, 10 << 20, 3
 
 /// The sizes of the objects that were written and read.
 pub struct Traffic {
-    /// Written objects.
+    /// Sizes of uploaded objects.
     pub uploads: Histogram,
-    /// Objects that were read.
+    /// Sizes of downloaded objects.
     pub downloads: Histogram,
 }
 
@@ -35,7 +35,7 @@ pub struct Archive {
     traffic: Arc<Traffic>,
 }
 
-/// One run. Cheap to clone.
+/// An archive run: a contiguous copy of one history's log. Cheap to clone.
 #[derive(Clone)]
 pub struct Run {
     archive: Archive,
@@ -50,7 +50,7 @@ impl Archive {
         Archive { store, folder, traffic: Arc::new(Traffic { uploads, downloads }) }
     }
 
-    /// What was written and read through this archive and its clones.
+    /// Returns upload and download statistics for this archive and its clones.
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
     }
@@ -89,14 +89,14 @@ impl Archive {
     /// All runs, oldest first.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn runs(&self) -> Result<Vec<Run>, ArchiveError> {
         let names = self.store.list(&self.folder).await?;
         let runs = names.iter().map(|name| self.run(name));
         Ok(runs.filter(|run| run.began_ms().is_some()).collect())
     }
 
-    /// The heads of all runs that have one, oldest first.
+    /// Returns the current state of all non-empty runs, oldest first.
     ///
     /// # Errors
     /// As [`Run::head`].
@@ -109,7 +109,7 @@ impl Archive {
     }
 }
 
-/// A name as one part of a path that every store takes.
+/// Escapes a name into a path component that every object store accepts.
 fn escaped(name: &str) -> String {
     let part = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_".contains(&byte) {
         true => char::from(byte).to_string(),
@@ -131,7 +131,7 @@ impl Run {
         format!("{:013}-{history}", began_ms.max(0))
     }
 
-    /// The time at which it began, and its history's id.
+    /// Returns the run's name, which consists of its start time and history id.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -143,7 +143,7 @@ impl Run {
         time.parse().ok().filter(|_| is_id)
     }
 
-    /// Whether it is a copy of this history.
+    /// Returns whether the run archives the given history.
     pub fn is_of(&self, history: &History) -> bool {
         self.name.ends_with(&format!("-{history}"))
     }
@@ -191,15 +191,16 @@ impl Run {
         Block::decode(&self.path(&name), span, body)
     }
 
-    /// The positions of the points, ascending. A segment has none if a full disk left it without a snapshot.
+    /// Returns the positions of the restore points, ascending. A segment has none if a full disk prevented its
+    /// snapshot.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn points(&self) -> Result<Vec<u64>, ArchiveError> {
         self.numbers(POINTS).await
     }
 
-    /// The point at a position.
+    /// Reads the restore point at a position.
     ///
     /// # Errors
     /// As [`Run::block`].
@@ -207,10 +208,11 @@ impl Run {
         Ok(self.get(&numbered(POINTS, position)).await?.0)
     }
 
-    /// The last of these points that is intact and that `is_before` accepts. It accepts the earlier ones too.
+    /// Binary-searches `positions` for the last intact restore point that satisfies `is_before`, which must also hold
+    /// for all earlier points.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn last_point(
         &self,
         positions: &[u64],
@@ -233,12 +235,12 @@ impl Run {
     /// The positions of the snapshots, ascending.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn snapshots(&self) -> Result<Vec<u64>, ArchiveError> {
         self.numbers(SNAPSHOTS).await
     }
 
-    /// The snapshot at a position. It has to stand for the log up to `before`, if that is known.
+    /// Reads the snapshot at a position, and verifies that it ends at `before`, if given.
     ///
     /// # Errors
     /// As [`Run::block`].
@@ -262,7 +264,7 @@ impl Run {
     /// The last intact snapshot at or before a position; none for the log's first position, which needs none.
     ///
     /// # Errors
-    /// When the run has neither.
+    /// When the run has neither such a snapshot nor the start of the log.
     pub async fn snapshot_at_or_before(
         &self,
         position: u64,
@@ -278,7 +280,8 @@ impl Run {
         if has_beginning { Ok(None) } else { Err(flaw) }
     }
 
-    /// Checks the point and the snapshot at a segment's start. None if the segment has neither, or is the log's first.
+    /// Verifies the restore point and snapshot at a segment's start. Returns `None` if the segment has neither, or is
+    /// the log's first.
     ///
     /// # Errors
     /// As [`Run::block`].
@@ -307,7 +310,7 @@ impl Run {
     /// intact object, so a copy can still be put back.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn give_up(&self, flaw: &ArchiveError) -> Result<(), ArchiveError> {
         self.put(&self.tombstone_of(flaw)?, &(), Bytes::new()).await
     }
@@ -315,7 +318,7 @@ impl Run {
     /// Whether a missing or damaged object has a tombstone.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn is_given_up(&self, flaw: &ArchiveError) -> Result<bool, ArchiveError> {
         Ok(checked(self.get::<()>(&self.tombstone_of(flaw)?).await)?.is_ok())
     }

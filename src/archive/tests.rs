@@ -1,4 +1,4 @@
-//! Runs are written from a real log, and read, cut, changed and pruned.
+//! Writes archive runs from a real log, then reads, truncates, corrupts and prunes them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::*;
 
 const SEGMENT: u64 = SEGMENT_BYTES_MIN;
 const ENTRIES: u64 = 300;
-/// The imagined group keeps so many segments.
+/// Number of segments that the simulated group retains.
 const KEPT_SEGMENTS: u64 = 2;
 
 fn log_of(fill: u8) -> Log<SimDisk> {
@@ -33,7 +33,7 @@ fn entries(log: &Log<SimDisk>) -> Vec<StoredEntry> {
     log.reader().entries_from(Position(0), usize::MAX).unwrap()
 }
 
-/// Copies the log up to an entry, with a piece of the tail for each. An entry's time is its index.
+/// Archives the log up to entry `last`, with one tail chunk per entry. An entry's timestamp is its index.
 async fn copy(archive: &Archive, log: &Log<SimDisk>, last: u64) -> Result<(), ArchiveError> {
     copy_as(&History::founded(7), archive, log, last).await
 }
@@ -106,7 +106,7 @@ async fn a_directory_gives_back_the_log_that_several_leaders_wrote() {
     assert!(runs[0].list(run::TAIL).await.unwrap().len() <= 4, "pieces are merged");
 }
 
-/// A store whose calls fail from some call on. The first of them takes effect all the same.
+/// A store that fails every call from a given one on. The first failing call still takes effect.
 struct Failing(Arc<MemoryStore>, AtomicU64);
 
 impl Failing {
@@ -262,7 +262,7 @@ async fn a_request_prefetches_as_many_blocks_as_its_share_of_the_cache_holds() {
     cache.prefetch(&run, &positions);
     tokio::select! {
         () = cache.serve() => unreachable!("it never returns"),
-        // Objects in memory need no waiting, only turns.
+        // The in-memory store never sleeps, so yielding is enough.
         () = async { for _ in 0..100 { tokio::task::yield_now().await } } => {}
     }
     assert_eq!(

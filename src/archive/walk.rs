@@ -1,4 +1,4 @@
-//! Reads the blocks of a run in their order, some of them ahead.
+//! Reads the blocks of an archive run in order, with read-ahead.
 //!
 //! Invariant: a block that is returned continues the one before it, if that one was intact.
 
@@ -12,11 +12,11 @@ use crate::{ArchiveError, Block, Checked, Head, Mark, Run, block_end, checked};
 
 const AHEAD_BLOCKS: usize = 4;
 
-/// See the module.
+/// A sequential reader of archive blocks, with read-ahead.
 pub struct Walk {
     run: Run,
     segment_bytes: u64,
-    /// The blocks that were not asked for.
+    /// The position range of the blocks not yet requested.
     left: Range<u64>,
     asked: VecDeque<(u64, JoinHandle<Result<Block, ArchiveError>>)>,
     tail: Option<Block>,
@@ -24,7 +24,7 @@ pub struct Walk {
 }
 
 impl Run {
-    /// The blocks that begin in a range of positions. The range begins with a block.
+    /// Returns a reader for the blocks that start in a position range, which must begin at a block boundary.
     pub fn walk(&self, segment_bytes: u64, left: Range<u64>) -> Walk {
         Walk {
             run: self.clone(),
@@ -38,7 +38,7 @@ impl Run {
 }
 
 impl Head {
-    /// The blocks from a position on, and then the tail. They have to continue `before`, if that is known.
+    /// Returns a reader for the blocks from `from` on, followed by the tail. They must chain to `before`, if given.
     pub fn walk(&self, from: u64, before: Option<Mark>) -> Walk {
         let mut walk = self.run.walk(self.manifest.segment_bytes, from..self.manifest.blocks_end);
         (walk.tail, walk.passed) = (Some(self.tail.clone()), before);
@@ -47,10 +47,10 @@ impl Head {
 }
 
 impl Walk {
-    /// The first position of the next block, and the block or its flaw.
+    /// Returns the next block's start position, with the block or the error if it is missing or corrupt.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn next(&mut self) -> Result<Option<(u64, Checked<Block>)>, ArchiveError> {
         let segment_bytes = self.segment_bytes;
         while self.asked.len() < AHEAD_BLOCKS && !self.left.is_empty() {

@@ -1,11 +1,10 @@
-//! Appends committed entries to a run.
+//! Appends committed entries to an archive run.
 //!
-//! The entries behind the last full block are written at short intervals, as pieces of the tail. A piece takes in the
-//! pieces before it that are not much larger. So there are few pieces, and each entry is written again only a few
-//! times.
+//! Entries after the last full block are uploaded at short intervals, as tail chunks. A new chunk absorbs preceding
+//! chunks that are not much larger. So there are few chunks, and each entry is rewritten only a few times.
 //!
-//! Invariant: an object is written after all objects that it refers to, and a piece is removed after one that replaces
-//! it is written. After an error the caller drops the writer, and resumes from what the archive has.
+//! Invariant: an object is written after all objects that it references, and a chunk is deleted only after its
+//! replacement is written. After an error, the caller drops the writer and resumes from the archive's contents.
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -17,12 +16,12 @@ use crate::{
     Archive, ArchiveError, Manifest, Mark, Moment, Point, Run, StateFacts, block_end, checked,
 };
 
-/// So many blocks are written at once.
+/// Maximum number of concurrent block uploads.
 const UPLOADS_MAX: usize = 4;
-/// A piece takes in an earlier one of at most so many times its own size.
+/// A new tail chunk absorbs an earlier one that is at most this many times its own size.
 const MERGED_RATIO_MAX: usize = 2;
 
-/// What a manifest says of the group beside its entries.
+/// The group metadata that a manifest records in addition to the entry range.
 #[derive(Debug, Clone, Default)]
 pub struct Present {
     /// The last store timestamp up to the last entry that was pushed.
@@ -31,42 +30,42 @@ pub struct Present {
     pub members_version: u64,
     /// The former master keys, wrapped.
     pub former_keys: Vec<u8>,
-    /// The runs that hold the group's tiers.
+    /// The runs that hold the group's offloaded segments (tiered storage).
     pub tiers: Vec<String>,
 }
 
-/// See the module.
+/// Buffers committed entries and uploads them to an archive run.
 pub struct Writer {
     run: Run,
-    /// Tells this writer's pieces from those of other leaders.
+    /// The leader's term, which distinguishes this writer's tail chunks from other leaders'.
     term: u64,
-    /// What the archive has.
+    /// The manifest of the uploaded data.
     written: Manifest,
-    /// The same, with the entries that were pushed.
+    /// The manifest including buffered entries.
     pushed: Manifest,
-    /// The entries behind the last full block.
+    /// The encoded entries after the last full block.
     open: Vec<u8>,
     full: Vec<(u64, Span, Bytes)>,
     points: Vec<(Point, Option<Bytes>)>,
-    /// The pieces that hold the beginning of `open`.
+    /// The uploaded tail chunks, which hold a prefix of `open`.
     pieces: Vec<Piece>,
-    /// The pieces that the next one replaces.
+    /// The tail chunks to delete once the next one is uploaded.
     replaced: Vec<String>,
 }
 
 struct Piece {
     name: String,
-    /// Its part of the open block.
+    /// The chunk's byte range in the open block.
     bytes: std::ops::Range<usize>,
     span: Span,
 }
 
 impl Archive {
-    /// A writer that goes on with the newest run of a history whose end is in the caller's log; none if there is no
-    /// such run. `crc_at` gives the header checksums of that log.
+    /// Returns a writer that resumes the newest run of `history` whose last entry is in the caller's log, if there is
+    /// one. `crc_at` returns that log's header checksums.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn resume(
         &self,
         history: &History,
@@ -75,7 +74,7 @@ impl Archive {
     ) -> Result<Option<Writer>, ArchiveError> {
         for run in self.runs().await?.into_iter().rev().filter(|run| run.is_of(history)) {
             let replaced = run.list(TAIL).await?;
-            // Without an intact tail, the run goes on from its last point.
+            // Without an intact tail, resume from the run's last restore point.
             let written = match checked(run.newest_piece().await)? {
                 Ok(Some((facts, _))) => facts.manifest,
                 _ => match checked(run.head().await)? {
@@ -91,7 +90,7 @@ impl Archive {
         Ok(None)
     }
 
-    /// A writer of a new run that begins at a segment's start. The caller pushes the point there first.
+    /// Returns a writer for a new run from a segment's start. The caller must first push the restore point there.
     pub fn begin(
         &self,
         (history, term): (&History, u64),
@@ -129,12 +128,12 @@ impl Writer {
         }
     }
 
-    /// The run.
+    /// Returns the archive run being written.
     pub fn run(&self) -> &Run {
         &self.run
     }
 
-    /// What the archive has.
+    /// Returns the manifest of the uploaded data.
     pub fn written(&self) -> &Manifest {
         &self.written
     }
@@ -144,7 +143,7 @@ impl Writer {
         self.pushed.end.index + 1
     }
 
-    /// Whether full blocks or points wait to be written.
+    /// Returns whether full blocks or restore points are waiting for upload.
     pub fn has_blocks(&self) -> bool {
         !self.full.is_empty() || !self.points.is_empty()
     }
@@ -154,8 +153,8 @@ impl Writer {
         self.full.len() >= UPLOADS_MAX
     }
 
-    /// Takes the point at a segment's start, before the segment's first entry. The log's first position has no
-    /// snapshot.
+    /// Queues the restore point at a segment's start. Call before pushing the segment's first entry. The log's first
+    /// position has no snapshot.
     pub fn push_point(&mut self, state: StateFacts, snapshot: Option<&BoundarySnapshot>) {
         self.close_blocks(snapshot.map_or(0, |snapshot| snapshot.boundary.position.0));
         let manifest = Manifest { last_stored_ms: state.stored_ms, ..self.pushed.clone() };
@@ -163,10 +162,10 @@ impl Writer {
         self.points.push((Point { manifest, state }, snapshot));
     }
 
-    /// Takes the next committed entry.
+    /// Buffers the next committed entry.
     ///
     /// # Panics
-    /// When it is not the next one.
+    /// When the entry's index is not `next_index`.
     pub fn push(&mut self, entry: &StoredEntry) {
         assert_eq!(entry.index.0, self.next_index(), "a run has no gap");
         self.close_blocks(entry.position.0);
@@ -184,10 +183,10 @@ impl Writer {
         }
     }
 
-    /// Writes the full blocks and the points.
+    /// Uploads the full blocks and the restore points.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn write_blocks(&mut self, present: &Present) -> Result<(), ArchiveError> {
         let (run, segment_bytes) = (&self.run, self.pushed.segment_bytes);
         let put = |(start, span, body): (u64, Span, Bytes)| async move {
@@ -205,10 +204,10 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes all that was pushed. Only then does a reader of the run learn of it.
+    /// Uploads everything that was pushed, which makes it visible to readers.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn write(&mut self, present: &Present) -> Result<(), ArchiveError> {
         self.write_blocks(present).await?;
         // A new writer replaces the tail that it found, which may be damaged.
@@ -238,7 +237,7 @@ impl Writer {
         self.run.put(&format!("{TAIL}/{name}"), &facts, body).await?;
         self.written = facts.manifest;
         for replaced in Vec::from_iter(self.replaced.extract_if(.., |it| *it <= name)) {
-            // A store may forbid deletions. A piece that stays does no harm, and the next writer finds it.
+            // A store may forbid deletions. A leftover chunk is harmless, and the next writer finds it.
             if replaced != name
                 && let Err(error) = self.run.delete(&format!("{TAIL}/{replaced}")).await
             {
@@ -253,7 +252,8 @@ impl Writer {
     /// Reads the tail back. The next write replaces a damaged one.
     ///
     /// # Errors
-    /// When the store fails, or a piece is missing: the store may have been set back, so the caller has to resume.
+    /// When the store fails, or a tail chunk is missing. The store may then have been rolled back, so the caller must
+    /// resume with a new writer.
     pub async fn check_tail(&mut self) -> Result<(), ArchiveError> {
         for piece in &self.pieces {
             match self.run.piece(&piece.name).await {
@@ -278,10 +278,10 @@ fn append(body: &mut Vec<u8>, before: Mark, entry: &StoredEntry) -> Mark {
 }
 
 impl Run {
-    /// Writes a block again, from its entries and the log before them.
+    /// Re-uploads a block, given its entries and the mark of the entry before them.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn put_block(
         &self,
         (segment_bytes, start): (u64, u64),
@@ -293,10 +293,10 @@ impl Run {
         self.put(&block_name(segment_bytes, start), &Span { before, last }, body.into()).await
     }
 
-    /// Writes a point, after its encoded snapshot.
+    /// Uploads the encoded snapshot, then its restore point.
     ///
     /// # Errors
-    /// Of the store.
+    /// When an object store request fails.
     pub async fn put_point(
         &self,
         point: &Point,
