@@ -1,6 +1,6 @@
 //! AES-256 and SM4 in Galois/Counter Mode.
 //!
-//! Invariant: a caller uses a pair of key and nonce for one text only.
+//! Invariant: callers use each key and nonce pair for only one plaintext.
 
 use aes_gcm::aead::consts::U12;
 use aes_gcm::aes::Aes256;
@@ -14,11 +14,11 @@ pub(crate) type Key = [u8; 32];
 pub(crate) type Nonce = [u8; 12];
 pub(crate) type Tag = [u8; 16];
 
-/// GCM keeps the counter 1 for the tag.
+/// The first counter value for data. GCM reserves counter 1 for the tag.
 const FIRST_COUNTER: u32 = 2;
 const TEXT_FITS: &str = "a text is far below GCM's 64 GiB";
 
-/// A cipher, with its number in an envelope.
+/// A cipher. The discriminant is its id in the envelope header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Cipher {
@@ -58,7 +58,7 @@ impl Cipher {
         }
     }
 
-    /// False if the tag does not match.
+    /// Decrypts `text` in place. Returns false if the authentication tag does not match.
     pub(crate) fn decrypt(
         self,
         key: &Key,
@@ -77,7 +77,7 @@ impl Cipher {
         }
     }
 
-    /// Decrypts the part of a text that begins at `offset`. No tag is checked.
+    /// Decrypts the part of a ciphertext that starts at `offset`, without verifying the tag.
     pub(crate) fn decrypt_part(self, key: &Key, nonce: &Nonce, offset: u64, part: &mut [u8]) {
         let mut first = [0; 16];
         first[..12].copy_from_slice(nonce);
@@ -109,7 +109,7 @@ fn sm4(key: &Key) -> AesGcm<Sm4, U12> {
     AesGcm::new(half(key).into())
 }
 
-/// SM4 has keys of 128 bits.
+/// Returns the first half of the key, because SM4 keys have 128 bits.
 fn half(key: &Key) -> &[u8; 16] {
     key.first_chunk().expect("a key has 32 bytes")
 }

@@ -1,19 +1,19 @@
-//! The bytes before an encrypted text. They name its key and its cipher.
+//! The envelope: a header before each ciphertext that identifies its key and cipher.
 //!
-//! Invariant: the encrypted text is as long as the plain one, so a record keeps its distance from the text's start.
+//! Invariant: ciphertext and plaintext have the same length, so encryption preserves each record's offset.
 
 use crate::cipher::{Cipher, Nonce, Tag};
 use crate::keys::{KeyError, KeyId};
 
 /// The length of an envelope.
 pub const ENVELOPE_BYTES: usize = 56;
-/// The tag covers this much of the envelope, and stands behind it.
+/// Length of the envelope prefix that the tag authenticates. The tag follows it.
 const BOUND_BYTES: usize = 40;
-/// As the first word of a payload, this asks for feature level 10 and announces more commands than an entry may have.
-/// So an earlier program stops at it, and no plain payload begins with it.
+/// The envelope's magic number. Read as a plain payload, it requires feature level 10 and declares more commands than
+/// an entry may have. So older releases stop at it, and no plain payload starts with it.
 const MARK: [u8; 4] = [0xaf, 0xff, 0xff, 0xff];
 
-/// With a master key, it gives the key of some texts. Each salt has its own key, so nonces only have to count.
+/// Derives a data key from a master key. Each salt yields a different key, so a counter suffices as the nonce.
 pub type Salt = [u8; 16];
 
 /// A master key and a cipher.
@@ -25,10 +25,10 @@ pub struct Seal {
     pub cipher: Cipher,
 }
 
-/// See the module.
+/// The header of a ciphertext: key id, cipher, salt, nonce counter and authentication tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Envelope {
-    /// How the text is encrypted.
+    /// The master key and cipher used.
     pub seal: Seal,
     pub(crate) salt: Salt,
     pub(crate) counter: u64,
@@ -41,10 +41,10 @@ pub fn is_encrypted(bytes: &[u8]) -> bool {
 }
 
 impl Envelope {
-    /// The envelope with which the bytes begin.
+    /// Parses the envelope at the start of `bytes`.
     ///
     /// # Errors
-    /// When they begin with none that this program knows.
+    /// When the bytes do not start with a supported envelope.
     pub fn of(bytes: &[u8]) -> Result<Envelope, KeyError> {
         let head = bytes.get(..ENVELOPE_BYTES).filter(|head| is_encrypted(head));
         let head = head.ok_or(KeyError::Unreadable)?;
@@ -74,7 +74,7 @@ impl Envelope {
         nonce
     }
 
-    /// GCM's associated data: the envelope, and the index of the text's entry, so that no text passes for another.
+    /// Returns GCM's associated data: the envelope and the entry's index, so that ciphertexts cannot be swapped.
     pub(crate) fn bound(&self, index: u64) -> [u8; BOUND_BYTES + 8] {
         let mut bound = [0; BOUND_BYTES + 8];
         bound[..BOUND_BYTES].copy_from_slice(&self.encode()[..BOUND_BYTES]);

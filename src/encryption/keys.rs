@@ -1,10 +1,10 @@
 //! The master keys that a member knows: those of its key file, and former ones that a known key wraps.
 //!
-//! A replaced key is still needed for the data that it encrypted. So it is wrapped with the key that replaced it, and
-//! members store the wrapped keys and pass them on. The operator then needs only the newest key.
+//! After a key rotation, the old key is still needed for the data that it encrypted. So it is wrapped with its
+//! successor, and members store and exchange the wrapped keys. The operator then needs only the newest key.
 //!
-//! Invariants: no key is forgotten, and the key in use opens all that the group used before. No key is wrapped by an
-//! older one. The log says which is older, because a file may be outdated or have its lines in any order.
+//! Invariants: no key is ever dropped, and the active key can unwrap all of the group's earlier keys. No key is wrapped
+//! by an older one. The log determines key order, because a key file may be outdated or unordered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,15 +19,15 @@ use crate::cipher::{Cipher, Key};
 use crate::envelope::{ENVELOPE_BYTES, Envelope, Salt, Seal};
 
 const WRAP_BYTES: usize = ENVELOPE_BYTES + size_of::<Key>();
-/// A key for each month lasts for ten years, and all wraps fit into the handshake of members.
+/// Maximum number of wrapped keys: enough for ten years of monthly rotation, and few enough for the peer handshake.
 const WRAPS_MAX: usize = 128;
-/// Stands for the index of an entry where the text is a key.
+/// Placeholder for the entry index when the plaintext is a key.
 const NO_ENTRY: u64 = u64::MAX;
 
-/// On the heap, so that moving it leaves no copy that is not wiped.
+/// A master key. Kept on the heap, so that moves leave no unzeroed copies.
 type Master = Arc<Zeroizing<Key>>;
 
-/// The fingerprint of a master key. It does not help to find the key.
+/// The fingerprint of a master key. It reveals nothing about the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyId(pub u64);
 
@@ -37,22 +37,22 @@ impl fmt::Display for KeyId {
     }
 }
 
-/// Why a key file is refused, or a text is not decrypted.
+/// Why a key file was rejected or decryption failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// The text needs another key.
+    /// The data is encrypted with a key that this member does not have.
     #[error(
         "wrong or missing key: the data is encrypted with master key {0}, which encryptionKeyFile does not hold. \
          Nothing is damaged: put that key into the file"
     )]
     Unknown(KeyId),
-    /// The key is right and the tag is not.
+    /// The key is known, but the authentication tag does not match.
     #[error("the key is right, but the encrypted bytes were changed after they were written")]
     Changed,
-    /// There is no envelope of this program.
+    /// The bytes do not start with a supported envelope.
     #[error("the bytes are not encrypted in a form that this program knows")]
     Unreadable,
-    /// A line of the key file is no key.
+    /// A line of the key file is not a valid key.
     #[error(
         "line {0} is no key: a key is a line of 64 hexadecimal digits, as `openssl rand -hex 32` prints"
     )]
@@ -62,24 +62,24 @@ pub enum KeyError {
     TooMany,
 }
 
-/// See the module. Without a key file there are none.
+/// A member's keyring of master keys. Empty without a key file.
 #[derive(Default)]
 pub struct Keys(RwLock<Ring>);
 
 #[derive(Clone, Default)]
 struct Ring {
     current: Option<Seal>,
-    /// How the last applied entry is encrypted.
+    /// The active key and cipher: those of the last applied entry.
     in_use: Option<Seal>,
-    /// The keys that the state lists as replaced.
+    /// The keys that the replicated state lists as retired.
     replaced: Vec<KeyId>,
-    /// The keys that this process has seen in use. At a low feature level the state lists none.
+    /// The keys that this process has seen active. Needed at low feature levels, where the state lists no retired keys.
     seen: BTreeSet<KeyId>,
-    /// The key in use, wrapped by a current key that the group has not taken yet. With it, the member can start on the
-    /// new key alone. It is not passed on, because the file may be a wrong one.
+    /// The active key, wrapped by a newly configured key that the group has not activated yet. It lets the member start
+    /// with only the new key. Not sent to peers, because the key file may be wrong.
     pending: Option<((KeyId, KeyId), Vec<u8>)>,
     known: BTreeMap<KeyId, Master>,
-    /// By the wrapping key and the wrapped one.
+    /// Wrapped keys, indexed by (wrapping key, wrapped key).
     wraps: BTreeMap<(KeyId, KeyId), Vec<u8>>,
 }
 
@@ -87,7 +87,7 @@ impl Keys {
     /// The length of one wrapped key.
     pub const WRAP_BYTES: usize = WRAP_BYTES;
 
-    /// Takes the keys of a key file. The first one becomes the current key.
+    /// Loads the keys of a key file. The first one becomes the current key.
     ///
     /// # Errors
     /// When the text is not a list of keys. The keys are then unchanged.
@@ -100,7 +100,7 @@ impl Keys {
         let mut guard = self.0.write();
         let mut ring = Ring { current: Some(Seal { key: current, cipher }), ..guard.clone() };
         ring.known.extend(keys.iter().map(|key| (id_of(key), Arc::clone(key))));
-        // The stored wraps include the pending one, which is not the group's.
+        // Skip what the old keyring could unwrap: the stored keys include `pending`, which must stay local.
         ring.hear(&guard.closed_among(wrapped));
         ring.wrap();
         if ring.pending.is_some() && ring.wraps.len() >= WRAPS_MAX {
@@ -110,7 +110,7 @@ impl Keys {
         Ok(())
     }
 
-    /// Takes how the group encrypts, and the keys that it has replaced.
+    /// Records the group's active key and cipher, and its retired keys.
     pub fn follow(&self, in_use: Seal, replaced: impl IntoIterator<Item = KeyId>) {
         let mut ring = self.0.write();
         let taken = ring.pending.take().filter(|((by, _), _)| *by == in_use.key);
@@ -130,13 +130,14 @@ impl Keys {
         self.0.read().is_retired(key)
     }
 
-    /// The current key and the configured cipher; those in use if that key is retired.
+    /// Returns the configured key and cipher, or the active ones if the configured key is retired.
     pub fn newest(&self) -> Option<Seal> {
         let ring = self.0.read();
         ring.current.filter(|seal| !ring.is_retired(seal.key)).or(ring.in_use)
     }
 
-    /// A retired key that opens the key in use. Earlier versions wrapped keys so after a wrong file.
+    /// Returns a retired key that can unwrap the active key, if any. Earlier versions caused this after loading a wrong
+    /// key file.
     pub fn exposed_to(&self) -> Option<KeyId> {
         let ring = self.0.read();
         let in_use = ring.in_use?.key;
@@ -149,7 +150,7 @@ impl Keys {
         self.0.read().known.keys().copied().collect()
     }
 
-    /// Checks that a text is plain or that its key is known, without decrypting it.
+    /// Checks that the data is unencrypted or that its key is known, without decrypting it.
     ///
     /// # Errors
     /// [`KeyError::Unknown`].
@@ -162,20 +163,21 @@ impl Keys {
         self.0.read().wraps.values().flatten().copied().collect()
     }
 
-    /// What a member stores in place of `stored`. Wraps that no known key opens stay, for the right key.
+    /// Returns the wrapped keys to persist in place of `stored`. Those that no known key unwraps are kept, in case the
+    /// right key is supplied later.
     pub fn to_store(&self, stored: &[u8]) -> Vec<u8> {
         let ring = self.0.read();
         let own = ring.wraps.values().chain(ring.pending.iter().map(|(_, wrap)| wrap));
         own.flatten().copied().chain(ring.closed_among(stored)).collect()
     }
 
-    /// Takes those of another member's [`Keys::wrapped`] that a known key opens.
+    /// Imports the keys from a peer's [`Keys::wrapped`] that a known key can unwrap.
     pub fn hear(&self, wrapped: &[u8]) {
         self.0.write().hear(wrapped);
     }
 
-    /// Encrypts the text behind the first [`ENVELOPE_BYTES`] of `buffer`, and writes the envelope there. The caller
-    /// never repeats a pair of salt and counter.
+    /// Encrypts `buffer` after its first [`ENVELOPE_BYTES`], and writes the envelope into that prefix. The caller must
+    /// never reuse a salt and counter pair.
     ///
     /// # Errors
     /// When the key is not known.
@@ -191,7 +193,8 @@ impl Keys {
         Ok(())
     }
 
-    /// An envelope with the encrypted text. The salt follows from the text, so all members get the same bytes.
+    /// Returns the envelope followed by the ciphertext. The salt is derived from the plaintext, so all members produce
+    /// the same bytes.
     ///
     /// # Errors
     /// When the key is not known.
@@ -200,7 +203,7 @@ impl Keys {
         Ok(encrypted(&master, seal, index, text))
     }
 
-    /// The text in an envelope, after its tag was checked.
+    /// Verifies the authentication tag and returns the plaintext.
     ///
     /// # Errors
     /// When the key is not known, or the bytes are not those that were encrypted for this index.
@@ -210,8 +213,8 @@ impl Keys {
         decrypted(&master, &envelope, index, bytes)
     }
 
-    /// Decrypts the part of an envelope's text that begins at `offset`. The tag covers only the whole text, so the
-    /// caller has checked the part in another way.
+    /// Decrypts the part of a ciphertext that starts at `offset`. The tag covers only the whole ciphertext, so the
+    /// caller must verify the part by other means.
     ///
     /// # Errors
     /// When the key is not known.
@@ -227,7 +230,7 @@ impl Keys {
         Ok(())
     }
 
-    /// A name that only the holder of the key can connect with `name`.
+    /// Returns a keyed hash of `name`, a pseudonym that only holders of the key can link to it.
     ///
     /// # Errors
     /// When the key is not known.
@@ -242,7 +245,7 @@ impl Ring {
         self.known.get(&id).cloned().ok_or(KeyError::Unknown(id))
     }
 
-    /// The wraps that no known key opens.
+    /// Returns the wrapped keys that no known key can unwrap.
     fn closed_among(&self, wrapped: &[u8]) -> Vec<u8> {
         let is_closed = |wrap: &&[u8]| {
             Envelope::of(wrap).is_ok_and(|it| !self.known.contains_key(&it.seal.key))
@@ -252,7 +255,7 @@ impl Ring {
 
     fn hear(&mut self, wrapped: &[u8]) {
         let mut closed: Vec<&[u8]> = wrapped.chunks_exact(WRAP_BYTES).take(2 * WRAPS_MAX).collect();
-        // A key that was opened may open further ones.
+        // Repeat, because an unwrapped key may unwrap further keys.
         loop {
             let before = closed.len();
             closed.retain(|wrap| self.open(wrap).is_none());
@@ -282,7 +285,7 @@ impl Ring {
 
     fn wrap(&mut self) {
         let Some(in_use) = self.in_use else { return };
-        // The newest comes first: it opens the rest.
+        // Wrap the newest retired key first, because it already unwraps the older ones.
         for key in self.replaced.clone().into_iter().rev() {
             let wrap = self.missing_wrap(in_use, key);
             self.wraps.extend(wrap);
@@ -291,7 +294,7 @@ impl Ring {
         self.pending = next.and_then(|next| self.missing_wrap(next, in_use.key));
     }
 
-    /// None if `by` opens the key already, or one of the two is not known.
+    /// Wraps `key` with `by`. Returns `None` if `by` can already unwrap it, or either key is unknown.
     fn missing_wrap(&self, by: Seal, key: KeyId) -> Option<((KeyId, KeyId), Vec<u8>)> {
         let (master, wrapped) = (self.known.get(&by.key)?, self.known.get(&key)?);
         let is_missing = !self.opened_by(by.key).contains(&key);
@@ -318,7 +321,7 @@ fn parse(line: &str) -> Option<Master> {
     Some(key)
 }
 
-/// HMAC-SHA-256. Each use of a master key has its own first byte.
+/// Derives 32 bytes from a master key with HMAC-SHA-256. The leading `purpose` byte separates the uses.
 fn derive(master: &Key, purpose: u8, parts: &[&[u8]]) -> [u8; 32] {
     let mut digest = Hmac::<Sha256>::new_from_slice(master).expect("HMAC takes any key");
     digest.update(&[purpose]);

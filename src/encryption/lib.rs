@@ -1,6 +1,6 @@
 //! Encryption at rest: master keys, and the envelope in which entries, snapshots and checkpoints are stored.
 //!
-//! Nothing here does I/O or draws a random number. `docs/log-format.md` has the bytes.
+//! This crate does no I/O and generates no random numbers. `docs/log-format.md` specifies the format.
 //!
 //! This crate is internal to raftmq: any release may change it.
 
