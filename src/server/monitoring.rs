@@ -122,7 +122,7 @@ async fn page(path: String, site: Arc<dyn Site>) -> Answer {
     // Collecting metrics takes many lookups, which must not delay the tasks that serve clients.
     match tokio::task::spawn_blocking(move || site.get(&path)).await {
         Ok(Some(answer)) => answer,
-        Ok(None) => Answer::text("404 Not Found", format!("there is {paths}")),
+        Ok(None) => Answer::text("404 Not Found", format!("available paths: {paths}")),
         Err(_) => Answer::text("500 Internal Server Error", "the log says why"),
     }
 }

@@ -46,6 +46,6 @@ pub fn pause_after(error: &StoreError, waiting: &str) -> Duration {
     if matches!(error, StoreError::Damaged { .. }) {
         return PAUSE_MAX;
     }
-    tracing::warn!(%error, "{waiting} wait: they cannot be read");
+    tracing::warn!(%error, "{waiting} cannot be read; delivery is postponed");
     PAUSE_STUCK
 }

@@ -103,7 +103,7 @@ pub fn run(limit: Duration) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            tracing::error!(%error, "the watchdog cannot read beats and ends");
+            tracing::error!(%error, "the watchdog cannot read heartbeats and exits");
             ExitCode::FAILURE
         }
     }

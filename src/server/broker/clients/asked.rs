@@ -46,7 +46,7 @@ pub async fn consume_directly(core: &Core, command: &RemotingCommand, asker: &As
         ask.body = message::stored_at(core, id.offset)?;
         core.check_reads(asker, &ask.body, Reading::Consumes)?;
         let consumer = core.asker_on(&channel, request::PULL_MESSAGE).ok_or_else(|| {
-            Failure::new(response::NO_PERMISSION, "the consumer's user may not be let in any more")
+            Failure::new(response::NO_PERMISSION, "the consumer's user is no longer authorized")
         })?;
         core.check_reads(&consumer, &ask.body, Reading::Consumes)?;
     }
@@ -98,7 +98,8 @@ fn channel(core: &Core, group: &str, client_id: Option<&str>) -> Result<Arc<Conn
     let wanted = members.find(|member| client_id.is_none_or(|id| member.client_id == id));
     wanted.map(|member| member.channel).ok_or_else(|| {
         if core.front_ends.consumers(group).is_some() {
-            let remark = format!("the consumers of {group} speak gRPC and cannot be asked this");
+            let remark =
+                format!("the consumers of {group} use gRPC, which does not support this request");
             return Failure::new(response::SYSTEM_ERROR, remark);
         }
         let client_id = client_id.unwrap_or("any client");

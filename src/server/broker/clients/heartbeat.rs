@@ -131,7 +131,7 @@ fn answer_after(
         for some in commands.chunks(COMMANDS_AT_ONCE) {
             let proposed = Vec::from_iter(some.iter().map(|command| core.propose(command.clone())));
             if let Err(refusal) = try_join_all(proposed).await {
-                tracing::debug!(%refusal, "what a heartbeat has brought waits for the next one");
+                tracing::debug!(%refusal, "heartbeat data not stored; retrying at the next one");
                 break;
             }
         }

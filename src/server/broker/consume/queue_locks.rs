@@ -56,7 +56,7 @@ pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchRes
             return Ok(answer);
         }
     }
-    Err(Failure::unavailable("the locks change while they are asked for: ask again"))
+    Err(Failure::unavailable("the locks changed during the request: try again"))
 }
 
 fn left_out<'a>(
@@ -151,7 +151,7 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
                 }
                 // The new leader has no connection of the client either, and frees its locks when another client
                 // asks.
-                Err(refusal) => tracing::debug!(%refusal, group, client_id, "locks stay for now"),
+                Err(refusal) => tracing::debug!(%refusal, group, client_id, "locks not released"),
             }
         });
     }

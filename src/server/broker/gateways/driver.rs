@@ -65,7 +65,7 @@ pub async fn run(core: Arc<Core>, gateway: Gateway, term: Term) {
             if let Err(refusal) = driver.serve().await
                 && core.leads_in(term)
             {
-                tracing::warn!(gateway = gateway.name(), %refusal, "a step has failed; clients have to connect again");
+                tracing::warn!(gateway = gateway.name(), %refusal, "a gateway write failed; clients must reconnect");
             }
         }
         sleep(TICK).await;

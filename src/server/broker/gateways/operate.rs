@@ -29,7 +29,9 @@ pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
         answer.extend(bytes);
     }
     let done: Done = serde_json::from_slice(&answer).map_err(|_| {
-        Failure::unavailable("the leader has changed, and a part may be done: run it again")
+        Failure::unavailable(
+            "the leader has changed, so the operation may be incomplete: run it again",
+        )
     })?;
     if done.count > 0 || done.problems.is_empty() {
         let asked = String::from_utf8_lossy(&command.body).into_owned();

@@ -86,11 +86,7 @@ fn outcome_of(outcome: WriteOutcome, waited: &str) -> Result<(), Duration> {
     match outcome {
         Ok(written) => {
             if let Written::Applied { discarded: discarded @ 1.., .. } = written {
-                tracing::warn!(
-                    discarded,
-                    waited,
-                    "dropped messages of deleted topics that had waited"
-                );
+                tracing::warn!(discarded, waited, "dropped delayed messages of deleted topics");
             }
             Ok(())
         }

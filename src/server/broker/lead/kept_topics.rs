@@ -195,7 +195,7 @@ pub async fn expire(core: Arc<Core>, term: Term) {
                 outcome = outcome.and(static_topics::shorten_lists(&core, &topic).await);
             }
             if let Err(failure) = outcome {
-                tracing::debug!(%topic, failure.remark, "its retention is tried again later");
+                tracing::debug!(%topic, failure.remark, "topic retention will be retried");
             }
         }
         sleep(Duration::from_millis(core.config.clean_resource_interval_ms)).await;
@@ -263,7 +263,7 @@ pub async fn carry_below(
     };
     let tell = |failure: &Failure| {
         if !failure.not_leader && core.kept_topics.warned.lock().is_due("carry".to_owned()) {
-            tracing::warn!(%position, reason = failure.remark, "messages below stay, because topics keep some of them");
+            tracing::warn!(%position, reason = failure.remark, "retention is blocked by long-lived topics");
         }
     };
     carried.await.inspect_err(tell).ok()
@@ -280,7 +280,7 @@ pub(super) fn check_makes_room(core: &Core, other_bytes: u64) -> Result<(), Fail
     let log_bytes = core.view.max_position().0.saturating_sub(core.view.min_position().0);
     match (other_bytes + kept_bytes.sum::<u64>()) / EIGHTHS_MAX > log_bytes / 8 {
         true => Err(Failure::unavailable(
-            "the log holds little else; if the disk fills, shorten reserve.time or delete keys",
+            "live messages fill the log; if the disk fills, shorten reserve.time or delete keys",
         )),
         false => Ok(()),
     }

@@ -30,7 +30,7 @@ pub async fn keep_below(core: &Core, position: Position) -> bool {
     }
     let kept = keep_all_below(core, position).await;
     if let Err(reason) = &kept {
-        tracing::warn!(%position, reason, "messages below stay, because timers wait there");
+        tracing::warn!(%position, reason, "retention is blocked by pending timers");
     }
     kept.is_ok()
 }
@@ -46,7 +46,7 @@ async fn keep_all_below(core: &Core, position: Position) -> Result<(), String> {
         }
         let log_bytes = core.view.max_position().0 - core.view.local_position().0;
         if old.waiting_bytes / EIGHTHS_MAX > log_bytes / 8 {
-            return Err("the log holds little else: give it more room".to_owned());
+            return Err("timers fill most of the log: add disk space".to_owned());
         }
         let are_all = old.are_all;
         let count = old.timers.len();

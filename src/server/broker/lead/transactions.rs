@@ -245,7 +245,7 @@ fn question(core: &Core, half: &Half) -> Result<RemotingCommand, Failure> {
 pub async fn keep_below(core: &Core, position: Position, bytes_max: u64) -> bool {
     let kept = keep_all_below(core, position, bytes_max).await;
     if let Err(Failure { remark: reason, .. }) = &kept {
-        tracing::warn!(%position, reason, "messages below stay, because open transactions wait there");
+        tracing::warn!(%position, reason, "retention is blocked by open transactions");
     }
     kept.is_ok()
 }
@@ -262,7 +262,7 @@ async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Resu
             read_halves(core, some).await?.iter().map(|half| half.record.len() as u64).sum::<u64>();
         if bytes > bytes_max {
             return Err(Failure::unavailable(
-                "the disk is too full to store them again: give it more room, or roll them back",
+                "the disk is too full to rewrite half messages: free space, or roll them back",
             ));
         }
         tokio::task::yield_now().await;

@@ -107,7 +107,7 @@ async fn carry_below(
         match carry_segment(core, queues, below, bytes_max).await {
             Ok(more) => (reached, bytes) = (below, bytes + more),
             Err(failure) => {
-                tracing::debug!(%below, failure.remark, "waiting messages are not carried");
+                tracing::debug!(%below, failure.remark, "pending messages not rewritten");
                 break;
             }
         }
@@ -139,7 +139,7 @@ async fn carry_segment(
         }
     }
     if bytes > 0 {
-        tracing::info!(bytes, %below, "waiting messages were carried");
+        tracing::info!(bytes, %below, "pending messages were rewritten");
     }
     Ok(bytes)
 }

@@ -99,7 +99,7 @@ async fn open_whole<H: Host>(
         let log = match open_log(disk.clone(), directory, log_options.clone(), options).await {
             Err(StartError::Log(LogError::NoSpace { .. })) if may_make_room => {
                 may_make_room = false;
-                tracing::warn!("no room to open the log: the indexes beside it are removed");
+                tracing::warn!("no disk space to open the log: deleting its indexes");
                 let extents = config.store_path_root_dir.join("extents");
                 let removed = disk_reserve::remove_indexes(&host.disk(), &extents);
                 removed.map_err(|source| BrokerError::Directory {

@@ -128,7 +128,7 @@ async fn set(
             return Err(refused("only a super user may create or change a super user"));
         }
         if known.is_none() && accounts.len() >= USERS_MAX {
-            return Err(refused(format!("there are {USERS_MAX} users, which is the most")));
+            return Err(refused(format!("there are {USERS_MAX} users, which is the limit")));
         }
         let command = Command::set_account(accounts.changes(), user, wanted.as_ref());
         core.propose(command).await?;
@@ -137,7 +137,7 @@ async fn set(
             return Ok(success());
         }
     }
-    Err(Failure::unavailable("others change users at the same time; send it again"))
+    Err(Failure::unavailable("users are being changed concurrently; send it again"))
 }
 
 /// Handles a request that reads users or ACLs.

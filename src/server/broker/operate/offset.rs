@@ -125,7 +125,7 @@ pub async fn clone_offsets(core: &Core, asked: &CloneOffsetsHeader) -> Outcome {
     core.propose(Command::reset_offsets(offsets)).await?;
     core.consuming.pulled.forget(to);
     core.consuming.release_waiting();
-    tracing::info!(from, to, queues = count, "a group's offsets were given to another");
+    tracing::info!(from, to, queues = count, "consumer offsets copied between groups");
     Ok(success())
 }
 

@@ -52,7 +52,7 @@ pub async fn update(
     tracing::warn!(
         broker = core.config.broker_name,
         change = text(after),
-        "an operator changed settings of this member; they last until it ends, and its file is unchanged"
+        "an operator changed settings of this member; they last until it exits; its config file is unchanged"
     );
     let member = format!("settings of member {}", core.config.member_id());
     audit::note(core, member, Some(text(before)), Some(text(after))).await;
@@ -72,7 +72,7 @@ async fn store(core: &Core, Change { settings: wanted, keys, name_servers }: &Ch
     let in_effect = effective(own, &settings, false).texts();
     if let Some(key) = keys.iter().find(|key| in_effect[*key] != wanted[*key]) {
         return Err(Failure::invalid(format!(
-            "the members' files differ in {key}, so the value that keeps more holds: make them equal first"
+            "the members' files differ in {key}, so the longer retention applies: make them equal first"
         )));
     }
     if let Some(addresses) = name_servers {

@@ -69,7 +69,9 @@ fn destination(core: &Core, command: &RemotingCommand) -> Result<Destination, Fa
     let (name, origin) = (fields.require("topic")?, fields.require("origin")?);
     names::validate_group(origin).map_err(|error| Failure::invalid(format!("origin: {error}")))?;
     if names::is_system_topic(name) {
-        return Err(Failure::invalid(format!("{name} is a system topic, which takes no copies")));
+        return Err(Failure::invalid(format!(
+            "{name} is a system topic, which cannot be mirrored"
+        )));
     }
     light_queues::refuse(core, name)?;
     let topic = core.view.topic(name).ok_or_else(|| Failure::no_topic(name))?;

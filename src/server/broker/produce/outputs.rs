@@ -81,7 +81,7 @@ fn check_dedup_key(core: &Core, config: &TopicConfig, is_output: bool) -> Result
     feature_level::require(core.view.level(), level::EXACTLY_ONCE, DEDUP_KEY)?;
     let why = match deduplicates(&config.topic_name, config) {
         true if !is_output => return Ok(()),
-        true => "an output is known by its input: remove the property",
+        true => "an output is deduplicated by its input: remove the property",
         false => {
             "the topic does not deduplicate: give it the attribute dedup=true, or remove the property"
         }

@@ -56,7 +56,7 @@ pub fn check(
     if waits && rules.mapping.is_some() {
         // If the queue moved during the delay, consumers would have left the physical queue and never see the message.
         return illegal(format!(
-            "{topic} is a static topic, whose queues may move: its messages cannot wait"
+            "{topic} is a static topic, whose queues may move: its messages cannot be delayed or transactional"
         ));
     }
     for message in messages.iter().filter(|_| rules.is_compacted) {

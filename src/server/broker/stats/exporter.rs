@@ -71,7 +71,7 @@ impl Exporter {
     /// Attaches the broker whose metrics are exported.
     pub fn speaks_for(&self, core: &Arc<Core>) {
         let set = self.pages.core.set(Arc::clone(core));
-        assert!(set.is_ok(), "an exporter speaks for one broker");
+        assert!(set.is_ok(), "an exporter serves one broker");
     }
 }
 

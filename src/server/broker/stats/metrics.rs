@@ -222,7 +222,7 @@ fn lag(core: &Core, page: &mut Page) {
     each("rocketmq_consumer_lag_latency", help, |lag| lag.latency_ms);
     let help = "Messages that no consumer of a group has got yet (leader only).";
     each("rocketmq_consumer_ready_messages", help, |lag| (lag.messages - lag.in_flight).max(0));
-    let help = "Age in milliseconds of the oldest of these messages (leader only).";
+    let help = "Age in milliseconds of the oldest undelivered message (leader only).";
     each("rocketmq_consumer_queueing_latency_milliseconds", help, |lag| lag.queueing_ms);
     in_flight(core, page, &lags);
 }
@@ -313,16 +313,15 @@ fn dedup(core: &Core, own: Labels<'_>, page: &mut Page) {
     let figures = core.view.dedup();
     let help = "Messages that were sent again and not stored again, in topics with dedup=true.";
     page.family("raftmq_dedup_copies_total", Counter, help, own).sample(&[], figures.copies);
-    let help = "Unique keys that the member remembers for that.";
+    let help = "Unique keys in the member's deduplication window.";
     page.family("raftmq_dedup_keys", Gauge, help, own).sample(&[], figures.keys);
-    let help =
-        "For how long copies are recognised. Below dedupWindowMs while there are too many keys.";
+    let help = "Effective deduplication window. Below dedupWindowMs while there are too many keys.";
     let seconds = figures.window_ms as f64 / 1000.0;
     page.family("raftmq_dedup_window_seconds", Gauge, help, own).sample(&[], seconds);
 }
 
 fn timers(core: &Core, page: &mut Page) {
-    let help = "Messages that wait for their delivery time; told by the leader.";
+    let help = "Messages that wait for their delivery time (leader only).";
     let mut family = page.family("rocketmq_timing_messages", Gauge, help, &[]);
     if core.serving() {
         family.sample(&[], core.view.timers_waiting());
@@ -415,7 +414,7 @@ fn requests(core: &Core, own: Labels<'_>, page: &mut Page) {
     let help = "Requests forwarded to the leader.";
     let forwarded = stats.forwarded.totals().messages;
     page.family("raftmq_requests_forwarded_total", Counter, help, own).sample(&[], forwarded);
-    let help = "Requests refused, because their senders have no right to them.";
+    let help = "Requests denied for lack of permission.";
     let denied = stats.denied.totals().messages;
     page.family("raftmq_requests_denied_total", Counter, help, own).sample(&[], denied);
 }

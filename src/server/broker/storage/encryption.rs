@@ -43,7 +43,7 @@ pub(super) async fn run<D: Disk>(core: Arc<Core>, file: Arc<KeyFile<D>>) {
         note(
             &mut core.storage.status.lock().key_file_failure,
             failure,
-            "the keys stay as they were",
+            "the key file cannot be reloaded",
         );
         let in_use = core.view.with_state(|state| state.seal());
         let obstacle = match file.seal() {
@@ -75,7 +75,7 @@ async fn switch(core: &Core, seal: Seal) -> Result<(), String> {
     core.view.encrypt_with(seal);
     // A no-op entry that records the new key, so that the next leader continues with it.
     if core.propose(Command::retain(raft_log::Position(0))).await.is_ok() {
-        tracing::info!(key = %seal.key, cipher = seal.cipher.name(), "new entries are encrypted so");
+        tracing::info!(key = %seal.key, cipher = seal.cipher.name(), "active encryption key set");
     }
     Ok(())
 }

@@ -168,7 +168,7 @@ pub fn start<D: Disk, K: Disk>(
 fn note(slot: &mut Option<String>, failure: Option<String>, what: &str) {
     match (&slot, &failure) {
         (None, Some(reason)) => tracing::warn!(reason, "{what}"),
-        (Some(_), None) => tracing::info!("no longer: {what}"),
+        (Some(_), None) => tracing::info!("resolved: {what}"),
         _ => {}
     }
     *slot = failure;

@@ -165,7 +165,7 @@ async fn release<'a>(
     let mut guards = Vec::new();
     for holding in threatened {
         let reached = holding.release_below(core, position, &mut guards).await.ok_or(*holding)?;
-        assert!(reached <= position, "the holdings before it are released only so far");
+        assert!(reached <= position, "earlier kinds of data were released only this far");
         position = reached;
     }
     Ok((position, guards))

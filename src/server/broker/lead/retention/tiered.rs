@@ -112,6 +112,6 @@ async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
     let expired = ends.take(SEGMENTS_AT_ONCE).take_while(|end| *end <= local && is_over(*end));
     let Some(position) = expired.last() else { return };
     if let Some(position) = Removal::Expire.below(core, log, position).await {
-        tracing::info!(%position, "archived messages below this position were given up");
+        tracing::info!(%position, "archived messages below this position have expired");
     }
 }

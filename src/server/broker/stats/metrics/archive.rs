@@ -34,7 +34,7 @@ pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
     single("raftmq_archive_damaged_segments", Gauge, help, behind.and(Some(damaged)));
     let help = "Bytes of the kept log that only the archive has.";
     single("raftmq_tiered_bytes", Gauge, help, Some(tiered_bytes(core)));
-    let help = "Bytes of that part of which this member has no index yet.";
+    let help = "Bytes of the offloaded log that this member has not indexed yet.";
     single("raftmq_tiered_unindexed_bytes", Gauge, help, Some(core.view.unindexed_bytes()));
     let help = "Memory of the blocks that were fetched from the archive.";
     let cached = archive.map(|(_, cache)| cache.0.bytes() as u64);

@@ -44,9 +44,9 @@ pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
     let help =
         "Messages that wait in a queue of AMQP or a shared subscription of MQTT (leader only).";
     each("raftmq_gateway_queue_waiting_messages", help, |it| it.waiting);
-    let help = "Its messages that consumers have not acknowledged (leader only).";
+    let help = "Unacked messages of a queue or shared subscription (leader only).";
     each("raftmq_gateway_queue_inflight_messages", help, |it| it.in_flight as u64);
-    each("raftmq_gateway_queue_consumers", "Its consumers (leader only).", |it| {
+    each("raftmq_gateway_queue_consumers", "Consumers of a queue (leader only).", |it| {
         it.consumers as u64
     });
 }

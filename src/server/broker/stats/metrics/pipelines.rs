@@ -26,7 +26,7 @@ pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
     for (topic, (keys, _)) in &sizes {
         family.sample(&[("topic", topic)], *keys as u64);
     }
-    let help = "Bytes of their newest messages (leader only). Its limit is compactionLiveBytesMax.";
+    let help = "Live bytes of a compacted topic (leader only). Limit: compactionLiveBytesMax.";
     let mut family = page.family("raftmq_compacted_live_bytes", Gauge, help, own);
     for (topic, (_, bytes)) in &sizes {
         family.sample(&[("topic", topic)], *bytes);
