@@ -105,7 +105,7 @@ fn is_usable<D: Disk>(
         None if !segments.is_empty() => Err(refusal(dir, "it holds segments of no known owner")),
         // Earlier releases ignored additional directories, and a configuration that worked then must still start.
         None => Ok(records::take_over(disk, dir, options)
-            .inspect_err(|error| tracing::error!(%error, "a directory gets no segments"))
+            .inspect_err(|error| tracing::error!(%error, "skipping an unusable log directory"))
             .is_ok()),
     }
 }

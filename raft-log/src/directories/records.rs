@@ -24,7 +24,7 @@ pub(super) fn load_list<D: Disk>(disk: &D, first: &Path) -> Result<Vec<PathBuf>,
         LogError::corrupt(
             &path,
             0,
-            "the list cannot be read; remove it, and a start writes it anew",
+            "the list cannot be read; remove it, and it is recreated at startup",
         )
     })?;
     Ok(std::iter::from_fn(|| fields.next("path").map(PathBuf::from)).collect())

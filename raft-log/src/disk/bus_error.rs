@@ -48,8 +48,7 @@ pub(super) fn install() {
             let error = io::Error::last_os_error();
             tracing::warn!(
                 %error,
-                "unreadable pages of mapped files will not be noted: the next start does not know \
-                 them"
+                "unreadable pages of mapped files will not be recorded for repair at the next startup"
             );
         }
     });

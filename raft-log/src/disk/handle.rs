@@ -153,7 +153,7 @@ impl Handle {
         let mut options = OpenOptions::new();
         let file = open_patiently(|| options.read(true).write(true).open(&place.path))?;
         if identity(&file)? != place.identity {
-            let reason = format!("{} is another file than before", place.path.display());
+            let reason = format!("{} was replaced by a different file", place.path.display());
             return Err(io::Error::new(io::ErrorKind::NotFound, reason));
         }
         let opened = Arc::new(Opened::around(file, Arc::downgrade(self)));

@@ -35,8 +35,7 @@ pub(super) fn patiently<T>(
                 if failed % ATTEMPTS_PER_LINE == 0 {
                     tracing::warn!(
                         %error,
-                        "the machine has no more open files, memory maps or memory for this \
-                         process; trying again"
+                        "the process is out of file descriptors, memory maps or memory; retrying"
                     );
                 }
                 failed += 1;

@@ -16,7 +16,7 @@ pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError> {
     let there = files::remove_if_exists(disk, &dir.join(files::RESERVE))?;
     if there {
         files::sync_dir(disk, dir)?;
-        tracing::debug!(dir = %dir.display(), "the reserve is given up");
+        tracing::debug!(dir = %dir.display(), "reserved disk space released");
     }
     Ok(there)
 }

@@ -153,7 +153,7 @@ impl<D: Disk> Segment<D> {
         let path = files::segment_path(dir, start);
         disk.rename(spare, &path).during("rename into place", &path)?;
         files::sync_dir(disk, dir)?;
-        tracing::debug!(file = %path.display(), "segment in a file that is used again");
+        tracing::debug!(file = %path.display(), "segment file recycled");
         Self::open(disk, dir, start, bytes)
     }
 

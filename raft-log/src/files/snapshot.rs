@@ -103,7 +103,7 @@ impl BoundarySnapshot {
     /// `BadSnapshot` when the bytes are not a whole snapshot.
     pub fn decode(encoded: Bytes) -> Result<Self, LogError> {
         let bad = |what: &str| LogError::BadSnapshot(what.to_owned());
-        let header = decode_header(&encoded).ok_or_else(|| bad("its header does not check"))?;
+        let header = decode_header(&encoded).ok_or_else(|| bad("its header is corrupt"))?;
         let body = encoded.slice(HEADER_BYTES..);
         if header.conf_bytes.checked_add(header.state_bytes) != Some(body.len()) {
             return Err(bad("its length does not match its header"));
@@ -240,7 +240,11 @@ impl<D: Disk> SnapshotStore<D> {
         let content = files::read_if_readable(&self.inner.disk, &path)?.unwrap_or_default();
         match BoundarySnapshot::decode(Bytes::from(content)) {
             Ok(snapshot) if snapshot.boundary.position == position => Ok(Some(snapshot)),
-            Ok(_) => Err(LogError::corrupt(&path, position.0, "the snapshot is for elsewhere")),
+            Ok(_) => Err(LogError::corrupt(
+                &path,
+                position.0,
+                "the snapshot belongs to another position",
+            )),
             Err(error) => Err(LogError::corrupt(&path, position.0, error.to_string())),
         }
     }
@@ -285,7 +289,7 @@ impl<D: Disk> SnapshotStore<D> {
                 Ok(Some(snapshot)) => return Ok(Some(snapshot)),
                 Ok(None) => {}
                 Err(error @ LogError::Corrupt { .. }) => {
-                    tracing::warn!(%error, "snapshot passed over");
+                    tracing::warn!(%error, "skipping a corrupt snapshot");
                 }
                 Err(error) => return Err(error),
             }

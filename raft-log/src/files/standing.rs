@@ -104,7 +104,7 @@ impl Standing {
         let content = files::read_if_readable(disk, &path)?.unwrap_or_default();
         let standing = std::str::from_utf8(&content).ok().and_then(Self::decode);
         Ok(standing.unwrap_or_else(|| {
-            tracing::warn!(file = %path.display(), "cannot be read, memory counts as lost");
+            tracing::warn!(file = %path.display(), "unreadable recovery stage; assuming lost state");
             Standing::Lost
         }))
     }

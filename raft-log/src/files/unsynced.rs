@@ -45,7 +45,7 @@ pub(crate) fn judge<D: Disk>(
     if doubtful != standing {
         tracing::warn!(
             dir = %dir.display(), ?standing,
-            "the machine was started anew, and entries had been acknowledged before they were \
+            "the machine has rebooted, and entries had been acknowledged before they were \
              synced: the end of this member's log may be missing"
         );
         doubtful.store(disk, dir)?;

@@ -24,7 +24,7 @@ impl Suspect {
     pub(crate) fn judge(&self, bytes: &[u8]) -> Result<(), String> {
         match decode_entry(bytes) {
             Ok((_, crc, _)) if crc == self.header_crc => Ok(()),
-            Ok(_) => Err("it is not the entry that the index knows".to_owned()),
+            Ok(_) => Err("the entry's checksum does not match the index".to_owned()),
             Err(damage) => Err(damage.to_string()),
         }
     }

@@ -46,7 +46,7 @@ pub(crate) fn begun<D: Disk>(disk: &D, dir: &Path, commit: u64) -> Result<Option
     Err(LogError::corrupt(
         &path,
         0,
-        "the marker of an installation is damaged, its snapshot missing",
+        "the snapshot install marker is damaged, and its snapshot is missing",
     ))
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn without_marker<D: Disk>(
     let standing = standing.without_votes();
     tracing::error!(
         file = %dir.join(files::INSTALL).display(), %position, ?standing,
-        "the marker of an installation is damaged: the newest snapshot is installed"
+        "the snapshot install marker is damaged; installing the newest snapshot"
     );
     standing.store(disk, dir)?;
     Ok(standing)

@@ -18,7 +18,7 @@ use crate::files::{self, FileKind};
 pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     tracing::error!(
         dir = %dir.display(),
-        "this member's log is given up: it takes part again when the leader has given it everything"
+        "discarding this member's log; the member rejoins once it has caught up with the leader"
     );
     Standing::Lost.store(disk, dir)?;
     if let Some(mut file) = HardStateFile::open(disk, dir)? {

@@ -26,7 +26,8 @@ impl<D: Disk> HeadlessLog<D> {
         let boundary = snapshot.boundary;
         let before = (LogIndex(boundary.index.0 + 1), boundary.chain_crc);
         if boundary.position != self.position || self.first.is_some_and(|first| first != before) {
-            let reason = format!("what was given for position {} is another's", self.position);
+            let reason =
+                format!("the one received for position {} does not match this log", self.position);
             return Err(LogError::BadSnapshot(reason));
         }
         self.snapshots().put(&snapshot)?;

@@ -49,7 +49,7 @@ impl<D: Disk> DamagedLog<D> {
         let behind = self.at_segment_start(LogIndex(boundary.index.0 + 1))?;
         if behind != Some((boundary.position, boundary.chain_crc)) {
             let reason =
-                format!("what this log has behind index {} does not follow", boundary.index);
+                format!("the local entry after index {} does not chain to it", boundary.index);
             return Err(LogError::BadSnapshot(reason));
         }
         Ok(snapshot)
@@ -65,7 +65,7 @@ impl<D: Disk> DamagedLog<D> {
         let position = snapshot.boundary.position;
         tracing::warn!(
             dir = %dir.display(), %position, reason = self.damage.reason,
-            "the log begins where a peer's does: nobody has the entries before"
+            "advancing the log's start to a peer's snapshot: no member has the earlier entries"
         );
         let snapshots = self.snapshots();
         snapshots.put(snapshot)?;

@@ -121,7 +121,7 @@ impl<D: Disk> DamagedLog<D> {
         let target = last - last % segment_bytes;
         tracing::warn!(
             dir = %self.dir.display(), index = end.index.0 + 1,
-            "the group has committed other entries than this log ends with, and they are taken back"
+            "truncating entries that conflict with the group's committed log"
         );
         let names = self.disk.list(&self.dir).during("list", &self.dir)?;
         let kinds = || names.iter().map(|name| FileKind::of(name));
@@ -193,7 +193,7 @@ impl<D: Disk> DamagedLog<D> {
     pub fn begin_anew(&self) -> Result<Opened<D>, LogError> {
         tracing::error!(
             position = %self.damage.before.position, reason = self.damage.reason,
-            "nobody has what is missing in the log"
+            "no member has the missing log entries"
         );
         anew::give_up(&self.disk, &self.dir)?;
         self.open_again()

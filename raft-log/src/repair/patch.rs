@@ -42,7 +42,7 @@ pub enum PatchRefused {
     #[error("entry {0} is not the one that this log had")]
     OtherEntry(LogIndex),
     /// The entry cannot be verified: it is not known to be committed, and no later entry is intact.
-    #[error("entry {0} is not known to be committed, and nothing behind it is intact")]
+    #[error("entry {0} is not known to be committed, and no later entry is intact")]
     Unproven(LogIndex),
 }
 

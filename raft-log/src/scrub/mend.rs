@@ -47,10 +47,10 @@ pub enum MendError {
     #[error("it is not the entry {0} that this log had")]
     OtherEntry(LogIndex),
     /// The group has committed a different entry at this index.
-    #[error("the group has committed another entry {0} than this log had")]
+    #[error("the group has committed a different entry at index {0}")]
     GivenUp(LogIndex),
     /// The entry has not been completely written yet.
-    #[error("entry {0} lies where the log is being written")]
+    #[error("entry {0} is still being written")]
     TooNew(LogIndex),
     /// A log or disk error.
     #[error(transparent)]

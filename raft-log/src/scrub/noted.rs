@@ -23,7 +23,7 @@ impl<D: Disk> Shared<D> {
                 seen = false;
                 tracing::warn!(
                     dir = %self.dir.display(), file = page.file, offset = page.offset, %error,
-                    "a page that could not be read once cannot be looked at"
+                    "cannot check a page that was recorded as unreadable"
                 );
             }
         }
@@ -65,7 +65,7 @@ impl<D: Disk> Shared<D> {
             Ok(()) => self.noted.store(false, Ordering::Relaxed),
             // Harmless: the note remains as a hint for the next startup.
             Err(error) => {
-                tracing::warn!(dir = %self.dir.display(), %error, "a note cannot be removed");
+                tracing::warn!(dir = %self.dir.display(), %error, "cannot remove the list of unreadable pages");
             }
         }
     }

@@ -65,7 +65,7 @@ impl<D: Disk> Log<D> {
         let removed = shared.latch(self.compact(boundary))?;
         tracing::warn!(
             dir = %shared.dir.display(), position = %boundary.position,
-            "the disk is full: the log's oldest segments give way to a snapshot"
+            "the disk is full: removing the log's oldest segments to make space for a snapshot"
         );
         shared.latch(shared.give_up_spares())?;
         shared.latch(remove_oldest_first(&shared, removed, Room::WantedNow))?;
@@ -81,7 +81,7 @@ impl<D: Disk> Log<D> {
             return Err(LogError::corrupt(
                 &files::snapshot_path(&self.shared.dir, position.0),
                 position.0,
-                "its boundary is not one of this log's".to_owned(),
+                "the snapshot's boundary does not match this log".to_owned(),
             ));
         }
         let keep = table.segments.partition_point(|held| held.segment.start < position.0);

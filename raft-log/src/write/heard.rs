@@ -35,14 +35,14 @@ impl<D: Disk> HeardFile<D> {
             Ok(None) => {
                 tracing::warn!(
                     file = %path.display(),
-                    "the file is damaged: what other members claimed to have is forgotten"
+                    "the file is damaged: discarding the recorded log progress of peers"
                 );
                 HeardOf::new()
             }
             Err(error) => {
                 tracing::warn!(
                     %error,
-                    "a file cannot be read: what other members claimed to have is forgotten"
+                    "a file cannot be read: discarding the recorded log progress of peers"
                 );
                 HeardOf::new()
             }
