@@ -44,11 +44,11 @@ impl Block {
         let (mut entries, mut last) = (Vec::new(), span.before);
         while !body.is_empty() {
             let (header, crc, payload) = decode_entry(&body).map_err(|damage| {
-                ArchiveError::damaged(name, format!("behind entry {}, {damage}", last.index))
+                ArchiveError::damaged(name, format!("after entry {}, {damage}", last.index))
             })?;
             let follows = header.index.checked_sub(1) == Some(last.index);
             if header.kind == EntryKind::Padding || !follows || header.previous_crc != last.crc {
-                return Err(ArchiveError::damaged(name, "its entries do not continue each other"));
+                return Err(ArchiveError::damaged(name, "its entries are not contiguous"));
             }
             let stored = body.split_to(ENTRY_HEADER_BYTES as usize + payload.len());
             entries.push(StoredEntry::new(&header, stored.slice(ENTRY_HEADER_BYTES as usize..)));
@@ -56,7 +56,7 @@ impl Block {
         }
         match last == span.last {
             true => Ok(Block { before: span.before, last, entries }),
-            false => Err(ArchiveError::damaged(name, "it has other entries than it says")),
+            false => Err(ArchiveError::damaged(name, "its entries do not match its metadata")),
         }
     }
 

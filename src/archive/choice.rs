@@ -48,7 +48,7 @@ pub enum Doubt {
     #[error("the archive does not have that moment")]
     Outside,
     /// Two histories ran at the same time, are unrelated, or have different entries at the target.
-    #[error("several runs could be meant, so name one with --run")]
+    #[error("several runs match, so name one with --run")]
     Ambiguous,
     /// A candidate run is corrupt, so its end is unknown.
     #[error("{0}, or name a run with --run and one of its moments with --to")]

@@ -120,7 +120,7 @@ impl Run {
         let history = History::decode(&manifest.history).filter(|history| self.is_of(history));
         let is_sound = (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&manifest.segment_bytes);
         let Some(history) = history.filter(|_| is_sound) else {
-            return Err(ArchiveError::damaged(&self.path(TAIL), "it describes no log"));
+            return Err(ArchiveError::damaged(&self.path(TAIL), "its manifest is invalid"));
         };
         let floor = self.floor().await?;
         Ok(Some(Head {
@@ -169,7 +169,10 @@ impl Run {
         let mut tail = Block { before, last: before, entries: Vec::new() };
         for piece in pieces.into_iter().chain([newest]) {
             if piece.before != tail.last {
-                return Err(ArchiveError::damaged(&self.path(TAIL), "its pieces do not fit"));
+                return Err(ArchiveError::damaged(
+                    &self.path(TAIL),
+                    "its chunks are not contiguous",
+                ));
             }
             tail.last = piece.last;
             tail.entries.extend(piece.entries);

@@ -36,10 +36,10 @@ pub(crate) fn decode<T: DeserializeOwned>(
     let damaged = |reason| ArchiveError::damaged(name, reason);
     let header: Option<&[u8; HEADER_BYTES]> = object.first_chunk();
     let header = header.filter(|it| it.starts_with(&MAGIC));
-    let header = header.ok_or_else(|| damaged("it is no object of an archive"))?;
+    let header = header.ok_or_else(|| damaged("it is not an archive object"))?;
     let word = |at: usize| u32::from_be_bytes(std::array::from_fn(|byte| header[at + byte]));
     let json =
-        object[HEADER_BYTES..].get(..word(8) as usize).ok_or_else(|| damaged("it is cut"))?;
+        object[HEADER_BYTES..].get(..word(8) as usize).ok_or_else(|| damaged("it is truncated"))?;
     if checksum(&header[..12], json) != word(12) {
         return Err(damaged("its checksum does not match"));
     }
@@ -54,7 +54,7 @@ pub(crate) fn decode<T: DeserializeOwned>(
         return Err(damaged("it belongs to another place or another archive"));
     }
     if front.body_bytes != body.len() {
-        return Err(damaged("it is cut, or has grown"));
+        return Err(damaged("its length does not match its header"));
     }
     Ok((front.facts, body))
 }

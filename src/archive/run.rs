@@ -257,7 +257,7 @@ impl Run {
         let boundary = snapshot.boundary;
         match boundary.position.0 == position && before.is_none_or(|it| it == boundary.into()) {
             true => Ok(snapshot),
-            false => Err(damaged("it stands for another log".to_owned())),
+            false => Err(damaged("it belongs to a different log".to_owned())),
         }
     }
 

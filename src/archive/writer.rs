@@ -241,7 +241,7 @@ impl Writer {
             if replaced != name
                 && let Err(error) = self.run.delete(&format!("{TAIL}/{replaced}")).await
             {
-                tracing::debug!(%error, "a replaced piece of the archive's tail stays");
+                tracing::debug!(%error, "cannot delete a replaced chunk of the archive's tail");
                 break;
             }
         }
@@ -258,7 +258,7 @@ impl Writer {
         for piece in &self.pieces {
             match self.run.piece(&piece.name).await {
                 Err(error @ ArchiveError::Damaged { .. }) => {
-                    tracing::warn!(%error, "the archive's tail is written again");
+                    tracing::warn!(%error, "rewriting the archive's damaged tail");
                     self.replaced.extend(self.pieces.drain(..).map(|piece| piece.name));
                     break;
                 }
