@@ -54,7 +54,7 @@ pub enum KeyError {
     Unreadable,
     /// A line of the key file is not a valid key.
     #[error(
-        "line {0} is no key: a key is a line of 64 hexadecimal digits, as `openssl rand -hex 32` prints"
+        "line {0} is not a valid key: a key is a line of 64 hexadecimal digits, as `openssl rand -hex 32` prints"
     )]
     Line(usize),
     /// There are too many former keys.
