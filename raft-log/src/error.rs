@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::disk::is_scarce;
+use crate::disk::is_resource_exhausted;
 use crate::fatal::Fatal;
 use crate::types::{LogIndex, Position};
 
@@ -121,7 +121,7 @@ impl LogError {
             Self::SyncFailed { .. } => Some(Fatal::FsyncFailed),
             Self::NoSpace { .. } => Some(Fatal::DiskFull),
             // Resource exhaustion is transient, so use the exit code that requests a restart.
-            Self::Io { source, .. } if is_scarce(source) => Some(Fatal::PageUnreadable),
+            Self::Io { source, .. } if is_resource_exhausted(source) => Some(Fatal::PageUnreadable),
             Self::Io { .. } => Some(Fatal::DiskFailed),
             Self::WrongIdentity { .. } => Some(Fatal::WrongIdentity),
             Self::NewerFormat { .. } => Some(Fatal::NewerFormat),

@@ -7,7 +7,7 @@ use crate::files::hard_state::{HardStateValue, decode_slot, encode_slot};
 use crate::files::identity::Identity;
 use crate::files::index::{IndexHeader, IndexRecord, encode_record};
 use crate::files::marker::{decode_marker, encode_marker};
-use crate::files::segment::{Witness, decode_witness, encode_witness};
+use crate::files::segment::{SyncMarker, decode_sync_marker, encode_sync_marker};
 use crate::files::snapshot::BoundarySnapshot;
 use crate::options::LogOptions;
 use crate::types::{Boundary, LogIndex, Position, Term};
@@ -48,10 +48,10 @@ fn entry() {
 
 #[test]
 fn witness() {
-    let witness = Witness { position: 4096, index: 7 };
-    let encoded = encode_witness(5, witness);
+    let witness = SyncMarker { position: 4096, index: 7 };
+    let encoded = encode_sync_marker(5, witness);
     same(&encoded, "Sequence 5, position 4096, index 7:");
-    assert_eq!(decode_witness(&encoded), Some((5, witness)));
+    assert_eq!(decode_sync_marker(&encoded), Some((5, witness)));
 }
 
 #[test]

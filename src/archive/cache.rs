@@ -19,20 +19,20 @@ use crate::{Archive, ArchiveError, Block, block_end, block_start, checked};
 
 const DOWNLOADS_MAX: usize = 4;
 /// Maximum length of the download queue. Excess requests are dropped, since readers retry.
-const WANTED_MAX: usize = 64;
+const QUEUED_DOWNLOADS_MAX: usize = 64;
 /// Number of blocks read ahead for a sequential reader.
 const AHEAD_BLOCKS: usize = 4;
 /// One request may prefetch at most the cache budget divided by this, so that other readers' blocks stay cached.
 const PREFETCH_SHARE: usize = 8;
 /// Backoff before a failed block download is retried.
-const FAILURE_PAUSE: Duration = Duration::from_millis(200);
+const FAILURE_BACKOFF: Duration = Duration::from_millis(200);
 /// How long a requested block is protected from eviction. A waiting request is retried several times in this period.
-const AWAITED_FOR: Duration = Duration::from_millis(300);
+const PIN_DURATION: Duration = Duration::from_millis(300);
 const ROOM_POLL_PERIOD: Duration = Duration::from_millis(10);
 /// How long a block is remembered as missing or corrupt. After that it may have been restored or tombstoned.
-const FLAW_MEMORY: Duration = Duration::from_secs(1);
+const FLAW_TTL: Duration = Duration::from_secs(1);
 /// How long a block is remembered as tombstoned, and how long a download failure is reported.
-const LONG_MEMORY: Duration = Duration::from_secs(60);
+const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
 /// The reason for a cache miss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,13 +51,13 @@ pub struct BlockCache {
     archive: Archive,
     segment_bytes: u64,
     bytes_max: usize,
-    content: Mutex<Content>,
+    content: Mutex<CacheState>,
     wished: Notify,
 }
 
 #[derive(Default)]
-struct Content {
-    blocks: BTreeMap<Key, Kept>,
+struct CacheState {
+    blocks: BTreeMap<Key, CachedBlock>,
     bytes: usize,
     /// Access counter that serves as the LRU clock.
     uses: u64,
@@ -71,7 +71,7 @@ struct Content {
     failure: Option<(ArchiveError, Instant)>,
 }
 
-struct Kept {
+struct CachedBlock {
     block: Block,
     bytes: usize,
     last_use: u64,
@@ -80,7 +80,7 @@ struct Kept {
     awaited_until: Option<Instant>,
 }
 
-impl Content {
+impl CacheState {
     fn is_known(&self, key: &Key) -> bool {
         self.blocks.contains_key(key) || self.fetching.contains(key) || self.wanted.contains(key)
     }
@@ -103,19 +103,19 @@ impl Content {
     fn keep(&mut self, key: Key, block: Block, bytes: usize) {
         self.bytes += bytes;
         self.uses += 1;
-        let awaited_until = self.awaited.contains(&key).then(|| Instant::now() + AWAITED_FOR);
+        let awaited_until = self.awaited.contains(&key).then(|| Instant::now() + PIN_DURATION);
         self.blocks.insert(
             key,
-            Kept { block, bytes, last_use: self.uses, was_read: false, awaited_until },
+            CachedBlock { block, bytes, last_use: self.uses, was_read: false, awaited_until },
         );
     }
 
-    fn wish(&mut self, key: Key) {
+    fn request_download(&mut self, key: Key) {
         if !self.is_known(&key) {
             self.wanted.push_front(key.clone());
         }
         self.awaited.insert(key);
-        if self.wanted.len() > WANTED_MAX
+        if self.wanted.len() > QUEUED_DOWNLOADS_MAX
             && let Some(dropped) = self.wanted.pop_back()
         {
             self.awaited.remove(&dropped);
@@ -148,7 +148,7 @@ impl BlockCache {
     /// Why the last fetch failed, if it did so lately.
     pub fn failure(&self) -> Option<ArchiveError> {
         let (error, at) = self.content.lock().failure.clone()?;
-        (at.elapsed() < LONG_MEMORY).then_some(error)
+        (at.elapsed() < TOMBSTONE_TTL).then_some(error)
     }
 
     /// The last entry that begins at or before a position, in a run that has blocks up to `until`.
@@ -182,7 +182,7 @@ impl BlockCache {
             {
                 flaw = flaw.filter(|it| *it == Miss::NotNow).or(Some(*miss));
             } else {
-                content.wish(key);
+                content.request_download(key);
                 self.wished.notify_one();
                 return Err(Miss::NotNow);
             }
@@ -194,7 +194,7 @@ impl BlockCache {
         }
     }
 
-    fn read_ahead(&self, content: &mut Content, (run, mut start): Key, until: Position) {
+    fn read_ahead(&self, content: &mut CacheState, (run, mut start): Key, until: Position) {
         let before = start.checked_sub(1).map(|at| block_start(self.segment_bytes, at));
         if !before.is_some_and(|before| content.blocks.contains_key(&(Arc::clone(&run), before))) {
             return;
@@ -202,7 +202,7 @@ impl BlockCache {
         for _ in 0..AHEAD_BLOCKS {
             start = block_end(self.segment_bytes, start);
             if start < until.0 {
-                self.queue_behind_readers(content, (Arc::clone(&run), start));
+                self.queue_prefetch(content, (Arc::clone(&run), start));
             }
         }
     }
@@ -215,13 +215,11 @@ impl BlockCache {
         starts
             .truncate(self.bytes_max / PREFETCH_SHARE / block_end(self.segment_bytes, 0) as usize);
         let content = &mut *self.content.lock();
-        starts
-            .into_iter()
-            .for_each(|start| self.queue_behind_readers(content, (Arc::clone(run), start)));
+        starts.into_iter().for_each(|start| self.queue_prefetch(content, (Arc::clone(run), start)));
     }
 
-    fn queue_behind_readers(&self, content: &mut Content, key: Key) {
-        if content.wanted.len() < WANTED_MAX
+    fn queue_prefetch(&self, content: &mut CacheState, key: Key) {
+        if content.wanted.len() < QUEUED_DOWNLOADS_MAX
             && !content.is_known(&key)
             && !content.flawed.contains_key(&key)
         {
@@ -268,8 +266,8 @@ impl BlockCache {
             }
             Ok(Err(flaw)) => {
                 let (miss, memory, failure) = match run.is_given_up(&flaw).await {
-                    Ok(true) => (Miss::GivenUp, LONG_MEMORY, None),
-                    _ => (Miss::NotNow, FLAW_MEMORY, Some(flaw)),
+                    Ok(true) => (Miss::GivenUp, TOMBSTONE_TTL, None),
+                    _ => (Miss::NotNow, FLAW_TTL, Some(flaw)),
                 };
                 self.note(failure);
                 let (now, flawed) = (Instant::now(), &mut self.content.lock().flawed);
@@ -278,7 +276,7 @@ impl BlockCache {
             }
             Err(error) => {
                 self.note(Some(error));
-                sleep(FAILURE_PAUSE).await;
+                sleep(FAILURE_BACKOFF).await;
             }
         }
         let mut content = self.content.lock();

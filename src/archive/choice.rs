@@ -43,7 +43,7 @@ impl Target {
 
 /// Why no archive run could be chosen for a restore.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Doubt {
+pub enum RunChoiceError {
     /// No archive run contains the restore target.
     #[error("the archive does not have that moment")]
     Outside,
@@ -94,7 +94,7 @@ impl Runs {
     ///
     /// # Errors
     /// When there is no candidate, or the operator has to choose.
-    pub fn choose(&self, target: Target, run: Option<&str>) -> Result<Vec<&Head>, Doubt> {
+    pub fn choose(&self, target: Target, run: Option<&str>) -> Result<Vec<&Head>, RunChoiceError> {
         let is_named = |it: &Run| run.is_none_or(|name| it.name() == name);
         let named = self.heads.iter().filter(|head| is_named(&head.run));
         let within = Vec::from_iter(named.clone().filter(|head| target.is_within(head)));
@@ -114,16 +114,16 @@ impl Runs {
             let continues =
                 |head: &&Head| damaged.is_of(&head.history) && head.run.name() > damaged.name();
             if !within.iter().any(continues) {
-                return Err(Doubt::Damaged(flaw.clone()));
+                return Err(RunChoiceError::Damaged(flaw.clone()));
             }
         }
         let chosen = match target {
             _ if run.is_some() || begun.is_empty() => within,
             Target::Index(_) => within,
-            Target::Last => vec![furthest(&self.in_force(&begun, target)?)?],
-            Target::Time(time_ms) => at_time(&self.in_force(&begun, target)?, time_ms, within),
+            Target::Last => vec![furthest(&self.live_runs(&begun, target)?)?],
+            Target::Time(time_ms) => at_time(&self.live_runs(&begun, target)?, time_ms, within),
         };
-        if chosen.is_empty() { Err(Doubt::Outside) } else { Ok(chosen) }
+        if chosen.is_empty() { Err(RunChoiceError::Outside) } else { Ok(chosen) }
     }
 
     /// When an operator began a history, or else when its first run began.
@@ -136,7 +136,11 @@ impl Runs {
     }
 
     /// Returns the runs of the single history that was live at the restore target.
-    fn in_force<'a>(&self, begun: &[&'a Head], target: Target) -> Result<Vec<&'a Head>, Doubt> {
+    fn live_runs<'a>(
+        &self,
+        begun: &[&'a Head],
+        target: Target,
+    ) -> Result<Vec<&'a Head>, RunChoiceError> {
         // Empty machines may have bootstrapped a new group after the loss. Only a time target selects that group.
         let follows = |later: &History, head: &Head| {
             let is_unrelated = later.id != head.history.id && !head.history.succeeds(Some(later));
@@ -147,28 +151,28 @@ impl Runs {
         };
         let mut left = begun.to_vec();
         left.retain(|head| !begun.iter().any(|later| follows(&later.history, head)));
-        let history = &left.first().ok_or(Doubt::Ambiguous)?.history;
+        let history = &left.first().ok_or(RunChoiceError::Ambiguous)?.history;
         if left.iter().any(|head| head.history.id != history.id) {
-            return Err(Doubt::Ambiguous);
+            return Err(RunChoiceError::Ambiguous);
         }
         let had_begun =
             |it: &History| target.includes(Moment { index: 0, stored_ms: self.begun_ms(it) });
         match self.last_writer.as_ref().filter(|it| it.succeeds(Some(history)) && had_begun(it)) {
-            Some(lost) => Err(Doubt::Incomplete(lost.clone())),
+            Some(lost) => Err(RunChoiceError::Incomplete(lost.clone())),
             None => Ok(left),
         }
     }
 }
 
 /// Returns the run that holds the newest entry, among the runs of one history.
-fn furthest<'a>(runs: &[&'a Head]) -> Result<&'a Head, Doubt> {
+fn furthest<'a>(runs: &[&'a Head]) -> Result<&'a Head, RunChoiceError> {
     let whole = runs.iter().copied().filter(|head| Target::Last.is_within(head));
     let has_all = |head: &&Head| {
         let mut later = runs.iter().filter(|other| other.run.name() >= head.run.name());
         later.all(|other| other.began_index() <= head.last().index)
     };
     let furthest = whole.max_by_key(|head| (head.last().stored_ms, head.last().index));
-    furthest.filter(has_all).ok_or_else(|| Doubt::Incomplete(runs[0].history.clone()))
+    furthest.filter(has_all).ok_or_else(|| RunChoiceError::Incomplete(runs[0].history.clone()))
 }
 
 /// Returns the run of one history that was being written at `time_ms`. If that part was pruned, falls back to `others`,

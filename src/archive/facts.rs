@@ -114,7 +114,7 @@ pub(crate) struct Span {
 
 /// The metadata of the newest tail chunk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TailFacts {
+pub(crate) struct TailMetadata {
     pub manifest: Manifest,
     pub span: Span,
     /// Names of the tail chunks between the last block and this chunk, oldest first.

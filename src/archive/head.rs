@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use raft_log::{History, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 
-use crate::facts::{Floor, TailFacts};
+use crate::facts::{Floor, TailMetadata};
 use crate::run::{FLOOR, TAIL};
 use crate::{ArchiveError, Block, Manifest, Moment, Run, checked};
 
@@ -145,7 +145,7 @@ impl Run {
     }
 
     /// Reads the newest tail chunk, without the earlier chunks that it references.
-    pub(crate) async fn newest_piece(&self) -> Result<Option<(TailFacts, Block)>, ArchiveError> {
+    pub(crate) async fn newest_chunk(&self) -> Result<Option<(TailMetadata, Block)>, ArchiveError> {
         let names = self.list(TAIL).await?;
         match names.iter().rfind(|name| name.starts_with(|it: char| it.is_ascii_digit())) {
             Some(newest) => self.piece(newest).await.map(Some),
@@ -153,15 +153,15 @@ impl Run {
         }
     }
 
-    pub(crate) async fn piece(&self, name: &str) -> Result<(TailFacts, Block), ArchiveError> {
+    pub(crate) async fn piece(&self, name: &str) -> Result<(TailMetadata, Block), ArchiveError> {
         let name = format!("{TAIL}/{name}");
-        let (facts, body): (TailFacts, _) = self.get(&name).await?;
+        let (facts, body): (TailMetadata, _) = self.get(&name).await?;
         let block = Block::decode(&self.path(&name), facts.span, body)?;
         Ok((facts, block))
     }
 
     async fn tail(&self) -> Result<Option<(Manifest, Block)>, ArchiveError> {
-        let Some((facts, newest)) = self.newest_piece().await? else { return Ok(None) };
+        let Some((facts, newest)) = self.newest_chunk().await? else { return Ok(None) };
         let (before, mut pieces) = (facts.manifest.in_blocks, Vec::new());
         for name in &facts.earlier {
             pieces.push(self.piece(name).await?.1);

@@ -37,7 +37,7 @@ mod writer;
 
 pub use self::block::{Block, block_end, block_start};
 pub use self::cache::{BlockCache, Miss};
-pub use self::choice::{Doubt, Runs, Target};
+pub use self::choice::{RunChoiceError, Runs, Target};
 pub use self::error::{ArchiveError, Checked, checked};
 pub use self::facts::{Manifest, Mark, Moment, Point, StateFacts};
 pub use self::head::Head;
@@ -46,4 +46,4 @@ pub use self::prune::Pruned;
 pub use self::run::{Archive, Run, Traffic};
 pub use self::store::{Answer, ObjectStore};
 pub use self::walk::Walk;
-pub use self::writer::{Present, Writer};
+pub use self::writer::{GroupMetadata, Writer};

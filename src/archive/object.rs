@@ -14,14 +14,14 @@ const HEADER_BYTES: usize = 16;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Front<T> {
+struct ObjectMetadata<T> {
     name: String,
     body_bytes: usize,
     facts: T,
 }
 
 pub(crate) fn encode(name: &str, facts: &impl Serialize, body: Bytes) -> Vec<Bytes> {
-    let front = Front { name: name.to_owned(), body_bytes: body.len(), facts };
+    let front = ObjectMetadata { name: name.to_owned(), body_bytes: body.len(), facts };
     let json = serde_json::to_vec(&front).expect("facts are numbers, texts and lists");
     let length = u32::try_from(json.len()).expect("facts are short").to_be_bytes();
     let start = [&MAGIC[..], &VERSION.to_be_bytes(), &[0; 2], &length].concat();
@@ -47,7 +47,7 @@ pub(crate) fn decode<T: DeserializeOwned>(
     if version != VERSION {
         return Err(ArchiveError::Newer { name: name.to_owned(), version });
     }
-    let front: Front<T> =
+    let front: ObjectMetadata<T> =
         serde_json::from_slice(json).map_err(|_| damaged("it is another kind of object"))?;
     let body = object.slice(HEADER_BYTES + json.len()..);
     if front.name != name {

@@ -27,8 +27,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(3);
 /// Credentials are read again after this time.
 const CREDENTIALS_AGE_MAX: Duration = Duration::from_secs(1);
 /// Read timeout for a connection that delivers no data.
-const SILENCE_MAX: Duration = Duration::from_secs(20);
-const REQUEST_LIMIT: Duration = Duration::from_secs(300);
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 type Client = Arc<dyn object_store::ObjectStore>;
 
@@ -132,8 +132,8 @@ fn open_bucket(bucket: &Bucket, mut builder: AmazonS3Builder) -> Result<Client, 
     let options = ClientOptions::new()
         .with_allow_http(scheme == "http")
         .with_no_system_certificates(scheme == "http" && !bucket.may_ask_metadata)
-        .with_timeout(REQUEST_LIMIT)
-        .with_read_timeout(SILENCE_MAX);
+        .with_timeout(REQUEST_TIMEOUT)
+        .with_read_timeout(READ_TIMEOUT);
     let store = builder
         .with_bucket_name(name)
         .with_region(&bucket.region)

@@ -67,7 +67,10 @@ async fn copy_as(
         }
         writer.push(entry);
         writer
-            .write(&Present { last_stored_ms: entry.index.0 as i64, ..Present::default() })
+            .write(&GroupMetadata {
+                last_stored_ms: entry.index.0 as i64,
+                ..GroupMetadata::default()
+            })
             .await?;
     }
     Ok(())
@@ -276,7 +279,7 @@ fn restored_at(time_ms: i64) -> History {
 }
 
 /// The ids of the chosen histories.
-async fn chosen(archive: &Archive, target: Target) -> Result<Vec<u64>, Doubt> {
+async fn chosen(archive: &Archive, target: Target) -> Result<Vec<u64>, RunChoiceError> {
     let runs = archive.survey().await.unwrap();
     Ok(runs.choose(target, None)?.iter().map(|head| head.history.id).collect())
 }
@@ -286,14 +289,14 @@ async fn a_history_is_abandoned_only_if_it_ended_before_its_successor_began() {
     for (second, target, expected) in [
         (restored_at(25), Target::Last, Ok(vec![8])),
         (restored_at(25), Target::Time(15), Ok(vec![7])),
-        (restored_at(25), Target::Time(22), Err(Doubt::Outside)),
+        (restored_at(25), Target::Time(22), Err(RunChoiceError::Outside)),
         (restored_at(25), Target::Time(27), Ok(vec![8])),
         (restored_at(25), Target::Index(15), Ok(vec![7, 8])),
-        (restored_at(10), Target::Last, Err(Doubt::Ambiguous)),
+        (restored_at(10), Target::Last, Err(RunChoiceError::Ambiguous)),
         (restored_at(10), Target::Time(5), Ok(vec![7])),
-        (restored_at(10), Target::Time(15), Err(Doubt::Ambiguous)),
-        (restored_at(10), Target::Time(27), Err(Doubt::Ambiguous)),
-        (History::founded(9).begun_at(25), Target::Last, Err(Doubt::Ambiguous)),
+        (restored_at(10), Target::Time(15), Err(RunChoiceError::Ambiguous)),
+        (restored_at(10), Target::Time(27), Err(RunChoiceError::Ambiguous)),
+        (History::founded(9).begun_at(25), Target::Last, Err(RunChoiceError::Ambiguous)),
         (History::founded(9).begun_at(25), Target::Time(27), Ok(vec![9])),
     ] {
         let (_, archive) = in_memory();
@@ -319,7 +322,7 @@ async fn no_damage_to_the_newest_run_leads_to_an_abandoned_one() {
         *store.0.lock() = objects;
         let refused = chosen(&archive, Target::Last).await;
         assert!(
-            matches!(refused, Err(Doubt::Damaged(_) | Doubt::Incomplete(_))),
+            matches!(refused, Err(RunChoiceError::Damaged(_) | RunChoiceError::Incomplete(_))),
             "{folder} {refused:?}"
         );
         let runs = archive.survey().await.unwrap();

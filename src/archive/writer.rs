@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use raft_log::{Boundary, BoundarySnapshot, History, StoredEntry};
 
-use crate::facts::{Span, TailFacts};
+use crate::facts::{Span, TailMetadata};
 use crate::run::{POINTS, SNAPSHOTS, TAIL, block_name, numbered};
 use crate::{
     Archive, ArchiveError, Manifest, Mark, Moment, Point, Run, StateFacts, block_end, checked,
@@ -23,7 +23,7 @@ const MERGED_RATIO_MAX: usize = 2;
 
 /// The group metadata that a manifest records in addition to the entry range.
 #[derive(Debug, Clone, Default)]
-pub struct Present {
+pub struct GroupMetadata {
     /// The last store timestamp up to the last entry that was pushed.
     pub last_stored_ms: i64,
     /// The version of the group's membership.
@@ -48,12 +48,12 @@ pub struct Writer {
     full: Vec<(u64, Span, Bytes)>,
     points: Vec<(Point, Option<Bytes>)>,
     /// The uploaded tail chunks, which hold a prefix of `open`.
-    pieces: Vec<Piece>,
+    pieces: Vec<TailChunk>,
     /// The tail chunks to delete once the next one is uploaded.
     replaced: Vec<String>,
 }
 
-struct Piece {
+struct TailChunk {
     name: String,
     /// The chunk's byte range in the open block.
     bytes: std::ops::Range<usize>,
@@ -75,7 +75,7 @@ impl Archive {
         for run in self.runs().await?.into_iter().rev().filter(|run| run.is_of(history)) {
             let replaced = run.list(TAIL).await?;
             // Without an intact tail, resume from the run's last restore point.
-            let written = match checked(run.newest_piece().await)? {
+            let written = match checked(run.newest_chunk().await)? {
                 Ok(Some((facts, _))) => facts.manifest,
                 _ => match checked(run.head().await)? {
                     Ok(Some(head)) => head.manifest,
@@ -187,7 +187,7 @@ impl Writer {
     ///
     /// # Errors
     /// When an object store request fails.
-    pub async fn write_blocks(&mut self, present: &Present) -> Result<(), ArchiveError> {
+    pub async fn write_blocks(&mut self, present: &GroupMetadata) -> Result<(), ArchiveError> {
         let (run, segment_bytes) = (&self.run, self.pushed.segment_bytes);
         let put = |(start, span, body): (u64, Span, Bytes)| async move {
             let written = run.put(&block_name(segment_bytes, start), &span, body).await;
@@ -208,7 +208,7 @@ impl Writer {
     ///
     /// # Errors
     /// When an object store request fails.
-    pub async fn write(&mut self, present: &Present) -> Result<(), ArchiveError> {
+    pub async fn write(&mut self, present: &GroupMetadata) -> Result<(), ArchiveError> {
         self.write_blocks(present).await?;
         // A new writer replaces the tail that it found, which may be damaged.
         let least = self.written.end.index + u64::from(!self.pieces.is_empty());
@@ -227,11 +227,11 @@ impl Writer {
             (start, before) = (piece.bytes.start, piece.span.before);
             self.replaced.push(piece.name);
         }
-        let Present { last_stored_ms, members_version, former_keys, tiers } = present.clone();
+        let GroupMetadata { last_stored_ms, members_version, former_keys, tiers } = present.clone();
         let manifest =
             Manifest { last_stored_ms, members_version, former_keys, tiers, ..self.pushed.clone() };
         let earlier = self.pieces.iter().map(|piece| piece.name.clone()).collect();
-        let facts = TailFacts { manifest, span: Span { before, last }, earlier };
+        let facts = TailMetadata { manifest, span: Span { before, last }, earlier };
         let name = format!("{:020}-{:020}", last.index, self.term);
         let body = Bytes::copy_from_slice(&self.open[start..]);
         self.run.put(&format!("{TAIL}/{name}"), &facts, body).await?;
@@ -245,7 +245,7 @@ impl Writer {
                 break;
             }
         }
-        self.pieces.push(Piece { name, bytes: start..end, span: facts.span });
+        self.pieces.push(TailChunk { name, bytes: start..end, span: facts.span });
         Ok(())
     }
 

@@ -8,10 +8,10 @@ use crate::keys::{KeyError, KeyId};
 /// The length of an envelope.
 pub const ENVELOPE_BYTES: usize = 56;
 /// Length of the envelope prefix that the tag authenticates. The tag follows it.
-const BOUND_BYTES: usize = 40;
+const AUTHENTICATED_BYTES: usize = 40;
 /// The envelope's magic number. Read as a plain payload, it requires feature level 10 and declares more commands than
 /// an entry may have. So older releases stop at it, and no plain payload starts with it.
-const MARK: [u8; 4] = [0xaf, 0xff, 0xff, 0xff];
+const MAGIC: [u8; 4] = [0xaf, 0xff, 0xff, 0xff];
 
 /// Derives a data key from a master key. Each salt yields a different key, so a counter suffices as the nonce.
 pub type Salt = [u8; 16];
@@ -37,7 +37,7 @@ pub struct Envelope {
 
 /// Whether the bytes begin with an envelope.
 pub fn is_encrypted(bytes: &[u8]) -> bool {
-    bytes.starts_with(&MARK)
+    bytes.starts_with(&MAGIC)
 }
 
 impl Envelope {
@@ -53,18 +53,18 @@ impl Envelope {
             seal: Seal { key: KeyId(u64::from_be_bytes(field(head, 8))), cipher },
             salt: field(head, 16),
             counter: u64::from_be_bytes(field(head, 32)),
-            tag: field(head, BOUND_BYTES),
+            tag: field(head, AUTHENTICATED_BYTES),
         })
     }
 
     pub(crate) fn encode(&self) -> [u8; ENVELOPE_BYTES] {
         let mut head = [0; ENVELOPE_BYTES];
-        head[..4].copy_from_slice(&MARK);
+        head[..4].copy_from_slice(&MAGIC);
         head[4] = self.seal.cipher as u8;
         head[8..16].copy_from_slice(&self.seal.key.0.to_be_bytes());
         head[16..32].copy_from_slice(&self.salt);
-        head[32..BOUND_BYTES].copy_from_slice(&self.counter.to_be_bytes());
-        head[BOUND_BYTES..].copy_from_slice(&self.tag);
+        head[32..AUTHENTICATED_BYTES].copy_from_slice(&self.counter.to_be_bytes());
+        head[AUTHENTICATED_BYTES..].copy_from_slice(&self.tag);
         head
     }
 
@@ -75,10 +75,10 @@ impl Envelope {
     }
 
     /// Returns GCM's associated data: the envelope and the entry's index, so that ciphertexts cannot be swapped.
-    pub(crate) fn bound(&self, index: u64) -> [u8; BOUND_BYTES + 8] {
-        let mut bound = [0; BOUND_BYTES + 8];
-        bound[..BOUND_BYTES].copy_from_slice(&self.encode()[..BOUND_BYTES]);
-        bound[BOUND_BYTES..].copy_from_slice(&index.to_be_bytes());
+    pub(crate) fn bound(&self, index: u64) -> [u8; AUTHENTICATED_BYTES + 8] {
+        let mut bound = [0; AUTHENTICATED_BYTES + 8];
+        bound[..AUTHENTICATED_BYTES].copy_from_slice(&self.encode()[..AUTHENTICATED_BYTES]);
+        bound[AUTHENTICATED_BYTES..].copy_from_slice(&index.to_be_bytes());
         bound
     }
 }

@@ -64,10 +64,10 @@ pub enum KeyError {
 
 /// A member's keyring of master keys. Empty without a key file.
 #[derive(Default)]
-pub struct Keys(RwLock<Ring>);
+pub struct Keys(RwLock<Keyring>);
 
 #[derive(Clone, Default)]
-struct Ring {
+struct Keyring {
     current: Option<Seal>,
     /// The active key and cipher: those of the last applied entry.
     in_use: Option<Seal>,
@@ -98,10 +98,10 @@ impl Keys {
         let keys = keys.collect::<Result<Vec<Master>, _>>()?;
         let current = id_of(keys.first().ok_or(KeyError::Line(1))?);
         let mut guard = self.0.write();
-        let mut ring = Ring { current: Some(Seal { key: current, cipher }), ..guard.clone() };
+        let mut ring = Keyring { current: Some(Seal { key: current, cipher }), ..guard.clone() };
         ring.known.extend(keys.iter().map(|key| (id_of(key), Arc::clone(key))));
         // Skip what the old keyring could unwrap: the stored keys include `pending`, which must stay local.
-        ring.hear(&guard.closed_among(wrapped));
+        ring.hear(&guard.undecryptable_wraps(wrapped));
         ring.wrap();
         if ring.pending.is_some() && ring.wraps.len() >= WRAPS_MAX {
             return Err(KeyError::TooMany);
@@ -141,8 +141,8 @@ impl Keys {
     pub fn exposed_to(&self) -> Option<KeyId> {
         let ring = self.0.read();
         let in_use = ring.in_use?.key;
-        let mut older = ring.opened_by(in_use).into_iter().filter(|key| *key != in_use);
-        older.find(|key| ring.opened_by(*key).contains(&in_use))
+        let mut older = ring.unwrapped_by(in_use).into_iter().filter(|key| *key != in_use);
+        older.find(|key| ring.unwrapped_by(*key).contains(&in_use))
     }
 
     /// All keys with which this member can decrypt.
@@ -168,7 +168,7 @@ impl Keys {
     pub fn to_store(&self, stored: &[u8]) -> Vec<u8> {
         let ring = self.0.read();
         let own = ring.wraps.values().chain(ring.pending.iter().map(|(_, wrap)| wrap));
-        own.flatten().copied().chain(ring.closed_among(stored)).collect()
+        own.flatten().copied().chain(ring.undecryptable_wraps(stored)).collect()
     }
 
     /// Imports the keys from a peer's [`Keys::wrapped`] that a known key can unwrap.
@@ -225,7 +225,7 @@ impl Keys {
         part: &mut [u8],
     ) -> Result<(), KeyError> {
         let master = self.0.read().key(envelope.seal.key)?;
-        let key = text_key(&master, envelope);
+        let key = data_key(&master, envelope);
         envelope.seal.cipher.decrypt_part(&key, &envelope.nonce(), offset, part);
         Ok(())
     }
@@ -240,13 +240,13 @@ impl Keys {
     }
 }
 
-impl Ring {
+impl Keyring {
     fn key(&self, id: KeyId) -> Result<Master, KeyError> {
         self.known.get(&id).cloned().ok_or(KeyError::Unknown(id))
     }
 
     /// Returns the wrapped keys that no known key can unwrap.
-    fn closed_among(&self, wrapped: &[u8]) -> Vec<u8> {
+    fn undecryptable_wraps(&self, wrapped: &[u8]) -> Vec<u8> {
         let is_closed = |wrap: &&[u8]| {
             Envelope::of(wrap).is_ok_and(|it| !self.known.contains_key(&it.seal.key))
         };
@@ -297,11 +297,11 @@ impl Ring {
     /// Wraps `key` with `by`. Returns `None` if `by` can already unwrap it, or either key is unknown.
     fn missing_wrap(&self, by: Seal, key: KeyId) -> Option<((KeyId, KeyId), Vec<u8>)> {
         let (master, wrapped) = (self.known.get(&by.key)?, self.known.get(&key)?);
-        let is_missing = !self.opened_by(by.key).contains(&key);
+        let is_missing = !self.unwrapped_by(by.key).contains(&key);
         is_missing.then(|| ((by.key, key), encrypted(master, by, NO_ENTRY, &wrapped[..])))
     }
 
-    fn opened_by(&self, key: KeyId) -> BTreeSet<KeyId> {
+    fn unwrapped_by(&self, key: KeyId) -> BTreeSet<KeyId> {
         let (mut opened, mut next) = (BTreeSet::from([key]), vec![key]);
         while let Some(key) = next.pop() {
             let wraps = self.wraps.range((key, KeyId(0))..=(key, KeyId(u64::MAX)));
@@ -337,13 +337,13 @@ fn id_of(master: &Key) -> KeyId {
     KeyId(u64::from_be_bytes(first(derive(master, b'i', &[]))))
 }
 
-fn text_key(master: &Key, envelope: &Envelope) -> Zeroizing<Key> {
+fn data_key(master: &Key, envelope: &Envelope) -> Zeroizing<Key> {
     derive(master, b'k', &[&[envelope.seal.cipher as u8], &envelope.salt]).into()
 }
 
 fn encrypt(master: &Key, mut envelope: Envelope, index: u64, buffer: &mut [u8]) {
     let (head, text) = buffer.split_at_mut(ENVELOPE_BYTES);
-    let (key, cipher) = (text_key(master, &envelope), envelope.seal.cipher);
+    let (key, cipher) = (data_key(master, &envelope), envelope.seal.cipher);
     envelope.tag = cipher.encrypt(&key, &envelope.nonce(), &envelope.bound(index), text);
     head.copy_from_slice(&envelope.encode());
 }
@@ -361,7 +361,7 @@ fn decrypted(
     index: u64,
     bytes: &[u8],
 ) -> Result<Vec<u8>, KeyError> {
-    let (key, mut text) = (text_key(master, envelope), bytes[ENVELOPE_BYTES..].to_vec());
+    let (key, mut text) = (data_key(master, envelope), bytes[ENVELOPE_BYTES..].to_vec());
     let (nonce, bound) = (envelope.nonce(), envelope.bound(index));
     let is_intact = envelope.seal.cipher.decrypt(&key, &nonce, &bound, &mut text, &envelope.tag);
     is_intact.then_some(text).ok_or(KeyError::Changed)

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use super::records::{self, marker_path};
-use super::spread::{Places, Spread, SpreadDisk};
+use super::spread::{Placements, Spread, SpreadDisk};
 use super::{Directories, DiskGauge};
 use crate::disk::Disk;
 use crate::error::{IoContext as _, LogError};
@@ -54,7 +54,7 @@ impl<D: Disk> SpreadDisk<D> {
         if writable.is_empty() {
             writable.push(first.clone());
         }
-        let places = Mutex::new(settle(&disk, first, &further, &writable, found)?);
+        let places = Mutex::new(reconcile_segments(&disk, first, &further, &writable, found)?);
         Ok(Self::new(disk, Some(Spread { first: first.clone(), writable, gauge, places })))
     }
 
@@ -67,7 +67,7 @@ impl<D: Disk> SpreadDisk<D> {
         if further.is_empty() {
             return Ok(Self::new(disk, None));
         }
-        let mut places = Places::default();
+        let mut places = Placements::default();
         for (start, dirs) in find_segments(&disk, first, &further, &[])? {
             if let Some(dir) = dirs.first().filter(|dir| *dir != first) {
                 places.files.insert(format!("{start:020}"), dir.clone());
@@ -104,7 +104,7 @@ fn is_usable<D: Disk>(
         None if is_listed => Err(refusal(dir, format!("it is missing or empty: {IF_REPLACED}"))),
         None if !segments.is_empty() => Err(refusal(dir, "it holds segments of no known owner")),
         // Earlier releases ignored additional directories, and a configuration that worked then must still start.
-        None => Ok(records::take_over(disk, dir, options)
+        None => Ok(records::claim_directory(disk, dir, options)
             .inspect_err(|error| tracing::error!(%error, "skipping an unusable log directory"))
             .is_ok()),
     }
@@ -139,13 +139,13 @@ fn find_segments<D: Disk>(
 
 /// Finishes interrupted work, so that each segment is in exactly one directory, and has a marker file if that is not
 /// the primary directory.
-fn settle<D: Disk>(
+fn reconcile_segments<D: Disk>(
     disk: &D,
     first: &Path,
     further: &[PathBuf],
     writable: &[PathBuf],
     found: BTreeMap<u64, Vec<PathBuf>>,
-) -> Result<Places, LogError> {
+) -> Result<Placements, LogError> {
     for dir in further {
         for name in records::names(disk, dir)?.iter().filter(|name| name.ends_with(".tmp")) {
             files::remove_if_exists(disk, &dir.join(name))?;
@@ -155,7 +155,7 @@ fn settle<D: Disk>(
     }
     files::sync_dir(disk, first)?;
     let (marked, mut places): (BTreeSet<u64>, _) =
-        (records::marked(disk, first)?, Places::default());
+        (records::marked(disk, first)?, Placements::default());
     for (start, mut dirs) in found {
         dirs.sort_by_key(|dir| writable.contains(dir));
         let Some(dir) = dirs.pop() else { continue };

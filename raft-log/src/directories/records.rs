@@ -53,7 +53,7 @@ pub(super) fn is_owned<D: Disk>(
     Ok(read(disk, &dir.join(OWNER))?.map(|text| text == owner_text(options)))
 }
 
-pub(super) fn take_over<D: Disk>(
+pub(super) fn claim_directory<D: Disk>(
     disk: &D,
     dir: &Path,
     options: &LogOptions,

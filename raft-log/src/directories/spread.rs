@@ -25,11 +25,11 @@ pub(super) struct Spread {
     /// Never empty.
     pub writable: Vec<PathBuf>,
     pub gauge: DiskGauge,
-    pub places: Mutex<Places>,
+    pub places: Mutex<Placements>,
 }
 
 #[derive(Default)]
-pub(super) struct Places {
+pub(super) struct Placements {
     /// Directory of each file stored outside the primary directory, by file name.
     pub files: BTreeMap<String, PathBuf>,
     /// Additional directories whose entries have changed since their last fsync.
@@ -37,7 +37,7 @@ pub(super) struct Places {
 }
 
 impl Spread {
-    fn places(&self) -> MutexGuard<'_, Places> {
+    fn places(&self) -> MutexGuard<'_, Placements> {
         self.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 
 /// Maximum eviction attempts per new resource. Bounds how long the caller waits.
-const ASKED_MAX: usize = 64;
+const EVICTION_ATTEMPTS_MAX: usize = 64;
 
 /// The holder of a resource that can be evicted.
 pub(super) trait Borrower {
     /// Releases the resource, unless it is in use or was used since the last call. `pressed` means that usage is far
     /// over budget.
-    fn give_back(&self, pressed: bool);
+    fn evict_if_idle(&self, pressed: bool);
 }
 
 /// The slots of all borrowers of one kind.
@@ -56,18 +56,18 @@ impl<T: Borrower> Budget<T> {
     }
 
     /// Evicts until fewer than `max` slots are in use. Returns false if not enough could be evicted.
-    pub(super) fn make_room(&self, max: usize) -> bool {
-        for _ in 0..ASKED_MAX {
+    pub(super) fn evict_below(&self, max: usize) -> bool {
+        for _ in 0..EVICTION_ATTEMPTS_MAX {
             let (borrower, pressed) = {
                 let mut slots = self.slots();
                 let taken = slots.taken.len();
                 if taken < max {
                     return true;
                 }
-                (slots.next_asked(), taken >= max.saturating_mul(2))
+                (slots.next_candidate(), taken >= max.saturating_mul(2))
             };
             if let Some(borrower) = borrower.and_then(|borrower| borrower.upgrade()) {
-                borrower.give_back(pressed);
+                borrower.evict_if_idle(pressed);
             }
         }
         self.taken() < max
@@ -81,7 +81,7 @@ impl<T> Budget<T> {
 }
 
 impl<T> Slots<T> {
-    fn next_asked(&mut self) -> Option<Weak<T>> {
+    fn next_candidate(&mut self) -> Option<Weak<T>> {
         let behind = self.taken.range(self.hand..).next();
         let (number, borrower) = behind.or_else(|| self.taken.first_key_value())?;
         self.hand = number + 1;
@@ -109,7 +109,7 @@ mod tests {
     }
 
     impl Borrower for Reader {
-        fn give_back(&self, _: bool) {
+        fn evict_if_idle(&self, _: bool) {
             if !self.is_used.swap(false, Ordering::Relaxed) {
                 self.lent.lock().unwrap().take();
             }
@@ -127,14 +127,14 @@ mod tests {
         let kept = || -> Vec<usize> {
             (0..10).filter(|&nth| readers[nth].lent.lock().unwrap().is_some()).collect()
         };
-        assert!(BUDGET.make_room(11));
+        assert!(BUDGET.evict_below(11));
         assert_eq!(kept().len(), 10);
         readers[0].is_used.store(true, Ordering::Relaxed);
         readers[2].is_used.store(true, Ordering::Relaxed);
-        assert!(BUDGET.make_room(8));
+        assert!(BUDGET.evict_below(8));
         assert_eq!(kept(), [0, 2, 5, 6, 7, 8, 9]);
         // The sweep resumes where it stopped, and wraps around.
-        assert!(BUDGET.make_room(2));
+        assert!(BUDGET.evict_below(2));
         assert_eq!(kept(), [2]);
         drop(readers);
         assert_eq!(BUDGET.taken(), 0);
@@ -145,11 +145,11 @@ mod tests {
         static BUSY: Budget<Busy> = Budget::new();
         struct Busy;
         impl Borrower for Busy {
-            fn give_back(&self, _: bool) {}
+            fn evict_if_idle(&self, _: bool) {}
         }
         let busy = Arc::new(Busy);
         let _seats = [BUSY.take_slot(Arc::downgrade(&busy)), BUSY.take_slot(Weak::new())];
-        assert!(!BUSY.make_room(1));
-        assert!(BUSY.make_room(3));
+        assert!(!BUSY.evict_below(1));
+        assert!(BUSY.evict_below(3));
     }
 }

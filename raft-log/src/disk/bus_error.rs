@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use libc::{c_int, c_void, siginfo_t};
 
-use super::watched::{self, Found, PATH_BYTES_MAX};
+use super::watched::{self, FaultLocation, PATH_BYTES_MAX};
 use crate::fatal::Fatal;
 
 /// Name of the note file that records unreadable pages.
@@ -101,7 +101,7 @@ extern "C" fn on_bus_error(signal: c_int, info: *mut siginfo_t, _context: *mut c
 }
 
 /// Records the unreadable page in the note file, reports it on stderr, and exits.
-fn end(found: &Found) -> ! {
+fn end(found: &FaultLocation) -> ! {
     static ENDING: AtomicBool = AtomicBool::new(false);
     while ENDING.swap(true, Ordering::Relaxed) {
         // Another thread is already exiting the process.
@@ -110,7 +110,7 @@ fn end(found: &Found) -> ! {
     }
     let page_bytes = PAGE_BYTES.load(Ordering::Relaxed);
     let offset = found.offset - found.offset % page_bytes;
-    let noted = leave_note(found, offset, page_bytes);
+    let noted = record_unreadable_page(found, offset, page_bytes);
     // If the disk cannot even write the note, a restart will not help.
     let fatal = if noted { Fatal::PageUnreadable } else { Fatal::DiskFailed };
     let mut line = Line::new();
@@ -125,7 +125,7 @@ fn end(found: &Found) -> ! {
 }
 
 /// Appends the unreadable page to the note file. Returns whether the note is durable.
-fn leave_note(found: &Found, offset: usize, bytes: usize) -> bool {
+fn record_unreadable_page(found: &FaultLocation, offset: usize, bytes: usize) -> bool {
     let mut line = Line::new();
     // Start with a newline, because the previous line may be torn.
     line.push(b"\n").push(LINE_TITLE.as_bytes()).push(b" ").number(offset).push(b" ");

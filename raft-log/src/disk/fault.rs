@@ -36,17 +36,17 @@ use std::sync::MutexGuard;
 pub use self::file::{SimFile, SimMap};
 use self::inode::Inode;
 pub use self::loss::Loss;
-use self::loss::{BLOCK_BYTES, Dice};
+use self::loss::{BLOCK_BYTES, SplitMix64};
 pub use self::world::{BusError, is_injected};
-use self::world::{Renaming, SharedWorld, World, name_of, power_lost};
-use super::scarce::patiently;
+use self::world::{DirChange, DiskState, SharedDiskState, name_of, power_lost};
+use super::scarce::retry_on_exhaustion;
 use super::{Disk, Lane};
 
 /// A fault-injecting disk. Clones share its state. Work for [`Lane::Prepare`] runs immediately, work for [`Lane::Sync`]
 /// when its future is first polled.
 #[derive(Clone, Default)]
 pub struct SimDisk {
-    world: SharedWorld,
+    world: SharedDiskState,
 }
 
 impl SimDisk {
@@ -55,17 +55,17 @@ impl SimDisk {
         Self::default()
     }
 
-    fn world(&self) -> MutexGuard<'_, World> {
+    fn world(&self) -> MutexGuard<'_, DiskState> {
         self.world.lock()
     }
 
-    fn now<T>(&self, deed: impl FnOnce(&mut World) -> io::Result<T>) -> io::Result<T> {
+    fn now<T>(&self, deed: impl FnOnce(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
         let life = self.world().life;
         self.world.call(life, deed)
     }
 
     /// Runs `open`, retrying on resource exhaustion as the real disk does.
-    fn open_patiently<T>(&self, open: impl Fn(&mut World) -> io::Result<T>) -> io::Result<T> {
+    fn open_with_retry<T>(&self, open: impl Fn(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
         let attempt = || {
             self.now(|world| {
                 world.lend()?;
@@ -73,7 +73,7 @@ impl SimDisk {
             })
         };
         // Retry immediately: the simulated disk never sleeps.
-        patiently(attempt, || true)
+        retry_on_exhaustion(attempt, || true)
     }
 
     /// Makes every later open fail `attempts` times, for lack of descriptors or memory, before it succeeds.
@@ -111,7 +111,7 @@ impl SimDisk {
     /// scheduled faults, but keeps the capacity.
     pub fn restart(&self, loss: Loss) {
         let mut world = self.world();
-        let mut dice = Dice(if let Loss::Torn(seed) = loss { seed } else { 0 });
+        let mut dice = SplitMix64(if let Loss::Torn(seed) = loss { seed } else { 0 });
         if loss != Loss::Nothing {
             for renaming in std::mem::take(&mut world.renamings).into_values().flatten() {
                 if matches!(loss, Loss::Torn(_)) && dice.coin() {
@@ -121,7 +121,7 @@ impl SimDisk {
             world.names = world.durable_names.clone();
         }
         let named = world.names.values().chain(world.durable_names.values());
-        let pending = world.renamings.values().flatten().filter_map(Renaming::inode);
+        let pending = world.renamings.values().flatten().filter_map(DirChange::inode);
         let named: BTreeSet<u64> = named.copied().chain(pending).collect();
         world.inodes.retain(|inode, _| named.contains(inode));
         for inode in world.inodes.values_mut() {
@@ -174,7 +174,7 @@ impl SimDisk {
         let mut world = self.world();
         let (life, calls, syncs) = (world.life + 1, world.calls, world.syncs);
         let (capacity, maps_end) = (world.capacity, world.maps_end);
-        *world = World { life, calls, syncs, capacity, maps_end, ..World::default() };
+        *world = DiskState { life, calls, syncs, capacity, maps_end, ..DiskState::default() };
     }
 
     /// Makes the `nth` file sync from now on fail: its bytes count as clean and are not durable.
@@ -343,21 +343,21 @@ impl Disk for SimDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<SimFile> {
-        let (life, inode) = self.open_patiently(|world| {
+        let (life, inode) = self.open_with_retry(|world| {
             if world.names.contains_key(path.as_os_str()) {
                 return Err(io::ErrorKind::AlreadyExists.into());
             }
             world.next_inode += 1;
             let inode = world.next_inode;
             world.inodes.insert(inode, Inode::default());
-            world.rename(Renaming::Create { path: path.to_path_buf(), inode });
+            world.rename(DirChange::Create { path: path.to_path_buf(), inode });
             Ok((world.life, inode))
         })?;
         Ok(SimFile { world: self.world.clone(), inode, life })
     }
 
     fn open(&self, path: &Path) -> io::Result<SimFile> {
-        let (life, inode) = self.open_patiently(|world| Ok((world.life, world.inode(path)?)))?;
+        let (life, inode) = self.open_with_retry(|world| Ok((world.life, world.inode(path)?)))?;
         Ok(SimFile { world: self.world.clone(), inode, life })
     }
 
@@ -366,7 +366,7 @@ impl Disk for SimDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.open_patiently(|world| {
+        self.open_with_retry(|world| {
             let mut prefix = name_of(dir);
             if !prefix.as_encoded_bytes().ends_with(b"/") {
                 prefix.push("/");
@@ -382,7 +382,7 @@ impl Disk for SimDisk {
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.now(|world| {
             world.inode(path)?;
-            world.rename(Renaming::Remove { path: path.to_path_buf() });
+            world.rename(DirChange::Remove { path: path.to_path_buf() });
             Ok(())
         })
     }
@@ -395,20 +395,20 @@ impl Disk for SimDisk {
         self.now(|world| {
             let inode = world.inode(from)?;
             let (from, to) = (from.to_path_buf(), to.to_path_buf());
-            world.rename(Renaming::Rename { from, to, inode });
+            world.rename(DirChange::Rename { from, to, inode });
             Ok(())
         })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.open_patiently(|world| {
+        self.open_with_retry(|world| {
             world.sync_names(dir);
             Ok(())
         })
     }
 
     fn lock(&self, path: &Path) -> io::Result<SimLock> {
-        let life = self.open_patiently(|world| match world.locks.insert(path.to_path_buf()) {
+        let life = self.open_with_retry(|world| match world.locks.insert(path.to_path_buf()) {
             true => Ok(world.life),
             false => Err(io::ErrorKind::WouldBlock.into()),
         })?;

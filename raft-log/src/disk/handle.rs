@@ -25,7 +25,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::budget::{Borrower, Budget, Slot};
 use super::freeing::close_gradually;
-use super::scarce::patiently;
+use super::scarce::retry_on_exhaustion;
 
 static OPEN: Budget<Handle> = Budget::new();
 
@@ -37,14 +37,14 @@ fn open_files_max() -> usize {
 }
 
 /// Retries `attempt` while the process is out of OS resources, closing idle files to free descriptors.
-pub(super) fn open_patiently<T>(attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    patiently(attempt, || OPEN.make_room(OPEN.taken()))
+pub(super) fn open_with_retry<T>(attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    retry_on_exhaustion(attempt, || OPEN.evict_below(OPEN.taken()))
 }
 
 /// A reference to an OS file, which is reopened on demand.
 pub(super) struct Handle {
     number: u64,
-    place: Mutex<Place>,
+    place: Mutex<HandleState>,
     was_used: AtomicBool,
     /// Incremented before and after each write that needs a later fsync.
     writes: AtomicU64,
@@ -52,11 +52,11 @@ pub(super) struct Handle {
     synced: AtomicU64,
 }
 
-struct Place {
+struct HandleState {
     path: PathBuf,
     /// Device and inode number, unique while the file exists.
     identity: (u64, u64),
-    open: Option<Arc<Opened>>,
+    open: Option<Arc<OpenFile>>,
     /// Whether the path has been unlinked or now refers to another file.
     is_nameless: bool,
     /// Whether the file is freed incrementally when its last handle is dropped.
@@ -66,14 +66,14 @@ struct Place {
 }
 
 /// An open file.
-pub(super) struct Opened {
+pub(super) struct OpenFile {
     pub(super) file: File,
     /// The same file, lazily opened for direct I/O. `None` if the file system does not support that.
     direct: OnceLock<Option<File>>,
     _slot: Slot<Handle>,
 }
 
-impl Opened {
+impl OpenFile {
     /// Returns the direct I/O descriptor. Buffered zero-filling would cost a copy, evict pages that consumers read, and
     /// delay every fsync of the tail.
     pub(super) fn direct(&self, handle: &Handle) -> Option<&File> {
@@ -88,7 +88,7 @@ fn open_direct(file: &File, path: &Path) -> Option<File> {
     let by_descriptor = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
     let mut options = OpenOptions::new();
     options.read(true).write(true).custom_flags(direct);
-    let open = |path: &Path| open_patiently(|| options.open(path));
+    let open = |path: &Path| open_with_retry(|| options.open(path));
     let opened = open(&by_descriptor).or_else(|_| open(path)).ok()?;
     (identity(file).ok()? == identity(&opened).ok()?).then_some(opened)
 }
@@ -103,15 +103,15 @@ impl Handle {
     pub(super) fn open(path: &Path, options: &OpenOptions) -> io::Result<Arc<Handle>> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         // Eviction is best effort: the file is opened even when over budget.
-        OPEN.make_room(open_files_max());
-        let file = open_patiently(|| options.open(path))?;
+        OPEN.evict_below(open_files_max());
+        let file = open_with_retry(|| options.open(path))?;
         let identity = identity(&file)?;
         let handle = Arc::new_cyclic(|handle: &Weak<Handle>| Handle {
             number: NEXT.fetch_add(1, Ordering::Relaxed),
-            place: Mutex::new(Place {
+            place: Mutex::new(HandleState {
                 path: path.to_owned(),
                 identity,
-                open: Some(Arc::new(Opened::around(file, handle.clone()))),
+                open: Some(Arc::new(OpenFile::around(file, handle.clone()))),
                 is_nameless: false,
                 is_freed_gradually: false,
                 unheard: None,
@@ -128,7 +128,7 @@ impl Handle {
         Ok(handle)
     }
 
-    fn place(&self) -> MutexGuard<'_, Place> {
+    fn place(&self) -> MutexGuard<'_, HandleState> {
         self.place.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -138,25 +138,25 @@ impl Handle {
     }
 
     /// The open file.
-    pub(super) fn get(self: &Arc<Handle>) -> io::Result<Arc<Opened>> {
+    pub(super) fn get(self: &Arc<Handle>) -> io::Result<Arc<OpenFile>> {
         self.opened(&mut self.place())
     }
 
-    fn opened(self: &Arc<Handle>, place: &mut Place) -> io::Result<Arc<Opened>> {
+    fn opened(self: &Arc<Handle>, place: &mut HandleState) -> io::Result<Arc<OpenFile>> {
         if !self.was_used.load(Ordering::Relaxed) {
             self.was_used.store(true, Ordering::Relaxed);
         }
         if let Some(opened) = &place.open {
             return Ok(opened.clone());
         }
-        OPEN.make_room(open_files_max());
+        OPEN.evict_below(open_files_max());
         let mut options = OpenOptions::new();
-        let file = open_patiently(|| options.read(true).write(true).open(&place.path))?;
+        let file = open_with_retry(|| options.read(true).write(true).open(&place.path))?;
         if identity(&file)? != place.identity {
             let reason = format!("{} was replaced by a different file", place.path.display());
             return Err(io::Error::new(io::ErrorKind::NotFound, reason));
         }
-        let opened = Arc::new(Opened::around(file, Arc::downgrade(self)));
+        let opened = Arc::new(OpenFile::around(file, Arc::downgrade(self)));
         place.open = Some(opened.clone());
         Ok(opened)
     }
@@ -164,7 +164,7 @@ impl Handle {
     /// Runs a write operation and marks the file as needing an fsync.
     pub(super) fn write<T>(
         self: &Arc<Handle>,
-        write: impl FnOnce(&Opened) -> io::Result<T>,
+        write: impl FnOnce(&OpenFile) -> io::Result<T>,
     ) -> io::Result<T> {
         let opened = self.get()?;
         self.writes.fetch_add(1, Ordering::AcqRel);
@@ -185,7 +185,7 @@ impl Handle {
         self.sync_opened(&opened)
     }
 
-    fn sync_opened(&self, opened: &Opened) -> io::Result<()> {
+    fn sync_opened(&self, opened: &OpenFile) -> io::Result<()> {
         let writes = self.writes.load(Ordering::Acquire);
         opened.file.sync_data()?;
         self.synced.fetch_max(writes, Ordering::AcqRel);
@@ -197,7 +197,7 @@ impl Handle {
     }
 
     /// Pins the file open. Call before its path is unlinked or replaced.
-    fn lose_name(self: &Arc<Handle>) {
+    fn pin_before_unlink(self: &Arc<Handle>) {
         let mut place = self.place();
         // A discarded log may have more files than the descriptor budget allows. Files being read are already open.
         if place.open.is_some() || OPEN.taken() < open_files_max() {
@@ -208,14 +208,14 @@ impl Handle {
     }
 }
 
-impl Opened {
-    fn around(file: File, handle: Weak<Handle>) -> Opened {
-        Opened { file, direct: OnceLock::new(), _slot: OPEN.take_slot(handle) }
+impl OpenFile {
+    fn around(file: File, handle: Weak<Handle>) -> OpenFile {
+        OpenFile { file, direct: OnceLock::new(), _slot: OPEN.take_slot(handle) }
     }
 }
 
 impl Borrower for Handle {
-    fn give_back(&self, pressed: bool) {
+    fn evict_if_idle(&self, pressed: bool) {
         // If the lock is held, the file is in use.
         let Ok(mut place) = self.place.try_lock() else { return };
         let is_idle = place.open.as_ref().is_some_and(|opened| Arc::strong_count(opened) == 1);
@@ -282,7 +282,7 @@ fn handles_of(path: &Path) -> Vec<Arc<Handle>> {
 
 /// Unlinks a file. Its handles remain usable.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
-    handles_of(path).iter().for_each(Handle::lose_name);
+    handles_of(path).iter().for_each(Handle::pin_before_unlink);
     std::fs::remove_file(path)
 }
 
@@ -298,7 +298,7 @@ pub(super) fn remove_gradually(path: &Path) -> io::Result<()> {
 
 /// Renames a file, replacing any file at `to`.
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    handles_of(to).iter().for_each(Handle::lose_name);
+    handles_of(to).iter().for_each(Handle::pin_before_unlink);
     let moved = handles_of(from);
     // Lock the handles so that none reopens the file by its old path.
     let mut places: Vec<_> = moved.iter().map(|handle| (handle.number, handle.place())).collect();
@@ -328,8 +328,8 @@ mod tests {
 
     /// Runs two eviction sweeps on the handle, and returns whether its file was closed.
     fn gives_way(handle: &Handle) -> bool {
-        handle.give_back(false);
-        handle.give_back(false);
+        handle.evict_if_idle(false);
+        handle.evict_if_idle(false);
         handle.place().open.is_none()
     }
 
@@ -352,8 +352,8 @@ mod tests {
         assert_eq!(content(&handle).unwrap(), *b"one");
         // Far over budget, the file is synced so that it can be closed.
         handle.write(|opened| opened.file.write_all_at(b"two", 0)).unwrap();
-        handle.give_back(true);
-        handle.give_back(true);
+        handle.evict_if_idle(true);
+        handle.evict_if_idle(true);
         assert!(handle.place().open.is_none() && handle.is_synced());
         assert_eq!(content(&handle).unwrap(), *b"two");
     }

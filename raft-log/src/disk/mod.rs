@@ -30,7 +30,7 @@ pub(crate) use bus_error::{LINE_TITLE, NOTE};
 pub use freeing::{SpareRoom, bytes_being_freed};
 pub(crate) use pages::{Pages, page_begin};
 pub use real::{RealDisk, RealFile};
-pub(crate) use scarce::is_scarce;
+pub(crate) use scarce::is_resource_exhausted;
 pub use scarce::start_thread;
 pub use watched::WATCHED_MAPS_MAX;
 
@@ -49,11 +49,11 @@ pub(crate) fn read_or_lost<F: DiskFile>(
     bytes: &mut [u8],
     offset: u64,
 ) -> io::Result<bool> {
-    there_or_lost(file.read_at(bytes, offset))
+    was_readable(file.read_at(bytes, offset))
 }
 
 /// Maps a successful read to true and an unreadable-data error to false.
-pub(crate) fn there_or_lost(read: io::Result<()>) -> io::Result<bool> {
+pub(crate) fn was_readable(read: io::Result<()>) -> io::Result<bool> {
     match read {
         Err(error) if is_unreadable(&error) => Ok(false),
         read => read.map(|()| true),

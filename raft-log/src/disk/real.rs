@@ -24,7 +24,7 @@ use futures_channel::oneshot;
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate};
 use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
 
-use super::handle::{self, Handle, Opened, open_patiently};
+use super::handle::{self, Handle, OpenFile, open_with_retry};
 use super::scarce::start_thread;
 use super::view::RealMap;
 use super::{Disk, DiskFile, Lane, PAGE_BYTES, SpareRoom, is_unreadable};
@@ -126,7 +126,7 @@ impl Disk for RealDisk {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in open_patiently(|| std::fs::read_dir(dir))? {
+        for entry in open_with_retry(|| std::fs::read_dir(dir))? {
             let entry = entry?;
             if entry.file_type()?.is_file() {
                 names.push(entry.file_name().to_string_lossy().into_owned());
@@ -153,13 +153,13 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        open_patiently(|| OpenOptions::new().read(true).open(dir))?.sync_all()
+        open_with_retry(|| OpenOptions::new().read(true).open(dir))?.sync_all()
     }
 
     fn lock(&self, path: &Path) -> io::Result<RealLock> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = open_patiently(|| options.open(path))?;
+        let file = open_with_retry(|| options.open(path))?;
         match file.try_lock() {
             Ok(()) => Ok(RealLock { _file: file }),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
@@ -223,7 +223,7 @@ impl DiskFile for RealFile {
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         let opened = self.handle.get()?;
-        open_patiently(|| opened.file.read_exact_at(buffer, offset))
+        open_with_retry(|| opened.file.read_exact_at(buffer, offset))
     }
 
     fn read_pages(&self, pages: &mut [u8], offset: u64) -> io::Result<()> {
@@ -238,15 +238,15 @@ impl DiskFile for RealFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.handle.write(|opened| open_patiently(|| opened.file.write_all_at(bytes, offset)))
+        self.handle.write(|opened| open_with_retry(|| opened.file.write_all_at(bytes, offset)))
     }
 
     fn write_pages(&self, pages: &[u8], offset: u64, durable: bool) -> io::Result<()> {
-        let write = |opened: &Opened| {
+        let write = |opened: &OpenFile| {
             if let Some(direct) = opened.direct(&self.handle) {
-                match open_patiently(|| Ok(write_directly(direct, pages, offset, durable)?)) {
+                match open_with_retry(|| Ok(write_directly(direct, pages, offset, durable)?)) {
                     // A file system may accept `O_DIRECT` on open but reject direct writes.
-                    Err(error) if is_refusal(&error) => {}
+                    Err(error) if is_unsupported(&error) => {}
                     written => return written,
                 }
             }
@@ -261,7 +261,7 @@ impl DiskFile for RealFile {
     }
 
     fn allocate(&self, range: Range<u64>) -> io::Result<()> {
-        let allocate = |opened: &Opened| {
+        let allocate = |opened: &OpenFile| {
             let bytes = range.end - range.start;
             let allocated = retry_on_intr(|| {
                 fallocate(&opened.file, FallocateFlags::empty(), range.start, bytes)
@@ -270,7 +270,7 @@ impl DiskFile for RealFile {
         };
         match self.handle.write(allocate) {
             // The file system does not support `fallocate`.
-            Err(error) if is_refusal(&error) => self.write_zeros(range),
+            Err(error) if is_unsupported(&error) => self.write_zeros(range),
             allocated => allocated,
         }
     }
@@ -295,12 +295,12 @@ impl DiskFile for RealFile {
 }
 
 /// Returns whether the error means that the file system does not support the operation.
-fn is_refusal(error: &io::Error) -> bool {
+fn is_unsupported(error: &io::Error) -> bool {
     let code = error.raw_os_error();
     [Errno::INVAL, Errno::OPNOTSUPP].iter().any(|refusal| Some(refusal.raw_os_error()) == code)
 }
 
-fn write_zeros(handle: &Handle, opened: &Opened, range: Range<u64>) -> io::Result<()> {
+fn write_zeros(handle: &Handle, opened: &OpenFile, range: Range<u64>) -> io::Result<()> {
     let aligned = range.start.next_multiple_of(PAGE_BYTES).min(range.end);
     let mut at = range.start;
     while at < range.end {

@@ -14,21 +14,21 @@ const PAUSE: Duration = Duration::from_millis(20);
 const ATTEMPTS_PER_LINE: u32 = 500;
 
 /// Returns whether the error is a temporary lack of descriptors, memory or threads.
-pub(crate) fn is_scarce(error: &io::Error) -> bool {
+pub(crate) fn is_resource_exhausted(error: &io::Error) -> bool {
     let scarce = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS, Errno::AGAIN];
     error.raw_os_error().is_some_and(|code| scarce.iter().any(|known| known.raw_os_error() == code))
 }
 
 /// Retries `attempt` while it fails on an OS limit. If `make_room` returns true, it has released a resource and the
 /// retry is immediate.
-pub(super) fn patiently<T>(
+pub(super) fn retry_on_exhaustion<T>(
     mut attempt: impl FnMut() -> io::Result<T>,
     make_room: impl Fn() -> bool,
 ) -> io::Result<T> {
     let mut failed = 0;
     loop {
         match attempt() {
-            Err(error) if is_scarce(&error) => {
+            Err(error) if is_resource_exhausted(&error) => {
                 if make_room() {
                     continue;
                 }
@@ -66,7 +66,7 @@ pub fn start_thread(
             }
         })
     };
-    patiently(attempt, || false)
+    retry_on_exhaustion(attempt, || false)
 }
 
 #[cfg(test)]
@@ -76,9 +76,12 @@ mod tests {
     #[test]
     fn a_limit_is_tried_again_and_a_fault_is_not() {
         let mut answers = [Errno::MFILE, Errno::NOMEM, Errno::AGAIN].into_iter();
-        let tried = patiently(|| answers.next().map_or(Ok(7), |error| Err(error.into())), || true);
+        let tried = retry_on_exhaustion(
+            || answers.next().map_or(Ok(7), |error| Err(error.into())),
+            || true,
+        );
         assert_eq!(tried.unwrap(), 7);
-        let refused: io::Result<()> = patiently(|| Err(Errno::IO.into()), || true);
+        let refused: io::Result<()> = retry_on_exhaustion(|| Err(Errno::IO.into()), || true);
         assert_eq!(refused.unwrap_err().raw_os_error(), Some(Errno::IO.raw_os_error()));
     }
 

@@ -17,8 +17,8 @@ use memmap2::{Advice, MmapOptions, MmapRaw};
 
 use super::budget::{Borrower, Budget, Slot};
 use super::handle::Handle;
-use super::scarce::is_scarce;
-use super::watched::{WATCHED_MAPS_MAX, Watched};
+use super::scarce::is_resource_exhausted;
+use super::watched::{MapRegistration, WATCHED_MAPS_MAX};
 use super::{DiskMap, bus_error};
 
 static MAPPED: Budget<View> = Budget::new();
@@ -49,7 +49,7 @@ struct View {
 /// A mapping that is registered with the SIGBUS handler.
 struct Mapping {
     /// Dropped first.
-    _watched: Option<Watched>,
+    _watched: Option<MapRegistration>,
     map: MmapRaw,
     _slot: Slot<View>,
     /// Keeps a removed file from being truncated, which happens once its last handle is dropped.
@@ -96,7 +96,7 @@ impl View {
             self.was_used.store(true, Ordering::Relaxed);
         }
         let mut held = self.held();
-        if held.is_none() && MAPPED.make_room(maps_max()) {
+        if held.is_none() && MAPPED.evict_below(maps_max()) {
             *held = self.map()?.map(Arc::new);
         }
         Ok(held.clone())
@@ -107,8 +107,8 @@ impl View {
         let opened = self.handle.get()?;
         let map = loop {
             match MmapOptions::new().len(self.bytes).map_raw_read_only(&opened.file) {
-                Err(error) if is_scarce(&error) => {
-                    if !MAPPED.make_room(MAPPED.taken()) {
+                Err(error) if is_resource_exhausted(&error) => {
+                    if !MAPPED.evict_below(MAPPED.taken()) {
                         return Ok(None);
                     }
                 }
@@ -117,7 +117,7 @@ impl View {
         };
         // Only a hint, so errors are ignored; see `read_ahead`.
         let _ = map.advise(Advice::Random);
-        let watched = Watched::new(map.as_ptr() as usize, map.len(), &self.handle.path());
+        let watched = MapRegistration::new(map.as_ptr() as usize, map.len(), &self.handle.path());
         let slot = MAPPED.take_slot(Arc::downgrade(self));
         Ok(Some(Mapping { _watched: watched, map, _slot: slot, _handle: self.handle.clone() }))
     }
@@ -131,7 +131,7 @@ impl View {
 }
 
 impl Borrower for View {
-    fn give_back(&self, _: bool) {
+    fn evict_if_idle(&self, _: bool) {
         // If the lock is held, the mapping is in use.
         let Ok(mut held) = self.mapping.try_lock() else { return };
         let is_idle = held.as_ref().is_some_and(|mapping| Arc::strong_count(mapping) == 1);

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use super::handle::open_patiently;
+use super::handle::open_with_retry;
 
 /// Maximum number of maps that the SIGBUS handler tracks. An unreadable page in any other map kills the process with
 /// the default signal action, and is not recorded.
@@ -23,7 +23,7 @@ const PATH_WORDS: usize = 32;
 pub(super) const PATH_BYTES_MAX: usize = PATH_WORDS * 8;
 
 /// A table slot for one mapping.
-struct Place {
+struct MapSlot {
     taken: AtomicBool,
     /// Start address of the mapping, or 0 if the slot is empty.
     begin: AtomicUsize,
@@ -34,9 +34,9 @@ struct Place {
     path: [AtomicU64; PATH_WORDS],
 }
 
-impl Place {
-    const fn empty() -> Place {
-        Place {
+impl MapSlot {
+    const fn empty() -> MapSlot {
+        MapSlot {
             taken: AtomicBool::new(false),
             begin: AtomicUsize::new(0),
             bytes: AtomicUsize::new(0),
@@ -47,7 +47,7 @@ impl Place {
     }
 }
 
-static PLACES: [Place; WATCHED_MAPS_MAX] = [const { Place::empty() }; WATCHED_MAPS_MAX];
+static MAP_SLOTS: [MapSlot; WATCHED_MAPS_MAX] = [const { MapSlot::empty() }; WATCHED_MAPS_MAX];
 
 /// Directories that contain mapped files, with one shared descriptor each.
 static DIRECTORIES: Mutex<BTreeMap<PathBuf, Weak<File>>> = Mutex::new(BTreeMap::new());
@@ -58,21 +58,21 @@ fn directory(path: &Path) -> io::Result<Arc<File>> {
         return Ok(directory);
     }
     open.retain(|_, directory| directory.strong_count() > 0);
-    let directory = Arc::new(open_patiently(|| OpenOptions::new().read(true).open(path))?);
+    let directory = Arc::new(open_with_retry(|| OpenOptions::new().read(true).open(path))?);
     open.insert(path.to_path_buf(), Arc::downgrade(&directory));
     Ok(directory)
 }
 
 /// Keeps a mapping registered in the table. Must be dropped before unmapping.
-pub(super) struct Watched {
-    place: &'static Place,
+pub(super) struct MapRegistration {
+    place: &'static MapSlot,
     _directory: Arc<File>,
 }
 
-impl Watched {
+impl MapRegistration {
     /// Registers a mapping of the file's first `bytes` bytes at `address`. Returns `None` if it does not fit in the
     /// table.
-    pub(super) fn new(address: usize, bytes: usize, path: &Path) -> Option<Watched> {
+    pub(super) fn new(address: usize, bytes: usize, path: &Path) -> Option<MapRegistration> {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = directory(parent.unwrap_or(Path::new("."))).ok()?;
         let text = path.as_os_str().as_bytes();
@@ -80,7 +80,7 @@ impl Watched {
         if path.file_name()?.len() >= PATH_BYTES_MAX {
             return None;
         }
-        let place = PLACES.iter().find(|place| !place.taken.swap(true, Ordering::Acquire))?;
+        let place = MAP_SLOTS.iter().find(|place| !place.taken.swap(true, Ordering::Acquire))?;
         for (word, bytes) in place.path.iter().zip(text.chunks(8)) {
             let mut whole = [0; 8];
             whole[..bytes.len()].copy_from_slice(bytes);
@@ -90,11 +90,11 @@ impl Watched {
         place.dir.store(directory.as_raw_fd(), Ordering::Relaxed);
         place.bytes.store(bytes, Ordering::Relaxed);
         place.begin.store(address, Ordering::Release);
-        Some(Watched { place, _directory: directory })
+        Some(MapRegistration { place, _directory: directory })
     }
 }
 
-impl Drop for Watched {
+impl Drop for MapRegistration {
     fn drop(&mut self) {
         self.place.begin.store(0, Ordering::Release);
         self.place.taken.store(false, Ordering::Release);
@@ -102,7 +102,7 @@ impl Drop for Watched {
 }
 
 /// The file and offset that a mapped address refers to.
-pub(super) struct Found {
+pub(super) struct FaultLocation {
     /// The directory's descriptor.
     pub(super) dir: RawFd,
     /// Offset of the address in the file.
@@ -111,7 +111,7 @@ pub(super) struct Found {
     path_bytes: usize,
 }
 
-impl Found {
+impl FaultLocation {
     /// The end of the file's path.
     pub(super) fn path(&self) -> &[u8] {
         &self.path[..self.path_bytes]
@@ -126,15 +126,15 @@ impl Found {
 }
 
 /// Returns the file mapped at an address. Neither locks nor allocates.
-pub(super) fn find(address: usize) -> Option<Found> {
-    for place in &PLACES {
+pub(super) fn find(address: usize) -> Option<FaultLocation> {
+    for place in &MAP_SLOTS {
         let begin = place.begin.load(Ordering::Acquire);
         let bytes = place.bytes.load(Ordering::Relaxed);
         let within = begin != 0 && (begin..begin.saturating_add(bytes)).contains(&address);
         if !within {
             continue;
         }
-        let mut found = Found {
+        let mut found = FaultLocation {
             dir: place.dir.load(Ordering::Relaxed),
             offset: address - begin,
             path: [0; PATH_BYTES_MAX],
@@ -163,7 +163,7 @@ mod tests {
         let path = dir.path().join("00000000000000065536");
         // No page is mapped there.
         let begin = 0x1000;
-        let watched = Watched::new(begin, 100, &path).unwrap();
+        let watched = MapRegistration::new(begin, 100, &path).unwrap();
         let found = find(begin + 99).unwrap();
         assert_eq!(found.offset, 99);
         assert_eq!(found.name(), b"00000000000000065536");
@@ -180,11 +180,11 @@ mod tests {
         let deep = dir.path().join("d".repeat(200)).join("e".repeat(200));
         std::fs::create_dir_all(&deep).unwrap();
         let begin = 0x2000;
-        let watched = Watched::new(begin, 1, &deep.join("name")).unwrap();
+        let watched = MapRegistration::new(begin, 1, &deep.join("name")).unwrap();
         let found = find(begin).unwrap();
         assert_eq!((found.name(), found.path().len()), (&b"name"[..], PATH_BYTES_MAX));
         drop(watched);
         let too_long = deep.join("n".repeat(PATH_BYTES_MAX));
-        assert!(Watched::new(begin, 1, &too_long).is_none());
+        assert!(MapRegistration::new(begin, 1, &too_long).is_none());
     }
 }

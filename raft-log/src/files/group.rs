@@ -21,7 +21,7 @@ const PAGE: usize = PAGE_BYTES as usize;
 static ZEROS: [u8; PAGE] = [0; PAGE];
 
 /// A pending write: one entry, or the padding header that marks the rest of a segment as unused.
-pub(crate) struct Piece<D: Disk> {
+pub(crate) struct PendingWrite<D: Disk> {
     pub(crate) segment: Arc<Segment<D>>,
     pub(crate) offset: u64,
     pub(crate) header: [u8; HEADER],
@@ -30,7 +30,7 @@ pub(crate) struct Piece<D: Disk> {
     pub(crate) stored_bytes: u64,
 }
 
-impl<D: Disk> Piece<D> {
+impl<D: Disk> PendingWrite<D> {
     /// Returns the start position in the log.
     pub(crate) fn position(&self) -> u64 {
         self.segment.start + self.offset
@@ -76,7 +76,7 @@ impl PageBuffer {
 }
 
 /// The write cursor: the segment and offset to which the buffer belongs.
-struct Place<D: Disk> {
+struct WriteCursor<D: Disk> {
     segment: Arc<Segment<D>>,
     /// Offset in the segment of the buffer's first byte, the beginning of a page.
     page_offset: u64,
@@ -85,7 +85,7 @@ struct Place<D: Disk> {
 /// Writes batches of entries. Caches the log's last partial page.
 pub(crate) struct GroupWriter<D: Disk> {
     buffer: PageBuffer,
-    place: Option<Place<D>>,
+    place: Option<WriteCursor<D>>,
     /// Segments with bytes that are written and not durable.
     unsynced: Vec<Arc<Segment<D>>>,
 }
@@ -108,14 +108,18 @@ impl<D: Disk> GroupWriter<D> {
     }
 
     /// Marks a segment as dirty, so that the next durable write also syncs it.
-    pub(crate) fn covers(&mut self, segment: &Arc<Segment<D>>) {
+    pub(crate) fn mark_unsynced(&mut self, segment: &Arc<Segment<D>>) {
         if !self.unsynced.iter().any(|known| Arc::ptr_eq(known, segment)) {
             self.unsynced.push(segment.clone());
         }
     }
 
     /// Writes the entries, and makes them durable if `durable`. Can be retried after an error.
-    pub(crate) fn write(&mut self, pieces: &[Piece<D>], durable: bool) -> Result<(), LogError> {
+    pub(crate) fn write(
+        &mut self,
+        pieces: &[PendingWrite<D>],
+        durable: bool,
+    ) -> Result<(), LogError> {
         let written = self.write_runs(pieces, durable);
         if written.is_err() {
             self.place = None;
@@ -123,7 +127,7 @@ impl<D: Disk> GroupWriter<D> {
         written
     }
 
-    fn write_runs(&mut self, pieces: &[Piece<D>], durable: bool) -> Result<(), LogError> {
+    fn write_runs(&mut self, pieces: &[PendingWrite<D>], durable: bool) -> Result<(), LogError> {
         let mut pieces = pieces.iter().peekable();
         while let Some(piece) = pieces.next() {
             self.seek(piece)?;
@@ -148,7 +152,7 @@ impl<D: Disk> GroupWriter<D> {
     }
 
     /// Positions the buffer at the start of `piece`.
-    fn seek(&mut self, piece: &Piece<D>) -> Result<(), LogError> {
+    fn seek(&mut self, piece: &PendingWrite<D>) -> Result<(), LogError> {
         if let Some(place) = &self.place
             && Arc::ptr_eq(&place.segment, &piece.segment)
             && place.page_offset + self.buffer.filled as u64 == piece.offset
@@ -161,7 +165,7 @@ impl<D: Disk> GroupWriter<D> {
         let page = self.buffer.bytes(kept);
         segment.file.read_at(page, page_offset).during("read", &segment.path)?;
         self.buffer.filled = kept;
-        self.place = Some(Place { segment, page_offset });
+        self.place = Some(WriteCursor { segment, page_offset });
         Ok(())
     }
 
@@ -169,7 +173,7 @@ impl<D: Disk> GroupWriter<D> {
         while !bytes.is_empty() {
             bytes = self.buffer.take(bytes);
             if self.buffer.filled == BUFFER_BYTES {
-                self.covers(segment);
+                self.mark_unsynced(segment);
                 self.write_buffer(false)?;
                 if let Some(place) = &mut self.place {
                     place.page_offset += BUFFER_BYTES as u64;
@@ -183,7 +187,7 @@ impl<D: Disk> GroupWriter<D> {
     /// Writes what the buffer holds, and keeps the last page if it is not full.
     fn end_run(&mut self, durable: bool) -> Result<(), LogError> {
         let filled = self.buffer.filled;
-        let Some(Place { segment, page_offset }) = &self.place else { return Ok(()) };
+        let Some(WriteCursor { segment, page_offset }) = &self.place else { return Ok(()) };
         let (segment, left) = (segment.clone(), segment.bytes - page_offset - filled as u64);
         // Recovery looks for a header after the last entry, and must not find a recycled file's old message body there.
         let zeros_min = if segment.is_reused() { left.min(HEADER as u64) as usize } else { 0 };
@@ -193,7 +197,7 @@ impl<D: Disk> GroupWriter<D> {
         // A segment with earlier bytes to sync is synced as a whole afterwards.
         let at_once = durable && !self.unsynced.iter().any(|known| Arc::ptr_eq(known, &segment));
         if !at_once {
-            self.covers(&segment);
+            self.mark_unsynced(&segment);
         }
         self.buffer.pad_page(zeros_min);
         self.write_buffer(at_once)?;

@@ -35,7 +35,7 @@ pub(crate) fn decode_marker(bytes: &[u8]) -> Option<u64> {
 
 /// Replaces the log with an empty one that starts after the snapshot at `position`. Calls `create` for the new segment
 /// once the old ones are removed.
-pub(crate) fn carry_out<D: Disk>(
+pub(crate) fn complete_install<D: Disk>(
     disk: &D,
     dir: &Path,
     position: u64,

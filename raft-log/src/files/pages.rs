@@ -19,7 +19,7 @@ pub(crate) fn read<D: Disk>(segment: &Segment<D>, from: u64, to: u64) -> std::io
 }
 
 /// A pending write to a segment, extended to whole pages with the existing surrounding bytes.
-pub(crate) struct Patchwork {
+pub(crate) struct PagePatch {
     begin: u64,
     pages: Pages,
     /// Whether the first page's bytes before the new data were unreadable and are now zeros.
@@ -28,7 +28,7 @@ pub(crate) struct Patchwork {
     pub(crate) lost_behind: bool,
 }
 
-impl Patchwork {
+impl PagePatch {
     /// Prepares a write of `bytes` at `offset`, reading the rest of the first and last page.
     pub(crate) fn around<D: Disk>(
         segment: &Segment<D>,
@@ -62,7 +62,7 @@ impl Patchwork {
     }
 
     /// Sets the bytes that follow the new data in the last page.
-    pub(crate) fn put_behind(&mut self, bytes: &[u8]) {
+    pub(crate) fn put_after(&mut self, bytes: &[u8]) {
         // Nothing to set if the page was dropped.
         let Some(begin) = self.pages.len().checked_sub(bytes.len()) else { return };
         self.pages.bytes()[begin..].copy_from_slice(bytes);

@@ -12,7 +12,7 @@ use crate::files;
 
 /// Removes the reserve file durably, since a file system may hold its blocks until then. Returns false if there is
 /// none.
-pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError> {
+pub(crate) fn release_reserve<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError> {
     let there = files::remove_if_exists(disk, &dir.join(files::RESERVE))?;
     if there {
         files::sync_dir(disk, dir)?;
@@ -28,7 +28,7 @@ pub(crate) fn with_reserve<D: Disk, T>(
     mut write: impl FnMut() -> Result<T, LogError>,
 ) -> Result<T, LogError> {
     match write() {
-        Err(LogError::NoSpace { .. }) if give_up(disk, dir)? => write(),
+        Err(LogError::NoSpace { .. }) if release_reserve(disk, dir)? => write(),
         written => written,
     }
 }
@@ -46,7 +46,7 @@ mod tests {
             for _ in 0..20_000 {
                 // The other thread may already have created the file.
                 drop(disk.create(&dir.join(files::RESERVE)));
-                give_up(&disk, dir).unwrap();
+                release_reserve(&disk, dir).unwrap();
             }
         };
         std::thread::scope(|scope| {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering, fence};
 
 use crate::disk::{
-    Disk, DiskFile, DiskMap, PAGE_BYTES, Pages, page_begin, read_or_lost, there_or_lost,
+    Disk, DiskFile, DiskMap, PAGE_BYTES, Pages, page_begin, read_or_lost, was_readable,
 };
 use crate::entry::be64;
 use crate::error::{IoContext, LogError};
@@ -25,26 +25,26 @@ use crate::files::prepared::{Preparation, Prepared};
 const MAGIC: u32 = 0x524d_5157; // "RMQW"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 36 };
-const WITNESS_BYTES: usize = 40;
+const SYNC_MARKER_BYTES: usize = 40;
 /// Size of the trailer block after a segment's entries.
 pub(crate) const TRAILER_BYTES: u64 = 4096;
 /// Offsets of the two sync marker slots in the trailer. They are in different sectors, so one survives a torn write.
-pub(crate) const WITNESS_OFFSETS: [u64; 2] = [0, 2048];
+pub(crate) const SYNC_MARKER_OFFSETS: [u64; 2] = [0, 2048];
 /// Chunk size for copying and clearing. Each chunk takes a fraction of a millisecond, which bounds the delay for an
 /// fsync of the tail.
 const STEP_BYTES: u64 = 256 * 1024;
 
 /// A sync marker (witness): a record of how far the log was durable at some earlier time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, PartialOrd, Ord)]
-pub(crate) struct Witness {
+pub(crate) struct SyncMarker {
     /// End of the last durable entry.
     pub(crate) position: u64,
     /// Index of the last durable entry.
     pub(crate) index: u64,
 }
 
-pub(crate) fn encode_witness(sequence: u64, witness: Witness) -> [u8; WITNESS_BYTES] {
-    let mut out = [0; WITNESS_BYTES];
+pub(crate) fn encode_sync_marker(sequence: u64, witness: SyncMarker) -> [u8; SYNC_MARKER_BYTES] {
+    let mut out = [0; SYNC_MARKER_BYTES];
     out[8..16].copy_from_slice(&sequence.to_be_bytes());
     out[16..24].copy_from_slice(&witness.position.to_be_bytes());
     out[24..32].copy_from_slice(&witness.index.to_be_bytes());
@@ -52,16 +52,16 @@ pub(crate) fn encode_witness(sequence: u64, witness: Witness) -> [u8; WITNESS_BY
     out
 }
 
-pub(crate) fn decode_witness(bytes: &[u8]) -> Option<(u64, Witness)> {
-    let slot: &[u8; WITNESS_BYTES] = bytes.first_chunk()?;
+pub(crate) fn decode_sync_marker(bytes: &[u8]) -> Option<(u64, SyncMarker)> {
+    let slot: &[u8; SYNC_MARKER_BYTES] = bytes.first_chunk()?;
     if !FORMAT.is_valid(slot) {
         return None;
     }
-    Some((be64(slot, 8), Witness { position: be64(slot, 16), index: be64(slot, 24) }))
+    Some((be64(slot, 8), SyncMarker { position: be64(slot, 16), index: be64(slot, 24) }))
 }
 
 /// A read guard for a segment. The segment's published bytes do not change while it exists.
-pub(crate) struct Reading {
+pub(crate) struct ReadGuard {
     _readers: Arc<()>,
 }
 
@@ -178,7 +178,7 @@ impl<D: Disk> Segment<D> {
         disk: &D,
         dir: &Path,
         keep: u64,
-        witness: Witness,
+        witness: SyncMarker,
     ) -> Result<Self, LogError> {
         let sequence = self.witness_sequence.load(Ordering::Relaxed) + 1;
         let mut buffer = vec![0; STEP_BYTES as usize];
@@ -191,8 +191,8 @@ impl<D: Disk> Segment<D> {
                 file.write_at(step, at)?;
                 at += step.len() as u64;
             }
-            let slot = WITNESS_OFFSETS[(sequence % 2) as usize];
-            file.write_at(&encode_witness(sequence, witness), self.bytes + slot)
+            let slot = SYNC_MARKER_OFFSETS[(sequence % 2) as usize];
+            file.write_at(&encode_sync_marker(sequence, witness), self.bytes + slot)
         })?;
         let slots = Slots { newest: Some((sequence, witness)), lost: false };
         Self::around(file, self.path.clone(), self.start, self.bytes, keep, slots)
@@ -232,15 +232,15 @@ impl<D: Disk> Segment<D> {
     }
 
     /// Returns the offset up to which an earlier process may have written entries, given that the log ends at `tail`.
-    pub(crate) fn reach_behind(&self, tail: u64) -> u64 {
+    pub(crate) fn written_bound(&self, tail: u64) -> u64 {
         // A repair, or a release without high-water marks, may have written beyond the mark.
         let mark = self.high_water.as_ref().map(HighWater::found).filter(|mark| *mark >= tail);
         mark.unwrap_or(self.bytes)
     }
 
     /// Registers a reader. Call with the table locked, so that a truncation sees every reader.
-    pub(crate) fn reading(&self) -> Reading {
-        Reading { _readers: self.readers.clone() }
+    pub(crate) fn reading(&self) -> ReadGuard {
+        ReadGuard { _readers: self.readers.clone() }
     }
 
     /// Returns whether the segment has an active reader or a live slice.
@@ -328,7 +328,7 @@ impl<D: Disk> Segment<D> {
             let begin = page_begin(data);
             let step = &mut pages.bytes()[..(end - begin) as usize];
             let read = self.file.read_pages(step, begin);
-            if !there_or_lost(read).during("read", &self.path)? {
+            if !was_readable(read).during("read", &self.path)? {
                 self.read_page_by_page(step, begin)?;
             }
             step[..(data - begin) as usize].fill(0);
@@ -354,7 +354,7 @@ impl<D: Disk> Segment<D> {
             pages.chunks_mut(PAGE_BYTES as usize).zip((begin..).step_by(PAGE_BYTES as usize))
         {
             let read = self.file.read_pages(page, at);
-            if !there_or_lost(read).during("read", &self.path)? {
+            if !was_readable(read).during("read", &self.path)? {
                 page.fill(0xff);
             }
         }
@@ -362,7 +362,7 @@ impl<D: Disk> Segment<D> {
     }
 
     /// Returns the newest sync marker in the trailer.
-    pub(crate) fn witness(&self) -> Result<Option<Witness>, LogError> {
+    pub(crate) fn witness(&self) -> Result<Option<SyncMarker>, LogError> {
         let slots = read_slots(&self.file, self.bytes).during("read", &self.path)?;
         Ok(slots.newest.map(|(_, witness)| witness))
     }
@@ -378,18 +378,18 @@ impl<D: Disk> Segment<D> {
     }
 
     /// Writes a sync marker to the older slot. The next fsync makes it durable.
-    pub(crate) fn write_witness(&self, witness: Witness) -> Result<(), LogError> {
+    pub(crate) fn write_sync_marker(&self, witness: SyncMarker) -> Result<(), LogError> {
         let sequence = self.witness_sequence.fetch_add(1, Ordering::Relaxed) + 1;
-        let offset = self.bytes + WITNESS_OFFSETS[(sequence % 2) as usize];
+        let offset = self.bytes + SYNC_MARKER_OFFSETS[(sequence % 2) as usize];
         self.file
-            .write_at(&encode_witness(sequence, witness), offset)
+            .write_at(&encode_sync_marker(sequence, witness), offset)
             .during("write the trailer of", &self.path)
     }
 
     /// Overwrites both sync marker slots, before the log is truncated below what they record.
-    pub(crate) fn lower_witness(&self, witness: Witness) -> Result<(), LogError> {
-        self.write_witness(witness)?;
-        self.write_witness(witness)?;
+    pub(crate) fn lower_sync_marker(&self, witness: SyncMarker) -> Result<(), LogError> {
+        self.write_sync_marker(witness)?;
+        self.write_sync_marker(witness)?;
         self.sync()
     }
 }
@@ -397,17 +397,17 @@ impl<D: Disk> Segment<D> {
 /// What a trailer holds.
 #[derive(Default)]
 struct Slots {
-    newest: Option<(u64, Witness)>,
+    newest: Option<(u64, SyncMarker)>,
     /// Whether the trailer is unreadable.
     lost: bool,
 }
 
 fn read_slots<F: DiskFile>(file: &F, bytes: u64) -> std::io::Result<Slots> {
-    let (mut newest, mut lost): (Option<(u64, Witness)>, _) = (None, false);
-    for offset in WITNESS_OFFSETS {
-        let mut slot = [0; WITNESS_BYTES];
+    let (mut newest, mut lost): (Option<(u64, SyncMarker)>, _) = (None, false);
+    for offset in SYNC_MARKER_OFFSETS {
+        let mut slot = [0; SYNC_MARKER_BYTES];
         lost |= !read_or_lost(file, &mut slot, bytes + offset)?;
-        if let Some((sequence, witness)) = decode_witness(&slot)
+        if let Some((sequence, witness)) = decode_sync_marker(&slot)
             && newest.is_none_or(|(other, _)| sequence > other)
         {
             newest = Some((sequence, witness));

@@ -100,7 +100,7 @@ impl Blocks {
 }
 
 /// The checksums of the large entries that were read from files last.
-pub(crate) struct KnownChecksums {
+pub(crate) struct ChecksumCache {
     by_position: BTreeMap<u64, Arc<EntryChecksums>>,
     /// Positions of the cached entries, in eviction order.
     oldest_first: VecDeque<u64>,
@@ -109,7 +109,7 @@ pub(crate) struct KnownChecksums {
     cuts: u64,
 }
 
-impl KnownChecksums {
+impl ChecksumCache {
     pub(crate) fn new(memory_bytes_max: usize) -> Self {
         let (by_position, oldest_first) = Default::default();
         Self { by_position, oldest_first, memory_bytes: 0, memory_bytes_max, cuts: 0 }
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn the_oldest_are_forgotten_when_memory_is_used_up() {
-        let mut known = KnownChecksums::new(3 * entry_at(0).memory_bytes());
+        let mut known = ChecksumCache::new(3 * entry_at(0).memory_bytes());
         let positions = [30_000, 0, 20_000, 10_000];
         positions.into_iter().for_each(|position| known.keep(&entry_at(position), 0));
         let kept = positions.map(|position| known.around(position + 100).is_some());
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn what_was_read_before_a_cut_is_not_kept() {
-        let mut known = KnownChecksums::new(1 << 20);
+        let mut known = ChecksumCache::new(1 << 20);
         let cuts = known.cuts();
         known.keep(&entry_at(0), cuts);
         known.keep(&entry_at(10_000), cuts);

@@ -8,9 +8,9 @@ use bytes::Bytes;
 
 /// Entries that are known to be damaged, by position.
 #[derive(Default)]
-pub(crate) struct DamagedEntries(BTreeMap<u64, Extent>);
+pub(crate) struct DamagedEntries(BTreeMap<u64, DamagedRange>);
 
-struct Extent {
+struct DamagedRange {
     end: u64,
     index: u64,
     /// A verified copy of the entry from a peer, held until the pages that it shares with other entries can be written.
@@ -23,7 +23,7 @@ impl DamagedEntries {
     }
 
     /// Returns the start of the first corrupt entry that ends after `position`.
-    pub(crate) fn first_behind(&self, position: u64) -> Option<u64> {
+    pub(crate) fn first_ending_after(&self, position: u64) -> Option<u64> {
         let around = self.0.range(..=position).next_back();
         let around = around.filter(|(_, extent)| extent.end > position).map(|(&begin, _)| begin);
         around.or_else(|| self.0.range(position..).next().map(|(&begin, _)| begin))
@@ -51,7 +51,7 @@ impl DamagedEntries {
     pub(crate) fn insert(&mut self, position: u64, end: u64, index: u64) -> bool {
         let vacant = !self.0.contains_key(&position);
         if vacant {
-            self.0.insert(position, Extent { end, index, held: None });
+            self.0.insert(position, DamagedRange { end, index, held: None });
         }
         vacant
     }

@@ -15,13 +15,17 @@ use crate::types::LogIndex;
 
 /// Returns whether local entry `index`, for which a peer has a different entry, is superseded: the peer's commit index
 /// `committed` covers it, and this member never knew it to be committed.
-pub(crate) fn is_given_up(index: LogIndex, known_committed: LogIndex, committed: LogIndex) -> bool {
+pub(crate) fn is_superseded(
+    index: LogIndex,
+    known_committed: LogIndex,
+    committed: LogIndex,
+) -> bool {
     known_committed < index && index <= committed
 }
 
 impl<D: Disk> Table<D> {
     /// Returns whether `entry` is committed and conflicts with the local entry at its index.
-    pub(crate) fn went_another_way(
+    pub(crate) fn diverges_from(
         &self,
         entry: &Entry,
         known_committed: LogIndex,
@@ -29,7 +33,7 @@ impl<D: Disk> Table<D> {
     ) -> bool {
         let index = LogIndex(entry.index);
         index > self.start.index
-            && is_given_up(index, known_committed, committed)
+            && is_superseded(index, known_committed, committed)
             && self.term(entry.index).is_ok_and(|term| term != entry.term)
     }
 }

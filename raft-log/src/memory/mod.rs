@@ -24,14 +24,14 @@ use std::sync::{
 
 use crate::disk::Disk;
 use crate::error::LogError;
-use crate::files::group::{GroupWriter, Piece};
+use crate::files::group::{GroupWriter, PendingWrite};
 use crate::files::hard_state::{HardStateFile, HardStateValue};
-use crate::files::segment::{Segment, Witness};
+use crate::files::segment::{Segment, SyncMarker};
 use crate::files::snapshot::SnapshotStore;
-use crate::memory::at_rest::AtRest;
-use crate::memory::checksums::KnownChecksums;
+use crate::memory::at_rest::IdleDetector;
+use crate::memory::checksums::ChecksumCache;
 use crate::memory::group_size::GroupSize;
-use crate::memory::readers::Readers;
+use crate::memory::readers::ReadAheadWindows;
 use crate::memory::spares::Spares;
 use crate::memory::table::{Located, Table, TableSegment};
 use crate::types::LogIndex;
@@ -49,16 +49,16 @@ pub(crate) struct Persist<D: Disk> {
     /// Hard state for the next durable batch to store. Its own batch may have failed on a full disk.
     pub(crate) staged: Option<HardStateValue>,
     /// How far the log is durable.
-    pub(crate) durable: Witness,
+    pub(crate) durable: SyncMarker,
     /// The durable position recorded in the newest segment trailer.
-    pub(crate) witnessed: Witness,
+    pub(crate) witnessed: SyncMarker,
     /// Changes on every truncation, so that a sync started earlier cannot mark later entries as durable.
     pub(crate) epoch: u64,
     pub(crate) writer: GroupWriter<D>,
 }
 
 /// The segment after the active one.
-pub(crate) struct Next<D: Disk> {
+pub(crate) struct NextSegment<D: Disk> {
     /// Start position of the next segment. A preallocation job that expects another value is stale and does nothing.
     pub(crate) start: u64,
     /// The segment, if it has been precreated.
@@ -73,7 +73,7 @@ pub(crate) struct Shared<D: Disk> {
     table: RwLock<Table<D>>,
     persist: Mutex<Persist<D>>,
     /// Appended entries that are waiting to be written.
-    unwritten: Mutex<Vec<Piece<D>>>,
+    unwritten: Mutex<Vec<PendingWrite<D>>>,
     /// The position up to which the log is written to files. Decreases only on truncation.
     pub(crate) written_position: AtomicU64,
     /// Whether the sync markers in the trailers lag the durable position.
@@ -85,9 +85,9 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) interrupt: AtomicBool,
     /// Whether a preallocation job is queued and has not started.
     pub(crate) preparing: AtomicBool,
-    pub(crate) next: Mutex<Next<D>>,
+    pub(crate) next: Mutex<NextSegment<D>>,
     pub(crate) spares: Spares<D>,
-    pub(crate) at_rest: AtRest,
+    pub(crate) at_rest: IdleDetector,
     pub(crate) group_size: GroupSize,
     /// Space reserved for essential writes on a full disk. Zero makes a full disk fatal.
     pub(crate) reserve_bytes: AtomicU64,
@@ -106,8 +106,8 @@ pub(crate) struct Shared<D: Disk> {
     /// Whether the snapshot at the log's start is unreadable and not yet repaired.
     pub(crate) snapshot_lost: AtomicBool,
     pub(crate) closed: AtomicBool,
-    readers: Mutex<Readers>,
-    checksums: Mutex<KnownChecksums>,
+    readers: Mutex<ReadAheadWindows>,
+    checksums: Mutex<ChecksumCache>,
 }
 
 /// Takes a lock, ignoring poisoning. A partial update left by a panic is harmless, because every failed disk write was
@@ -126,8 +126,8 @@ impl<D: Disk> Shared<D> {
         snapshots: SnapshotStore<D>,
     ) -> Self {
         let last = table.segments.last().expect("a log has a segment");
-        let next = Next { start: last.segment.end(), segment: None };
-        let durable = Witness { position: table.end.position.0, index: table.end.index.0 };
+        let next = NextSegment { start: last.segment.end(), segment: None };
+        let durable = SyncMarker { position: table.end.position.0, index: table.end.index.0 };
         let checksums_bytes = table.tail.memory_bytes_max() / CHECKSUMS_PER_TAIL;
         Self {
             disk,
@@ -140,7 +140,7 @@ impl<D: Disk> Shared<D> {
                 hard_state_number: 0,
                 staged: None,
                 durable,
-                witnessed: Witness::default(),
+                witnessed: SyncMarker::default(),
                 epoch: 0,
                 writer: GroupWriter::new(),
             }),
@@ -153,7 +153,7 @@ impl<D: Disk> Shared<D> {
             preparing: AtomicBool::new(false),
             next: Mutex::new(next),
             spares: Spares::none(),
-            at_rest: AtRest::default(),
+            at_rest: IdleDetector::default(),
             group_size: GroupSize::default(),
             reserve_bytes: AtomicU64::new(0),
             reserved: AtomicBool::new(false),
@@ -165,8 +165,8 @@ impl<D: Disk> Shared<D> {
             snapshots,
             snapshot_lost: AtomicBool::new(false),
             closed: AtomicBool::new(false),
-            readers: Mutex::new(Readers::default()),
-            checksums: Mutex::new(KnownChecksums::new(checksums_bytes.max(CHECKSUMS_BYTES_MIN))),
+            readers: Mutex::new(ReadAheadWindows::default()),
+            checksums: Mutex::new(ChecksumCache::new(checksums_bytes.max(CHECKSUMS_BYTES_MIN))),
         }
     }
 
@@ -203,11 +203,11 @@ impl<D: Disk> Shared<D> {
         held(&self.persist)
     }
 
-    pub(crate) fn unwritten(&self) -> MutexGuard<'_, Vec<Piece<D>>> {
+    pub(crate) fn unwritten(&self) -> MutexGuard<'_, Vec<PendingWrite<D>>> {
         held(&self.unwritten)
     }
 
-    pub(crate) fn next(&self) -> MutexGuard<'_, Next<D>> {
+    pub(crate) fn next(&self) -> MutexGuard<'_, NextSegment<D>> {
         held(&self.next)
     }
 
@@ -215,11 +215,11 @@ impl<D: Disk> Shared<D> {
         held(&self.no_space)
     }
 
-    pub(crate) fn readers(&self) -> MutexGuard<'_, Readers> {
+    pub(crate) fn readers(&self) -> MutexGuard<'_, ReadAheadWindows> {
         held(&self.readers)
     }
 
-    pub(crate) fn checksums(&self) -> MutexGuard<'_, KnownChecksums> {
+    pub(crate) fn checksums(&self) -> MutexGuard<'_, ChecksumCache> {
         held(&self.checksums)
     }
 
@@ -255,10 +255,13 @@ impl<D: Disk> Shared<D> {
     }
 
     /// Like [`Self::latch`], but does not latch a recoverable disk-full error.
-    pub(crate) fn conclude<T>(&self, result: Result<T, LogError>) -> Result<T, LogError> {
+    pub(crate) fn latch_unless_recoverable<T>(
+        &self,
+        result: Result<T, LogError>,
+    ) -> Result<T, LogError> {
         match result {
-            Err(error) if self.outlives(&error) => {
-                self.tell_no_space(&error);
+            Err(error) if self.is_recoverable(&error) => {
+                self.report_no_space(&error);
                 Err(error)
             }
             result => self.latch(result),

@@ -11,13 +11,13 @@ const READERS: usize = 16;
 
 /// The prefetched position ranges of recent readers.
 #[derive(Default)]
-pub(crate) struct Readers {
+pub(crate) struct ReadAheadWindows {
     fetched: [Range<u64>; READERS],
     /// The slot to replace next.
     turn: usize,
 }
 
-impl Readers {
+impl ReadAheadWindows {
     /// Returns the range to prefetch for a read of `from..to`, if any.
     pub(crate) fn wanted(&mut self, from: u64, to: u64) -> Option<Range<u64>> {
         let known = self.fetched.iter_mut().find(|fetched| fetched.contains(&from));
@@ -42,7 +42,7 @@ mod tests {
 
     #[test]
     fn a_reader_is_kept_ahead_of_in_steps() {
-        let mut readers = Readers::default();
+        let mut readers = ReadAheadWindows::default();
         let (step, mut fetched_to) = (100_000, 0);
         let mut fetches = 0;
         for at in (0..20 * AHEAD_BYTES).step_by(step as usize) {
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn readers_elsewhere_do_not_disturb_each_other() {
-        let mut readers = Readers::default();
+        let mut readers = ReadAheadWindows::default();
         let far = 1 << 40;
         for round in 0..READERS as u64 {
             let wanted = readers.wanted(round * far, round * far + 10);

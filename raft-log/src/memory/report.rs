@@ -42,11 +42,11 @@ impl<D: Disk> Shared<D> {
             file = %file.display(), position, index, reason,
             "an entry of the log is damaged; it is not read until it is repaired"
         );
-        self.tell_damage();
+        self.notify_damage();
     }
 
     /// Wakes the repair task.
-    pub(crate) fn tell_damage(&self) {
+    pub(crate) fn notify_damage(&self) {
         if let Some(tell) = self.on_damage.get() {
             tell();
         }
@@ -59,7 +59,7 @@ impl<D: Disk> Shared<D> {
                 file = %files::snapshot_path(&self.dir, position.0).display(),
                 "the snapshot at the log's start cannot be read; peers are asked for it"
             );
-            self.tell_damage();
+            self.notify_damage();
         }
     }
 }

@@ -69,7 +69,7 @@ pub(crate) struct Located {
 }
 
 /// The result of an index lookup: the entry's location, or where to read it from disk.
-pub(super) enum Place<D: Disk> {
+pub(super) enum IndexLookup<D: Disk> {
     Known(Located),
     /// The location is in the `nth` record of this index file.
     InFile {
@@ -79,7 +79,7 @@ pub(super) enum Place<D: Disk> {
     },
 }
 
-impl<D: Disk> Place<D> {
+impl<D: Disk> IndexLookup<D> {
     pub(super) fn look(self) -> Result<Located, LogError> {
         let (segment, index, nth) = match self {
             Self::Known(located) => return Ok(located),
@@ -108,7 +108,7 @@ pub(crate) struct Table<D: Disk> {
 
 impl<D: Disk> Table<D> {
     /// Checks the module's invariants. It visits every segment, so it is called only when their list has changed.
-    pub(crate) fn assert_whole(&self) {
+    pub(crate) fn assert_invariants(&self) {
         let (first, last) = (&self.segments[0], &self.segments[self.segments.len() - 1]);
         assert_eq!(first.base_index, self.start.index.0 + 1, "the log begins behind its snapshot");
         for (before, held) in self.segments.iter().zip(&self.segments[1..]) {
@@ -145,7 +145,7 @@ impl<D: Disk> Table<D> {
     }
 
     /// `position`, or the beginning of the next segment if only padding is between.
-    pub(crate) fn behind_padding(&self, position: u64) -> u64 {
+    pub(crate) fn skip_padding(&self, position: u64) -> u64 {
         let Some(held) = self.segment_at(position) else { return position };
         let is_padding = self.data_end(position).is_some_and(|end| position >= end);
         let next = held.segment.end();
@@ -180,17 +180,24 @@ impl<D: Disk> Table<D> {
         self.entry_of(index).ok().map(|(held, _)| held.segment.start)
     }
 
-    pub(super) fn place_of(&self, index: u64) -> Result<Place<D>, LogError> {
+    pub(super) fn place_of(&self, index: u64) -> Result<IndexLookup<D>, LogError> {
         let (held, nth) = self.entry_of(index)?;
         let segment = &held.segment;
         let records = match &held.index {
             SegmentIndex::Memory(records) => records,
             SegmentIndex::Sealed(index) => {
-                return Ok(Place::InFile { segment: segment.clone(), index: index.clone(), nth });
+                return Ok(IndexLookup::InFile {
+                    segment: segment.clone(),
+                    index: index.clone(),
+                    nth,
+                });
             }
         };
         let record = records[usize::try_from(nth).expect("records in memory are counted by it")];
-        Ok(Place::Known(Located { position: segment.start + u64::from(record.offset), record }))
+        Ok(IndexLookup::Known(Located {
+            position: segment.start + u64::from(record.offset),
+            record,
+        }))
     }
 
     /// Locates entry `index`. May block on the disk, so use `Shared::locate` if other threads need the table lock.

@@ -12,20 +12,20 @@ use crate::error::LogError;
 use crate::types::Position;
 
 /// Maximum number of pending reads; more than a group has members. Raft retries requests that did not fit.
-const WANTED_MAX: usize = 16;
+const PENDING_READS_MAX: usize = 16;
 /// Maximum number of waiters per pending read. Raft repeats its request with each proposal.
-const ASKERS_MAX: usize = 16;
+const WAITERS_MAX: usize = 16;
 
 /// An asynchronous read requested by Raft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wanted {
-    pub(crate) what: What,
+    pub(crate) what: ReadKind,
     /// The log's truncation epoch at the time of the request.
     epoch: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum ReadKind {
     /// Entries from `first` on.
     Entries { first: u64, max_bytes: u64 },
     /// The snapshot at the log's start.
@@ -44,16 +44,16 @@ pub enum Asker {
 /// The result of an asynchronous read for Raft.
 pub struct Brought {
     pub(crate) wanted: Wanted,
-    pub(crate) found: Result<Found, LogError>,
+    pub(crate) found: Result<ReadData, LogError>,
 }
 
 #[derive(Clone)]
-pub(crate) enum Found {
+pub(crate) enum ReadData {
     Entries(Vec<Entry>),
     Snapshot(Snapshot),
 }
 
-struct Asked {
+struct PendingRead {
     wanted: Wanted,
     /// Whether the read has started.
     begun: bool,
@@ -61,35 +61,35 @@ struct Asked {
 }
 
 #[derive(Default)]
-struct Notes {
-    asked: Vec<Asked>,
-    offered: Option<(Wanted, Found)>,
+struct PendingReadsState {
+    asked: Vec<PendingRead>,
+    offered: Option<(Wanted, ReadData)>,
 }
 
 /// Raft's pending reads. The mutex is needed only because Raft calls through a shared reference.
 #[derive(Default)]
-pub(crate) struct WantedNotes(Mutex<Notes>);
+pub(crate) struct PendingReads(Mutex<PendingReadsState>);
 
-impl WantedNotes {
-    fn notes(&self) -> MutexGuard<'_, Notes> {
+impl PendingReads {
+    fn notes(&self) -> MutexGuard<'_, PendingReadsState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Registers a read request and its waiter.
-    pub(crate) fn ask(&self, what: What, epoch: u64, asker: Asker) {
+    pub(crate) fn ask(&self, what: ReadKind, epoch: u64, asker: Asker) {
         let wanted = Wanted { what, epoch };
         let mut notes = self.notes();
         if let Some(asked) = notes.asked.iter_mut().find(|asked| asked.wanted == wanted) {
-            if asked.askers.len() < ASKERS_MAX {
+            if asked.askers.len() < WAITERS_MAX {
                 asked.askers.push(asker);
             }
-        } else if notes.asked.len() < WANTED_MAX {
-            notes.asked.push(Asked { wanted, begun: false, askers: vec![asker] });
+        } else if notes.asked.len() < PENDING_READS_MAX {
+            notes.asked.push(PendingRead { wanted, begun: false, askers: vec![asker] });
         }
     }
 
     /// Returns the result for a request, if it is available.
-    pub(crate) fn offered(&self, what: What) -> Option<Found> {
+    pub(crate) fn offered(&self, what: ReadKind) -> Option<ReadData> {
         let notes = self.notes();
         let (_, found) = notes.offered.as_ref().filter(|(wanted, _)| wanted.what == what)?;
         // Clone, because another follower may need the same data.

@@ -64,7 +64,7 @@ pub(super) fn is_unused<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError>
 }
 
 /// Returns whether the directory has no segments, except perhaps a partly created first one.
-pub(super) fn has_given_up<D: Disk>(
+pub(super) fn is_discarded<D: Disk>(
     disk: &D,
     dir: &Path,
     options: &LogOptions,

@@ -66,7 +66,7 @@ impl Damage {
         durable_to: LogIndex,
         survey: &Survey<D>,
     ) -> Self {
-        let up_to = |index: u64, found: &Found<D>| DamageEnd::Chain {
+        let up_to = |index: u64, found: &IntactHeader<D>| DamageEnd::Chain {
             index: LogIndex(index - 1),
             crc: found.previous_crc,
             next: Some(Position(found.segment.start + found.offset)),
@@ -102,7 +102,7 @@ impl Damage {
 }
 
 /// A valid header found after the corruption.
-pub(crate) struct Found<D: Disk> {
+pub(crate) struct IntactHeader<D: Disk> {
     pub(crate) segment: Arc<Segment<D>>,
     pub(crate) offset: u64,
     previous_crc: u32,
@@ -117,7 +117,7 @@ pub(crate) struct Survey<D: Disk> {
     /// The segment in which the chain breaks, and all later ones.
     pub(crate) segments: BTreeMap<u64, Arc<Segment<D>>>,
     /// Headers by their index.
-    pub(crate) headers: BTreeMap<u64, Found<D>>,
+    pub(crate) headers: BTreeMap<u64, IntactHeader<D>>,
 }
 
 impl<D: Disk> Survey<D> {
@@ -157,7 +157,7 @@ pub(crate) fn survey<D: Disk>(
             {
                 return;
             }
-            survey.headers.entry(header.index).or_insert(Found {
+            survey.headers.entry(header.index).or_insert(IntactHeader {
                 segment: segment.clone(),
                 offset,
                 previous_crc: header.previous_crc,
@@ -273,7 +273,7 @@ impl<D: Disk> DamagedLog<D> {
 
     /// Returns the highest term that a missing entry can have, if an intact header after the gap bounds it. Terms never
     /// decrease along a log.
-    pub(crate) fn term_behind(&self) -> Option<Term> {
+    pub(crate) fn term_after_gap(&self) -> Option<Term> {
         let DamageEnd::Chain { index: LogIndex(last), .. } = self.damage.end else { return None };
         self.survey.headers.range(last..).next().map(|(_, found)| found.term)
     }

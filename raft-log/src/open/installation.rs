@@ -11,14 +11,14 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::files;
 use crate::files::hard_state::HardStateFile;
-use crate::files::marker::{carry_out, decode_marker};
+use crate::files::marker::{complete_install, decode_marker};
 use crate::files::segment::Segment;
 use crate::files::snapshot::{SnapshotStore, boundary_of};
 use crate::files::standing::Standing;
 use crate::types::Position;
 
 /// An interrupted snapshot installation.
-pub(crate) struct Begun {
+pub(crate) struct InterruptedInstall {
     /// Position of the snapshot being installed.
     pub(crate) position: Position,
     /// Whether `position` was read from the marker. False if the marker is unreadable.
@@ -27,21 +27,25 @@ pub(crate) struct Begun {
 
 /// Returns the interrupted installation, if there is an install marker. An installed snapshot covers all committed
 /// entries, so if the marker is unreadable it must be the newest snapshot.
-pub(crate) fn begun<D: Disk>(disk: &D, dir: &Path, commit: u64) -> Result<Option<Begun>, LogError> {
+pub(crate) fn begun<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    commit: u64,
+) -> Result<Option<InterruptedInstall>, LogError> {
     let path = dir.join(files::INSTALL);
     if !files::exists(disk, &path)? {
         return Ok(None);
     }
     let marker = files::read_if_readable(disk, &path)?.unwrap_or_default();
     if let Some(position) = decode_marker(&marker) {
-        return Ok(Some(Begun { position: Position(position), is_stated: true }));
+        return Ok(Some(InterruptedInstall { position: Position(position), is_stated: true }));
     }
     let store = SnapshotStore::new(disk.clone(), dir.to_path_buf(), ConfState::default());
     let newest = store.positions()?.last().copied();
     if let Some(position) = newest
         && boundary_of(disk, dir, position.0)?.is_none_or(|(found, _)| found.index.0 >= commit)
     {
-        return Ok(Some(Begun { position, is_stated: false }));
+        return Ok(Some(InterruptedInstall { position, is_stated: false }));
     }
     Err(LogError::corrupt(
         &path,
@@ -72,7 +76,7 @@ pub(crate) fn finish<D: Disk>(
     disk: &D,
     dir: &Path,
     segment_bytes: u64,
-    begun: &Begun,
+    begun: &InterruptedInstall,
     hard_state: &mut HardStateFile<D::File>,
 ) -> Result<bool, LogError> {
     let Position(position) = begun.position;
@@ -80,6 +84,6 @@ pub(crate) fn finish<D: Disk>(
         return Ok(false);
     }
     let create = || Segment::create(disk, dir, position, segment_bytes);
-    drop(carry_out(disk, dir, position, hard_state, create)?);
+    drop(complete_install(disk, dir, position, hard_state, create)?);
     Ok(true)
 }

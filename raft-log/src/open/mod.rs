@@ -24,11 +24,11 @@ use crate::files::snapshot::SnapshotStore;
 use crate::files::standing::Standing;
 use crate::files::{self, noted};
 use crate::memory::Shared;
-use crate::open::create::{create, has_given_up, is_unused};
+use crate::open::create::{create, is_discarded, is_unused};
 use crate::open::damage::{Damage, DamagedLog};
 use crate::open::headless::HeadlessLog;
 use crate::open::inventory::Inventory;
-use crate::open::recovery::{Missing, Recovery, Start, Verdict};
+use crate::open::recovery::{Missing, Recovery, Start, TailStatus};
 use crate::options::LogOptions;
 use crate::types::LogIndex;
 use crate::write::Log;
@@ -125,7 +125,7 @@ pub(crate) fn open_locked<D: Disk>(
         }
     }
     let mut inventory = Inventory::of(disk, dir)?;
-    if standing == Standing::Lost && has_given_up(disk, dir, options, &inventory)? {
+    if standing == Standing::Lost && is_discarded(disk, dir, options, &inventory)? {
         files::remove_durably(disk, dir, &files::segment_path(dir, 0))?;
         drop(Segment::create(disk, dir, 0, options.segment_bytes)?);
         inventory.segments.insert(0);
@@ -136,15 +136,15 @@ pub(crate) fn open_locked<D: Disk>(
         Start::At(start) => start,
         Start::Lost(position) => return headless(position),
     };
-    let (table, verdict) = recovery.follow_and_judge(start)?;
+    let (table, verdict) = recovery.scan_and_classify(start)?;
     match verdict {
-        Verdict::Whole => {}
+        TailStatus::Whole => {}
         #[cfg(madsim)]
-        Verdict::Unknown(_) if options.cuts_unreadable_tail => {}
-        Verdict::Unknown(end) => {
+        TailStatus::Unknown(_) if options.cuts_unreadable_tail => {}
+        TailStatus::Unknown(end) => {
             standing = promises::without_end(disk, dir, standing, &table, &end, alone)?;
         }
-        Verdict::Missing(Missing { path, reason, durable_to }) => {
+        TailStatus::Missing(Missing { path, reason, durable_to }) => {
             let survey = recovery.survey(&table)?;
             let damage = Damage::of(path, reason, table.end, durable_to, &survey);
             return Ok(Opened::Damaged(Arc::new(DamagedLog {

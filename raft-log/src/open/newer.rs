@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::disk::{Disk, DiskFile, read_or_lost};
 use crate::error::{IoContext, LogError};
 use crate::files::format::Format;
-use crate::files::segment::{TRAILER_BYTES, WITNESS_OFFSETS};
+use crate::files::segment::{SYNC_MARKER_OFFSETS, TRAILER_BYTES};
 use crate::files::{
     self, FileKind, hard_state, high_water, history, identity, marker, members, sealed_text,
     segment, snapshot, standing, unsynced,
@@ -53,7 +53,7 @@ fn in_trailer<D: Disk>(disk: &D, path: &Path) -> Result<Option<u32>, LogError> {
     let file = disk.open(path).during("open", path)?;
     let bytes = file.len().during("measure", path)?;
     let Some(trailer) = bytes.checked_sub(TRAILER_BYTES) else { return Ok(None) };
-    let witnesses = WITNESS_OFFSETS.map(|offset| trailer + offset);
+    let witnesses = SYNC_MARKER_OFFSETS.map(|offset| trailer + offset);
     let mark = newest(&file, path, &high_water::FORMAT, [trailer + high_water::OFFSET])?;
     Ok(mark.max(newest(&file, path, &segment::FORMAT, witnesses)?))
 }

@@ -22,7 +22,7 @@ use crate::entry::EntryDamage;
 use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::index::{IndexHeader, SealedIndex, SegmentIndex};
-use crate::files::segment::{Segment, TRAILER_BYTES, Witness};
+use crate::files::segment::{Segment, SyncMarker, TRAILER_BYTES};
 use crate::files::snapshot::boundary_of;
 use crate::memory::damaged::DamagedEntries;
 use crate::memory::table::{Table, TableSegment};
@@ -51,7 +51,7 @@ pub(super) struct Recovery<'a, D: Disk> {
     /// Segments whose index file must be written again.
     pub(super) rebuilt: Vec<u64>,
     /// The highest durable position proven by any trailer or index file.
-    pub(super) witness: Witness,
+    pub(super) witness: SyncMarker,
 }
 
 /// Where the log begins.
@@ -77,7 +77,7 @@ impl ChainEnd {
 }
 
 /// How the end of the checksum chain relates to the log's durable end.
-pub(super) enum Verdict {
+pub(super) enum TailStatus {
     /// The chain covers everything that was durable.
     Whole,
     /// The data after the chain is unreadable, and may have been durable.
@@ -115,15 +115,15 @@ impl<'a, D: Disk> Recovery<'a, D> {
             conf_state: ConfState { voters, ..ConfState::default() },
             scanned: Vec::new(),
             rebuilt: Vec::new(),
-            witness: Witness::default(),
+            witness: SyncMarker::default(),
         }
     }
 
     /// Builds the segment table up to the end of the checksum chain, and classifies that end. Modifies no log data.
-    pub(super) fn follow_and_judge(
+    pub(super) fn scan_and_classify(
         &mut self,
         start: Boundary,
-    ) -> Result<(Table<D>, Verdict), LogError> {
+    ) -> Result<(Table<D>, TailStatus), LogError> {
         let mut table = Table {
             segment_bytes: self.segment_bytes,
             start,
@@ -257,7 +257,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             tracing::warn!(segment = start, "index file damaged, rebuilding it from its segment");
             return Ok(None);
         };
-        self.witness = self.witness.max(self.vouched_by(&sealed.header));
+        self.witness = self.witness.max(self.durable_end_of(&sealed.header));
         let inside = start..start + self.segment_bytes;
         if self.doubted.is_some_and(|doubted| inside.contains(&doubted.0)) {
             return Ok(None);
@@ -270,11 +270,11 @@ impl<'a, D: Disk> Recovery<'a, D> {
 
     /// Returns the durable position that an index file proves. A segment is sealed only once a later entry is durable.
     /// If the segment is exactly full, though, a truncation may since have removed all later entries.
-    fn vouched_by(&self, header: &IndexHeader) -> Witness {
+    fn durable_end_of(&self, header: &IndexHeader) -> SyncMarker {
         let padded = u64::from(header.data_end) < self.segment_bytes;
         let position =
             header.segment + if padded { self.segment_bytes + 1 } else { self.segment_bytes };
-        Witness { position, index: header.base_index + header.count - 1 }
+        SyncMarker { position, index: header.base_index + header.count - 1 }
     }
 
     fn push_sealed(
@@ -315,7 +315,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
     }
 
     /// Determines whether data after the chain's end was ever durable, and if so, up to which index.
-    fn judge(&mut self, table: &Table<D>, chain_end: ChainEnd) -> Result<Verdict, LogError> {
+    fn judge(&mut self, table: &Table<D>, chain_end: ChainEnd) -> Result<TailStatus, LogError> {
         let end = table.end;
         let last = table.segments.last().expect("the first one was found").segment.start;
         let behind: Vec<u64> = self.inventory.segments.range(last + 1..).copied().collect();
@@ -325,7 +325,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
         let indexes: Vec<u64> = self.inventory.indexes.range(last + 1..).copied().collect();
         for start in indexes {
             if let Some(sealed) = SealedIndex::open(self.disk, self.dir, start)? {
-                self.witness = self.witness.max(self.vouched_by(&sealed.header));
+                self.witness = self.witness.max(self.durable_end_of(&sealed.header));
             }
         }
         let claim = if self.witness.position > end.position.0 {
@@ -333,9 +333,9 @@ impl<'a, D: Disk> Recovery<'a, D> {
         } else if self.commit > end.index.0 {
             format!("index {}", self.commit)
         } else if chain_end.unreadable {
-            return Ok(Verdict::Unknown(chain_end));
+            return Ok(TailStatus::Unknown(chain_end));
         } else {
-            return Ok(Verdict::Whole);
+            return Ok(TailStatus::Whole);
         };
         let reason = format!(
             "the log ends after index {} ({}), but it was durable up to {claim}",
@@ -344,7 +344,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
         // A durable position beyond the end implies at least one more entry.
         let durable_to = self.witness.index.max(self.commit).max(end.index.0 + 1);
         let durable_to = LogIndex(durable_to);
-        Ok(Verdict::Missing(Missing { path: chain_end.path, reason, durable_to }))
+        Ok(TailStatus::Missing(Missing { path: chain_end.path, reason, durable_to }))
     }
 
     /// Scans for intact entries after the break in the checksum chain.

@@ -36,7 +36,7 @@ impl<D: Disk> Recovery<'_, D> {
             files::remove_durably(self.disk, self.dir, &damaged_index)?;
             let tail = table.end.position.0 - segment.start;
             // In a recycled file, the cleared bytes are usually stale data and not a torn write.
-            if segment.clear(tail..segment.reach_behind(tail))? && !segment.is_reused() {
+            if segment.clear(tail..segment.written_bound(tail))? && !segment.is_reused() {
                 tracing::warn!(segment = segment.start, tail, "truncated the log's torn tail");
             }
             segment.set_data_end(tail);

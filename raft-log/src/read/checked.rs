@@ -14,7 +14,7 @@ use bytes::Bytes;
 use crate::disk::{Disk, DiskMap, is_unreadable};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryDamage, EntryHeader, EntryKind, padding};
 use crate::error::{IoContext, LogError};
-use crate::files::segment::{Reading, Segment};
+use crate::files::segment::{ReadGuard, Segment};
 use crate::memory::Shared;
 use crate::memory::checksums::EntryChecksums;
 use crate::read::LogReader;
@@ -37,7 +37,7 @@ struct EntryInFile<D: Disk> {
 /// A segment with a read guard, which keeps its published bytes from changing.
 struct OpenSegment<D: Disk> {
     segment: Arc<Segment<D>>,
-    _reading: Reading,
+    _reading: ReadGuard,
 }
 
 impl<D: Disk> LogReader<D> {
@@ -152,7 +152,7 @@ impl<D: Disk> Shared<D> {
             let part = (at - position.0) as usize..(wanted.end - position.0) as usize;
             return Ok(Source::Memory(all.slice(part)));
         }
-        if let Some(entry) = table.damaged.first_behind(at).filter(|entry| *entry <= at) {
+        if let Some(entry) = table.damaged.first_ending_after(at).filter(|entry| *entry <= at) {
             return Err(damaged(&held.segment, entry, "it is being repaired"));
         }
         let file = OpenSegment { segment: held.segment.clone(), _reading: held.segment.reading() };

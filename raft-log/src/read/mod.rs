@@ -20,11 +20,11 @@ use crate::entry::{EntryDamage, StoredEntry};
 use crate::error::LogError;
 use crate::memory::Shared;
 use crate::memory::tail::TailEntry;
-use crate::read::stretch::{Stretch, damaged};
+use crate::read::stretch::{SegmentCursor, damaged};
 use crate::types::{Boundary, LogIndex, Position};
 
 /// Minimum read size that triggers read-ahead. Smaller reads are treated as point lookups.
-const THROUGH_BYTES: usize = 4 << 10;
+const SEQUENTIAL_READ_BYTES_MIN: usize = 4 << 10;
 
 /// Reads the log from any thread. Entries are visible as soon as they are appended, durable or not. A caller that needs
 /// only committed entries must limit the range itself.
@@ -102,12 +102,12 @@ impl<D: Disk> LogReader<D> {
         let (mut left, mut at) = (limit_bytes, position.0);
         let is_last = |entry: &StoredEntry| entry.index >= last;
         while !entries.last().is_some_and(is_last) {
-            if limit_bytes >= THROUGH_BYTES {
+            if limit_bytes >= SEQUENTIAL_READ_BYTES_MIN {
                 self.shared.will_read(at, limit_bytes as u64);
             }
             let stretch = {
                 let table = self.shared.table();
-                at = table.behind_padding(at);
+                at = table.skip_padding(at);
                 if at < table.first_position() {
                     return Err(table.compacted());
                 }
@@ -122,7 +122,7 @@ impl<D: Disk> LogReader<D> {
                     }
                     return Ok(entries);
                 }
-                Stretch::of(&table, at)?
+                SegmentCursor::of(&table, at)?
             };
             let Some(mut stretch) = stretch else { return Ok(entries) };
             while !entries.last().is_some_and(is_last)

@@ -4,7 +4,7 @@
 //! ordinary error.
 //!
 //! Invariants: the table lock is not held during disk I/O. Only published bytes are read, and they are not modified
-//! while a [`Stretch`] exists.
+//! while a [`SegmentCursor`] exists.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::entry::{
     ENTRY_HEADER_BYTES, EntryDamage, EntryHeader, EntryKind, HEADER, StoredEntry, decode_entry,
 };
 use crate::error::{IoContext, LogError};
-use crate::files::segment::{Reading, Segment};
+use crate::files::segment::{ReadGuard, Segment};
 use crate::memory::table::Table;
 
 /// Maximum size of one read, unless a single entry is larger.
@@ -31,9 +31,9 @@ pub(crate) fn damaged<D: Disk>(
 }
 
 /// A read cursor over a published range of one segment.
-pub(crate) struct Stretch<D: Disk> {
+pub(crate) struct SegmentCursor<D: Disk> {
     pub(crate) segment: Arc<Segment<D>>,
-    _reading: Reading,
+    _reading: ReadGuard,
     /// Where the next entry begins.
     pub(crate) position: u64,
     end: u64,
@@ -41,7 +41,7 @@ pub(crate) struct Stretch<D: Disk> {
     bytes: Bytes,
 }
 
-impl<D: Disk> Stretch<D> {
+impl<D: Disk> SegmentCursor<D> {
     /// Creates a cursor from `position` to the segment's published end, the tail cache or the first known corrupt
     /// entry, whichever comes first. Does no I/O.
     pub(crate) fn of(table: &Table<D>, position: u64) -> Result<Option<Self>, LogError> {
@@ -50,7 +50,7 @@ impl<D: Disk> Stretch<D> {
         if position >= end {
             return Ok(None);
         }
-        let sound_to = table.damaged.first_behind(position).unwrap_or(u64::MAX);
+        let sound_to = table.damaged.first_ending_after(position).unwrap_or(u64::MAX);
         if sound_to <= position {
             return Err(damaged(&held.segment, sound_to, "it is being repaired"));
         }

@@ -15,7 +15,7 @@ use crate::files::standing::Standing;
 use crate::files::{self, FileKind};
 
 /// Removes the log in `dir`. Recovery then creates an empty log and removes the leftovers. Every step is idempotent.
-pub(crate) fn give_up<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
+pub(crate) fn discard_log<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
     tracing::error!(
         dir = %dir.display(),
         "discarding this member's log; the member rejoins once it has caught up with the leader"

@@ -22,14 +22,14 @@ impl<D: Disk> DamagedLog<D> {
     /// Returns a patch that truncates the corrupt range and everything after it, if the peer's `entry` shows that they
     /// are superseded. `entry` must not lie after the corruption; `committed` is the peer's commit index.
     pub fn patch_without(&self, entry: &Entry, committed: LogIndex) -> Option<Patch> {
-        if self.table.went_another_way(entry, self.commit, committed) {
+        if self.table.diverges_from(entry, self.commit, committed) {
             let end = self.table.boundary_at(entry.index - 1).ok()?;
             return Some(Patch::ending_with(self, end, entry));
         }
         let before = self.damage.before;
         let is_last = (before.index, before.term) == (LogIndex(entry.index), Term(entry.term));
         let is_committed = self.commit <= before.index && before.index <= committed;
-        let newer = self.term_behind().is_some_and(|behind| before.term > behind);
+        let newer = self.term_after_gap().is_some_and(|behind| before.term > behind);
         (is_last && is_committed && newer).then(|| Patch::ending_with(self, before, entry))
     }
 }

@@ -44,7 +44,7 @@ impl<D: Disk> HeadlessLog<D> {
             "no member has the snapshot at which the log begins: this member's log is discarded \
              and fetched again"
         );
-        anew::give_up(&self.disk, &self.dir)?;
+        anew::discard_log(&self.disk, &self.dir)?;
         self.open_again()
     }
 

@@ -19,8 +19,8 @@ use bytes::BytesMut;
 use crate::disk::{Disk, Lane};
 use crate::error::{IoContext, LogError};
 use crate::files::hard_state::{HardStateFile, HardStateValue};
-use crate::files::pages::Patchwork;
-use crate::files::segment::{Segment, Witness};
+use crate::files::pages::PagePatch;
+use crate::files::segment::{Segment, SyncMarker};
 use crate::files::standing::Standing;
 use crate::files::{self, FileKind};
 use crate::open::damage::{DamagedLog, read_entry};
@@ -82,7 +82,7 @@ impl<D: Disk> DamagedLog<D> {
         assert_eq!(patch.state(), Patched::Ready, "only what proved itself is written");
         let segment_bytes = self.options.segment_bytes;
         let (end, supersedes) = (patch.end, patch.supersedes);
-        self.come_to(patch.term, supersedes)?;
+        self.raise_term(patch.term, supersedes)?;
         let mut runs: BTreeMap<u64, (u64, BytesMut)> = BTreeMap::new();
         for (position, bytes) in patch.finish() {
             let start = position - position % segment_bytes;
@@ -94,7 +94,7 @@ impl<D: Disk> DamagedLog<D> {
             self.write_run(&segment, position - start, &run, supersedes)?;
         }
         if supersedes {
-            self.take_back(end)?;
+            self.truncate_after(end)?;
         }
         self.open_again()
     }
@@ -102,7 +102,7 @@ impl<D: Disk> DamagedLog<D> {
     /// Durably raises the member's term before anything is written or truncated, since a log must not hold entries from
     /// a later term than the member's. Entries acknowledged in one term may be truncated only in a newer one; the group
     /// has reached a newer term even if all fetched entries are older. The member has not voted in the new term.
-    fn come_to(&self, term: Term, supersedes: bool) -> Result<(), LogError> {
+    fn raise_term(&self, term: Term, supersedes: bool) -> Result<(), LogError> {
         let Some(mut file) = HardStateFile::open(&self.disk, &self.dir)? else { return Ok(()) };
         let held = file.durable();
         let term = term.0.max(held.term + u64::from(supersedes));
@@ -114,7 +114,7 @@ impl<D: Disk> DamagedLog<D> {
 
     /// Truncates the log after `end`, with the index files and sync markers that cover that part, in the same order as
     /// an ordinary truncation.
-    fn take_back(&self, end: Boundary) -> Result<(), LogError> {
+    fn truncate_after(&self, end: Boundary) -> Result<(), LogError> {
         let segment_bytes = self.options.segment_bytes;
         // Position of the last byte before `end`, if the log has any.
         let last = end.position.0.max(self.table.first_position() + 1) - 1;
@@ -135,7 +135,7 @@ impl<D: Disk> DamagedLog<D> {
         // Later segments keep their own sync markers until they are removed.
         let segment = Segment::open(&self.disk, &self.dir, target, segment_bytes)?;
         segment.renew_lost_trailer()?;
-        segment.lower_witness(Witness { position: end.position.0, index: end.index.0 })?;
+        segment.lower_sync_marker(SyncMarker { position: end.position.0, index: end.index.0 })?;
         let later: BTreeSet<u64> = kinds()
             .filter_map(|kind| match kind {
                 FileKind::Segment(start) if start > target => Some(start),
@@ -157,7 +157,7 @@ impl<D: Disk> DamagedLog<D> {
         run: &[u8],
         supersedes: bool,
     ) -> Result<(), LogError> {
-        let patchwork = Patchwork::around(segment, offset, run)?;
+        let patchwork = PagePatch::around(segment, offset, run)?;
         if patchwork.lost_before {
             let reason = "the disk cannot read what precedes the damage either";
             return Err(LogError::corrupt(&segment.path, segment.start + offset, reason));
@@ -195,7 +195,7 @@ impl<D: Disk> DamagedLog<D> {
             position = %self.damage.before.position, reason = self.damage.reason,
             "no member has the missing log entries"
         );
-        anew::give_up(&self.disk, &self.dir)?;
+        anew::discard_log(&self.disk, &self.dir)?;
         self.open_again()
     }
 

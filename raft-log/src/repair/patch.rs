@@ -18,7 +18,7 @@ use raft::eraftpb;
 
 use crate::disk::Disk;
 use crate::entry::{EntryHeader, EntryKind, padding, place, stored_form};
-use crate::memory::given_up::is_given_up;
+use crate::memory::given_up::is_superseded;
 use crate::open::damage::{DamageEnd, DamagedLog};
 use crate::options::payload_bytes_max;
 use crate::types::{Boundary, LogIndex, Position, Term};
@@ -61,7 +61,7 @@ pub struct Patch {
     payload_bytes_max: usize,
     goal: DamageEnd,
     /// Upper bound on the terms of the missing entries.
-    term_behind: Option<Term>,
+    term_after_gap: Option<Term>,
     pub(super) end: Boundary,
     /// The boundary one entry before the end of the intact prefix.
     shorter: Option<Boundary>,
@@ -89,7 +89,7 @@ impl Patch {
             segment_bytes,
             payload_bytes_max: payload_bytes_max(segment_bytes),
             goal: log.damage.end,
-            term_behind: log.term_behind(),
+            term_after_gap: log.term_after_gap(),
             end: log.damage.before,
             sealed_to: match log.table.segments.last() {
                 Some(held) if held.index.is_sealed() => held.segment.end(),
@@ -151,7 +151,7 @@ impl Patch {
         if previous_crc != self.end.chain_crc {
             return match self.shorter {
                 Some(shorter)
-                    if self.pieces.is_empty() && self.is_given_up(self.end.index, committed) =>
+                    if self.pieces.is_empty() && self.is_superseded(self.end.index, committed) =>
                 {
                     self.end = shorter;
                     self.supersede();
@@ -192,9 +192,9 @@ impl Patch {
         };
         // The entry also differs from the local one if it fits where this log has padding, or has a newer term than the
         // entries after the gap.
-        let newer = self.term_behind.is_some_and(|behind| Term(entry.term) > behind);
+        let newer = self.term_after_gap.is_some_and(|behind| Term(entry.term) > behind);
         let another = differs || newer || at < self.sealed_to;
-        if another && !(self.committed && self.is_given_up(index, committed)) {
+        if another && !(self.committed && self.is_superseded(index, committed)) {
             return Err(PatchRefused::OtherEntry(index));
         }
         if !is_committed && matches!(self.goal, DamageEnd::Open(_)) {
@@ -211,8 +211,8 @@ impl Patch {
         Ok(())
     }
 
-    fn is_given_up(&self, index: LogIndex, committed: LogIndex) -> bool {
-        is_given_up(index, self.known_committed, committed)
+    fn is_superseded(&self, index: LogIndex, committed: LogIndex) -> bool {
+        is_superseded(index, self.known_committed, committed)
     }
 
     /// Marks the log for truncation at the end of the patch.

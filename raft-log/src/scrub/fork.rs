@@ -20,7 +20,7 @@ impl<D: Disk> LogReader<D> {
         // Run in the background, because a running fsync may hold the lock.
         let asked = self.shared.disk.offload(Lane::Prepare, move || {
             let known_committed = shared.known_committed();
-            shared.table().went_another_way(&entry, known_committed, committed)
+            shared.table().diverges_from(&entry, known_committed, committed)
         });
         async move { asked.await.unwrap_or(false) }
     }

@@ -23,10 +23,10 @@ use raft::eraftpb::Entry;
 use crate::disk::{Disk, Lane, PAGE_BYTES, page_begin};
 use crate::entry::{EntryDamage, EntryHeader, padding, stored_form};
 use crate::error::LogError;
-use crate::files::pages::{self, Patchwork};
+use crate::files::pages::{self, PagePatch};
 use crate::files::segment::Segment;
 use crate::memory::Shared;
-use crate::memory::given_up::is_given_up;
+use crate::memory::given_up::is_superseded;
 use crate::memory::table::Table;
 use crate::read::LogReader;
 use crate::types::{Boundary, LogIndex, Position, Term};
@@ -58,7 +58,7 @@ pub enum MendError {
 }
 
 /// A verified replacement for an entry, and its location.
-struct Proved<D: Disk> {
+struct VerifiedEntry<D: Disk> {
     segment: Arc<Segment<D>>,
     position: u64,
     /// The on-disk bytes, including trailing padding.
@@ -67,7 +67,7 @@ struct Proved<D: Disk> {
 
 impl<D: Disk> Table<D> {
     /// Verifies `entry` against the header checksum in the index.
-    fn prove(&self, entry: &Entry) -> Result<Proved<D>, MendError> {
+    fn prove(&self, entry: &Entry) -> Result<VerifiedEntry<D>, MendError> {
         let index = LogIndex(entry.index);
         let (segment, suspect) = self.suspect(entry.index)?;
         let position = segment.start + suspect.offset;
@@ -93,7 +93,7 @@ impl<D: Disk> Table<D> {
             padded.extend_from_slice(&padding);
             bytes = padded.freeze();
         }
-        Ok(Proved { segment, position, bytes })
+        Ok(VerifiedEntry { segment, position, bytes })
     }
 
     /// Returns the on-disk bytes `from..to` if all are in memory, otherwise the positions of the entries that are not.
@@ -127,10 +127,10 @@ impl<D: Disk> Table<D> {
 
 impl<D: Disk> Shared<D> {
     /// Converts an entry mismatch into `GivenUp` if the local entry is superseded by a committed one.
-    fn judge_other(&self, error: MendError, committed: LogIndex) -> MendError {
+    fn classify_mismatch(&self, error: MendError, committed: LogIndex) -> MendError {
         match error {
             MendError::OtherEntry(index)
-                if is_given_up(index, self.known_committed(), committed) =>
+                if is_superseded(index, self.known_committed(), committed) =>
             {
                 MendError::GivenUp(index)
             }
@@ -146,8 +146,8 @@ impl<D: Disk> Shared<D> {
         }
         self.check_writable()?;
         let proved = self.table().prove(entry);
-        let Proved { segment, position, bytes } =
-            proved.map_err(|error| self.judge_other(error, committed))?;
+        let VerifiedEntry { segment, position, bytes } =
+            proved.map_err(|error| self.classify_mismatch(error, committed))?;
         let end = position + bytes.len() as u64;
         let (first, last) = (page_begin(position), end.next_multiple_of(PAGE_BYTES));
         // The writer rewrites the log's last page with every batch.
@@ -161,7 +161,7 @@ impl<D: Disk> Shared<D> {
             // The writer may have cached the corrupt page.
             persist.writer.forget_from(written_to);
         }
-        let mut patchwork = Patchwork::around(&segment, position - segment.start, &bytes)?;
+        let mut patchwork = PagePatch::around(&segment, position - segment.start, &bytes)?;
         // Handle the pages in log order, so that the same pass also resolves the bytes after the entry.
         if patchwork.lost_before {
             match self.known(first, position) {
@@ -175,7 +175,7 @@ impl<D: Disk> Shared<D> {
                     // Bytes after the log's end are zeros.
                     let mut behind = known.to_vec();
                     behind.resize((last - end) as usize, 0);
-                    patchwork.put_behind(&behind);
+                    patchwork.put_after(&behind);
                 }
                 None => patchwork.drop_last_page(),
             }

@@ -21,7 +21,7 @@ use crate::error::LogError;
 use crate::files::pages;
 use crate::files::segment::Segment;
 use crate::memory::Shared;
-use crate::memory::suspect::Suspect;
+use crate::memory::suspect::ExpectedEntry;
 use crate::memory::table::TableSegment;
 use crate::read::LogReader;
 use crate::types::{LogIndex, Position};
@@ -47,7 +47,7 @@ pub struct Scrubbed {
 }
 
 /// Entries of one segment to be checked, one after the other.
-type Suspects<D> = (Arc<Segment<D>>, Vec<Suspect>);
+type ScrubBatch<D> = (Arc<Segment<D>>, Vec<ExpectedEntry>);
 
 impl<D: Disk> TableSegment<D> {
     /// Selects entries in `from..=to` to verify: at least one, up to about `limit_bytes`, and only those already
@@ -58,8 +58,8 @@ impl<D: Disk> TableSegment<D> {
         to: u64,
         limit_bytes: u64,
         (data_end, written_to): (u64, u64),
-    ) -> Result<Suspects<D>, LogError> {
-        let mut suspects: Vec<Suspect> = Vec::new();
+    ) -> Result<ScrubBatch<D>, LogError> {
+        let mut suspects: Vec<ExpectedEntry> = Vec::new();
         let last = self.base_index + self.index.count() - 1;
         for index in from..=to.min(last) {
             let suspect = self.suspect(index, data_end).ok_or_else(|| {

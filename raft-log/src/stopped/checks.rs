@@ -10,7 +10,9 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::index::{HEADER_BYTES, IndexHeader, IndexRecord, RECORD_BYTES, decode_record};
-use crate::files::segment::{self, TRAILER_BYTES, WITNESS_OFFSETS, Witness, decode_witness};
+use crate::files::segment::{
+    self, SYNC_MARKER_OFFSETS, SyncMarker, TRAILER_BYTES, decode_sync_marker,
+};
 use crate::files::snapshot::{self, BoundarySnapshot};
 
 /// Number of index records per read.
@@ -18,15 +20,15 @@ const RECORDS_PER_READ: u64 = 16 * 1024;
 
 impl<D: Disk> StoppedLog<D> {
     /// How far the log was durable according to its trailers and index files, and the flaws of the trailers.
-    pub(super) fn witnesses(&self) -> Result<(Witness, Vec<Flaw>), LogError> {
-        let (mut furthest, mut flaws) = (Witness::default(), Vec::new());
+    pub(super) fn witnesses(&self) -> Result<(SyncMarker, Vec<Flaw>), LogError> {
+        let (mut furthest, mut flaws) = (SyncMarker::default(), Vec::new());
         for &start in &self.segments {
             if let Some((header, _)) = self.index_ends(start)? {
                 // A segment with padding is sealed only when an entry after it is durable.
                 let is_padded = u64::from(header.data_end) < self.segment_bytes;
                 let position = start + self.segment_bytes + u64::from(is_padded);
                 let index = header.base_index + header.count - 1;
-                furthest = furthest.max(Witness { position, index });
+                furthest = furthest.max(SyncMarker { position, index });
             }
             let path = files::segment_path(&self.dir, start);
             let file = self.disk.open_to_read(&path).during("open", &path)?;
@@ -42,12 +44,12 @@ impl<D: Disk> StoppedLog<D> {
             let mut trailer = [0; TRAILER_BYTES as usize];
             read_leniently(&file, &mut trailer, self.segment_bytes).during("read", &path)?;
             let mut slots = Vec::new();
-            for offset in WITNESS_OFFSETS {
+            for offset in SYNC_MARKER_OFFSETS {
                 let slot = &trailer[offset as usize..];
                 if let Some(version) = segment::FORMAT.newer(slot) {
                     return Err(LogError::NewerFormat { file: path, version });
                 }
-                match decode_witness(slot) {
+                match decode_sync_marker(slot) {
                     Some(found) => slots.push(found),
                     None if is_unused(slot, segment::FORMAT.checked_bytes) => {}
                     None => {
@@ -99,7 +101,10 @@ impl<D: Disk> StoppedLog<D> {
     }
 
     /// Checks the index files, and the snapshots after the first.
-    pub(super) fn check_beside_entries(&self, overview: &mut Overview) -> Result<(), LogError> {
+    pub(super) fn check_indexes_and_snapshots(
+        &self,
+        overview: &mut Overview,
+    ) -> Result<(), LogError> {
         for &start in &self.segments {
             let path = files::index_path(&self.dir, start);
             if files::exists(&self.disk, &path)? {

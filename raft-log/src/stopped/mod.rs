@@ -20,7 +20,7 @@ use crate::entry::{EntryKind, StoredEntry};
 use crate::error::{IoContext, LogError};
 use crate::files::history::HistoryRecord;
 use crate::files::members::GroupMembers;
-use crate::files::segment::{TRAILER_BYTES, Witness};
+use crate::files::segment::{SyncMarker, TRAILER_BYTES};
 use crate::files::snapshot::BoundarySnapshot;
 use crate::files::standing::Standing;
 use crate::files::{self, FileKind};
@@ -154,7 +154,7 @@ pub struct StoppedLog<D: Disk> {
     /// The position at which the log begins.
     first: u64,
     /// The highest durable position proven by a trailer or an index file.
-    witness: Witness,
+    witness: SyncMarker,
     trailer_flaws: Vec<Flaw>,
 }
 
@@ -199,7 +199,7 @@ impl<D: Disk> StoppedLog<D> {
             segments: segments.split_off(&first),
             snapshots,
             first,
-            witness: Witness::default(),
+            witness: SyncMarker::default(),
             trailer_flaws: Vec::new(),
         };
         (log.witness, log.trailer_flaws) = log.witnesses()?;
@@ -250,7 +250,7 @@ impl<D: Disk> StoppedLog<D> {
             overview.note(flaw.clone());
         }
         if depth == Depth::End {
-            walk.pass_over_sealed(|_| true)?;
+            walk.skip_sealed(|_| true)?;
         }
         for found in &mut walk {
             match found? {
@@ -267,7 +267,7 @@ impl<D: Disk> StoppedLog<D> {
         }
         (overview.end, overview.is_torn) = (walk.end(), walk.is_torn());
         if depth == Depth::All {
-            self.check_beside_entries(&mut overview)?;
+            self.check_indexes_and_snapshots(&mut overview)?;
         }
         Ok(overview)
     }
@@ -279,7 +279,7 @@ impl<D: Disk> StoppedLog<D> {
     /// As [`StoppedLog::open`].
     pub fn walk(&self, index: LogIndex) -> Result<Walk<'_, D>, LogError> {
         let mut walk = Walk::new(self)?;
-        walk.pass_over_sealed(|end| end.index < index && self.snapshots.contains(&end.position.0))?;
+        walk.skip_sealed(|end| end.index < index && self.snapshots.contains(&end.position.0))?;
         Ok(walk)
     }
 

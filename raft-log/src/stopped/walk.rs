@@ -100,10 +100,7 @@ impl<'a, D: Disk> Walk<'a, D> {
 
     /// Skips leading segments by their index files, as long as `may` accepts each end boundary. The last segment with
     /// entries is always read.
-    pub(super) fn pass_over_sealed(
-        &mut self,
-        may: impl Fn(Boundary) -> bool,
-    ) -> Result<(), LogError> {
+    pub(super) fn skip_sealed(&mut self, may: impl Fn(Boundary) -> bool) -> Result<(), LogError> {
         let log = self.log;
         while let Some(start) = self.at.filter(|at| self.is_chained && log.segments.contains(at))
             && let Some((header, last)) = log.index_ends(start)?

@@ -15,7 +15,7 @@ use raft::eraftpb::{Entry, Snapshot};
 use crate::disk::Disk;
 use crate::error::LogError;
 use crate::memory::tail::within;
-use crate::memory::wanted::{Asker, Brought, Found, Wanted, What};
+use crate::memory::wanted::{Asker, Brought, ReadData, ReadKind, Wanted};
 use crate::read::LogReader;
 use crate::types::{LogIndex, Position};
 use crate::write::Log;
@@ -34,8 +34,8 @@ impl<D: Disk> Log<D> {
         max_bytes: u64,
         context: GetEntriesContext,
     ) -> Option<Vec<Entry>> {
-        let what = What::Entries { first, max_bytes };
-        if let Some(Found::Entries(entries)) = self.wanted.offered(what) {
+        let what = ReadKind::Entries { first, max_bytes };
+        if let Some(ReadData::Entries(entries)) = self.wanted.offered(what) {
             return Some(entries);
         }
         self.wanted.ask(what, self.epoch, Asker::Entries(context));
@@ -44,8 +44,8 @@ impl<D: Disk> Log<D> {
 
     /// Returns the snapshot at `position` if it has been fetched; otherwise registers a read request for member `to`.
     pub(crate) fn offered_snapshot(&self, position: Position, to: u64) -> Option<Snapshot> {
-        let what = What::Snapshot { position };
-        if let Some(Found::Snapshot(snapshot)) = self.wanted.offered(what) {
+        let what = ReadKind::Snapshot { position };
+        if let Some(ReadData::Snapshot(snapshot)) = self.wanted.offered(what) {
             return Some(snapshot);
         }
         self.wanted.ask(what, self.epoch, Asker::Snapshot(to));
@@ -76,16 +76,18 @@ impl<D: Disk> LogReader<D> {
     /// Performs a read that Raft requested. Blocks on the disk.
     pub fn bring(&self, wanted: Wanted) -> Brought {
         let found = match wanted.what {
-            What::Entries { first, max_bytes } => self.entries_for_raft(first, max_bytes),
-            What::Snapshot { position } => self.start_snapshot(position).map(Found::Snapshot),
+            ReadKind::Entries { first, max_bytes } => self.entries_for_raft(first, max_bytes),
+            ReadKind::Snapshot { position } => {
+                self.start_snapshot(position).map(ReadData::Snapshot)
+            }
         };
         Brought { wanted, found }
     }
 
-    fn entries_for_raft(&self, first: u64, max_bytes: u64) -> Result<Found, LogError> {
+    fn entries_for_raft(&self, first: u64, max_bytes: u64) -> Result<ReadData, LogError> {
         let limit_bytes = usize::try_from(max_bytes).unwrap_or(usize::MAX);
         let stored = self.entries_between(LogIndex(first), LogIndex(u64::MAX), limit_bytes)?;
-        Ok(Found::Entries(within(stored.into_iter().map(Entry::from), max_bytes)))
+        Ok(ReadData::Entries(within(stored.into_iter().map(Entry::from), max_bytes)))
     }
 
     /// The snapshot at `position`, where the log started when raft asked for it.

@@ -12,7 +12,7 @@ use raft::eraftpb::Entry;
 use crate::disk::Disk;
 use crate::entry::{EntryHeader, HEADER, place, stored_bytes};
 use crate::error::LogError;
-use crate::files::group::Piece;
+use crate::files::group::PendingWrite;
 use crate::files::index::{IndexRecord, SegmentIndex};
 use crate::files::segment::Segment;
 use crate::memory::table::TableSegment;
@@ -22,7 +22,7 @@ use crate::write::Log;
 
 /// Entries that go into one segment, to be published together.
 struct Run<D: Disk> {
-    pieces: Vec<Piece<D>>,
+    pieces: Vec<PendingWrite<D>>,
     entries: Vec<TailEntry>,
     records: Vec<IndexRecord>,
 }
@@ -39,7 +39,7 @@ impl<D: Disk> Run<D> {
         let (header, crc) = fields.encode();
         let offset = position - segment.start;
         assert!(position + fields.stored_bytes() <= segment.end(), "an entry lies in one segment");
-        self.pieces.push(Piece {
+        self.pieces.push(PendingWrite {
             segment: segment.clone(),
             offset,
             header,
@@ -61,7 +61,7 @@ impl<D: Disk> Run<D> {
             return;
         }
         let (header, _) = EntryHeader::padding(position, left, before.chain_crc).encode();
-        self.pieces.push(Piece {
+        self.pieces.push(PendingWrite {
             segment: segment.clone(),
             offset: position - segment.start,
             header,
@@ -88,14 +88,14 @@ impl<D: Disk> Log<D> {
         let entries = &entries[known..];
         let Some(first) = entries.first() else { return Ok(()) };
         let shared = self.shared.clone();
-        let finished = self.finish_cut();
-        shared.conclude(finished)?;
+        let finished = self.finish_truncation();
+        shared.latch_unless_recoverable(finished)?;
         if first.index <= self.last_index().0 {
             let truncated = self.truncate(first.index);
-            shared.conclude(truncated)?;
+            shared.latch_unless_recoverable(truncated)?;
         }
         let added = self.add_entries(entries);
-        shared.conclude(added)?;
+        shared.latch_unless_recoverable(added)?;
         shared.request_preparation();
         Ok(())
     }
@@ -212,7 +212,7 @@ impl<D: Disk> Log<D> {
             table.tail.shrink(written_to);
             table.end = end;
             if begins_segment {
-                table.assert_whole();
+                table.assert_invariants();
             }
         }
         self.shared.unwritten().extend(run.pieces);

@@ -38,7 +38,7 @@ impl<D: Disk> Log<D> {
         let ready_bytes = self.shared.ready_bytes(Preparation::Fill, &self.active, tail);
         if let Some(ready_bytes) = ready_bytes.filter(|ready| *ready < ahead_bytes) {
             let ahead_bytes = ahead_bytes.min(ready_bytes + PORTION_BYTES);
-            self.shared.hand_in_preparation_and(move |shared| shared.fill_portion(ahead_bytes));
+            self.shared.schedule_preparation_and(move |shared| shared.fill_portion(ahead_bytes));
         }
     }
 }
@@ -50,7 +50,7 @@ impl<D: Disk> Shared<D> {
         }
         match self.prepare_ahead(Preparation::Fill, ahead_bytes) {
             // The space needed under load is already allocated, so just back off.
-            Err(LogError::NoSpace { .. }) => self.at_rest.count_anew(),
+            Err(LogError::NoSpace { .. }) => self.at_rest.reset_idle_polls(),
             filled => drop(self.latch(filled)),
         }
     }
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
     use crate::disk::PAGE_BYTES;
     use crate::disk::fault::SimDisk;
-    use crate::memory::at_rest::{POLLS_AT_REST, REST_BYTES};
+    use crate::memory::at_rest::{IDLE_GROWTH_BYTES_MAX, IDLE_POLLS_MIN};
     use crate::memory::group_size::SMALL_GROUP_BYTES;
     use crate::options::{LogOptions, SEGMENT_BYTES_MIN};
 
@@ -99,12 +99,12 @@ mod tests {
     #[test]
     fn a_log_at_rest_is_filled_further_and_a_busy_one_is_not() {
         let mut log = open(&SimDisk::new());
-        for _ in 0..2 * POLLS_AT_REST {
-            append(&mut log, REST_BYTES as usize);
+        for _ in 0..2 * IDLE_POLLS_MIN {
+            append(&mut log, IDLE_GROWTH_BYTES_MAX as usize);
             log.fill_at_rest();
             assert_eq!(ready_bytes(&log) / SEGMENT_BYTES_MIN, 1);
         }
-        for look in 0..POLLS_AT_REST {
+        for look in 0..IDLE_POLLS_MIN {
             assert_eq!(ready_bytes(&log) / SEGMENT_BYTES_MIN, 1, "after {look} looks");
             append(&mut log, 100);
             log.fill_at_rest();
@@ -134,7 +134,7 @@ mod tests {
         let disk = SimDisk::new();
         let mut log = open(&disk);
         disk.set_capacity_bytes(Some(SEGMENT_BYTES_MIN));
-        (0..3 * POLLS_AT_REST).for_each(|_| log.fill_at_rest());
+        (0..3 * IDLE_POLLS_MIN).for_each(|_| log.fill_at_rest());
         assert!(log.check_space().is_ok());
         append(&mut log, 100);
         assert!(ready_bytes(&log) >= SEGMENT_BYTES_MIN / 2, "{}", ready_bytes(&log));

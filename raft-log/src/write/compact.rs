@@ -67,8 +67,8 @@ impl<D: Disk> Log<D> {
             dir = %shared.dir.display(), position = %boundary.position,
             "the disk is full: removing the log's oldest segments to make space for a snapshot"
         );
-        shared.latch(shared.give_up_spares())?;
-        shared.latch(remove_oldest_first(&shared, removed, Room::WantedNow))?;
+        shared.latch(shared.release_spares())?;
+        shared.latch(remove_oldest_first(&shared, removed, SpaceUrgency::WantedNow))?;
         shared.latch(self.snapshots.remove_below(boundary.position))?;
         Ok(true)
     }
@@ -88,7 +88,7 @@ impl<D: Disk> Log<D> {
         table.start = boundary;
         table.damaged.compact(position.0);
         let removed = table.segments.drain(..keep).map(|held| held.segment).collect();
-        table.assert_whole();
+        table.assert_invariants();
         Ok(removed)
     }
 
@@ -98,8 +98,8 @@ impl<D: Disk> Log<D> {
         let shared = self.shared.clone();
         let snapshots = self.snapshots.clone();
         let work = self.shared.disk.offload(Lane::Prepare, move || {
-            let removed =
-                remove_oldest_first(&shared, segments, Room::NotAwaited).and_then(|all| {
+            let removed = remove_oldest_first(&shared, segments, SpaceUrgency::NotAwaited)
+                .and_then(|all| {
                     let _background = shared.background();
                     // Segments that are left still need their snapshot. Once the log is closed, the directory may be
                     // opened again, and the new log reads every snapshot that it has listed.
@@ -118,7 +118,7 @@ impl<D: Disk> Log<D> {
 
 /// Whether the space of removed segments is needed immediately.
 #[derive(Clone, Copy)]
-enum Room {
+enum SpaceUrgency {
     WantedNow,
     NotAwaited,
 }
@@ -128,7 +128,7 @@ enum Room {
 fn remove_oldest_first<D: Disk>(
     shared: &Shared<D>,
     segments: Vec<Arc<Segment<D>>>,
-    room: Room,
+    room: SpaceUrgency,
 ) -> Result<bool, LogError> {
     let (disk, dir) = (&shared.disk, &shared.dir);
     assert!(segments.is_sorted_by_key(|it| it.start), "what remains is contiguous");
@@ -141,9 +141,9 @@ fn remove_oldest_first<D: Disk>(
         let path = &segment.path;
         if files::exists(disk, path)? {
             match room {
-                Room::WantedNow => disk.remove(path).during("remove", path)?,
-                Room::NotAwaited if shared.keep_as_spare(&segment)? => {}
-                Room::NotAwaited => disk.remove_gradually(path).during("remove", path)?,
+                SpaceUrgency::WantedNow => disk.remove(path).during("remove", path)?,
+                SpaceUrgency::NotAwaited if shared.keep_as_spare(&segment)? => {}
+                SpaceUrgency::NotAwaited => disk.remove_gradually(path).during("remove", path)?,
             }
             files::sync_dir(disk, dir)?;
         }

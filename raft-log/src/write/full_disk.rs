@@ -27,19 +27,19 @@ impl<D: Disk> Shared<D> {
             self.write_with_spares(&mut write).inspect_err(|error| {
                 if let LogError::NoSpace { .. } = error {
                     self.reserved.store(false, Ordering::Relaxed);
-                    self.tell_no_space(error);
+                    self.report_no_space(error);
                 }
             })
         })
     }
 
     /// Returns whether the error is recoverable: a full disk, in a log that keeps a reserve.
-    pub(crate) fn outlives(&self, error: &LogError) -> bool {
+    pub(crate) fn is_recoverable(&self, error: &LogError) -> bool {
         let keeps_room = self.reserve_bytes.load(Ordering::Relaxed) > 0;
         keeps_room && matches!(error, LogError::NoSpace { .. })
     }
 
-    pub(crate) fn tell_no_space(&self, error: &LogError) {
+    pub(crate) fn report_no_space(&self, error: &LogError) {
         if self.no_space().replace(error.clone()).is_none() {
             tracing::warn!(dir = %self.dir.display(), %error, "no space ahead of the log's tail");
         }

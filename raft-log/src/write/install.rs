@@ -14,10 +14,10 @@ use raft::eraftpb::Snapshot;
 use crate::disk::Disk;
 use crate::error::LogError;
 use crate::files::index::SegmentIndex;
-use crate::files::segment::{Segment, Witness};
+use crate::files::segment::{Segment, SyncMarker};
 use crate::files::snapshot::BoundarySnapshot;
 use crate::files::{self, marker};
-use crate::memory::Next;
+use crate::memory::NextSegment;
 use crate::memory::damaged::DamagedEntries;
 use crate::memory::table::TableSegment;
 use crate::write::Log;
@@ -50,8 +50,8 @@ impl<D: Disk> Log<D> {
         let shared = self.shared.clone();
         loop {
             match self.install(&snapshot) {
-                Err(error) if shared.outlives(&error) && self.release_space()? => {}
-                installed => break shared.conclude(installed)?,
+                Err(error) if shared.is_recoverable(&error) && self.release_space()? => {}
+                installed => break shared.latch_unless_recoverable(installed)?,
             }
         }
         tracing::info!(
@@ -76,9 +76,10 @@ impl<D: Disk> Log<D> {
         // Lock the table before changing files, so that no new read starts on removed data. Data that readers already
         // hold stays readable.
         let mut table = shared.table_mut();
-        let segment = marker::carry_out(disk, dir, position, &mut persist.hard_state, || {
-            Segment::place(disk, dir, file, position, segment_bytes)
-        })?;
+        let segment =
+            marker::complete_install(disk, dir, position, &mut persist.hard_state, || {
+                Segment::place(disk, dir, file, position, segment_bytes)
+            })?;
         self.active = Arc::new(segment);
         self.cut = None;
         table.start = boundary;
@@ -94,12 +95,12 @@ impl<D: Disk> Log<D> {
             index: SegmentIndex::Memory(Vec::new()),
         }];
         drop(table);
-        *shared.next() = Next { start: self.active.end(), segment: None };
+        *shared.next() = NextSegment { start: self.active.end(), segment: None };
         shared.unwritten().clear();
         persist.writer.forget();
         shared.written_position.store(boundary.position.0, Ordering::Release);
-        persist.durable = Witness { position: boundary.position.0, index: boundary.index.0 };
-        persist.witnessed = Witness::default();
+        persist.durable = SyncMarker { position: boundary.position.0, index: boundary.index.0 };
+        persist.witnessed = SyncMarker::default();
         shared.durable_position.store(boundary.position.0, Ordering::Release);
         let value = persist.hard_state.durable();
         drop(persist);

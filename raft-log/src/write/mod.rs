@@ -27,18 +27,18 @@ use crate::files::hard_state::HardStateValue;
 use crate::files::heard::Claim;
 use crate::files::history::HistoryFile;
 use crate::files::members::MembersFile;
-use crate::files::segment::{Segment, Witness};
+use crate::files::segment::{Segment, SyncMarker};
 use crate::files::snapshot::SnapshotStore;
 use crate::files::standing::Standing;
 use crate::files::unsynced;
 use crate::memory::Shared;
-use crate::memory::wanted::WantedNotes;
+use crate::memory::wanted::PendingReads;
 use crate::options::payload_bytes_max;
 use crate::read::LogReader;
 use crate::types::{LogIndex, Position, Term};
 use crate::write::heard::HeardFile;
-use crate::write::persist::{Group, GroupKind, SyncTicket};
-use crate::write::truncate::Cut;
+use crate::write::persist::{SyncTicket, WriteBatch, WriteBatchKind};
+use crate::write::truncate::PendingTruncation;
 
 /// Callback for read failures; see [`Log::on_read_failure`].
 type ReadFailureHandler = Box<dyn Fn(&LogError) + Send + Sync>;
@@ -55,11 +55,11 @@ pub struct Log<D: Disk> {
     pub(crate) conf_state: ConfState,
     pub(crate) epoch: u64,
     /// A pending truncation, whose entries' bytes are still in the file.
-    cut: Option<Cut<D>>,
+    cut: Option<PendingTruncation<D>>,
     groups: u64,
     pub(crate) on_read_failure: Option<ReadFailureHandler>,
     pub(crate) reads_beside_raft: bool,
-    pub(crate) wanted: WantedNotes,
+    pub(crate) wanted: PendingReads,
     /// The last field, so that the lock is released after everything else was dropped.
     _lock: Arc<D::Lock>,
 }
@@ -103,7 +103,7 @@ impl<D: Disk> Log<D> {
             groups: 0,
             on_read_failure: None,
             reads_beside_raft: false,
-            wanted: WantedNotes::default(),
+            wanted: PendingReads::default(),
             _lock: lock,
         }
     }
@@ -195,7 +195,7 @@ impl<D: Disk> Log<D> {
         self.shared.check_writable()?;
         let shared = &self.shared;
         let stored = shared.write_with_reserve(|| standing.store(&shared.disk, &shared.dir));
-        shared.conclude(stored)?;
+        shared.latch_unless_recoverable(stored)?;
         self.standing = standing;
         Ok(())
     }
@@ -234,33 +234,33 @@ impl<D: Disk> Log<D> {
             true => unsynced::begin(&shared.disk, &shared.dir, &self.boot),
             false => unsynced::end(&shared.disk, &shared.dir),
         });
-        shared.conclude(noted)
+        shared.latch_unless_recoverable(noted)
     }
 
     /// Starts making durable what was appended and staged so far, on the log's own thread.
     pub fn begin_sync(&mut self) -> SyncTicket {
-        self.begin(GroupKind::Durable)
+        self.begin(WriteBatchKind::Durable)
     }
 
     /// Starts writing the appended entries without fsync, so that they survive a process crash but not a power loss.
     /// The staged hard state waits for the next sync.
     pub fn begin_write(&mut self) -> SyncTicket {
-        self.begin(GroupKind::Written)
+        self.begin(WriteBatchKind::Written)
     }
 
     /// Starts making the staged hard state durable, without the entries: a full disk may have no room for those.
     pub fn begin_hard_state_sync(&mut self) -> SyncTicket {
-        self.begin(GroupKind::HardState)
+        self.begin(WriteBatchKind::HardState)
     }
 
-    fn begin(&mut self, kind: GroupKind) -> SyncTicket {
+    fn begin(&mut self, kind: WriteBatchKind) -> SyncTicket {
         let end = self.shared.table().end;
-        let staged = kind != GroupKind::Written && std::mem::take(&mut self.hard_state_staged);
+        let staged = kind != WriteBatchKind::Written && std::mem::take(&mut self.hard_state_staged);
         self.groups += 1;
-        self.shared.begin_group(Group {
+        self.shared.begin_group(WriteBatch {
             number: self.groups,
             epoch: self.epoch,
-            end: Witness { position: end.position.0, index: end.index.0 },
+            end: SyncMarker { position: end.position.0, index: end.index.0 },
             hard_state: staged.then_some(self.hard_state),
             kind,
         })

@@ -15,14 +15,14 @@ use std::thread::{self, Thread};
 
 use crate::disk::{Disk, Lane};
 use crate::error::LogError;
-use crate::files::group::Piece;
+use crate::files::group::PendingWrite;
 use crate::files::hard_state::HardStateValue;
-use crate::files::segment::Witness;
+use crate::files::segment::SyncMarker;
 use crate::memory::{Persist, Shared};
 
 /// Durable bytes between updates of the trailer's sync marker. Corruption beyond the newest sync marker, index file and
 /// stored commit index cannot be distinguished from a torn tail.
-const WITNESS_EVERY_BYTES: u64 = 1 << 20;
+const SYNC_MARKER_INTERVAL_BYTES: u64 = 1 << 20;
 
 /// Resolves when a group of writes is durable.
 #[must_use = "what was appended is durable only when the ticket says so"]
@@ -77,19 +77,19 @@ impl SyncTicket {
 }
 
 /// A write batch (group commit): the work that one `SyncTicket` waits for.
-pub(crate) struct Group {
+pub(crate) struct WriteBatch {
     /// Sequence number of the batch.
     pub(crate) number: u64,
     pub(crate) epoch: u64,
     /// The log's end when the batch was submitted.
-    pub(crate) end: Witness,
+    pub(crate) end: SyncMarker,
     pub(crate) hard_state: Option<HardStateValue>,
-    pub(crate) kind: GroupKind,
+    pub(crate) kind: WriteBatchKind,
 }
 
 /// What a batch writes, and whether it is synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum GroupKind {
+pub(crate) enum WriteBatchKind {
     /// Entries, written without fsync.
     Written,
     /// Entries and hard state, durable.
@@ -99,7 +99,7 @@ pub(crate) enum GroupKind {
 }
 
 impl<D: Disk> Shared<D> {
-    pub(crate) fn begin_group(self: &Arc<Self>, group: Group) -> SyncTicket {
+    pub(crate) fn begin_group(self: &Arc<Self>, group: WriteBatch) -> SyncTicket {
         let shared = self.clone();
         let done = self.disk.offload(Lane::Sync, move || {
             let mut persist = shared.persist();
@@ -109,12 +109,12 @@ impl<D: Disk> Shared<D> {
             }
             shared.check_writable()?;
             let written = shared.write_group(&mut persist, group);
-            shared.conclude(written)
+            shared.latch_unless_recoverable(written)
         });
         SyncTicket::of(async move { done.await.unwrap_or(Err(LogError::Closed)) })
     }
 
-    fn write_group(&self, persist: &mut Persist<D>, group: Group) -> Result<(), LogError> {
+    fn write_group(&self, persist: &mut Persist<D>, group: WriteBatch) -> Result<(), LogError> {
         // Batches may complete out of order, but the hard state must never regress.
         if let Some(value) = group.hard_state
             && group.number > persist.hard_state_number
@@ -122,7 +122,7 @@ impl<D: Disk> Shared<D> {
             persist.hard_state_number = group.number;
             persist.staged = Some(value);
         }
-        if group.kind == GroupKind::HardState {
+        if group.kind == WriteBatchKind::HardState {
             return store_staged(persist);
         }
         let pieces = std::mem::take(&mut *self.unwritten());
@@ -139,22 +139,22 @@ impl<D: Disk> Shared<D> {
     fn write_pieces(
         &self,
         persist: &mut Persist<D>,
-        group: &Group,
-        pieces: &[Piece<D>],
+        group: &WriteBatch,
+        pieces: &[PendingWrite<D>],
     ) -> Result<(), LogError> {
         // After a truncation, this batch's end position and index are stale. Its bytes are synced anyway.
         let current = persist.epoch == group.epoch;
-        let durable = group.kind == GroupKind::Durable;
-        if current && durable && witness_is_due(persist, pieces.is_empty()) {
+        let durable = group.kind == WriteBatchKind::Durable;
+        if current && durable && sync_marker_is_due(persist, pieces.is_empty()) {
             let last = {
                 let table = self.table();
                 table.segments[table.segments.len() - 1].segment.clone()
             };
-            last.write_witness(persist.durable)?;
+            last.write_sync_marker(persist.durable)?;
             persist.witnessed = persist.durable;
-            persist.writer.covers(&last);
+            persist.writer.mark_unsynced(&last);
         }
-        assert!(pieces.is_sorted_by_key(Piece::position), "entries are written in order");
+        assert!(pieces.is_sorted_by_key(PendingWrite::position), "entries are written in order");
         assert!(persist.witnessed <= persist.durable, "a trailer speaks only of what is durable");
         persist.writer.write(pieces, durable)?;
         if let Some(last) = pieces.last() {
@@ -185,7 +185,7 @@ fn store_staged<D: Disk>(persist: &mut Persist<D>) -> Result<(), LogError> {
 
 /// Returns whether to write a sync marker. That costs an extra write, so it is done once per many batches under load,
 /// and once more when the log becomes idle.
-fn witness_is_due<D: Disk>(persist: &Persist<D>, at_rest: bool) -> bool {
+fn sync_marker_is_due<D: Disk>(persist: &Persist<D>, at_rest: bool) -> bool {
     let behind = persist.durable.position.saturating_sub(persist.witnessed.position);
-    persist.durable > persist.witnessed && (at_rest || behind >= WITNESS_EVERY_BYTES)
+    persist.durable > persist.witnessed && (at_rest || behind >= SYNC_MARKER_INTERVAL_BYTES)
 }

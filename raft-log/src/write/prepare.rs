@@ -15,7 +15,7 @@ use crate::disk::{Disk, Lane};
 use crate::error::LogError;
 use crate::files::index::{IndexHeader, SealedIndex, SegmentIndex};
 use crate::files::prepared::Preparation;
-use crate::files::reserve::give_up;
+use crate::files::reserve::release_reserve;
 use crate::files::segment::Segment;
 use crate::memory::Shared;
 use crate::memory::table::Table;
@@ -32,7 +32,7 @@ impl<D: Disk> Shared<D> {
     /// Schedules background work if less than half of the preallocated space is left, or a segment needs sealing.
     pub(crate) fn request_preparation(self: &Arc<Self>) {
         if self.needs_preparation() {
-            self.hand_in_preparation();
+            self.schedule_preparation();
         }
     }
 
@@ -40,16 +40,16 @@ impl<D: Disk> Shared<D> {
     /// because no new writes are accepted while the disk is full.
     pub(crate) fn look_for_space(self: &Arc<Self>) {
         if self.no_space().is_some() {
-            self.hand_in_preparation();
+            self.schedule_preparation();
         }
     }
 
-    pub(crate) fn hand_in_preparation(self: &Arc<Self>) {
-        self.hand_in_preparation_and(|_| {});
+    pub(crate) fn schedule_preparation(self: &Arc<Self>) {
+        self.schedule_preparation_and(|_| {});
     }
 
     /// Schedules preallocation, followed by `more`. Does nothing if a job is already queued.
-    pub(crate) fn hand_in_preparation_and(
+    pub(crate) fn schedule_preparation_and(
         self: &Arc<Self>,
         more: impl FnOnce(&Self) + Send + 'static,
     ) {
@@ -159,8 +159,8 @@ impl<D: Disk> Shared<D> {
         match &ahead {
             Ok(()) => *self.no_space() = None,
             Err(error @ LogError::NoSpace { .. }) => {
-                self.tell_no_space(error);
-                if self.outlives(error) {
+                self.report_no_space(error);
+                if self.is_recoverable(error) {
                     self.provide_segment();
                 }
             }
@@ -198,7 +198,7 @@ impl<D: Disk> Shared<D> {
         let ahead = self.prepare_for_load();
         if !had_reserve && matches!(ahead, Err(LogError::NoSpace { .. })) {
             self.reserved.store(false, Ordering::Relaxed);
-            give_up(&self.disk, &self.dir)?;
+            release_reserve(&self.disk, &self.dir)?;
         }
         ahead
     }

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use crate::disk::Disk;
 use crate::error::LogError;
-use crate::files::reserve::give_up;
+use crate::files::reserve::release_reserve;
 use crate::read::LogReader;
 use crate::types::Position;
 use crate::write::Log;
@@ -43,7 +43,7 @@ impl<D: Disk> Log<D> {
     /// Sets the space reserved for essential writes on a full disk. It is allocated in the background.
     pub fn set_reserve_bytes(&self, bytes: u64) {
         self.shared.reserve_bytes.store(bytes, Ordering::Relaxed);
-        self.shared.hand_in_preparation();
+        self.shared.schedule_preparation();
     }
 
     /// Releases the reserved space for another essential write. Returns false if there is no reserve.
@@ -51,7 +51,7 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// When disk I/O fails.
     pub fn give_up_reserve(&self) -> Result<bool, LogError> {
-        give_up(&self.shared.disk, &self.shared.dir)
+        release_reserve(&self.shared.disk, &self.shared.dir)
     }
 
     /// Returns whether the reserved disk space is still held.

@@ -24,7 +24,7 @@ impl<D: Disk> LogReader<D> {
     pub fn set_spare_segments_max(&self, files_max: usize) {
         self.shared.spares.set_files_max(files_max);
         if self.spare_segments() > files_max {
-            self.shared.hand_in_preparation();
+            self.shared.schedule_preparation();
         }
     }
 
@@ -79,7 +79,7 @@ impl<D: Disk> Shared<D> {
     }
 
     /// Frees all spare files immediately. Returns false if there are none.
-    pub(crate) fn give_up_spares(&self) -> Result<bool, LogError> {
+    pub(crate) fn release_spares(&self) -> Result<bool, LogError> {
         self.remove_spares(0, D::remove)
     }
 
@@ -89,7 +89,7 @@ impl<D: Disk> Shared<D> {
         mut write: impl FnMut() -> Result<T, LogError>,
     ) -> Result<T, LogError> {
         match write() {
-            Err(LogError::NoSpace { .. }) if self.give_up_spares()? => write(),
+            Err(LogError::NoSpace { .. }) if self.release_spares()? => write(),
             written => written,
         }
     }

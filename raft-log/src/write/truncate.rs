@@ -16,20 +16,20 @@ use crate::disk::{Disk, PAGE_BYTES};
 use crate::error::LogError;
 use crate::files;
 use crate::files::index::SegmentIndex;
-use crate::files::segment::{Segment, Witness};
+use crate::files::segment::{Segment, SyncMarker};
 use crate::memory::table::TableSegment;
 use crate::types::Boundary;
 use crate::write::Log;
 
 /// A pending truncation: removed entries whose bytes are still in the log's last segment.
-pub(crate) struct Cut<D: Disk> {
+pub(crate) struct PendingTruncation<D: Disk> {
     target: Arc<Segment<D>>,
     /// Position of the first truncated entry.
     from: u64,
     /// End position of the truncated entries (exclusive).
     to: u64,
     /// The sync marker to write to the segment's trailer.
-    witness: Witness,
+    witness: SyncMarker,
 }
 
 /// The suffix that a truncation removed from the segment table.
@@ -53,7 +53,7 @@ impl<D: Disk> Log<D> {
         let _background = shared.pause_background();
         let mut persist = shared.persist();
         let keep = shared.table().boundary_at(from_index - 1)?;
-        let witness = Witness { position: keep.position.0, index: keep.index.0 };
+        let witness = SyncMarker { position: keep.position.0, index: keep.index.0 };
         persist.epoch += 1;
         self.epoch = persist.epoch;
         persist.durable = persist.durable.min(witness);
@@ -65,7 +65,7 @@ impl<D: Disk> Log<D> {
         prefix.retain(|piece| piece.position() < keep.position.0);
         let written_to = match persist.writer.write(&prefix, true) {
             // The retained entries stay queued until there is free space.
-            Err(error) if shared.outlives(&error) => {
+            Err(error) if shared.is_recoverable(&error) => {
                 *shared.unwritten() = prefix;
                 persist.writer.forget_from(keep.position.0);
                 shared.written_position.load(Ordering::Acquire).min(keep.position.0)
@@ -81,25 +81,25 @@ impl<D: Disk> Log<D> {
         let removed = self.unpublish(keep)?;
         self.remove_later_segments(&removed)?;
         self.active = removed.target.clone();
-        self.cut = Some(Cut {
+        self.cut = Some(PendingTruncation {
             target: removed.target,
             from: keep.position.0,
             to: removed.end,
             witness: durable,
         });
         tracing::info!(dir = %shared.dir.display(), index = from_index, "log truncated");
-        self.clear_cut()
+        self.erase_truncated()
     }
 
     /// Erases the bytes of truncated entries, if a full disk postponed that.
-    pub(crate) fn finish_cut(&mut self) -> Result<(), LogError> {
+    pub(crate) fn finish_truncation(&mut self) -> Result<(), LogError> {
         if self.cut.is_none() {
             return Ok(());
         }
         let shared = self.shared.clone();
         let _background = shared.pause_background();
         let _persist = shared.persist();
-        self.clear_cut()
+        self.erase_truncated()
     }
 
     /// Ends the table at `keep`, so that no new slice of the suffix can be made.
@@ -121,7 +121,7 @@ impl<D: Disk> Log<D> {
         table.tail.cut(keep.position.0);
         table.damaged.cut(keep.index.0 + 1);
         self.shared.checksums().cut(keep.position.0);
-        table.assert_whole();
+        table.assert_invariants();
         Ok(Removed { end, target, target_was_sealed, segments })
     }
 
@@ -155,12 +155,12 @@ impl<D: Disk> Log<D> {
     }
 
     /// Zeroes the bytes after the truncation point, in place if the segment has no readers.
-    fn clear_cut(&mut self) -> Result<(), LogError> {
+    fn erase_truncated(&mut self) -> Result<(), LogError> {
         let Some(cut) = &self.cut else { return Ok(()) };
         let target = &cut.target;
         let offset = cut.from - target.start;
         if !target.is_being_read() {
-            target.lower_witness(cut.witness)?;
+            target.lower_sync_marker(cut.witness)?;
             // Nothing was written after the page in which the log ended.
             let end = (cut.to - target.start).next_multiple_of(PAGE_BYTES);
             target.clear(offset..end.min(target.bytes))?;

@@ -8,7 +8,7 @@ use raft_log::{
     Boundary, Depth, Found, HistoryState, LogIndex, Position, RealDisk, SpreadDisk, StoppedLog,
     StoredEntry,
 };
-use raftmq_archive::{Location, Moment, Present, StateFacts, Writer};
+use raftmq_archive::{GroupMetadata, Location, Moment, StateFacts, Writer};
 use raftmq_base::{clock, output};
 use raftmq_encryption::Keys;
 use raftmq_engine::store_timestamp_ms;
@@ -78,11 +78,11 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
             clock::now_ms(),
         ),
     };
-    let present = Present {
+    let present = GroupMetadata {
         last_stored_ms: last.stored_ms,
         members_version: found.members.map_or(0, |members| members.version),
         former_keys: keys.keys().wrapped(),
-        ..Present::default()
+        ..GroupMetadata::default()
     };
     let (from, copied) = (writer.written().blocks_end, AtomicU64::new(0));
     let total = found.end.position.0.saturating_sub(from) / MIB;
@@ -113,7 +113,7 @@ async fn copy(
     log: &Log,
     keys: &Keys,
     writer: &mut Writer,
-    (last, present): (Moment, &Present),
+    (last, present): (Moment, &GroupMetadata),
     copied: &AtomicU64,
 ) -> Result<(), Error> {
     let segment_bytes = writer.written().segment_bytes;

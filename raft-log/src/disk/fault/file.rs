@@ -7,18 +7,18 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::world::{SharedWorld, World};
+use super::world::{DiskState, SharedDiskState};
 use crate::disk::{DiskFile, DiskMap, PAGE_BYTES};
 
 /// A file of a [`SimDisk`](super::SimDisk).
 pub struct SimFile {
-    pub(super) world: SharedWorld,
+    pub(super) world: SharedDiskState,
     pub(super) inode: u64,
     pub(super) life: u64,
 }
 
 impl SimFile {
-    fn call<T>(&self, deed: impl FnOnce(&mut World) -> io::Result<T>) -> io::Result<T> {
+    fn call<T>(&self, deed: impl FnOnce(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
         self.world.call(self.life, deed)
     }
 }
@@ -88,7 +88,7 @@ impl DiskFile for SimFile {
 
 /// A view of a [`SimFile`]; its slices are copies.
 pub struct SimMap {
-    world: SharedWorld,
+    world: SharedDiskState,
     inode: u64,
     life: u64,
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::loss::{BLOCK_BYTES, Dice, Loss, SECTOR_BYTES};
+use super::loss::{BLOCK_BYTES, Loss, SECTOR_BYTES, SplitMix64};
 
 #[derive(Default)]
 pub(super) struct Inode {
@@ -85,7 +85,7 @@ impl Inode {
         }
     }
 
-    pub(super) fn lose_power(&mut self, loss: Loss, dice: &mut Dice) {
+    pub(super) fn lose_power(&mut self, loss: Loss, dice: &mut SplitMix64) {
         match loss {
             Loss::All => {}
             Loss::Nothing => return,

@@ -15,10 +15,10 @@ use crate::disk::{LINE_TITLE, NOTE};
 
 /// The disk's state, shared by its clones, open files and maps.
 #[derive(Clone, Default)]
-pub(super) struct SharedWorld(Arc<Mutex<World>>);
+pub(super) struct SharedDiskState(Arc<Mutex<DiskState>>);
 
-impl SharedWorld {
-    pub(super) fn lock(&self) -> MutexGuard<'_, World> {
+impl SharedDiskState {
+    pub(super) fn lock(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -26,7 +26,7 @@ impl SharedWorld {
     pub(super) fn call<T>(
         &self,
         life: u64,
-        deed: impl FnOnce(&mut World) -> io::Result<T>,
+        deed: impl FnOnce(&mut DiskState) -> io::Result<T>,
     ) -> io::Result<T> {
         let mut world = self.lock();
         let power_goes = world.enter(life)?;
@@ -43,13 +43,13 @@ pub(super) fn name_of(path: &Path) -> OsString {
 }
 
 /// A directory entry change that no directory sync has made durable yet.
-pub(super) enum Renaming {
+pub(super) enum DirChange {
     Create { path: PathBuf, inode: u64 },
     Remove { path: PathBuf },
     Rename { from: PathBuf, to: PathBuf, inode: u64 },
 }
 
-impl Renaming {
+impl DirChange {
     pub(super) fn apply(&self, names: &mut Names) {
         match self {
             Self::Create { path, inode } => drop(names.insert(name_of(path), *inode)),
@@ -79,13 +79,13 @@ impl Renaming {
 }
 
 #[derive(Default)]
-pub(super) struct World {
+pub(super) struct DiskState {
     pub(super) inodes: BTreeMap<u64, Inode>,
     pub(super) next_inode: u64,
     pub(super) names: Names,
     pub(super) durable_names: Names,
     /// Unsynced directory entry changes, by directory.
-    pub(super) renamings: BTreeMap<PathBuf, Vec<Renaming>>,
+    pub(super) renamings: BTreeMap<PathBuf, Vec<DirChange>>,
     pub(super) locks: BTreeSet<PathBuf>,
     /// Incarnation number, incremented on power loss. Handles from earlier incarnations are invalid.
     pub(super) life: u64,
@@ -120,7 +120,7 @@ pub struct BusError {
     pub again: bool,
 }
 
-impl World {
+impl DiskState {
     /// Simulates a read through a memory map, which may raise SIGBUS.
     pub(super) fn touch(&mut self, inode: u64, range: &Range<u64>) {
         if !self.maps_end || self.bus_error.is_some() {
@@ -131,12 +131,12 @@ impl World {
         let Some(file) = path.map(|(path, _)| PathBuf::from(path)) else { return };
         let offset = (block * BLOCK_BYTES) as u64;
         let again = !self.ended_by.insert((inode, block));
-        self.leave_note(&file, offset);
+        self.record_unreadable_page(&file, offset);
         self.bus_error = Some(BusError { file, offset, again });
     }
 
     /// Durably records the unreadable page in the note file, as the real SIGBUS handler does.
-    pub(super) fn leave_note(&mut self, file: &Path, offset: u64) {
+    pub(super) fn record_unreadable_page(&mut self, file: &Path, offset: u64) {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let line = format!("\n{LINE_TITLE} {offset} {BLOCK_BYTES} {name}\n");
         let note = file.with_file_name(NOTE.to_string_lossy().as_ref());
@@ -144,7 +144,7 @@ impl World {
         let inode = named.unwrap_or_else(|| {
             self.next_inode += 1;
             self.inodes.insert(self.next_inode, Inode::default());
-            self.rename(Renaming::Create { path: note.clone(), inode: self.next_inode });
+            self.rename(DirChange::Create { path: note.clone(), inode: self.next_inode });
             self.next_inode
         });
         let end = self.inodes[&inode].live.len();
@@ -256,7 +256,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn rename(&mut self, renaming: Renaming) {
+    pub(super) fn rename(&mut self, renaming: DirChange) {
         renaming.apply(&mut self.names);
         self.renamings.entry(renaming.dir()).or_default().push(renaming);
     }

@@ -9,7 +9,7 @@ use raft_log::{
     BoundarySnapshot, Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry,
     Term,
 };
-use raftmq_archive::{Archive, Location, Moment, Present, StateFacts, Writer};
+use raftmq_archive::{Archive, GroupMetadata, Location, Moment, StateFacts, Writer};
 use raftmq_engine::store_timestamp_ms;
 use raftmq_replication::ReplicaStatus;
 use tokio::time::{Duration, Instant, sleep};
@@ -108,8 +108,10 @@ impl<D: Disk> Archiver<'_, D> {
         let is_directory = matches!(core.config.archive_location(), Some(Location::Directory(_)));
         let mut check_due = Instant::now();
         let Some(mut writer) = self.writer(&history, term).await? else { return Ok(()) };
-        let mut present =
-            Present { last_stored_ms: writer.written().last_stored_ms, ..Present::default() };
+        let mut present = GroupMetadata {
+            last_stored_ms: writer.written().last_stored_ms,
+            ..GroupMetadata::default()
+        };
         let (mut end, mut due) = (Position(writer.written().blocks_end), Instant::now());
         loop {
             let (began, applied) = (Instant::now(), core.view.applied());
@@ -191,7 +193,7 @@ impl<D: Disk> Archiver<'_, D> {
         &self,
         writer: &mut Writer,
         entries: &[StoredEntry],
-        present: &mut Present,
+        present: &mut GroupMetadata,
     ) -> Result<(), Failure> {
         let keys = &self.core.storage.keys;
         for entry in entries {

@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use raft_log::{BoundarySnapshot, Disk, History};
-use raftmq_archive::{Archive, ArchiveError, Doubt, Head, Runs, Target, block_start, checked};
+use raftmq_archive::{
+    Archive, ArchiveError, Head, RunChoiceError, Runs, Target, block_start, checked,
+};
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 
@@ -87,7 +89,7 @@ impl<'a> Planner<'a> {
         let cut = Cut::find(head, target, &self.keys).await?;
         for other in heads {
             if Cut::find(other, target, &self.keys).await?.last != cut.last {
-                return Err(self.refusal(&Doubt::Ambiguous));
+                return Err(self.refusal(&RunChoiceError::Ambiguous));
             }
         }
         for (run, positions) in cut.tiers() {
@@ -123,7 +125,7 @@ impl<'a> Planner<'a> {
             .ok_or_else(|| lacks_tier(run))
     }
 
-    pub(super) fn refusal(&self, doubt: &Doubt) -> RestoreError {
+    pub(super) fn refusal(&self, doubt: &RunChoiceError) -> RestoreError {
         let range = |head: &Head| {
             let (run, first, last) = (head.run.name(), head.whole_from, head.last());
             let (from, to) = (time_text(first.stored_ms), time_text(last.stored_ms));
