@@ -15,9 +15,9 @@ use tokio::net::TcpStream;
 
 /// Maximum number of reserved descriptors. A broker needs at most a few dozen files at once, because old segments are
 /// opened on demand.
-const KEPT_MAX: u64 = 1024;
+const RESERVED_MAX: u64 = 1024;
 /// Minimum number of reserved descriptors: enough for one broker's log, state, peers, name servers and metrics.
-const KEPT_MIN: u64 = 96;
+const RESERVED_MIN: u64 = 96;
 
 /// Maximum number of descriptors that the MQTT and AMQP listeners leave free for operators and RocketMQ clients.
 const LEFT_BY_GATEWAYS_MAX: u64 = 4096;
@@ -53,7 +53,7 @@ impl OpenFiles {
 
     /// Returns the number of reserved descriptors, which clients may not use.
     pub fn kept(self) -> u64 {
-        (self.limit / 4).clamp(KEPT_MIN, KEPT_MAX).min(self.limit / 2)
+        (self.limit / 4).clamp(RESERVED_MIN, RESERVED_MAX).min(self.limit / 2)
     }
 
     /// Returns the stricter limit that applies to MQTT and AMQP clients.

@@ -79,17 +79,17 @@ pub fn remark(line: impl Display) {
 
 /// Replaces each terminal control character with `\uXXXX`, which is also a valid JSON escape.
 pub fn escaped(text: &str) -> String {
-    escaped_but(text, &[])
+    escaped_except(text, &[])
 }
 
 fn as_lines(text: &str) -> String {
-    escaped_but(text, &['\n', '\t'])
+    escaped_except(text, &['\n', '\t'])
 }
 
-fn escaped_but(text: &str, kept: &[char]) -> String {
+fn escaped_except(text: &str, kept: &[char]) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
-        if is_active(character) && !kept.contains(&character) {
+        if is_terminal_control(character) && !kept.contains(&character) {
             // Writing to a string cannot fail.
             let _ = write!(escaped, "\\u{:04x}", u32::from(character));
         } else {
@@ -100,7 +100,7 @@ fn escaped_but(text: &str, kept: &[char]) -> String {
 }
 
 /// Returns whether a character moves the cursor, starts an escape sequence or changes the text direction.
-fn is_active(character: char) -> bool {
+fn is_terminal_control(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

@@ -20,7 +20,7 @@ use tokio::{
 
 /// How long to wait for a port after requesting its release.
 #[cfg(not(madsim))]
-const GIVEN_UP_WITHIN: Duration = Duration::from_secs(2);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Binds a configured port with `bind`. If the port is in use, requests its release and retries once.
 ///
@@ -33,7 +33,7 @@ where
 {
     match bind().await {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            call_for(port).await;
+            request_release(port).await;
             bind().await
         }
         bound => bound,
@@ -51,13 +51,13 @@ where
 
 /// Requests the port's release and waits for it. Returns immediately if no process listens for release requests.
 #[cfg(not(madsim))]
-async fn call_for(port: u16) {
+async fn request_release(port: u16) {
     let given_up = async {
         let mut call = UnixStream::connect(name_of(port)).await?;
         // The holder confirms the release by closing the connection.
         call.read(&mut [0]).await
     };
-    let _ = timeout(GIVEN_UP_WITHIN, given_up).await;
+    let _ = timeout(RELEASE_TIMEOUT, given_up).await;
 }
 
 /// Returns the abstract socket name for a port. Like ports, such names are scoped to the host or container and are
@@ -91,7 +91,7 @@ impl Calls {
         loop {
             // If the accept fails, the requester retries or times out.
             let Ok((call, _)) = self.0.accept().await else {
-                tokio::time::sleep(GIVEN_UP_WITHIN).await;
+                tokio::time::sleep(RELEASE_TIMEOUT).await;
                 continue;
             };
             if call.peer_cred().is_ok_and(|caller| [own, 0].contains(&caller.uid())) {

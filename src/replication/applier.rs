@@ -1,7 +1,7 @@
 //! The applier task, which applies committed entries concurrently with replication.
 //!
-//! The Raft task (`Owner`) passes either entries with their payloads, or just an index range. For a range, the applier
-//! reads the entries from the log, prefetching the next batch while it applies the current one.
+//! The Raft task (`RaftTask`) passes either entries with their payloads, or just an index range. For a range, the
+//! applier reads the entries from the log, prefetching the next batch while it applies the current one.
 //!
 //! Invariant: the state machine sees every committed entry once, in order. Before the first entry of a segment is
 //! applied, the state at the segment's start is saved as a snapshot; only then may earlier segments be deleted. On a
@@ -28,12 +28,12 @@ use super::peers::Roster;
 /// Capacity of the applier's channel, in batches. The Raft task buffers further batches until there is capacity.
 const BATCHES_MAX: usize = 16;
 /// How often a waiting applier checks that the Raft task is still running.
-const OWNER_POLL: Duration = Duration::from_millis(100);
+const RAFT_TASK_POLL: Duration = Duration::from_millis(100);
 /// How often the applier checks whether a corrupt entry has been repaired.
 const REPAIR_POLL: Duration = Duration::from_millis(10);
 /// How long to wait for a corrupt entry to be repaired from a peer before the member exits. Startup has more ways to
 /// repair the log.
-const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Work that the Raft task sends to the applier.
 pub(super) enum Work<P> {
@@ -257,7 +257,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
                 // A newer snapshot has replaced the log. Its `Restore` is the next work item.
                 Err(LogError::Compacted { .. }) => return Ok(()),
                 Err(error @ LogError::Corrupt { .. }) => {
-                    if damaged_since.get_or_insert_with(Instant::now).elapsed() > REPAIR_PATIENCE {
+                    if damaged_since.get_or_insert_with(Instant::now).elapsed() > REPAIR_TIMEOUT {
                         return Err(ApplyError::Read(error));
                     }
                     sleep(REPAIR_POLL).await;
@@ -338,7 +338,8 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         self.machine.batch_applied();
         let (version, mut adopted) = (membership.version, self.roster.watch());
         self.roster.hear(membership);
-        while timeout(OWNER_POLL, adopted.wait_for(|now| now.version >= version)).await.is_err() {
+        while timeout(RAFT_TASK_POLL, adopted.wait_for(|now| now.version >= version)).await.is_err()
+        {
             if self.work.is_closed() {
                 return false;
             }

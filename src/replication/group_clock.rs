@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use raftmq_base::clock;
 use tokio::time::{Duration, Instant};
 
-use super::clock_reading::SLOWER;
+use super::clock_reading::SLEW_FACTOR;
 use super::peers::Roster;
 
 /// Returns the median as an interval, whose bounds can differ if the number of clocks is even.
@@ -33,9 +33,9 @@ struct LeaderTime {
 impl LeaderTime {
     /// Advances the time and clamps it to the [`median`] interval. Within that interval the time runs at its normal
     /// rate, so two clocks that disagree cannot shift it.
-    fn go_on(&mut self, now: Instant, (least, most): (Duration, Duration)) -> Duration {
+    fn advance(&mut self, now: Instant, (least, most): (Duration, Duration)) -> Duration {
         let passed = now.saturating_duration_since(self.at);
-        let slowest = self.time + passed / SLOWER;
+        let slowest = self.time + passed / SLEW_FACTOR;
         self.time = (self.time + passed).clamp(least, most).max(slowest);
         self.at += passed;
         self.time
@@ -93,11 +93,11 @@ impl GroupClock {
             .filter(|peer| !members.is_standby(peer.id))
             .filter_map(|peer| peer.clock());
         let mut clocks: Vec<Duration> =
-            readings.map(|reading| reading.shows_near(own, now)).collect();
+            readings.map(|reading| reading.estimate_near(own, now)).collect();
         clocks.push(own);
         let median = median(clocks);
         let time = match &mut *leader_time {
-            Some(time) => time.go_on(now, median),
+            Some(time) => time.advance(now, median),
             None => median.0,
         };
         (time, median)
@@ -113,7 +113,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::clock_reading::Reading;
+    use crate::clock_reading::ClockSample;
     use crate::{Listen, ReplicaOptions};
 
     const HOUR_S: i64 = 3_600;
@@ -132,7 +132,7 @@ mod tests {
         let shown = steps.iter().zip(0..).map(|(clocks, second)| {
             let right_s = BEGIN_S + second;
             let clocks = clocks.iter().map(|off_s| seconds(right_s + off_s)).collect();
-            let time = time.go_on(began + seconds(second), median(clocks));
+            let time = time.advance(began + seconds(second), median(clocks));
             i64::try_from(time.as_secs()).unwrap_or(i64::MAX) - right_s
         });
         shown.collect()
@@ -187,7 +187,7 @@ mod tests {
         let (now, hour_ms) = (Instant::now(), HOUR_S * 1_000);
         let shown_ms = clock::now_ms() + hour_ms;
         for peer in table.values() {
-            peer.learn_clock(Reading::new(shown_ms.unsigned_abs(), now, now));
+            peer.learn_clock(ClockSample::new(shown_ms.unsigned_abs(), now, now));
         }
         assert!(nearly(clock.now_ms(), shown_ms), "as a follower");
         clock.begin_term(shown_ms + hour_ms);
@@ -202,9 +202,9 @@ mod tests {
         let begin = Instant::now();
         let after = |seconds| begin + Duration::from_secs(seconds);
         // The clock showed 1,000 s at some moment within four seconds, so ten seconds later 1,010 to 1,014 s.
-        let slow = Reading::new(1_000_000, begin, after(4));
+        let slow = ClockSample::new(1_000_000, begin, after(4));
         for (own_s, shown_s) in [(900, 1_010), (1_010, 1_010), (1_013, 1_013), (5_000, 1_014)] {
-            let shown = slow.shows_near(seconds(own_s), after(14));
+            let shown = slow.estimate_near(seconds(own_s), after(14));
             let off = shown.abs_diff(seconds(shown_s));
             assert!(off <= Duration::from_millis(10), "{own_s} s: {shown:?}");
         }
@@ -214,17 +214,17 @@ mod tests {
     fn a_reading_counts_for_as_long_as_no_better_one_is_there() {
         let begin = Instant::now();
         let ms = |ms| begin + Duration::from_millis(ms);
-        let fast = Reading::new(5_000, ms(0), ms(2));
+        let fast = ClockSample::new(5_000, ms(0), ms(2));
         assert_eq!(fast.shows(ms(1_001)), Duration::from_secs(6));
         // A 200 ms round trip, most of it spent on the response.
-        let slow = Reading::new(6_000, ms(1_000), ms(1_200));
+        let slow = ClockSample::new(6_000, ms(1_000), ms(1_200));
         assert_eq!(fast.or_newer(slow), fast);
-        let set = Reading::new(9_000, ms(1_000), ms(1_200));
+        let set = ClockSample::new(9_000, ms(1_000), ms(1_200));
         assert_eq!(fast.or_newer(set), set);
-        let as_fast = Reading::new(6_001, ms(1_001), ms(1_003));
+        let as_fast = ClockSample::new(6_001, ms(1_001), ms(1_003));
         assert_eq!(fast.or_newer(as_fast), as_fast);
         // Through possible drift, the old sample has become less accurate than a new slow one.
-        let later = Reading::new(605_000, ms(600_000), ms(600_200));
+        let later = ClockSample::new(605_000, ms(600_000), ms(600_200));
         assert_eq!(fast.or_newer(later), later);
     }
 }

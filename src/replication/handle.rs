@@ -1,7 +1,7 @@
 //! The broker's handle to its local Raft member.
 //!
-//! Invariant: no call blocks or touches raft. Each call sends a message to the Raft task (`Owner`), or reads the state
-//! that this task last published.
+//! Invariant: no call blocks or touches raft. Each call sends a message to the Raft task (`RaftTask`), or reads the
+//! state that this task last published.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Persists the peers' claims (their high-water marks: term and last index) in the background, off the request path.
 //!
 //! Invariant: a peer's restart or new term is persisted within seconds, a higher last index after about
-//! [`ENTRY_PATIENCE`]. Nothing waits for these writes.
+//! [`INDEX_FLUSH_INTERVAL`]. Nothing waits for these writes.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::peers::peer::PeerTable;
 /// How often the peers' high-water marks are compared with the persisted ones.
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// Maximum delay before a peer's higher last index is persisted.
-const ENTRY_PATIENCE: Duration = Duration::from_secs(10);
+const INDEX_FLUSH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the high-water marks that all peers have reported.
 pub(super) fn all(table: &PeerTable) -> HeardOf {
@@ -29,7 +29,7 @@ pub(super) async fn keep<D: Disk>(roster: Arc<Roster>, file: HeardFile<D>, mut k
         let now = all(&roster.table());
         let much =
             now.iter().any(|(id, heard)| kept.get(id).is_none_or(|kept| heard.differs_much(kept)));
-        if !much && (now == kept || written_at.elapsed() < ENTRY_PATIENCE) {
+        if !much && (now == kept || written_at.elapsed() < INDEX_FLUSH_INTERVAL) {
             continue;
         }
         // Ignore errors: a permanent disk failure also hits the log, which terminates the member.

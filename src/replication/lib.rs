@@ -81,13 +81,13 @@ use group_clock::GroupClock;
 use handle::HandleParts;
 use history::Founding;
 use machine::{Machine, Sequencer};
-use owner::{Owner, OwnerParts};
+use owner::{RaftTask, RaftTaskParts};
 use peers::identity::Identity;
 use peers::peer::PeerBounds;
 use peers::{Peers, Roster};
 use queue::{ProposalQueue, QueueBounds};
 use raftmq_net::spare_port;
-use repair::{LiveLog, Mender};
+use repair::{LiveLog, Repairer};
 
 /// Capacity of the Raft task's command channel. Senders wait when it is full.
 const COMMANDS_MAX: usize = 1024;
@@ -177,7 +177,7 @@ impl Replica {
             &heard,
         );
         peers.spawn(heard::keep(Arc::clone(&roster), heard_file, heard));
-        keep_whole(&options, &peers, &reader);
+        spawn_repair_tasks(&options, &peers, &reader);
 
         let wake = Arc::clone(&roster.wakeup);
         let bounds = QueueBounds {
@@ -213,7 +213,7 @@ impl Replica {
         let client_addr = options.client_addr.clone();
         let disks = Arc::new(Disks::new());
         let figures = Arc::new(ReplicaFigures::default());
-        let owner = Owner::new(OwnerParts {
+        let owner = RaftTask::new(RaftTaskParts {
             options,
             raft,
             peers,
@@ -297,13 +297,13 @@ async fn listen(options: &mut ReplicaOptions) -> Result<TcpListener, StartError>
 }
 
 /// Spawns the background tasks that detect and repair log corruption. They stop with the peer transport.
-fn keep_whole<D: Disk>(options: &ReplicaOptions, peers: &Peers, reader: &LogReader<D>) {
+fn spawn_repair_tasks<D: Disk>(options: &ReplicaOptions, peers: &Peers, reader: &LogReader<D>) {
     let hurt = Arc::new(Notify::new());
     let tell = Arc::clone(&hurt);
     reader.on_damage(move || tell.notify_one());
     // Corruption may have been detected before the callback was registered.
     hurt.notify_one();
-    let mender = Mender { identity: Arc::clone(peers.identity()), reader: reader.clone() };
+    let mender = Repairer { identity: Arc::clone(peers.identity()), reader: reader.clone() };
     peers.spawn(mender.run(hurt));
     if let Some(pace) = options.scrub {
         peers.spawn(repair::scrub(reader.clone(), pace));

@@ -38,7 +38,7 @@ pub(super) const NOBODY: u64 = u64::MAX;
 
 /// How long this member has waited for the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Patience {
+pub(super) enum WaitStage {
     /// Members that are behind have had no time to catch up yet.
     Fresh,
     /// Members that are behind have had time to catch up.
@@ -112,7 +112,7 @@ pub(super) fn kind(standing: Standing) -> StandingKind {
 
 /// The local inputs to the recovery decision.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Own {
+pub(super) struct LocalState {
     /// The member's term.
     pub term: u64,
     /// The highest high-water mark that the peers remember from this member's earlier runs.
@@ -149,10 +149,10 @@ pub(super) fn next(
     standing: Standing,
     reports: &Reports,
     electorate: Electorate<'_>,
-    patience: Patience,
-    own: Own,
+    patience: WaitStage,
+    own: LocalState,
 ) -> Option<Standing> {
-    let waited = patience >= Patience::Waited;
+    let waited = patience >= WaitStage::Waited;
     let everybody = electorate.has_everybody(|id| reports.contains_key(&id));
     let says = |is: fn(&StandingReport) -> bool| move |id: u64| reports.get(&id).is_some_and(is);
     let knows = says(StandingReport::knows);
@@ -199,7 +199,7 @@ pub(super) fn next(
         }
         Standing::Doubtful => {
             let remember = electorate.has_quorum(says(|report| report.knows() || report.doubts()));
-            let heard = everybody || patience == Patience::Spent;
+            let heard = everybody || patience == WaitStage::Spent;
             (heard && remember).then(|| Standing::Recovering(past(reports, own.term)))
         }
         Standing::Recovering(_) | Standing::Voter => None,
@@ -215,7 +215,7 @@ fn past(reports: &Reports, own_term: u64) -> Past {
 
 /// Raises the recovery term if this member once announced a high-water mark beyond every peer's log. Entries that no
 /// peer has need not be recovered, but without a higher mark the member would be mistaken for a rolled-back one.
-fn beyond(past: Past, own: Own) -> Past {
+fn beyond(past: Past, own: LocalState) -> Past {
     debug_assert!(past.term >= own.term, "the bound covers the member's own term");
     let claimed = own.claimed;
     let term = if claimed > past.into() { claimed.term + 1 } else { past.term };
@@ -240,8 +240,8 @@ mod tests {
         standing: Standing,
         reports: &Reports,
         members: u64,
-        patience: Patience,
-        own: Own,
+        patience: WaitStage,
+        own: LocalState,
     ) -> Option<Standing> {
         super::next(
             standing,
@@ -267,8 +267,8 @@ mod tests {
     #[test]
     fn a_group_is_founded_by_all_at_once_or_by_a_majority_that_waited() {
         let next = |standing, heard: &[(u64, StandingReport)], waited: bool| {
-            let patience = if waited { Patience::Waited } else { Patience::Fresh };
-            self::next(standing, &reports(heard), 3, patience, Own::default())
+            let patience = if waited { WaitStage::Waited } else { WaitStage::Fresh };
+            self::next(standing, &reports(heard), 3, patience, LocalState::default())
         };
         assert_eq!(next(Standing::New, &[], true), None);
         assert_eq!(next(Standing::New, &[(2, new())], false), None, "the third may know more");
@@ -291,7 +291,7 @@ mod tests {
             "the others went on without it"
         );
         assert_eq!(
-            self::next(Standing::New, &Reports::new(), 1, Patience::Fresh, Own::default()),
+            self::next(Standing::New, &Reports::new(), 1, WaitStage::Fresh, LocalState::default()),
             Some(Standing::Voter)
         );
     }
@@ -301,8 +301,8 @@ mod tests {
         let all_new = reports(&[(2, new()), (3, new())]);
         for (members, heard) in [(1, &Reports::new()), (3, &all_new)] {
             let next = |standing, founding| {
-                let own = Own { founding, is_empty: true, ..Own::default() };
-                next(standing, heard, members, Patience::Spent, own)
+                let own = LocalState { founding, is_empty: true, ..LocalState::default() };
+                next(standing, heard, members, WaitStage::Spent, own)
             };
             assert_eq!(next(Standing::New, Founding::Waits), None);
             assert_eq!(next(Standing::New, Founding::Forbidden), Some(Standing::Lost));
@@ -315,7 +315,7 @@ mod tests {
         for kind in [StandingKind::Voter, StandingKind::Recovering, StandingKind::Lost] {
             let heard = reports(&[(2, new()), (3, report(kind, 0, 0, 0))]);
             assert_eq!(
-                next(Standing::New, &heard, 3, Patience::Spent, Own::default()),
+                next(Standing::New, &heard, 3, WaitStage::Spent, LocalState::default()),
                 Some(Standing::Lost),
                 "{kind:?}"
             );
@@ -327,19 +327,25 @@ mod tests {
         let voter = |term, last_term, last| report(StandingKind::Voter, term, last_term, last);
         let one = reports(&[(2, voter(7, 7, 50))]);
         assert_eq!(
-            next(Standing::Lost, &one, 3, Patience::Spent, Own::default()),
+            next(Standing::Lost, &one, 3, WaitStage::Spent, LocalState::default()),
             None,
             "the third may know more"
         );
         let both = reports(&[(2, voter(7, 7, 50)), (3, voter(9, 6, 80))]);
         let past = Past { term: 9, last_term: 7, last_index: 50 };
         assert_eq!(
-            next(Standing::Lost, &both, 3, Patience::Fresh, Own::default()),
+            next(Standing::Lost, &both, 3, WaitStage::Fresh, LocalState::default()),
             Some(Standing::Recovering(past))
         );
         let own = Past { term: 12, ..past };
         assert_eq!(
-            next(Standing::Lost, &both, 3, Patience::Fresh, Own { term: 12, ..Own::default() }),
+            next(
+                Standing::Lost,
+                &both,
+                3,
+                WaitStage::Fresh,
+                LocalState { term: 12, ..LocalState::default() }
+            ),
             Some(Standing::Recovering(own))
         );
     }
@@ -349,8 +355,9 @@ mod tests {
         let voter = || report(StandingKind::Voter, 7, 7, 50);
         let heard = reports(&[(2, voter()), (3, voter())]);
         let term_after = |term, index| {
-            let own = Own { term: 3, claimed: Claim { term, index }, ..Own::default() };
-            match next(Standing::Lost, &heard, 3, Patience::Fresh, own) {
+            let own =
+                LocalState { term: 3, claimed: Claim { term, index }, ..LocalState::default() };
+            match next(Standing::Lost, &heard, 3, WaitStage::Fresh, own) {
                 Some(Standing::Recovering(past)) => past.term,
                 other => panic!("{other:?}"),
             }
@@ -367,7 +374,7 @@ mod tests {
             let heard =
                 heard.iter().map(|id| (*id, report(StandingKind::Voter, 3, 3, 3))).collect();
             let electorate = Electorate { member, group: &group };
-            super::next(standing, &heard, electorate, Patience::Spent, Own::default())
+            super::next(standing, &heard, electorate, WaitStage::Spent, LocalState::default())
         };
         assert_eq!(next(Standing::New, 4, &[]), Some(Standing::Lost));
         assert_eq!(next(Standing::Lost, 4, &[1]), None);
@@ -386,8 +393,8 @@ mod tests {
                 Standing::Lost,
                 &reports(heard),
                 electorate,
-                Patience::Spent,
-                Own::default(),
+                WaitStage::Spent,
+                LocalState::default(),
             )
         };
         let until = |index| report(StandingKind::Voter, 3, 3, index);
@@ -401,13 +408,25 @@ mod tests {
         let lost = || report(StandingKind::Lost, 0, 0, 0);
         let voter = || report(StandingKind::Voter, 3, 3, 3);
         let two_of_three = reports(&[(2, voter()), (3, lost())]);
-        assert_eq!(next(Standing::Lost, &two_of_three, 3, Patience::Spent, Own::default()), None);
+        assert_eq!(
+            next(Standing::Lost, &two_of_three, 3, WaitStage::Spent, LocalState::default()),
+            None
+        );
         let two_of_five = reports(&[(2, voter()), (3, voter()), (4, voter()), (5, lost())]);
-        assert!(next(Standing::Lost, &two_of_five, 5, Patience::Spent, Own::default()).is_some());
+        assert!(
+            next(Standing::Lost, &two_of_five, 5, WaitStage::Spent, LocalState::default())
+                .is_some()
+        );
         let three_of_five = reports(&[(2, voter()), (3, voter()), (4, new()), (5, lost())]);
-        assert_eq!(next(Standing::Lost, &three_of_five, 5, Patience::Spent, Own::default()), None);
+        assert_eq!(
+            next(Standing::Lost, &three_of_five, 5, WaitStage::Spent, LocalState::default()),
+            None
+        );
         let other_of_two = reports(&[(2, voter())]);
-        assert!(next(Standing::Lost, &other_of_two, 2, Patience::Spent, Own::default()).is_some());
+        assert!(
+            next(Standing::Lost, &other_of_two, 2, WaitStage::Spent, LocalState::default())
+                .is_some()
+        );
     }
 
     #[test]
@@ -420,21 +439,21 @@ mod tests {
                 &reports(heard),
                 3,
                 patience,
-                Own { term: 7, ..Own::default() },
+                LocalState { term: 7, ..LocalState::default() },
             )
         };
         let past =
             |last_index| Some(Standing::Recovering(Past { term: 7, last_term: 7, last_index }));
-        assert_eq!(next(&[(2, voter())], Patience::Waited), None, "the third may know more");
-        assert_eq!(next(&[(2, voter()), (3, doubtful())], Patience::Fresh), past(50));
-        assert_eq!(next(&[(2, voter())], Patience::Spent), past(50), "the third stays away");
-        assert_eq!(next(&[], Patience::Spent), None, "alone it is no majority");
+        assert_eq!(next(&[(2, voter())], WaitStage::Waited), None, "the third may know more");
+        assert_eq!(next(&[(2, voter()), (3, doubtful())], WaitStage::Fresh), past(50));
+        assert_eq!(next(&[(2, voter())], WaitStage::Spent), past(50), "the third stays away");
+        assert_eq!(next(&[], WaitStage::Spent), None, "alone it is no majority");
         let all = [(2, doubtful()), (3, doubtful())];
-        assert_eq!(next(&all, Patience::Fresh), past(40), "the power went everywhere");
+        assert_eq!(next(&all, WaitStage::Fresh), past(40), "the power went everywhere");
         let lost = report(StandingKind::Lost, 0, 0, 0);
-        assert_eq!(next(&[(2, lost.clone()), (3, lost)], Patience::Spent), None);
+        assert_eq!(next(&[(2, lost.clone()), (3, lost)], WaitStage::Spent), None);
         let heard = reports(&[(2, new()), (3, doubtful())]);
-        let told = self::next(Standing::New, &heard, 3, Patience::Fresh, Own::default());
+        let told = self::next(Standing::New, &heard, 3, WaitStage::Fresh, LocalState::default());
         assert_eq!(told, Some(Standing::Lost), "the group is not new");
     }
 }

@@ -8,7 +8,7 @@
 use std::fmt;
 
 /// The versions that this program speaks.
-pub(super) const SPOKEN: Versions = Versions { least: PROTOCOL_VERSION, most: PROTOCOL_VERSION };
+pub(super) const SUPPORTED: Versions = Versions { least: PROTOCOL_VERSION, most: PROTOCOL_VERSION };
 
 /// The handshake's `version` field, for as long as it is the lowest supported version. Members of the first release
 /// support only this version, send no range, and reject any other `version`.
@@ -56,14 +56,17 @@ mod tests {
         assert_eq!(first_release, Versions { least: 2, most: 2 });
         let (next, later) = (Versions::said(2, 2, 4), Versions::said(3, 3, 5));
         for (one, other, shared) in [
-            (SPOKEN, first_release, Some(2)),
-            (SPOKEN, next, Some(2)),
+            (SUPPORTED, first_release, Some(2)),
+            (SUPPORTED, next, Some(2)),
             (next, later, Some(4)),
             (first_release, later, None),
         ] {
             assert_eq!(one.shared_with(other), shared, "{one} and {other}");
             assert_eq!(other.shared_with(one), shared, "{other} and {one}");
         }
-        assert_eq!((later.to_string(), SPOKEN.to_string()), ("3 to 5".to_owned(), "2".to_owned()));
+        assert_eq!(
+            (later.to_string(), SUPPORTED.to_string()),
+            ("3 to 5".to_owned(), "2".to_owned())
+        );
     }
 }

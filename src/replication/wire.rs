@@ -282,27 +282,27 @@ impl StandingReport {
 
 /// A message between members after the handshake.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Parcel {
+pub(super) enum Envelope {
     /// A message of raft's.
     Raft(eraftpb::Message),
     /// A member's report about itself.
     Standing { from: u64, to: u64, report: StandingReport },
 }
 
-impl Parcel {
+impl Envelope {
     /// Returns the sender's member id.
     pub fn from(&self) -> u64 {
         match self {
-            Parcel::Raft(message) => message.from,
-            Parcel::Standing { from, .. } => *from,
+            Envelope::Raft(message) => message.from,
+            Envelope::Standing { from, .. } => *from,
         }
     }
 
     /// Returns the recipient's member id.
     pub fn to(&self) -> u64 {
         match self {
-            Parcel::Raft(message) => message.to,
-            Parcel::Standing { to, .. } => *to,
+            Envelope::Raft(message) => message.to,
+            Envelope::Standing { to, .. } => *to,
         }
     }
 }
@@ -401,10 +401,10 @@ impl FrameBuffer {
     }
 
     /// Appends a raft message or a status report as a frame.
-    pub fn put_parcel(&mut self, parcel: Parcel) {
+    pub fn put_parcel(&mut self, parcel: Envelope) {
         match parcel {
-            Parcel::Raft(message) => self.put_message(message),
-            Parcel::Standing { from, to, report } => {
+            Envelope::Raft(message) => self.put_message(message),
+            Envelope::Standing { from, to, report } => {
                 let kind = STANDING_KIND;
                 let standing = Some(report);
                 self.put_plain(&PeerMessage { kind, from, to, standing, ..Default::default() });
@@ -505,13 +505,13 @@ fn to_wire(mut message: eraftpb::Message) -> PeerMessage {
 }
 
 /// Parses a frame's content. Payloads become slices of the frame.
-pub(super) fn decode(frame: Bytes) -> Result<Parcel, WireError> {
+pub(super) fn decode(frame: Bytes) -> Result<Envelope, WireError> {
     let wire = PeerMessage::decode(frame)?;
     match wire.standing {
         Some(report) if wire.kind == STANDING_KIND => {
-            Ok(Parcel::Standing { from: wire.from, to: wire.to, report })
+            Ok(Envelope::Standing { from: wire.from, to: wire.to, report })
         }
-        _ => Ok(Parcel::Raft(from_wire(wire)?)),
+        _ => Ok(Envelope::Raft(from_wire(wire)?)),
     }
 }
 
@@ -548,11 +548,11 @@ fn from_wire(wire: PeerMessage) -> Result<eraftpb::Message, WireError> {
 }
 
 /// Estimates the memory that a message uses in the send queue.
-pub(super) fn queued_bytes(parcel: &Parcel) -> usize {
+pub(super) fn queued_bytes(parcel: &Envelope) -> usize {
     const FIXED_BYTES: usize = 256;
     let entries = match parcel {
-        Parcel::Raft(message) => message.get_entries(),
-        Parcel::Standing { .. } => &[],
+        Envelope::Raft(message) => message.get_entries(),
+        Envelope::Standing { .. } => &[],
     };
     FIXED_BYTES + entries.iter().map(|entry| entry.data.len()).sum::<usize>()
 }
@@ -605,7 +605,7 @@ mod tests {
         message.set_snapshot(snapshot);
         let (frame, chunks) = frame_of(message.clone());
         assert_eq!(chunks, 3, "the large payload is a chunk of its own");
-        assert_eq!(decode(frame).unwrap(), Parcel::Raft(message));
+        assert_eq!(decode(frame).unwrap(), Envelope::Raft(message));
     }
 
     #[test]
@@ -626,7 +626,7 @@ mod tests {
             space: DiskSpace::Reserve as i32,
             disk_used_percent: 85,
         };
-        let parcel = Parcel::Standing { from: 1, to: 2, report };
+        let parcel = Envelope::Standing { from: 1, to: 2, report };
         let mut buffer = FrameBuffer::default();
         buffer.put_parcel(parcel.clone());
         let frame = Bytes::from(buffer.take_chunks().concat()).slice(LENGTH_BYTES..);
@@ -642,7 +642,7 @@ mod tests {
         message.set_entries(vec![entry(1, vec![5; 5000])].into());
         let (frame, _) = frame_of(message);
         let range = frame.as_ptr_range();
-        let Parcel::Raft(decoded) = decode(frame).unwrap() else { panic!("a raft message") };
+        let Envelope::Raft(decoded) = decode(frame).unwrap() else { panic!("a raft message") };
         assert!(range.contains(&decoded.entries[0].data.as_ptr()));
     }
 

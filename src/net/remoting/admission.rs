@@ -64,7 +64,7 @@ impl Admission {
         }
         socket::reset(stream.into());
         let refused = self.refused.fetch_add(1, Ordering::Relaxed) + 1;
-        if self.is_to_be_told() {
+        if self.should_log() {
             let (open_files_max, kept_for_the_log) = (files.limit(), files.kept());
             tracing::warn!(
                 connections,
@@ -80,12 +80,12 @@ impl Admission {
 
     /// Records that the system could not accept a connection.
     pub fn cannot_accept(&self, error: &std::io::Error) {
-        if self.is_to_be_told() {
+        if self.should_log() {
             tracing::warn!(%error, "connections cannot be accepted for now");
         }
     }
 
-    fn is_to_be_told(&self) -> bool {
+    fn should_log(&self) -> bool {
         let mut times = self.times.lock();
         let now = Instant::now();
         times.last_refused = Some(now);
@@ -105,12 +105,12 @@ mod tests {
     async fn many_refusals_are_one_line() {
         let admission = Admission::default();
         assert_eq!(admission.last_refused(), None);
-        assert!(admission.is_to_be_told());
+        assert!(admission.should_log());
         tokio::time::advance(REPEAT_LOG / 2).await;
-        assert!(!admission.is_to_be_told());
+        assert!(!admission.should_log());
         assert_eq!(admission.last_refused(), Some(Duration::ZERO));
         tokio::time::advance(REPEAT_LOG / 2).await;
         assert_eq!(admission.last_refused(), Some(REPEAT_LOG / 2));
-        assert!(admission.is_to_be_told());
+        assert!(admission.should_log());
     }
 }

@@ -18,7 +18,7 @@ const TRUSTED_AFTER: Duration = Duration::from_secs(10);
 const KEPT_FOR_TRUSTED: usize = 8;
 /// Maximum message bytes per response to an untrusted client once half the budget is used, unless a single message is
 /// larger.
-const LITTLE_BYTES: usize = 16 << 10;
+const THROTTLED_BYTES: usize = 16 << 10;
 /// Time between two checks for slow clients.
 pub(super) const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// A client that has read nothing for this many checks is disconnected.
@@ -63,20 +63,21 @@ impl Backlog {
     }
 
     /// Returns whether more than half the budget is used, which enables the checks for slow clients.
-    pub(super) fn is_crowded(&self) -> bool {
+    pub(super) fn is_under_pressure(&self) -> bool {
         self.unsent() > self.bytes_max / 2
     }
 
     /// Returns how many message bytes may be sent to a client that has `own` bytes queued, or `None` if it must wait.
     fn room(&self, own: usize, is_trusted: impl FnOnce() -> bool) -> Option<usize> {
-        if !self.is_crowded() {
+        if !self.is_under_pressure() {
             return Some(usize::MAX);
         }
         let free = self.bytes_max.saturating_sub(self.unsent());
         if free > 0 && is_trusted() {
             return Some(usize::MAX);
         }
-        (own < LITTLE_BYTES && free > self.bytes_max / KEPT_FOR_TRUSTED).then_some(LITTLE_BYTES)
+        (own < THROTTLED_BYTES && free > self.bytes_max / KEPT_FOR_TRUSTED)
+            .then_some(THROTTLED_BYTES)
     }
 
     /// Counts disconnected clients and logs a rate-limited warning.
@@ -98,7 +99,7 @@ impl Backlog {
 
 /// Tracks how fast a client reads its responses.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct ReadRate {
     since: Instant,
     progress: Mutex<ReadProgress>,
 }
@@ -113,13 +114,13 @@ struct ReadProgress {
     late: u32,
 }
 
-impl Default for Pace {
+impl Default for ReadRate {
     fn default() -> Self {
-        Pace { since: Instant::now(), progress: Mutex::default() }
+        ReadRate { since: Instant::now(), progress: Mutex::default() }
     }
 }
 
-impl Pace {
+impl ReadRate {
     /// Returns how many message bytes may be sent to this client now, or `None` if it must wait.
     pub(super) fn room(&self, backlog: &Backlog, own: usize) -> Option<usize> {
         backlog
@@ -149,17 +150,17 @@ mod tests {
     async fn the_last_room_is_for_clients_that_have_taken_their_answers() {
         const EVERYTHING: Option<usize> = Some(usize::MAX);
         let backlog = Backlog::new(800);
-        let (old, new) = (Pace::default(), Pace::default());
+        let (old, new) = (ReadRate::default(), ReadRate::default());
         backlog.add(400);
         assert_eq!(new.room(&backlog, 400), EVERYTHING, "half of the room is for whoever comes");
         backlog.add(1);
-        assert_eq!(new.room(&backlog, 0), Some(LITTLE_BYTES));
-        assert_eq!(new.room(&backlog, LITTLE_BYTES), None, "enough waits for it already");
+        assert_eq!(new.room(&backlog, 0), Some(THROTTLED_BYTES));
+        assert_eq!(new.room(&backlog, THROTTLED_BYTES), None, "enough waits for it already");
         backlog.add(299);
         assert_eq!(old.room(&backlog, 0), None, "nobody knows it yet");
         tokio::time::advance(TRUSTED_AFTER).await;
         assert_eq!(old.room(&backlog, 100), EVERYTHING);
-        assert_eq!(Pace::default().room(&backlog, 0), None);
+        assert_eq!(ReadRate::default().room(&backlog, 0), None);
         old.is_too_slow(0, 100);
         old.is_too_slow(0, 100);
         assert_eq!(old.room(&backlog, 100), None, "it is behind");
@@ -174,7 +175,7 @@ mod tests {
     #[test]
     fn who_takes_nothing_or_too_little_is_too_slow() {
         let looks_until_too_slow = |taken_at_a_time: u64, unsent: usize| {
-            let pace = Pace::default();
+            let pace = ReadRate::default();
             (1..100).find(|look| pace.is_too_slow(look * taken_at_a_time, unsent))
         };
         assert_eq!(looks_until_too_slow(0, 100), Some(u64::from(STILL_POLLS_MAX)));

@@ -310,7 +310,7 @@ impl Waiting {
     fn send(self, connection: &Arc<Connection>, server: Option<ServerSide>) {
         match (self.outgoing, self.callback, server) {
             (Outgoing::Command(command), Some(callback), Some(server)) => {
-                connection.ask_directly(command, self.deadline, callback, server);
+                connection.invoke_in_process(command, self.deadline, callback, server);
             }
             (Outgoing::Command(command), Some(callback), None) => {
                 connection.invoke_with(command, self.deadline, callback);

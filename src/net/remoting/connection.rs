@@ -255,7 +255,7 @@ impl Connection {
         self.pending.insert(opaque, None, self.reads(), callback).map_err(|(_, error)| error)?;
         self.send(&mut command);
         // Removes the request from the table, also when the caller drops this future.
-        let _forget = Forget { pending: &self.pending, opaque };
+        let _forget = PendingGuard { pending: &self.pending, opaque };
         match tokio::time::timeout(timeout, receiver).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) => Err(InvokeError::Closed),
@@ -279,7 +279,7 @@ impl Connection {
     }
 
     /// Like [`Connection::invoke_with`], for a peer in this process: see [`Shortcut`](super::Shortcut).
-    pub(super) fn ask_directly(
+    pub(super) fn invoke_in_process(
         self: &Arc<Self>,
         mut command: RemotingCommand,
         deadline: Instant,
@@ -298,7 +298,7 @@ impl Connection {
     }
 
     /// Accepts a response from an in-process server, which bypassed the socket.
-    pub(super) fn take_answer(&self, answer: RemotingCommand) {
+    pub(super) fn accept_response(&self, answer: RemotingCommand) {
         // Counts as a read, so that the peer is considered alive.
         self.reads.fetch_add(1, Ordering::Relaxed);
         self.moved();
@@ -662,12 +662,12 @@ impl Connection {
 }
 
 /// Removes a request from the table when its caller no longer waits.
-struct Forget<'a> {
+struct PendingGuard<'a> {
     pending: &'a PendingTable,
     opaque: i32,
 }
 
-impl Drop for Forget<'_> {
+impl Drop for PendingGuard<'_> {
     fn drop(&mut self) {
         self.pending.forget(self.opaque);
     }

@@ -16,7 +16,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::backlog::{Backlog, Pace};
+use super::backlog::{Backlog, ReadRate};
 use super::limits::{BODY_BYTES_QUEUED, OUTBOUND_BUFFER_BYTES_KEPT, ROOM_LOOK, ROOM_WAIT_MAX};
 
 pub(super) struct Outbound {
@@ -27,7 +27,7 @@ pub(super) struct Outbound {
     bytes_max: usize,
     /// Server-wide count of unsent bytes.
     backlog: Arc<Backlog>,
-    pace: Pace,
+    pace: ReadRate,
     /// Set while a response waits for send budget. No requests are read from the client meanwhile.
     awaits_room: AtomicBool,
     /// Wakes the writer when frames are queued or the queue is closed.
@@ -70,7 +70,7 @@ impl Outbound {
             taken: AtomicU64::new(0),
             bytes_max,
             backlog,
-            pace: Pace::default(),
+            pace: ReadRate::default(),
             awaits_room: AtomicBool::new(false),
             ready: Notify::new(),
             drained: Notify::new(),
@@ -151,7 +151,7 @@ impl Outbound {
         if self.awaits_room.swap(true, Ordering::Relaxed) {
             return None;
         }
-        let _waits = Waits(self);
+        let _waits = BudgetWaitGuard(self);
         let room = async {
             loop {
                 tokio::time::sleep(ROOM_LOOK).await;
@@ -225,9 +225,9 @@ impl Outbound {
 }
 
 /// Guard held while a response waits for send budget. Dropping it wakes the reader.
-struct Waits<'a>(&'a Outbound);
+struct BudgetWaitGuard<'a>(&'a Outbound);
 
-impl Drop for Waits<'_> {
+impl Drop for BudgetWaitGuard<'_> {
     fn drop(&mut self) {
         self.0.awaits_room.store(false, Ordering::Relaxed);
         self.0.drained.notify_one();

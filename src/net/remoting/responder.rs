@@ -80,7 +80,7 @@ impl Responder {
         command.flag |= FLAG_RESPONSE;
         command.serialize_type = self.serialize_type;
         if let Some(asker) = &self.asker {
-            asker.take_answer(command.detached());
+            asker.accept_response(command.detached());
         } else {
             let body_bytes = command.body.len();
             connection.push(std::slice::from_ref(&command.body), |out| {
@@ -128,7 +128,7 @@ impl Responder {
     ) {
         let parts = HeaderParts::response(code, self.opaque, remark.map(shortened));
         if let Some(asker) = &self.asker {
-            return asker.take_answer(read_back(&parts, bodies, fill));
+            return asker.accept_response(read_back(&parts, bodies, fill));
         }
         let body_bytes = bodies.iter().map(Bytes::len).sum();
         connection.push(bodies, |out| {

@@ -259,7 +259,7 @@ impl Shared {
     }
 
     fn end_slow_connections(&self) {
-        if !self.backlog.is_crowded() {
+        if !self.backlog.is_under_pressure() {
             return;
         }
         let connections = self.connections.lock();

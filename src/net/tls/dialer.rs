@@ -12,7 +12,7 @@ use tokio_rustls::{TlsConnector, TlsStream};
 
 use super::authority::SignedBy;
 use super::certificate::{self, CertificateError, TlsError};
-use super::renewed::Renewed;
+use super::renewed::Reloadable;
 use super::stream::{Stream, buffered};
 use crate::tls_settings::{CertificateFiles, DialSettings, KeyPasswords, TlsRules};
 
@@ -22,7 +22,7 @@ static OF_PROCESS: OnceLock<Dialer> = OnceLock::new();
 /// Opens TLS connections. Clones share their certificate.
 #[derive(Clone)]
 pub struct Dialer {
-    config: Arc<Renewed<ClientConfig>>,
+    config: Arc<Reloadable<ClientConfig>>,
     checks_name: bool,
 }
 
@@ -53,7 +53,7 @@ impl Dialer {
         let own = settings.certificate.iter().flat_map(CertificateFiles::paths);
         let files = own.chain(&settings.authorities).cloned().collect();
         let (settings, passwords) = (settings.clone(), passwords.clone());
-        let config = Renewed::new(files, move || config(&settings, &passwords, checks_name))?;
+        let config = Reloadable::new(files, move || config(&settings, &passwords, checks_name))?;
         Ok(Dialer { config, checks_name })
     }
 

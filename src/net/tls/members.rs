@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 use super::certificate::TlsError;
 use super::dialer::Dialer;
-use super::port::{Port, Terms};
+use super::port::{Port, ServerTlsParams};
 use super::stream::Stream;
 use crate::tls_settings::{ClientAuth, DialSettings, MemberTls, TlsMode, TlsProtocols, TlsRules};
 
@@ -43,7 +43,7 @@ impl Members {
             certificate: Some(settings.certificate.clone()),
         };
         let dialer = Dialer::with(&dialing, &key_passwords, checks_names)?;
-        let terms = Terms {
+        let terms = ServerTlsParams {
             certificate: Some(settings.certificate),
             key_passwords,
             client_auth: ClientAuth::Require,

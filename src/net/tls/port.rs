@@ -18,7 +18,7 @@ use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsStream};
 
 use super::certificate::{self, CertificateError, TlsError};
-use super::renewed::Renewed;
+use super::renewed::Reloadable;
 use super::stream::{Stream, buffered};
 use crate::tls_settings::{
     CertificateFiles, ClientAuth, KeyPasswords, TlsMode, TlsProtocols, TlsRules,
@@ -39,7 +39,7 @@ pub struct Port(Arc<Inner>);
 
 struct Inner {
     /// `None` if the port accepts only plaintext.
-    config: Option<Arc<Renewed<ServerConfig>>>,
+    config: Option<Arc<Reloadable<ServerConfig>>>,
     takes_plain: bool,
     /// Name of the setting that selects the TLS mode, for log messages.
     mode_key: &'static str,
@@ -55,7 +55,7 @@ impl std::fmt::Debug for Port {
 }
 
 /// Server-side TLS parameters: certificate, client authentication, protocol versions and ciphers.
-pub(super) struct Terms {
+pub(super) struct ServerTlsParams {
     pub certificate: Option<CertificateFiles>,
     pub key_passwords: KeyPasswords,
     pub client_auth: ClientAuth,
@@ -76,7 +76,8 @@ impl Port {
         if rules.settings.mode == TlsMode::Disabled {
             return Ok(None);
         }
-        Port::new(rules.settings.mode, "tls.server.mode", Terms::of(rules, None)).map(Some)
+        Port::new(rules.settings.mode, "tls.server.mode", ServerTlsParams::of(rules, None))
+            .map(Some)
     }
 
     /// A port for gRPC clients, with a certificate of its own or that of the other ports.
@@ -89,25 +90,25 @@ impl Port {
     ) -> Result<Port, TlsError> {
         let mut rules = rules.into();
         rules.settings.certificate = own.or(rules.settings.certificate);
-        Port::new(rules.settings.mode, "tls.server.mode", Terms::of(rules, Some(HTTP2)))
+        Port::new(rules.settings.mode, "tls.server.mode", ServerTlsParams::of(rules, Some(HTTP2)))
     }
 
     pub(super) fn new(
         mode: TlsMode,
         mode_key: &'static str,
-        terms: Terms,
+        terms: ServerTlsParams,
     ) -> Result<Port, TlsError> {
         let config = match mode {
             TlsMode::Disabled => None,
             TlsMode::Permissive | TlsMode::Enforcing => {
-                Some(Renewed::new(terms.files(), move || terms.config())?)
+                Some(Reloadable::new(terms.files(), move || terms.config())?)
             }
         };
         Ok(Port::with(config, mode != TlsMode::Enforcing, mode_key))
     }
 
     fn with(
-        config: Option<Arc<Renewed<ServerConfig>>>,
+        config: Option<Arc<Reloadable<ServerConfig>>>,
         takes_plain: bool,
         mode_key: &'static str,
     ) -> Port {
@@ -132,7 +133,7 @@ impl Port {
         let is_silent = stream.peek(&mut first).await? == 0;
         if !is_silent && first[0] == HANDSHAKE {
             // Boxed, so that the handshake state does not enlarge the futures of plaintext connections.
-            return Box::pin(self.shake_hands(config, stream)).await;
+            return Box::pin(self.handshake(config, stream)).await;
         }
         if is_silent || self.0.takes_plain {
             return Ok(stream.into());
@@ -148,9 +149,9 @@ impl Port {
         Err(io::Error::new(io::ErrorKind::ConnectionRefused, "this port takes only TLS"))
     }
 
-    async fn shake_hands(
+    async fn handshake(
         &self,
-        config: &Arc<Renewed<ServerConfig>>,
+        config: &Arc<Reloadable<ServerConfig>>,
         stream: TcpStream,
     ) -> io::Result<Stream> {
         let peer = peer_of(&stream);
@@ -180,15 +181,15 @@ fn peer_of(stream: &TcpStream) -> String {
 impl From<TlsAcceptor> for Port {
     fn from(acceptor: TlsAcceptor) -> Port {
         let config = ServerConfig::clone(acceptor.config());
-        let made = Renewed::new(Vec::new(), move || Ok(config.clone()));
+        let made = Reloadable::new(Vec::new(), move || Ok(config.clone()));
         Port::with(made.ok(), true, "")
     }
 }
 
-impl Terms {
-    fn of(rules: TlsRules, application: Option<&'static [u8]>) -> Terms {
+impl ServerTlsParams {
+    fn of(rules: TlsRules, application: Option<&'static [u8]>) -> ServerTlsParams {
         let TlsRules { settings, key_passwords, .. } = rules;
-        Terms {
+        ServerTlsParams {
             certificate: settings.certificate,
             key_passwords,
             client_auth: settings.client_auth,

@@ -37,8 +37,8 @@ pub(super) fn read(
         Err(PemError::NoItemsFound) => match encrypted(&pem) {
             Some(encrypted) => match decrypt(&encrypted, password) {
                 Ok(key) => return Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into()),
-                Err(Refused::Password(reason)) => reason,
-                Err(Refused::Format) => {
+                Err(DecryptError::Password(reason)) => reason,
+                Err(DecryptError::Format) => {
                     convert("the encryption scheme of this key is not supported")
                 }
             },
@@ -50,7 +50,7 @@ pub(super) fn read(
 }
 
 /// Why an encrypted key cannot be used.
-enum Refused {
+enum DecryptError {
     /// The password is missing or wrong.
     Password(String),
     /// The key is corrupt, or uses an unsupported legacy encryption scheme.
@@ -66,19 +66,19 @@ fn encrypted(pem: &[u8]) -> Option<Vec<u8>> {
     Some(STANDARD.decode(text).unwrap_or_default())
 }
 
-fn decrypt(encrypted: &[u8], password: &KeyPassword) -> Result<SecretDocument, Refused> {
-    let key = EncryptedPrivateKeyInfoRef::try_from(encrypted).map_err(|_| Refused::Format)?;
+fn decrypt(encrypted: &[u8], password: &KeyPassword) -> Result<SecretDocument, DecryptError> {
+    let key = EncryptedPrivateKeyInfoRef::try_from(encrypted).map_err(|_| DecryptError::Format)?;
     let (secret, setting) = (password.secret.expose(), password.setting);
     if secret.is_empty() {
-        return Err(Refused::Password(format!("the key has a password: set {setting}")));
+        return Err(DecryptError::Password(format!("the key has a password: set {setting}")));
     }
     key.decrypt(secret).map_err(|error| match error {
         // A wrong password occasionally yields valid padding, and then fails as an ASN.1 error instead.
         pkcs8::Error::EncryptedPrivateKey(pkcs8::pkcs5::Error::DecryptFailed)
         | pkcs8::Error::Asn1(_) => {
-            Refused::Password(format!("the password in {setting} is not that of the key"))
+            DecryptError::Password(format!("the password in {setting} is not that of the key"))
         }
-        _ => Refused::Format,
+        _ => DecryptError::Format,
     })
 }
 

@@ -19,7 +19,7 @@ const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 type Make<T> = Box<dyn Fn() -> Result<T, TlsError> + Send + Sync>;
 
-pub(super) struct Renewed<T> {
+pub(super) struct Reloadable<T> {
     files: Vec<PathBuf>,
     make: Make<T>,
     state: Mutex<State<T>>,
@@ -27,20 +27,20 @@ pub(super) struct Renewed<T> {
 
 struct State<T> {
     current: Arc<T>,
-    seen: Vec<Option<Seen>>,
+    seen: Vec<Option<FileVersion>>,
     looked: Instant,
 }
 
 /// File metadata used to detect changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Seen {
+struct FileVersion {
     modified: Option<SystemTime>,
     bytes: u64,
     /// Needed because orchestrators swap a symlink, and the new file may have the same modification time.
     inode: u64,
 }
 
-impl<T: Send + Sync + 'static> Renewed<T> {
+impl<T: Send + Sync + 'static> Reloadable<T> {
     /// Loads the initial configuration. Only errors of this first load are returned; reload errors are logged.
     pub fn new(
         files: Vec<PathBuf>,
@@ -50,7 +50,7 @@ impl<T: Send + Sync + 'static> Renewed<T> {
         let seen = seen(&files);
         let current = Arc::new(make()?);
         let state = Mutex::new(State { current, seen, looked: Instant::now() });
-        Ok(Arc::new(Renewed { files, make: Box::new(make), state }))
+        Ok(Arc::new(Reloadable { files, make: Box::new(make), state }))
     }
 
     /// The configuration for a new connection.
@@ -95,10 +95,10 @@ impl<T: Send + Sync + 'static> Renewed<T> {
     }
 }
 
-fn seen(files: &[PathBuf]) -> Vec<Option<Seen>> {
+fn seen(files: &[PathBuf]) -> Vec<Option<FileVersion>> {
     let poll = |file| {
         let data = fs::metadata(file).ok()?;
-        Some(Seen { modified: data.modified().ok(), bytes: data.len(), inode: data.ino() })
+        Some(FileVersion { modified: data.modified().ok(), bytes: data.len(), inode: data.ino() })
     };
     files.iter().map(poll).collect()
 }
@@ -115,7 +115,7 @@ mod tests {
         let file = directory.path().join("number");
         fs::write(&file, "1").unwrap();
         let read = file.clone();
-        let renewed = Renewed::new(vec![file.clone()], move || {
+        let renewed = Reloadable::new(vec![file.clone()], move || {
             let text = fs::read_to_string(&read).unwrap();
             let bad = |reason: std::num::ParseIntError| CertificateError::File {
                 file: read.display().to_string(),

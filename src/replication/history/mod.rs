@@ -24,12 +24,12 @@ use tokio::time::{Duration, Instant};
 
 use super::MemberName;
 use super::wire::HistoryReport;
-use rules::{Own, Verdict};
+use rules::{HandshakeDecision, LocalHistory};
 use stamp::Stamp;
 
 /// How long a history conflict is remembered. A conflicting peer reconnects every second, so after this long it counts
 /// as stopped.
-const CONFLICT_MEMORY: Duration = Duration::from_secs(10);
+const CONFLICT_TTL: Duration = Duration::from_secs(10);
 /// Maximum number of tracked peers with a conflicting history.
 const CONFLICTS_MAX: usize = 16;
 
@@ -71,7 +71,7 @@ pub struct Lineage {
 
 #[derive(Default)]
 struct Inner {
-    own: Own,
+    own: LocalHistory,
     /// The encoded [`Stamp`] of the record; empty without one.
     stamp: Bytes,
     founding: Founding,
@@ -126,7 +126,8 @@ impl Lineage {
         has_entries: bool,
         wake: Arc<Notify>,
     ) -> Result<Lineage, LogError> {
-        let mut inner = Inner { own: Own { record: None, has_entries }, ..Inner::default() };
+        let mut inner =
+            Inner { own: LocalHistory { record: None, has_entries }, ..Inner::default() };
         inner.set_record(file.load()?);
         if let Some(successor) = inner.fenced_by() {
             log_fence(group, successor);
@@ -153,7 +154,7 @@ impl Lineage {
     /// The peers of other histories that have tried to connect lately.
     pub fn conflicts(&self) -> Vec<u64> {
         let inner = self.inner.lock();
-        let lately = inner.conflicts.iter().filter(|(_, at)| at.elapsed() < CONFLICT_MEMORY);
+        let lately = inner.conflicts.iter().filter(|(_, at)| at.elapsed() < CONFLICT_TTL);
         lately.map(|(peer, _)| *peer).collect()
     }
 
@@ -183,7 +184,7 @@ impl Lineage {
         if is_successor && inner.fenced_by().is_none() {
             let report = HistoryReport { history: listed.encode(), ..HistoryReport::default() };
             let verdict = rules::meet(&inner.own, 0, Some(&report));
-            self.carry_out(&mut inner, verdict);
+            self.apply_decision(&mut inner, verdict);
         }
     }
 
@@ -230,10 +231,10 @@ impl Lineage {
             inner.founding = Founding::Forbidden;
         }
         let verdict = match inner.fenced_by() {
-            Some(_) => Verdict::Refuse,
+            Some(_) => HandshakeDecision::Refuse,
             None => rules::meet(&inner.own, peer, report),
         };
-        let fits = self.carry_out(&mut inner, verdict.clone());
+        let fits = self.apply_decision(&mut inner, verdict.clone());
         let name = MemberName(peer);
         if let Some(successor) = inner.fenced_by() {
             return Err(format!("history {successor} has superseded this member's"));
@@ -241,8 +242,8 @@ impl Lineage {
         if report.is_some_and(|report| report.is_fenced) {
             return Err(format!("member {name} is fenced"));
         }
-        if verdict == Verdict::Refuse {
-            inner.conflicts.retain(|_, at| at.elapsed() < CONFLICT_MEMORY);
+        if verdict == HandshakeDecision::Refuse {
+            inner.conflicts.retain(|_, at| at.elapsed() < CONFLICT_TTL);
             if inner.conflicts.len() < CONFLICTS_MAX {
                 inner.conflicts.insert(peer, Instant::now());
             }
@@ -255,13 +256,14 @@ impl Lineage {
     }
 
     /// Returns whether an accepted peer's report is still compatible after this member's history has changed.
-    pub(super) fn still_fits(&self, peer: u64, report: Option<&HistoryReport>) -> bool {
+    pub(super) fn is_still_compatible(&self, peer: u64, report: Option<&HistoryReport>) -> bool {
         let inner = self.inner.lock();
-        inner.fenced_by().is_none() && rules::meet(&inner.own, peer, report) == Verdict::Accept
+        inner.fenced_by().is_none()
+            && rules::meet(&inner.own, peer, report) == HandshakeDecision::Accept
     }
 
     /// Records whether a peer's version supports history ids, after its handshake was accepted.
-    pub(super) fn note_program(&self, peer: u64, report: Option<&HistoryReport>) {
+    pub(super) fn note_peer_version(&self, peer: u64, report: Option<&HistoryReport>) {
         let mut inner = self.inner.lock();
         match report {
             None => inner.earlier_programs.insert(peer),
@@ -363,11 +365,11 @@ impl Lineage {
     }
 
     /// Applies a handshake decision. Returns whether this member now shares the peer's history.
-    fn carry_out(&self, inner: &mut Inner, verdict: Verdict) -> bool {
+    fn apply_decision(&self, inner: &mut Inner, verdict: HandshakeDecision) -> bool {
         match verdict {
-            Verdict::Accept => true,
-            Verdict::Refuse => false,
-            Verdict::Adopt(history) => {
+            HandshakeDecision::Accept => true,
+            HandshakeDecision::Refuse => false,
+            HandshakeDecision::Adopt(history) => {
                 let is_same = inner.own.record.as_ref().map(|own| own.history.id == history.id);
                 let is_stored =
                     self.adopt(inner, HistoryRecord::new(HistoryState::Committed, history));
@@ -377,7 +379,7 @@ impl Lineage {
                 }
                 is_stored
             }
-            Verdict::Fence(successor) => {
+            HandshakeDecision::Fence(successor) => {
                 mistake!(FencesNobody => return false);
                 log_fence(&self.group, &successor);
                 // The member is fenced even if its disk has no room for the record.

@@ -9,14 +9,14 @@ use crate::wire::HistoryReport;
 
 /// This member's local history state.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Own {
+pub(super) struct LocalHistory {
     /// The content of the file `history`.
     pub record: Option<HistoryRecord>,
     /// The log has, or had, an entry with a payload. The empty entries that open terms are the same in every history.
     pub has_entries: bool,
 }
 
-impl Own {
+impl LocalHistory {
     /// Returns the stored history if its record is in the given state.
     pub fn history(&self, state: HistoryState) -> Option<&History> {
         self.record.as_ref().filter(|record| record.state == state).map(|record| &record.history)
@@ -30,7 +30,7 @@ impl Own {
 
 /// The outcome of comparing history ids in a handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum HandshakeDecision {
     /// The two members may exchange entries.
     Accept,
     /// The members may exchange entries once this member has persisted the peer's history id.
@@ -42,11 +42,15 @@ pub(super) enum Verdict {
 }
 
 /// Evaluates a peer's history report. Versions without history ids send no report.
-pub(super) fn meet(own: &Own, peer: u64, report: Option<&HistoryReport>) -> Verdict {
-    mistake!(IgnoresHistories => return Verdict::Accept);
+pub(super) fn meet(
+    own: &LocalHistory,
+    peer: u64,
+    report: Option<&HistoryReport>,
+) -> HandshakeDecision {
+    mistake!(IgnoresHistories => return HandshakeDecision::Accept);
     let committed = own.history(HistoryState::Committed);
     let origin = committed.map(|history| history.origin);
-    let accept_if = |fits| if fits { Verdict::Accept } else { Verdict::Refuse };
+    let accept_if = |fits| if fits { HandshakeDecision::Accept } else { HandshakeDecision::Refuse };
     let Some(report) = report else {
         // Without a report, the peer could be a stale member from before a forced recovery.
         return accept_if(origin != Some(Origin::Recovered));
@@ -59,24 +63,28 @@ pub(super) fn meet(own: &Own, peer: u64, report: Option<&HistoryReport>) -> Verd
             Some(_) => false,
         });
     }
-    let Some(theirs) = History::decode(&report.history) else { return Verdict::Refuse };
+    let Some(theirs) = History::decode(&report.history) else { return HandshakeDecision::Refuse };
     let known = own.record.as_ref().map(|record| &record.history);
     if theirs.succeeds(committed) || theirs.succeeds(known) {
-        return if own.has_entries { Verdict::Fence(theirs) } else { Verdict::Adopt(theirs) };
+        return if own.has_entries {
+            HandshakeDecision::Fence(theirs)
+        } else {
+            HandshakeDecision::Adopt(theirs)
+        };
     }
     if let Some(committed) = committed {
         return accept_if(committed.id == theirs.id);
     }
     if may_follow(own, &theirs) || report.vouches {
-        Verdict::Adopt(theirs)
+        HandshakeDecision::Adopt(theirs)
     } else {
-        Verdict::Refuse
+        HandshakeDecision::Refuse
     }
 }
 
 /// Returns whether a log without a committed id can belong to `history`. A history created at bootstrap has had its id
 /// since its first entry, so a non-empty log without that id belongs to another group.
-pub(super) fn may_follow(own: &Own, history: &History) -> bool {
+pub(super) fn may_follow(own: &LocalHistory, history: &History) -> bool {
     let is_proposed = own.record.as_ref().is_some_and(|record| record.history.id == history.id);
     !own.has_entries || is_proposed || history.origin == Origin::Upgraded
 }
@@ -87,12 +95,12 @@ mod tests {
 
     const PEER: u64 = 2;
 
-    fn own(record: Option<(HistoryState, &History)>, has_entries: bool) -> Own {
+    fn own(record: Option<(HistoryState, &History)>, has_entries: bool) -> LocalHistory {
         let record = record.map(|(state, history)| HistoryRecord::new(state, history.clone()));
-        Own { record, has_entries }
+        LocalHistory { record, has_entries }
     }
 
-    fn of(history: &History) -> Own {
+    fn of(history: &History) -> LocalHistory {
         own(Some((HistoryState::Committed, history)), true)
     }
 
@@ -101,18 +109,22 @@ mod tests {
         HistoryReport { history, has_entries, ..HistoryReport::default() }
     }
 
-    fn meets(own: &Own, history: &History) -> Verdict {
+    fn meets(own: &LocalHistory, history: &History) -> HandshakeDecision {
         meet(own, PEER, Some(&report(Some(history), true)))
     }
 
     #[test]
     fn members_of_two_histories_refuse_each_other() {
         let (one, other) = (History::founded(1), History::founded(2));
-        assert_eq!(meets(&of(&one), &one), Verdict::Accept);
-        assert_eq!(meets(&of(&one), &other), Verdict::Refuse);
-        assert_eq!(meets(&of(&one), &History::upgraded(3)), Verdict::Refuse);
+        assert_eq!(meets(&of(&one), &one), HandshakeDecision::Accept);
+        assert_eq!(meets(&of(&one), &other), HandshakeDecision::Refuse);
+        assert_eq!(meets(&of(&one), &History::upgraded(3)), HandshakeDecision::Refuse);
         let [left, right] = [4, 5].map(|id| History::successor_of(Some(&one), id));
-        assert_eq!(meets(&of(&left), &right), Verdict::Refuse, "two recoveries of one group");
+        assert_eq!(
+            meets(&of(&left), &right),
+            HandshakeDecision::Refuse,
+            "two recoveries of one group"
+        );
     }
 
     #[test]
@@ -120,24 +132,30 @@ mod tests {
         let history = History::founded(1);
         let outvoted = History::founded(2);
         for empty in [own(None, false), own(Some((HistoryState::Proposed, &outvoted)), false)] {
-            assert_eq!(meets(&empty, &history), Verdict::Adopt(history.clone()));
+            assert_eq!(meets(&empty, &history), HandshakeDecision::Adopt(history.clone()));
         }
-        assert_eq!(meet(&of(&history), PEER, Some(&report(None, false))), Verdict::Accept);
+        assert_eq!(
+            meet(&of(&history), PEER, Some(&report(None, false))),
+            HandshakeDecision::Accept
+        );
     }
 
     #[test]
     fn a_successor_fences_members_with_entries_and_takes_those_without() {
         let old = History::founded(1);
         let new = History::successor_of(Some(&old), 2);
-        assert_eq!(meets(&of(&old), &new), Verdict::Fence(new.clone()));
-        assert_eq!(meets(&of(&new), &old), Verdict::Refuse);
+        assert_eq!(meets(&of(&old), &new), HandshakeDecision::Fence(new.clone()));
+        assert_eq!(meets(&of(&new), &old), HandshakeDecision::Refuse);
         let waiting = own(Some((HistoryState::Committed, &old)), false);
-        assert_eq!(meets(&waiting, &new), Verdict::Adopt(new.clone()));
-        assert_eq!(meet(&of(&new), PEER, None), Verdict::Refuse, "an earlier program");
-        assert_eq!(meet(&of(&new), PEER, Some(&report(None, true))), Verdict::Refuse);
+        assert_eq!(meets(&waiting, &new), HandshakeDecision::Adopt(new.clone()));
+        assert_eq!(meet(&of(&new), PEER, None), HandshakeDecision::Refuse, "an earlier program");
+        assert_eq!(meet(&of(&new), PEER, Some(&report(None, true))), HandshakeDecision::Refuse);
         let after_unnamed = History::successor_of(None, 3);
-        assert_eq!(meets(&own(None, true), &after_unnamed), Verdict::Fence(after_unnamed.clone()));
-        assert_eq!(meets(&of(&old), &after_unnamed), Verdict::Refuse);
+        assert_eq!(
+            meets(&own(None, true), &after_unnamed),
+            HandshakeDecision::Fence(after_unnamed.clone())
+        );
+        assert_eq!(meets(&of(&old), &after_unnamed), HandshakeDecision::Refuse);
     }
 
     #[test]
@@ -145,20 +163,23 @@ mod tests {
         let (unnamed, founded, upgraded) =
             (own(None, true), History::founded(1), History::upgraded(2));
         let says_unnamed = report(None, true);
-        assert_eq!(meets(&unnamed, &founded), Verdict::Refuse);
-        assert_eq!(meet(&of(&founded), PEER, Some(&says_unnamed)), Verdict::Refuse);
-        assert_eq!(meets(&unnamed, &upgraded), Verdict::Adopt(upgraded.clone()));
-        assert_eq!(meet(&of(&upgraded), PEER, Some(&says_unnamed)), Verdict::Accept);
+        assert_eq!(meets(&unnamed, &founded), HandshakeDecision::Refuse);
+        assert_eq!(meet(&of(&founded), PEER, Some(&says_unnamed)), HandshakeDecision::Refuse);
+        assert_eq!(meets(&unnamed, &upgraded), HandshakeDecision::Adopt(upgraded.clone()));
+        assert_eq!(meet(&of(&upgraded), PEER, Some(&says_unnamed)), HandshakeDecision::Accept);
     }
 
     #[test]
     fn a_member_that_took_part_with_an_earlier_program_stays_after_its_upgrade() {
         let founded = History::founded(1);
         let mut witness = of(&founded);
-        assert_eq!(meet(&witness, PEER, None), Verdict::Accept);
+        assert_eq!(meet(&witness, PEER, None), HandshakeDecision::Accept);
         witness.record.as_mut().unwrap().unnamed_members.insert(PEER);
-        assert_eq!(meet(&witness, PEER, Some(&report(None, true))), Verdict::Accept);
+        assert_eq!(meet(&witness, PEER, Some(&report(None, true))), HandshakeDecision::Accept);
         let vouching = HistoryReport { vouches: true, ..report(Some(&founded), true) };
-        assert_eq!(meet(&own(None, true), PEER, Some(&vouching)), Verdict::Adopt(founded));
+        assert_eq!(
+            meet(&own(None, true), PEER, Some(&vouching)),
+            HandshakeDecision::Adopt(founded)
+        );
     }
 }

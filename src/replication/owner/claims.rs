@@ -40,7 +40,7 @@ pub(super) struct Claims {
 
 /// Result of the check for a rolled-back data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum RollbackCheck {
     /// Not enough peers have reported.
     Wait,
     /// The data directory is considered up to date.
@@ -80,7 +80,7 @@ impl Claims {
     }
 
     /// Raises the baseline of the rollback check to the high-water mark that this member is recovering to.
-    pub fn make_up(&mut self, to: Claim) {
+    pub fn raise_floor(&mut self, to: Claim) {
         self.floor = self.floor.max(to);
     }
 
@@ -104,20 +104,20 @@ impl Claims {
         electorate: Electorate<'_>,
         patience: Duration,
         now: Instant,
-    ) -> Verdict {
+    ) -> RollbackCheck {
         let mut heard = self.remembered.iter().map(|(&peer, &heard)| (peer, heard));
         let older = heard.find(|(_, heard)| *heard > self.floor).or(self.missed.take());
         if let Some((peer, heard)) = older {
-            return Verdict::Older { peer, heard };
+            return RollbackCheck::Older { peer, heard };
         }
         let has_told = |id| self.remembered.contains_key(&id);
         if electorate.has_quorum(has_told) {
             let since = *self.since.get_or_insert(now);
             if electorate.has_everybody(has_told) || now - since >= patience {
-                return Verdict::Newest;
+                return RollbackCheck::Newest;
             }
         }
-        Verdict::Wait
+        RollbackCheck::Wait
     }
 
     /// Returns whether the high-water mark should be sent to the peers now, and if so records it as sent.
@@ -141,7 +141,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(1);
 
-    fn judge(claims: &mut Claims, members: u64, patience: Duration, now: Instant) -> Verdict {
+    fn judge(claims: &mut Claims, members: u64, patience: Duration, now: Instant) -> RollbackCheck {
         claims.judge(Electorate { member: 1, group: &group_of(members) }, patience, now)
     }
 
@@ -154,15 +154,15 @@ mod tests {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         assert!(!claims.are_settled());
-        assert_eq!(judge(&mut claims, 1, PATIENCE, now), Verdict::Newest, "alone");
+        assert_eq!(judge(&mut claims, 1, PATIENCE, now), RollbackCheck::Newest, "alone");
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
-        assert_eq!(judge(&mut claims, 3, PATIENCE, now + 9 * PATIENCE), Verdict::Wait);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now + 9 * PATIENCE), RollbackCheck::Wait);
         claims.remembered.insert(2, claim(3, 9));
-        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Wait);
-        assert_eq!(judge(&mut claims, 5, PATIENCE, now), Verdict::Wait);
-        assert_eq!(judge(&mut claims, 3, PATIENCE, now + PATIENCE), Verdict::Newest);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), RollbackCheck::Wait);
+        assert_eq!(judge(&mut claims, 5, PATIENCE, now), RollbackCheck::Wait);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now + PATIENCE), RollbackCheck::Newest);
         claims.remembered.insert(3, claim(3, 8));
-        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Newest);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), RollbackCheck::Newest);
     }
 
     #[test]
@@ -170,20 +170,20 @@ mod tests {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         claims.remembered.insert(2, claim(3, 9));
-        assert_eq!(judge(&mut claims, 3, Duration::ZERO, now), Verdict::Newest);
+        assert_eq!(judge(&mut claims, 3, Duration::ZERO, now), RollbackCheck::Newest);
         // Entries stored since startup do not mask a rollback.
         claims.sync_began(claim(5, 20));
         claims.synced();
         claims.remembered.insert(3, claim(4, 0));
-        let older = Verdict::Older { peer: 3, heard: claim(4, 0) };
+        let older = RollbackCheck::Older { peer: 3, heard: claim(4, 0) };
         assert_eq!(judge(&mut claims, 3, PATIENCE, now), older);
-        claims.make_up(claim(5, 0));
-        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Newest);
+        claims.raise_floor(claim(5, 0));
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), RollbackCheck::Newest);
         // A recovering member's log may be behind its earlier high-water mark.
         let past = Past { term: 4, last_term: 4, last_index: 70 };
         let mut claims = Claims::new(Standing::Recovering(past), claim(3, 9), now);
         claims.remembered.insert(2, claim(4, 70));
-        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Wait);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), RollbackCheck::Wait);
     }
 
     #[test]

@@ -3,14 +3,14 @@
 //! Raft would announce every commit by separate messages. Under load that would add two messages to each follower and
 //! two answers for every entry, although the next entry carries the commit index a moment later.
 //!
-//! Invariant: while this member leads, it announces a commit within [`TOLD_WITHIN`]. This delays no client, because no
-//! client waits for a follower's state.
+//! Invariant: while this member leads, it announces a commit within [`NOTICE_DELAY_MAX`]. This delays no client,
+//! because no client waits for a follower's state.
 
 use raft::eraftpb::{Message, MessageType};
 use tokio::time::{Duration, Instant};
 
 /// How long a new commit index waits to be piggybacked on an append before a heartbeat announces it.
-const TOLD_WITHIN: Duration = Duration::from_millis(5);
+const NOTICE_DELAY_MAX: Duration = Duration::from_millis(5);
 
 /// Tracks the commit index last sent to the followers.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl CommitNotices {
             self.due = None;
             return false;
         };
-        let due = *self.due.get_or_insert(now + TOLD_WITHIN);
+        let due = *self.due.get_or_insert(now + NOTICE_DELAY_MAX);
         if now < due {
             return false;
         }
@@ -62,10 +62,10 @@ mod tests {
     fn a_commit_that_no_entry_carries_is_told_in_time_and_once() {
         let (mut notices, start) = (CommitNotices::default(), Instant::now());
         assert!(!notices.is_overdue(Some(7), start));
-        assert_eq!(notices.due(), Some(start + TOLD_WITHIN));
-        assert!(!notices.is_overdue(Some(8), start + TOLD_WITHIN / 2));
-        assert!(notices.is_overdue(Some(9), start + TOLD_WITHIN));
-        assert!(!notices.is_overdue(Some(9), start + 2 * TOLD_WITHIN));
+        assert_eq!(notices.due(), Some(start + NOTICE_DELAY_MAX));
+        assert!(!notices.is_overdue(Some(8), start + NOTICE_DELAY_MAX / 2));
+        assert!(notices.is_overdue(Some(9), start + NOTICE_DELAY_MAX));
+        assert!(!notices.is_overdue(Some(9), start + 2 * NOTICE_DELAY_MAX));
         assert_eq!(notices.due(), None);
     }
 
@@ -74,9 +74,9 @@ mod tests {
         let (mut notices, start) = (CommitNotices::default(), Instant::now());
         assert!(!notices.is_overdue(Some(7), start));
         notices.sent(&append(7));
-        assert!(!notices.is_overdue(Some(7), start + TOLD_WITHIN));
+        assert!(!notices.is_overdue(Some(7), start + NOTICE_DELAY_MAX));
         assert!(!notices.is_overdue(Some(8), start));
-        assert!(!notices.is_overdue(None, start + TOLD_WITHIN));
+        assert!(!notices.is_overdue(None, start + NOTICE_DELAY_MAX));
         assert_eq!(notices.due(), None);
     }
 }

@@ -12,12 +12,12 @@ use raft::eraftpb::Entry;
 use raft_log::{Disk, LogIndex, Term};
 use tokio::time::Instant;
 
-use super::Owner;
+use super::RaftTask;
 use crate::applier::Work;
 use crate::machine::{Refusal, Sequencer};
 use crate::stats::microseconds;
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Hands committed entries to the applier. Raft may return them without their payloads.
     pub(super) fn hand_committed(&mut self, entries: &[Entry]) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
@@ -32,7 +32,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let now = Instant::now();
         if let Some(held) = direct.then(|| self.reader.in_memory(first, last)).flatten() {
             let with_pending = |entry: raft_log::StoredEntry| {
-                let pending = self.who_waits(entry.index, entry.term, now);
+                let pending = self.take_waiters(entry.index, entry.term, now);
                 (entry, pending)
             };
             let batch = held.into_iter().map(with_pending).collect();
@@ -42,7 +42,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         for entry in entries {
             // No callers are expected here: a leader's own entries are in memory, and it serves only after all earlier
             // entries are applied.
-            if let Some(pending) = self.who_waits(LogIndex(entry.index), Term(entry.term), now) {
+            if let Some(pending) = self.take_waiters(LogIndex(entry.index), Term(entry.term), now) {
                 S::abandon(pending, Refusal::Unknown);
             }
         }
@@ -50,7 +50,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// The callers that wait for a committed entry. Records the time from proposal to commit.
-    fn who_waits(&mut self, index: LogIndex, term: Term, now: Instant) -> Option<S::Pending> {
+    fn take_waiters(&mut self, index: LogIndex, term: Term, now: Instant) -> Option<S::Pending> {
         let (pending, since) = self.proposals.committed(index, term)?;
         self.figures.commit_us.observe(microseconds(now - since));
         Some(pending)

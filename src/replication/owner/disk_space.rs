@@ -15,15 +15,15 @@ use raft::eraftpb::{Entry, Message};
 use raft_log::{Disk, LogError};
 use tokio::time::{Duration, sleep};
 
-use super::memory::Saying;
-use super::{Owner, SPACE_POLL};
+use super::memory::ReportKind;
+use super::{RaftTask, SPACE_POLL};
 use crate::MemberName;
 use crate::disks::GroupDisks;
 use crate::machine::{Sequencer, Urgency};
 use crate::wire::DiskSpace;
 
 /// How long callers wait for an in-flight entry while no majority has free space. Producers time out after 3 s.
-const FULL_PATIENCE: Duration = Duration::from_millis(1_500);
+const DISK_FULL_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 impl DiskSpace {
     /// Returns the lowest proposal priority that is accepted at this level of free space.
@@ -36,7 +36,7 @@ impl DiskSpace {
     }
 }
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Whether the entries of a leader's message can be written. If not, the message is dropped: the leader sends the
     /// entries again until they are acknowledged.
     pub(super) fn has_space_for(&self, append: &Message) -> bool {
@@ -60,7 +60,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return Err(failure);
         }
         self.memory.told_disk = (DiskSpace::Least, self.disks.own_used_percent());
-        self.report_to_all(Saying::Update);
+        self.report_to_all(ReportKind::Update);
         sleep(SPACE_POLL).await;
         self.take_commands();
         if self.stopping.is_some() {
@@ -83,7 +83,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     pub(super) fn report_space(&mut self) {
         let disk = (self.own_space(), self.disks.own_used_percent());
         if std::mem::replace(&mut self.memory.told_disk, disk) != disk {
-            self.report_to_all(Saying::Update);
+            self.report_to_all(ReportKind::Update);
         }
     }
 
@@ -126,7 +126,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if space == DiskSpace::Ample {
             return;
         }
-        self.proposals.release_callers_after(FULL_PATIENCE);
+        self.proposals.release_callers_after(DISK_FULL_TIMEOUT);
         let log = self.raft.store();
         let lacks_space = self.persist.lacks_space();
         let has_space_for = |bytes| !lacks_space && log.has_segment_for(bytes);

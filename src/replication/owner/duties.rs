@@ -1,4 +1,4 @@
-//! State that the Raft task keeps between loop iterations. The logic is in the sibling modules that extend `Owner`.
+//! State that the Raft task keeps between loop iterations. The logic is in the sibling modules that extend `RaftTask`.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ impl Fetches {
 
 /// The entry whose commit also commits a proposed history id.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Naming {
+pub(super) struct HistoryIdEntry {
     pub(super) term: u64,
     pub(super) index: u64,
 }

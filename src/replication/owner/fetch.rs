@@ -9,10 +9,10 @@
 use raft::StateRole;
 use raft_log::{Asker, Brought, Disk, LogError};
 
-use super::Owner;
+use super::RaftTask;
 use crate::machine::Sequencer;
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Starts the reads that raft asked for.
     // In a simulation `spawn_blocking` runs in place and is marked as deprecated.
     #[cfg_attr(madsim, allow(deprecated))]

@@ -25,7 +25,7 @@ const ATTEMPTS_MAX: u32 = 5;
 
 /// A scheduled early election.
 #[derive(Debug)]
-pub(super) struct Hint {
+pub(super) struct EarlyElection {
     at: Instant,
     rank: u32,
     attempts: u32,
@@ -33,25 +33,30 @@ pub(super) struct Hint {
     pub silent: Option<u64>,
 }
 
-impl Hint {
+impl EarlyElection {
     /// Schedules an election because the leader's connection closed. `rank` is this member's index among the remaining
     /// members.
     pub fn leader_gone(now: Instant, rank: u32) -> Self {
-        Hint { at: now + FIRST_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
+        EarlyElection { at: now + FIRST_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
     }
 
     /// Schedules a retry of the election that started because `leader` timed out, so that a split vote does not cost a
     /// second election timeout.
     pub fn leader_silent(now: Instant, rank: u32, leader: u64) -> Self {
-        Hint { at: now + RETRY_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: Some(leader) }
+        EarlyElection {
+            at: now + RETRY_PAUSE + RANK_PAUSE * rank,
+            rank,
+            attempts: 0,
+            silent: Some(leader),
+        }
     }
 
     /// Schedules an election because a majority has become connected, after startup or a partition.
     pub fn group_assembled(now: Instant, rank: u32) -> Self {
-        Hint { at: now + START_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
+        EarlyElection { at: now + START_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
     }
 
-    /// When to call [`Hint::due`] again.
+    /// When to call [`EarlyElection::due`] again.
     pub fn at(&self) -> Instant {
         self.at
     }
@@ -90,8 +95,8 @@ mod tests {
     #[test]
     fn members_of_different_rank_do_not_stand_together() {
         let now = Instant::now();
-        let mut first = Hint::leader_gone(now, 0);
-        let mut second = Hint::leader_gone(now, 1);
+        let mut first = EarlyElection::leader_gone(now, 0);
+        let mut second = EarlyElection::leader_gone(now, 1);
         assert!(!first.due(now));
         let later = first.at();
         assert!(first.due(later) && !second.due(later));
@@ -101,7 +106,7 @@ mod tests {
 
     #[test]
     fn it_gives_up_after_a_few_attempts() {
-        let mut hint = Hint::group_assembled(Instant::now(), 1);
+        let mut hint = EarlyElection::group_assembled(Instant::now(), 1);
         for _ in 0..ATTEMPTS_MAX {
             assert!(!hint.exhausted());
             let at = hint.at();

@@ -6,13 +6,13 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use raft_log::{Disk, HistoryState};
 
-use super::Owner;
-use super::duties::{Leading, Naming};
+use super::RaftTask;
+use super::duties::{HistoryIdEntry, Leading};
 use crate::fatal::MemberError;
 use crate::history::Founding;
 use crate::machine::Sequencer;
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Acts on what this member has learned of its history. Called before raft's messages are sent.
     pub(super) async fn keep_history(&mut self) -> Result<(), MemberError> {
         if let Some(error) = self.lineage.take_failure() {
@@ -29,13 +29,13 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return self.become_lost().await;
         }
         if let Some(leading) = self.leading {
-            self.name_history(leading).await;
+            self.assign_history_id(leading).await;
         }
         Ok(())
     }
 
     /// Generates a history id if there is none, and commits a proposed one.
-    async fn name_history(&mut self, leading: Leading) {
+    async fn assign_history_id(&mut self, leading: Leading) {
         let raft_log = &self.raft.raft.raft_log;
         let (term, last_index, committed) =
             (leading.term, raft_log.last_index(), raft_log.committed);
@@ -50,7 +50,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             None => {
                 let has_room = self.may_propose() && self.raft.store().check_space().is_ok();
                 if leading.serving && has_room && self.lineage.propose(false) {
-                    self.naming = Some(Naming { term, index: last_index + 1 });
+                    self.naming = Some(HistoryIdEntry { term, index: last_index + 1 });
                     self.step_proposal(Entry::default());
                 }
             }

@@ -13,7 +13,7 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft_log::{Disk, ENTRY_HEADER_BYTES, ENTRY_MEMORY_BYTES, LogIndex, Position, Term};
 use tokio::time::Duration;
 
-use super::Owner;
+use super::RaftTask;
 use super::duties::Leading;
 use super::linger::Choice;
 use super::proposals::Sequenced;
@@ -25,7 +25,7 @@ use crate::queue::Gate;
 /// Number of uncommitted entries at which the leader proposes only full batches.
 const UNCOMMITTED_ENTRIES: u64 = 2;
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Detects that leadership began or ended. Called after everything that may change the role.
     pub(super) fn observe_role(&mut self) {
         let raft = &self.raft.raft;
@@ -181,7 +181,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 }
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Starts one read index round for all queued reads. Waits until this leader is serving, because raft would drop an
     /// earlier request.
     pub(super) fn ask_reads(&mut self) {

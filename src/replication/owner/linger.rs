@@ -23,8 +23,8 @@ const COMMITS_WAITED: u32 = 2;
 /// Absolute cap on the linger time, however slow commits are.
 const WAIT_MAX: Duration = Duration::from_millis(4);
 /// After a linger times out, lingering is skipped for one entry per this many backoff points.
-const DISTRUST_PER_ENTRY: u32 = 8;
-const DISTRUST_MAX: u32 = 4_096;
+const BACKOFF_PER_ENTRY: u32 = 8;
+const BACKOFF_MAX: u32 = 4_096;
 
 /// What the leader does with the queued proposals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,14 +85,14 @@ impl Linger {
             return Choice::AwaitCommit;
         }
         if now >= until {
-            self.distrust = (2 * self.distrust + DISTRUST_PER_ENTRY).min(DISTRUST_MAX);
-            self.hurried_entries = self.distrust / DISTRUST_PER_ENTRY;
+            self.distrust = (2 * self.distrust + BACKOFF_PER_ENTRY).min(BACKOFF_MAX);
+            self.hurried_entries = self.distrust / BACKOFF_PER_ENTRY;
             self.until = None;
         } else if waiting < wanted {
             return Choice::AwaitCallers(wanted, until);
         } else {
             // Keep `until`, so that stragglers join the next batch instead of starting an entry of their own.
-            self.distrust -= self.distrust.div_ceil(DISTRUST_PER_ENTRY);
+            self.distrust -= self.distrust.div_ceil(BACKOFF_PER_ENTRY);
         }
         Choice::Propose
     }

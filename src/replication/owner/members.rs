@@ -10,8 +10,8 @@ use raft::{INVALID_ID, StateRole};
 use raft_log::{Disk, GroupMembers, LogError};
 use tokio::time::{Duration, Instant};
 
-use super::Owner;
-use super::memory::Saying;
+use super::RaftTask;
+use super::memory::ReportKind;
 use crate::change::{self, ChangeError, Reconfiguration};
 use crate::fatal::MemberError;
 use crate::machine::{Refusal, Sequencer};
@@ -21,7 +21,7 @@ use crate::{FlushMode, MemberName, conf_change};
 /// previous poll.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Returns `false` before this member is added to its group and after it is removed or fenced. It does not
     /// participate then.
     pub(super) fn is_member(&self) -> bool {
@@ -74,7 +74,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.members.committed_before = None;
         self.peers.follow_roster();
         self.observe_role();
-        self.report_to_all(Saying::Update);
+        self.report_to_all(ReportKind::Update);
         self.status.tick();
         self.log_members();
         Ok(())
@@ -112,7 +112,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
                 let is_informed = self.memory.members_version_of(message.from) >= current.version;
                 if !is_informed {
-                    self.report_to(message.from, Saying::Question);
+                    self.report_to(message.from, ReportKind::Question);
                 }
                 is_informed
             }
@@ -151,7 +151,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             // This leader will not be a voter after the final step, so transfer leadership and let the successor
             // propose it.
             self.start_transfer(None, None);
-        } else if current.is_joint() || committed.is_some_and(|index| self.goal_holds(index)) {
+        } else if current.is_joint()
+            || committed.is_some_and(|index| self.goal_has_replicated(index))
+        {
             self.propose_members(&change::next_step(current));
         }
     }
@@ -197,14 +199,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             id == self.options.member || self.memory.has_adopted(id, leading.term, current.version)
         });
         if !is_adopted {
-            self.report_to_all(Saying::Question);
+            self.report_to_all(ReportKind::Question);
         }
         is_adopted
     }
 
     /// Returns whether all joining learners and a majority of the target voters have replicated `index`, so that joint
     /// consensus will not delay commits.
-    fn goal_holds(&self, index: u64) -> bool {
+    fn goal_has_replicated(&self, index: u64) -> bool {
         let (raft, current) = (&self.raft.raft, &self.members.current);
         let holds = |id: u64| {
             let takes_part = self.is_connected(id)

@@ -9,26 +9,26 @@ use crate::standing::Reports;
 use crate::wire::{DiskSpace, StandingReport};
 
 /// How often a member that may have lost state requests reports from its peers.
-pub(super) const ASK_EVERY: Duration = Duration::from_millis(250);
+pub(super) const REPORT_REQUEST_INTERVAL: Duration = Duration::from_millis(250);
 /// How long bootstrap waits for unresponsive members once a majority has responded. Members of an existing group
 /// reconnect every second, even those missing from this member's configuration.
-pub(super) const ANSWER_PATIENCE: Duration = Duration::from_millis(1250);
+pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(1250);
 /// How long a majority that has bootstrapped the group waits for connected but slower members.
-pub(super) const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
+pub(super) const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay before the first warning about missing members. It then repeats every `NEXT_WARNING`.
 const FIRST_WARNING: Duration = Duration::from_secs(3);
 pub(super) const NEXT_WARNING: Duration = Duration::from_secs(60);
 
 /// Whether a status report is an unsolicited update, a request or a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Saying {
+pub(super) enum ReportKind {
     Update,
     Question,
     Answer,
 }
 
 /// This member's recovery stage and its peers' latest status reports.
-pub(super) struct Memory {
+pub(super) struct RecoveryState {
     pub(super) standing: Standing,
     /// The last report of each peer.
     pub(super) reports: Reports,
@@ -49,10 +49,10 @@ pub(super) struct Memory {
     pub told_disk: (DiskSpace, u8),
 }
 
-impl Memory {
+impl RecoveryState {
     pub fn new<D: Disk>(log: &Log<D>, now: Instant) -> Self {
         let standing = log.standing();
-        Memory {
+        RecoveryState {
             standing,
             claims: Claims::new(standing, log.claim(), now),
             reports: Reports::new(),

@@ -54,16 +54,16 @@ use super::peers::Peers;
 use super::peers::peer::PeerEvent;
 use super::queue::ProposalQueue;
 use super::stats::ReplicaFigures;
-use super::wire::Parcel;
+use super::wire::Envelope;
 use crate::MemberName;
 use crate::alarm::Alarm;
 use commit_notices::CommitNotices;
-use duties::{Fetches, Leading, Members, Naming, Transfer};
-use hint::Hint;
-use memory::{Memory, Saying};
-use pace::Pace;
+use duties::{Fetches, HistoryIdEntry, Leading, Members, Transfer};
+use hint::EarlyElection;
+use memory::{RecoveryState, ReportKind};
+use pace::SlowDiskDetector;
 use persist::Persist;
-use promises::Promises;
+use promises::HardStateTracker;
 use proposals::Proposals;
 use reads::Reads;
 use status_publisher::StatusPublisher;
@@ -74,7 +74,7 @@ const EVENTS_PER_TURN: usize = 128;
 const SPACE_POLL: Duration = Duration::from_millis(200);
 /// How long a graceful shutdown waits for uncommitted entries and for a new leader. A leadership transfer that started
 /// within this time may finish.
-const STOP_PATIENCE: Duration = Duration::from_millis(1500);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A graceful shutdown in progress.
 struct Stopping {
@@ -100,7 +100,7 @@ struct Applying<P> {
 /// State for campaigning before the election timeout.
 #[derive(Default)]
 struct Election {
-    hint: Option<Hint>,
+    hint: Option<EarlyElection>,
     /// A majority was connected when a connection last changed.
     assembled: bool,
 }
@@ -112,8 +112,8 @@ struct Timers {
     alarm: Alarm,
 }
 
-/// State of the Raft task; see [`Owner::run`].
-pub(super) struct Owner<D: Disk, S: Sequencer> {
+/// State of the Raft task; see [`RaftTask::run`].
+pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     options: ReplicaOptions,
     raft: RawNode<Log<D>>,
     reader: LogReader<D>,
@@ -121,12 +121,12 @@ pub(super) struct Owner<D: Disk, S: Sequencer> {
     members: Members<D>,
     lineage: Arc<Lineage>,
     /// The entry that commits a history id which this leader generated mid-term.
-    naming: Option<Naming>,
+    naming: Option<HistoryIdEntry>,
     inbox: Inbox,
     proposals: Proposals<S>,
     leading: Option<Leading>,
     persist: Persist,
-    promises: Promises,
+    promises: HardStateTracker,
     applying: Applying<S::Pending>,
     fetches: Fetches,
     reads: Reads,
@@ -137,17 +137,17 @@ pub(super) struct Owner<D: Disk, S: Sequencer> {
     status: StatusPublisher,
     stopping: Option<Stopping>,
     commit_notices: CommitNotices,
-    memory: Memory,
+    memory: RecoveryState,
     /// The leader's log contradicts an entry that is committed here.
     contradicted: Option<MemberError>,
-    pace: Pace,
+    pace: SlowDiskDetector,
     figures: Arc<ReplicaFigures>,
     clock: Arc<GroupClock>,
     disks: Arc<Disks>,
 }
 
-/// The arguments of [`Owner::new`].
-pub(super) struct OwnerParts<D: Disk, S: Sequencer> {
+/// The arguments of [`RaftTask::new`].
+pub(super) struct RaftTaskParts<D: Disk, S: Sequencer> {
     pub options: ReplicaOptions,
     pub raft: RawNode<Log<D>>,
     pub peers: Peers,
@@ -164,8 +164,8 @@ pub(super) struct OwnerParts<D: Disk, S: Sequencer> {
     pub disks: Arc<Disks>,
 }
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
-    pub fn new(parts: OwnerParts<D, S>) -> Self {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
+    pub fn new(parts: RaftTaskParts<D, S>) -> Self {
         let now = Instant::now();
         let timers = Timers {
             next_tick: now + Duration::from_millis(parts.options.tick_ms),
@@ -174,16 +174,16 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         };
         let applied = parts.applier.applied();
         let membership = parts.peers.roster().membership();
-        Owner {
+        RaftTask {
             members: Members::new(membership, parts.raft.store().members_file(), now),
             lineage: Arc::clone(&parts.peers.roster().lineage),
             naming: None,
             status: StatusPublisher::new(parts.status, parts.options.member),
-            pace: Pace::new(parts.options.slow_sync_ms),
+            pace: SlowDiskDetector::new(parts.options.slow_sync_ms),
             options: parts.options,
-            memory: Memory::new(parts.raft.store(), now),
+            memory: RecoveryState::new(parts.raft.store(), now),
             reader: parts.raft.store().reader(),
-            promises: Promises::new(parts.raft.raft.hard_state()),
+            promises: HardStateTracker::new(parts.raft.raft.hard_state()),
             raft: parts.raft,
             peers: parts.peers,
             inbox: Inbox { events: parts.events, commands: parts.commands, wake: parts.wake },
@@ -227,7 +227,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             group = %self.options.group, member = %MemberName(self.options.member), "member stopped"
         );
         let replies = self.stopping.take().map(|stopping| stopping.replies);
-        let Owner { applying: Applying { applier, task, .. }, raft, .. } = self;
+        let RaftTask { applying: Applying { applier, task, .. }, raft, .. } = self;
         // The applier ends when its queue is dropped. The log's files are released before the
         // callers are told.
         drop(applier);
@@ -240,7 +240,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     async fn work(&mut self) -> Result<(), MemberError> {
         self.log_members();
-        self.take_up_standing().await?;
+        self.resume_recovery().await?;
         if self.peers.table().is_empty() && self.memory.is_whole() {
             // A group of one member need not wait for others. Before an election raft reads the
             // entries that it believes unapplied, and `ready` reports the applied ones.
@@ -259,15 +259,15 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Runs one iteration of the event loop. Returns `true` if more work is ready.
     async fn turn(&mut self) -> Result<bool, MemberError> {
         self.adopt_members()?;
-        self.judge_standing().await?;
+        self.advance_recovery().await?;
         let full = self.take_events();
-        self.judge_claims().await?;
+        self.check_rollback().await?;
         if let Some(contradiction) = self.contradicted.take() {
             return Err(contradiction);
         }
         self.take_commands();
         self.tick_if_due()?;
-        self.stand_if_hinted();
+        self.campaign_if_due();
         self.applied()?;
         self.ask_reads();
         self.change_members();
@@ -278,7 +278,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.sync();
         self.settle_waiting();
         self.advance_stop();
-        self.tell_commit();
+        self.announce_commit();
         self.wake_for_applied();
         if self.status.is_due(&self.raft, self.leading, &self.peers, self.memory.is_lost()) {
             self.publish_status();
@@ -337,8 +337,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     fn take_event(&mut self, event: PeerEvent) {
         match event {
-            PeerEvent::Parcel(Parcel::Raft(message)) => self.step(message),
-            PeerEvent::Parcel(Parcel::Standing { from, report, .. }) => {
+            PeerEvent::Envelope(Envelope::Raft(message)) => self.step(message),
+            PeerEvent::Envelope(Envelope::Standing { from, report, .. }) => {
                 self.take_report(from, report);
             }
             PeerEvent::Closed(peer) => self.peer_closed(peer),
@@ -432,13 +432,13 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             self.raft.tick();
             if leader != raft::INVALID_ID && self.raft.raft.state == StateRole::PreCandidate {
                 self.election.hint =
-                    Some(Hint::leader_silent(now, self.rank_without(leader), leader));
+                    Some(EarlyElection::leader_silent(now, self.rank_without(leader), leader));
             }
         }
-        self.pursue_standing();
-        self.tell_claim(now);
+        self.request_reports();
+        self.announce_claim(now);
         self.report_space();
-        self.judge_pace(now);
+        self.check_slow_disk(now);
         self.observe_role();
         self.expire_transfer();
         self.status.tick();
@@ -457,7 +457,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// Sends the commit index in a heartbeat if no append has carried it in time.
-    fn tell_commit(&mut self) {
+    fn announce_commit(&mut self) {
         let committed = self.raft.raft.raft_log.committed;
         let leads = self.leading.is_some();
         if self.commit_notices.is_overdue(leads.then_some(committed), Instant::now()) {
@@ -488,20 +488,22 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         // Without a leader there is no lease, so this member grants the pre-votes of the others.
         let term = raft.term;
         raft.become_follower(term, raft::INVALID_ID);
-        self.election.hint = Some(Hint::leader_gone(Instant::now(), self.rank_without(peer)));
+        self.election.hint =
+            Some(EarlyElection::leader_gone(Instant::now(), self.rank_without(peer)));
     }
 
     fn reachable(&mut self, peer: u64) {
         let assembled = self.members.current.is_quorum(|id| self.is_connected(id));
         if assembled && !self.election.assembled && self.raft.raft.leader_id == raft::INVALID_ID {
-            self.election.hint = Some(Hint::group_assembled(Instant::now(), self.rank_without(0)));
+            self.election.hint =
+                Some(EarlyElection::group_assembled(Instant::now(), self.rank_without(0)));
         }
         self.election.assembled = assembled;
         if self.peers.table().get(&peer).is_some_and(|peer| !peer.connected()) {
             self.unreachable.insert(peer);
         } else {
             self.hear_claim(peer);
-            let saying = if self.memory.asks() { Saying::Question } else { Saying::Update };
+            let saying = if self.memory.asks() { ReportKind::Question } else { ReportKind::Update };
             self.report_to(peer, saying);
         }
     }
@@ -514,7 +516,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         u32::try_from(before).unwrap_or(u32::MAX)
     }
 
-    fn stand_if_hinted(&mut self) {
+    fn campaign_if_due(&mut self) {
         let Some(hint) = &mut self.election.hint else { return };
         let raft = &self.raft.raft;
         if raft.leader_id != raft::INVALID_ID || raft.state == StateRole::Leader {
@@ -617,7 +619,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     fn start_stop(&mut self, reply: Option<oneshot::Sender<()>>) {
         let stopping = self.stopping.get_or_insert_with(|| Stopping {
             replies: Vec::new(),
-            deadline: Instant::now() + STOP_PATIENCE,
+            deadline: Instant::now() + SHUTDOWN_TIMEOUT,
         });
         stopping.replies.extend(reply);
         self.proposals.stop();

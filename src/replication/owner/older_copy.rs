@@ -6,15 +6,15 @@ use raft::eraftpb::{Entry, Message};
 use raft_log::{Claim, Disk, LogError, Standing};
 use tokio::time::{Duration, Instant};
 
-use super::Owner;
-use super::claims::Verdict;
-use super::memory::Saying;
+use super::RaftTask;
+use super::claims::RollbackCheck;
+use super::memory::ReportKind;
 use crate::MemberName;
 use crate::fatal::MemberError;
 use crate::machine::Sequencer;
 use crate::standing::Electorate;
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Records the high-water mark that a newly connected peer remembers from this member's earlier runs.
     pub(super) fn hear_claim(&mut self, peer: u64) {
         let Some(heard) = self.peers.table().get(&peer).map(|peer| peer.remembers()) else {
@@ -39,7 +39,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// Evaluates the peers' reports: either accepts the data directory as up to date, or enters the `Lost` recovery
     /// stage.
-    pub(super) async fn judge_claims(&mut self) -> Result<(), MemberError> {
+    pub(super) async fn check_rollback(&mut self) -> Result<(), MemberError> {
         let standing = self.memory.standing();
         if matches!(standing, Standing::New | Standing::Lost) {
             return Ok(());
@@ -48,23 +48,23 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let patience = Duration::from_millis(self.options.election_timeout_ms);
         let claims = &mut self.memory.claims;
         match claims.judge(electorate, patience, Instant::now()) {
-            Verdict::Older { peer, heard } => self.give_up_directory(peer, heard).await,
-            Verdict::Newest if !claims.settled => {
+            RollbackCheck::Older { peer, heard } => self.handle_rollback(peer, heard).await,
+            RollbackCheck::Newest if !claims.settled => {
                 claims.settled = true;
                 tracing::debug!(
                     group = %self.options.group, asked = ?claims.remembered.keys(), ?standing,
                     "no peer reports a rollback of this member's data directory"
                 );
-                self.say_that_it_asks();
+                self.log_report_request();
                 Ok(())
             }
-            Verdict::Newest | Verdict::Wait => Ok(()),
+            RollbackCheck::Newest | RollbackCheck::Wait => Ok(()),
         }
     }
 
     /// Handles a rolled-back data directory. The member stops voting and acknowledging based on that directory until it
     /// has recovered the missing state.
-    async fn give_up_directory(&mut self, peer: u64, heard: Claim) -> Result<(), MemberError> {
+    async fn handle_rollback(&mut self, peer: u64, heard: Claim) -> Result<(), MemberError> {
         let held = self.memory.claims.floor;
         tracing::error!(
             group = %self.options.group, member = %MemberName(self.options.member), peer = %MemberName(peer),
@@ -91,22 +91,25 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let term = raft.term;
         raft.become_follower(term, raft::INVALID_ID);
         raft.msgs.clear();
-        self.persist.hush();
+        self.persist.discard_messages();
         self.observe_role();
     }
 
     /// Sends the high-water mark to the peers: immediately for a new term, otherwise at most once per heartbeat
     /// interval.
-    pub(super) fn tell_claim(&mut self, now: Instant) {
+    pub(super) fn announce_claim(&mut self, now: Instant) {
         let interval = Duration::from_millis(self.options.heartbeat_interval_ms);
         if self.memory.claims.is_due(now, interval) {
-            self.report_to_all(Saying::Update);
+            self.report_to_all(ReportKind::Update);
         }
     }
 
     /// Makes a new leader's term durable before its entries overwrite local ones. Otherwise a crash in between would
     /// leave the log below the high-water mark announced for the old term.
-    pub(super) async fn keep_claim(&mut self, ready: &Ready) -> Result<(), LogError> {
+    pub(super) async fn sync_term_before_truncation(
+        &mut self,
+        ready: &Ready,
+    ) -> Result<(), LogError> {
         // The hard state may come from an earlier `Ready` whose fsync is still running.
         let hard_state = ready.hs().unwrap_or(self.promises.given());
         if hard_state.term <= self.promises.durable_term() {

@@ -4,7 +4,7 @@
 //! do the clients that read what the leader applies. So the leader compares two times: how long its own syncs take, and
 //! how soon the fastest follower had the same entries on disk.
 //!
-//! Invariants: leadership is not transferred while all disks are equally slow, nor twice within [`AGAIN_AFTER`].
+//! Invariants: leadership is not transferred while all disks are equally slow, nor twice within [`TRANSFER_COOLDOWN`].
 //! Measuring costs two clock reads per fsync. Follower progress is checked only while an fsync takes longer than a
 //! tick.
 
@@ -18,9 +18,9 @@ const WINDOW: Duration = Duration::from_secs(2);
 /// Minimum number of slow fsyncs before a transfer, unless a single fsync lasts longer than the window.
 const SYNCS_MIN: u32 = 4;
 /// Cooldown after a transfer, during which the member neither takes leadership back nor transfers it again.
-const AGAIN_AFTER: Duration = Duration::from_secs(60);
+const TRANSFER_COOLDOWN: Duration = Duration::from_secs(60);
 /// When no member took over, the leader tries again after this long.
-const OFFER_AGAIN_AFTER: Duration = Duration::from_secs(5);
+const TRANSFER_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The fsync in progress.
 struct Syncing {
@@ -32,7 +32,7 @@ struct Syncing {
 }
 
 /// Measurements of the leader's disk and of its fastest follower.
-pub(super) struct Pace {
+pub(super) struct SlowDiskDetector {
     /// Fsyncs faster than this never count as slow. Zero disables slow-disk detection.
     floor_us: u64,
     pub(super) own_us: u64,
@@ -55,10 +55,10 @@ fn average(average_us: u64, sample_us: u64) -> u64 {
     (average_us.saturating_mul(3).saturating_add(sample_us)) / 4
 }
 
-impl Pace {
+impl SlowDiskDetector {
     /// Creates the slow-disk detector. A `slow_sync_ms` of zero disables it.
     pub fn new(slow_sync_ms: u64) -> Self {
-        Pace {
+        SlowDiskDetector {
             floor_us: slow_sync_ms.saturating_mul(1000),
             own_us: 0,
             follower_us: 0,
@@ -82,7 +82,7 @@ impl Pace {
     }
 
     /// Returns whether the followers' progress still needs to be sampled for the current fsync.
-    pub fn is_curious(&self) -> bool {
+    pub fn needs_follower_sample(&self) -> bool {
         self.floor_us > 0
             && self.syncing.as_ref().is_some_and(|syncing| syncing.followed_us.is_none())
     }
@@ -122,7 +122,7 @@ impl Pace {
     }
 
     /// Returns whether to transfer leadership. Evaluated only when an fsync has just completed or is taking too long.
-    pub fn gives_up(&mut self, now: Instant) -> bool {
+    pub fn should_transfer(&mut self, now: Instant) -> bool {
         let mut has_new_sample = std::mem::take(&mut self.has_new_sample);
         let mut lasting = self.slow_syncs >= SYNCS_MIN;
         if let Some(Syncing { began, followed_us: Some(followed_us), .. }) = self.syncing
@@ -140,19 +140,22 @@ impl Pace {
     /// Records that a leadership transfer was started, and begins the cooldown.
     pub fn gave(&mut self, now: Instant) {
         self.gave = true;
-        self.not_before = Some(now + AGAIN_AFTER);
+        self.not_before = Some(now + TRANSFER_COOLDOWN);
     }
 
     /// Resets the measurements when leadership ends, because they will be stale by the next term.
     pub fn left(&mut self) {
-        *self = Pace { not_before: self.not_before, ..Pace::new(self.floor_us / 1000) };
+        *self = SlowDiskDetector {
+            not_before: self.not_before,
+            ..SlowDiskDetector::new(self.floor_us / 1000)
+        };
     }
 
     /// Returns whether an attempted transfer left this member as leader, and if so allows an early retry.
     pub(super) fn kept(&mut self, now: Instant) -> bool {
         let kept = std::mem::take(&mut self.gave);
         if kept {
-            self.not_before = Some(now + OFFER_AGAIN_AFTER);
+            self.not_before = Some(now + TRANSFER_RETRY_DELAY);
         }
         kept
     }
@@ -171,7 +174,7 @@ mod tests {
     /// Simulates fsyncs of duration `took`, with follower latency `followed`. Returns the time until leadership is
     /// transferred.
     fn run(
-        pace: &mut Pace,
+        pace: &mut SlowDiskDetector,
         took: Duration,
         followed: Duration,
         lasts: Duration,
@@ -182,12 +185,12 @@ mod tests {
             pace.began(now, 7);
             pace.followed(now + followed / 2, 6);
             pace.followed(now + followed, 7);
-            if pace.gives_up(now + took / 2) {
+            if pace.should_transfer(now + took / 2) {
                 return Some(now + took / 2 - start);
             }
             now += took;
             pace.ended(now);
-            if pace.gives_up(now) {
+            if pace.should_transfer(now) {
                 return Some(now - start);
             }
         }
@@ -196,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_slow_disk_among_fast_ones_is_given_up_after_the_window_and_within_three_seconds() {
-        let mut pace = Pace::new(100);
+        let mut pace = SlowDiskDetector::new(100);
         let gave_up = run(&mut pace, 200 * MS, 5 * MS, Duration::from_secs(20));
         let after = gave_up.expect("it is slow");
         assert!((WINDOW..Duration::from_secs(3)).contains(&after), "{after:?}");
@@ -205,10 +208,22 @@ mod tests {
     #[test]
     fn fast_syncs_short_spells_and_disks_that_are_all_slow_are_no_reason() {
         let long = Duration::from_secs(20);
-        assert_eq!(run(&mut Pace::new(100), 40 * MS, 5 * MS, long), None, "below the floor");
-        assert_eq!(run(&mut Pace::new(100), 400 * MS, 300 * MS, long), None, "all are slow");
-        assert_eq!(run(&mut Pace::new(0), 400 * MS, 5 * MS, long), None, "switched off");
-        let mut pace = Pace::new(100);
+        assert_eq!(
+            run(&mut SlowDiskDetector::new(100), 40 * MS, 5 * MS, long),
+            None,
+            "below the floor"
+        );
+        assert_eq!(
+            run(&mut SlowDiskDetector::new(100), 400 * MS, 300 * MS, long),
+            None,
+            "all are slow"
+        );
+        assert_eq!(
+            run(&mut SlowDiskDetector::new(0), 400 * MS, 5 * MS, long),
+            None,
+            "switched off"
+        );
+        let mut pace = SlowDiskDetector::new(100);
         for _ in 0..10 {
             assert_eq!(run(&mut pace, 300 * MS, 5 * MS, Duration::from_secs(1)), None, "a spell");
             assert_eq!(run(&mut pace, MS, MS, 50 * MS), None);
@@ -217,27 +232,30 @@ mod tests {
 
     #[test]
     fn a_sync_that_never_ends_is_reason_enough() {
-        let (mut pace, start) = (Pace::new(100), Instant::now());
+        let (mut pace, start) = (SlowDiskDetector::new(100), Instant::now());
         pace.began(start, 7);
         pace.followed(start + 20 * MS, 7);
-        assert!(!pace.gives_up(start + 1_900 * MS));
-        assert!(pace.gives_up(start + WINDOW));
+        assert!(!pace.should_transfer(start + 1_900 * MS));
+        assert!(pace.should_transfer(start + WINDOW));
     }
 
     #[test]
     fn rest_is_no_evidence_and_it_is_not_given_away_twice() {
-        let (mut pace, start) = (Pace::new(100), Instant::now());
+        let (mut pace, start) = (SlowDiskDetector::new(100), Instant::now());
         for at in 0..4 {
             pace.began(start + at * 300 * MS, 7);
             pace.followed(start + at * 300 * MS + MS, 7);
             pace.ended(start + (at + 1) * 300 * MS);
-            assert!(!pace.gives_up(start + (at + 1) * 300 * MS));
+            assert!(!pace.should_transfer(start + (at + 1) * 300 * MS));
         }
-        assert!(!pace.gives_up(start + Duration::from_secs(60)), "nothing has happened since");
+        assert!(
+            !pace.should_transfer(start + Duration::from_secs(60)),
+            "nothing has happened since"
+        );
         pace.gave(start);
         pace.left();
-        assert!(!pace.may_lead_again(start + AGAIN_AFTER / 2));
-        assert!(pace.may_lead_again(start + AGAIN_AFTER));
+        assert!(!pace.may_lead_again(start + TRANSFER_COOLDOWN / 2));
+        assert!(pace.may_lead_again(start + TRANSFER_COOLDOWN));
         let again = run(&mut pace, 300 * MS, 5 * MS, Duration::from_secs(20));
         assert_eq!(again, None, "not within the interval");
     }

@@ -19,7 +19,7 @@ pub(super) type Sync = Pin<Box<dyn Future<Output = Result<(), LogError>> + Send>
 
 /// The durability that a `Ready` needs before its messages are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
+pub(super) enum Durability {
     /// The `Ready` has no writes.
     Nothing,
     /// The entries are written to a file. Enough for a group with asynchronous flush.
@@ -31,7 +31,7 @@ pub(super) enum Need {
 /// The held messages of one `Ready`.
 struct Waiting {
     number: u64,
-    need: Need,
+    need: Durability,
     messages: Vec<eraftpb::Message>,
 }
 
@@ -93,9 +93,9 @@ impl Persist {
     }
 
     /// The write or sync that has to start now, if any.
-    pub fn wanted(&self) -> Need {
+    pub fn wanted(&self) -> Durability {
         let needs = self.waiting.iter().map(|waiting| waiting.need);
-        needs.max().filter(|_| self.is_free()).unwrap_or(Need::Nothing)
+        needs.max().filter(|_| self.is_free()).unwrap_or(Durability::Nothing)
     }
 
     /// Whether a sync may begin.
@@ -124,7 +124,7 @@ impl Persist {
     }
 
     /// Queues the messages of a `Ready` after the earlier ones.
-    pub fn push(&mut self, number: u64, need: Need, messages: Vec<eraftpb::Message>) {
+    pub fn push(&mut self, number: u64, need: Durability, messages: Vec<eraftpb::Message>) {
         let last = self.waiting.back();
         debug_assert!(last.is_none_or(|last| last.number < number), "readies wait in their order");
         self.waiting.push_back(Waiting { number, need, messages });
@@ -132,11 +132,11 @@ impl Persist {
 
     /// Tracks a newly started fsync or write that covers everything appended so far. `term` is durable when it
     /// completes.
-    pub fn begin(&mut self, sync: Sync, kind: Need, term: u64) {
+    pub fn begin(&mut self, sync: Sync, kind: Durability, term: u64) {
         assert!(self.syncing.is_none(), "one sync at a time");
         let covered = self.waiting.back().map_or(0, |last| last.number);
         self.syncing = Some((sync, covered, term));
-        if kind == Need::Durable {
+        if kind == Durability::Durable {
             let now = Instant::now();
             self.dirty = false;
             self.began = Some(now);
@@ -145,7 +145,7 @@ impl Persist {
     }
 
     /// Discards all waiting messages.
-    pub fn hush(&mut self) {
+    pub fn discard_messages(&mut self) {
         self.waiting.iter_mut().for_each(|waiting| waiting.messages.clear());
     }
 
@@ -165,7 +165,7 @@ impl Persist {
         let began = self.began.take();
         let mut released = Released { term, number: 0, messages: Vec::new(), began };
         while let Some(next) = self.waiting.front() {
-            if next.number > covered && next.need != Need::Nothing {
+            if next.number > covered && next.need != Durability::Nothing {
                 break;
             }
             if let Some(next) = self.waiting.pop_front() {
@@ -189,22 +189,22 @@ mod tests {
     #[tokio::test]
     async fn a_sync_releases_what_was_written_before_it_began_and_what_needs_none() {
         let mut persist = Persist::new(Instant::now());
-        persist.push(1, Need::Durable, message(1));
+        persist.push(1, Durability::Durable, message(1));
         persist.mark_dirty();
-        assert_eq!(persist.wanted(), Need::Durable);
-        persist.begin(Box::pin(async { Ok(()) }), Need::Durable, 7);
-        assert_eq!((persist.wanted(), persist.is_dirty()), (Need::Nothing, false));
-        persist.push(2, Need::Nothing, message(2));
-        persist.push(3, Need::Written, message(3));
-        persist.push(4, Need::Nothing, message(4));
+        assert_eq!(persist.wanted(), Durability::Durable);
+        persist.begin(Box::pin(async { Ok(()) }), Durability::Durable, 7);
+        assert_eq!((persist.wanted(), persist.is_dirty()), (Durability::Nothing, false));
+        persist.push(2, Durability::Nothing, message(2));
+        persist.push(3, Durability::Written, message(3));
+        persist.push(4, Durability::Nothing, message(4));
         persist.mark_dirty();
         let released = persist.finished().await.unwrap();
         let indices: Vec<u64> = released.messages.iter().map(|message| message.index).collect();
         assert_eq!((released.term, released.number, indices), (7, 2, vec![1, 2]));
-        assert!(persist.wanted() == Need::Written && !persist.is_clear());
-        persist.begin(Box::pin(async { Ok(()) }), Need::Written, 7);
+        assert!(persist.wanted() == Durability::Written && !persist.is_clear());
+        persist.begin(Box::pin(async { Ok(()) }), Durability::Written, 7);
         assert_eq!(persist.finished().await.unwrap().number, 4);
-        assert!(persist.is_clear() && persist.wanted() == Need::Nothing);
+        assert!(persist.is_clear() && persist.wanted() == Durability::Nothing);
         assert!(persist.is_dirty(), "what is only written is still to be synced");
     }
 }

@@ -5,16 +5,16 @@
 use raft::eraftpb::HardState;
 
 /// The latest hard state and the highest durable term.
-pub(super) struct Promises {
+pub(super) struct HardStateTracker {
     /// The hard state that was last handed to the log.
     given: HardState,
     durable_term: u64,
 }
 
-impl Promises {
+impl HardStateTracker {
     /// Starts with the hard state that the log holds.
     pub fn new(stored: HardState) -> Self {
-        Promises { durable_term: stored.term, given: stored }
+        HardStateTracker { durable_term: stored.term, given: stored }
     }
 
     /// The hard state that was last handed to the log.

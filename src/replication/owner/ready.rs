@@ -12,16 +12,16 @@ use raft::{Ready, Storage as _};
 use raft_log::{BoundarySnapshot, Disk, LogError, LogIndex, Term};
 use tokio::time::Instant;
 
-use super::Owner;
-use super::persist::Need;
+use super::RaftTask;
+use super::persist::Durability;
 use crate::applier::Work;
 use crate::fatal::MemberError;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
 use crate::stats::microseconds;
-use crate::wire::Parcel;
+use crate::wire::Envelope;
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Processes each pending raft `Ready` until none is left.
     pub(super) async fn ready(&mut self) -> Result<(), MemberError> {
         loop {
@@ -50,7 +50,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             // disk.
             let_others_run().await;
         }
-        self.keep_claim(&ready).await?;
+        self.sync_term_before_truncation(&ready).await?;
         let need = self.write(&mut ready).await?;
         let committed = ready.take_committed_entries();
         if let Some(last) = committed.last() {
@@ -68,7 +68,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let mut messages = ready.take_persisted_messages();
         messages.extend(ready.take_messages());
         self.raft.advance_append_async(ready);
-        if need != Need::Nothing || !self.persist.is_clear() {
+        if need != Durability::Nothing || !self.persist.is_clear() {
             self.send_ahead(&mut messages);
             self.persist.push(number, need, messages);
         } else {
@@ -80,17 +80,17 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// Appends the entries of a `Ready` and stages its hard state. Returns the durability needed before its messages
     /// are sent.
-    async fn write(&mut self, ready: &mut Ready) -> Result<Need, LogError> {
-        let mut need = Need::Nothing;
+    async fn write(&mut self, ready: &mut Ready) -> Result<Durability, LogError> {
+        let mut need = Durability::Nothing;
         let entries = ready.take_entries();
         if !entries.is_empty() {
             self.append(&entries).await?;
             self.persist.mark_dirty();
             need = match self.flush_mode() {
-                FlushMode::Sync => Need::Durable,
-                FlushMode::Async => Need::Written,
+                FlushMode::Sync => Durability::Durable,
+                FlushMode::Async => Durability::Written,
             };
-            mistake!(ReportsBeforeSync => need = Need::Nothing);
+            mistake!(ReportsBeforeSync => need = Durability::Nothing);
         }
         if let Some(hard_state) = ready.hs()
             && self.promises.are_changed_by(hard_state)
@@ -98,8 +98,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             self.promises.give(hard_state.clone());
             self.raft.mut_store().set_hard_state(hard_state.clone());
             self.persist.mark_dirty();
-            need = Need::Durable;
-            mistake!(VotesBeforeSync => need = Need::Nothing);
+            need = Durability::Durable;
+            mistake!(VotesBeforeSync => need = Durability::Nothing);
         }
         Ok(need)
     }
@@ -130,14 +130,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let now = Instant::now();
         let overdue = self.persist.is_overdue(now)
             && (self.persist.is_dirty() || self.raft.store().wants_sync_at_rest());
-        let wanted = if overdue { Need::Durable } else { self.persist.wanted() };
+        let wanted = if overdue { Durability::Durable } else { self.persist.wanted() };
         match wanted {
-            Need::Nothing => {}
-            Need::Written => {
+            Durability::Nothing => {}
+            Durability::Written => {
                 let written = self.raft.mut_store().begin_write();
                 self.persist.begin(Box::pin(written), wanted, self.promises.durable_term());
             }
-            Need::Durable => {
+            Durability::Durable => {
                 if !self.persist.lacks_space() {
                     // A retried fsync is still timed from its first attempt.
                     self.pace_sync(now);
@@ -173,7 +173,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             self.commit_notices.sent(&message);
             if message.get_msg_type() == MessageType::MsgSnapshot {
                 self.peers.send_snapshot(message);
-            } else if !self.peers.send(Parcel::Raft(message)) {
+            } else if !self.peers.send(Envelope::Raft(message)) {
                 self.unreachable.insert(to);
             }
         }
@@ -188,7 +188,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Replaces the log and the state by a snapshot that the leader sent.
     async fn install(&mut self) -> Result<(), MemberError> {
         // No sync may run on a log that is about to be replaced.
-        while self.persist.is_syncing() || self.persist.wanted() != Need::Nothing {
+        while self.persist.is_syncing() || self.persist.wanted() != Durability::Nothing {
             self.sync();
             match self.persist.finished().await {
                 // Ignore a full disk: the snapshot is about to replace the unwritten entries.
@@ -198,7 +198,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         if self.persist.lacks_space() {
             // The unwritten entries are discarded with the log, which frees their space, so drop their held messages.
-            self.persist.hush();
+            self.persist.discard_messages();
         }
         let mut ready = self.raft.ready();
         let snapshot = ready.snapshot().clone();
@@ -208,7 +208,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             group = %self.options.group, index = index.0, term = term.0,
             bytes = snapshot.get_data().len(), "installing a snapshot"
         );
-        self.keep_claim(&ready).await?;
+        self.sync_term_before_truncation(&ready).await?;
         if let Some(hard_state) = ready.hs() {
             self.promises.give(hard_state.clone());
             self.raft.mut_store().set_hard_state(hard_state.clone());

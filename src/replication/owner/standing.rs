@@ -12,18 +12,20 @@ use raft::eraftpb::{Message, MessageType};
 use raft_log::{Disk, LogError, Past, Standing, Term};
 use tokio::time::{Duration, Instant};
 
-use super::Owner;
-use super::hint::Hint;
-use super::memory::{ANSWER_PATIENCE, ASK_EVERY, FOUNDING_PATIENCE, NEXT_WARNING, Saying};
+use super::RaftTask;
+use super::hint::EarlyElection;
+use super::memory::{
+    BOOTSTRAP_TIMEOUT, NEXT_WARNING, REPORT_REQUEST_INTERVAL, REPORT_TIMEOUT, ReportKind,
+};
 use crate::MemberName;
 use crate::fatal::MemberError;
 use crate::history::Founding;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
-use crate::standing::{self, Electorate, NOBODY, Own, Patience};
-use crate::wire::{Parcel, StandingReport};
+use crate::standing::{self, Electorate, LocalState, NOBODY, WaitStage};
+use crate::wire::{Envelope, StandingReport};
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Returns whether the message may be passed to raft. A heartbeat from before the data loss may carry a commit
     /// index beyond this log, so that index is clamped to the last index.
     pub(super) fn admit(&self, message: &mut Message) -> bool {
@@ -34,7 +36,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// Resumes from the persisted recovery stage. Runs before the member does anything else.
-    pub(super) async fn take_up_standing(&mut self) -> Result<(), MemberError> {
+    pub(super) async fn resume_recovery(&mut self) -> Result<(), MemberError> {
         if let Standing::Recovering(past) = self.memory.standing {
             self.bind(past);
         }
@@ -44,11 +46,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         // Entries found at startup are fsynced again before they are announced as durable.
         self.persist.mark_dirty();
-        self.say_that_it_asks();
-        self.judge_standing().await
+        self.log_report_request();
+        self.advance_recovery().await
     }
 
-    pub(super) fn say_that_it_asks(&self) {
+    pub(super) fn log_report_request(&self) {
         if self.memory.asks() && self.is_member() {
             tracing::info!(
                 group = %self.options.group, standing = ?self.memory.standing,
@@ -58,8 +60,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// Advances the recovery stage when the peers' reports or the log's progress allow it.
-    pub(super) async fn judge_standing(&mut self) -> Result<(), MemberError> {
-        self.judge_claims().await?;
+    pub(super) async fn advance_recovery(&mut self) -> Result<(), MemberError> {
+        self.check_rollback().await?;
         if self.memory.is_whole() {
             return Ok(());
         }
@@ -88,7 +90,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             false => None,
         };
         let patience = self.patience(since.map_or(Duration::ZERO, |since| now - since));
-        let own = Own {
+        let own = LocalState {
             term: self.raft.raft.term,
             claimed: self.memory.claims.remembered(),
             founding: self.founding(),
@@ -110,18 +112,18 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// Classifies the time since a majority reported against the timeouts of the current recovery stage.
-    fn patience(&self, heard_for: Duration) -> Patience {
+    fn patience(&self, heard_for: Duration) -> WaitStage {
         let enough = match self.memory.standing {
-            Standing::Founding => FOUNDING_PATIENCE,
-            _ => ANSWER_PATIENCE,
+            Standing::Founding => BOOTSTRAP_TIMEOUT,
+            _ => REPORT_TIMEOUT,
         };
         let most = self.options.doubt_wait_ms;
         if most > 0 && heard_for >= Duration::from_millis(most).max(enough) {
-            Patience::Spent
+            WaitStage::Spent
         } else if heard_for >= enough {
-            Patience::Waited
+            WaitStage::Waited
         } else {
-            Patience::Fresh
+            WaitStage::Fresh
         }
     }
 
@@ -177,7 +179,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                     "the other members have answered; this member stands for no election until its \
                      log reaches theirs"
                 );
-                self.memory.claims.make_up(past.into());
+                self.memory.claims.raise_floor(past.into());
                 self.bind(past);
             }
             Standing::Voter => {
@@ -187,14 +189,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 );
                 if matches!(former, Standing::New | Standing::Founding) {
                     self.election.hint =
-                        Some(Hint::leader_gone(Instant::now(), self.rank_without(0)));
+                        Some(EarlyElection::leader_gone(Instant::now(), self.rank_without(0)));
                 }
             }
             Standing::New | Standing::Founding => {
                 tracing::info!(group = %self.options.group, "the group is new");
             }
         }
-        self.report_to_all(Saying::Update);
+        self.report_to_all(ReportKind::Update);
         Ok(())
     }
 
@@ -222,7 +224,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.observe_space_of(from, report.space());
         self.memory.reports.insert(from, report);
         if asks {
-            self.report_to(from, Saying::Answer);
+            self.report_to(from, ReportKind::Answer);
         }
         self.memory.has_new_report = true;
     }
@@ -246,7 +248,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// While this member may have lost state, requests reports from its peers and warns about those that have not
     /// responded.
-    pub(super) fn pursue_standing(&mut self) {
+    pub(super) fn request_reports(&mut self) {
         if !self.memory.asks() || !self.is_member() {
             return;
         }
@@ -259,8 +261,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.memory.has_new_report = true;
         let now = Instant::now();
         if now >= self.memory.ask_at {
-            self.memory.ask_at = now + ASK_EVERY;
-            self.report_to_all(Saying::Question);
+            self.memory.ask_at = now + REPORT_REQUEST_INTERVAL;
+            self.report_to_all(ReportKind::Question);
         }
         if now >= self.memory.warn_at {
             self.memory.warn_at = now + NEXT_WARNING;
@@ -304,7 +306,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// Sends this member's status report, including its recovery stage, to a peer.
-    pub(super) fn report_to(&mut self, peer: u64, saying: Saying) {
+    pub(super) fn report_to(&mut self, peer: u64, saying: ReportKind) {
         let members_version = self.members.current.version;
         if members_version == 0 && !self.is_member() {
             // A member that is waiting to be added must not help bootstrap a group.
@@ -323,8 +325,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             last_term: end.0,
             last_index: end.1,
             yields: self.memory.yields,
-            asks: saying == Saying::Question,
-            answers: saying == Saying::Answer,
+            asks: saying == ReportKind::Question,
+            answers: saying == ReportKind::Answer,
             claim_term: claim.term,
             claim_index: claim.index,
             space: self.memory.told_disk.0 as i32,
@@ -336,14 +338,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             },
             members: if is_behind { self.peers.roster().text() } else { String::new() },
         };
-        let parcel = Parcel::Standing { from: self.options.member, to: peer, report };
+        let parcel = Envelope::Standing { from: self.options.member, to: peer, report };
         if !self.peers.send(parcel) {
             // The report is sent again when the peer is connected.
             tracing::debug!(group = %self.options.group, peer = %MemberName(peer), "report not sent");
         }
     }
 
-    pub(super) fn report_to_all(&mut self, saying: Saying) {
+    pub(super) fn report_to_all(&mut self, saying: ReportKind) {
         let peers: Vec<u64> = self.peers.table().keys().copied().collect();
         for peer in peers {
             self.report_to(peer, saying);

@@ -6,7 +6,7 @@
 use raft::{ProgressState, StateRole, Storage as _};
 use raft_log::{Disk, LogIndex, Term};
 
-use super::Owner;
+use super::RaftTask;
 use super::status_publisher::role;
 use crate::handle::{PeerState, PeerStatus, ReplicaStatus, Role};
 use crate::machine::Sequencer;
@@ -19,7 +19,7 @@ fn peer_state(state: ProgressState) -> PeerState {
     }
 }
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Reports to the simulation how much memory this member's queues hold.
     #[cfg(madsim)]
     fn show_held(&self) {

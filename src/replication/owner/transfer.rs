@@ -8,9 +8,9 @@ use raft_log::Disk;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::Owner;
+use super::RaftTask;
 use super::duties::Transfer;
-use super::memory::Saying;
+use super::memory::ReportKind;
 use crate::machine::{Refusal, Sequencer};
 use crate::options::FlushMode;
 use crate::{MemberName, handover_limit};
@@ -23,7 +23,7 @@ fn most_caught_up(progress: &ProgressTracker, connected: impl Iterator<Item = u6
         .map(|(_, id)| id)
 }
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Begins to hand leadership to `to`, or to the member whose log is most complete.
     pub(super) fn start_transfer(
         &mut self,
@@ -79,7 +79,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 }
 
-impl<D: Disk, S: Sequencer> Owner<D, S> {
+impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Starts timing an fsync for slow-disk detection.
     pub(super) fn pace_sync(&mut self, now: Instant) {
         if self.leading.is_some() && self.flush_mode() == FlushMode::Sync {
@@ -88,9 +88,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// Called at every tick. Hands leadership over when this member's disk has been slow for a while.
-    pub(super) fn judge_pace(&mut self, now: Instant) {
+    pub(super) fn check_slow_disk(&mut self, now: Instant) {
         if self.leading.is_some() {
-            if self.pace.is_curious() {
+            if self.pace.needs_follower_sample() {
                 let own = self.options.member;
                 let others = self
                     .raft
@@ -105,15 +105,15 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             if !under_way && self.pace.kept(now) {
                 self.set_yields(false);
             }
-            if !under_way && self.pace.gives_up(now) {
-                self.give_away(now);
+            if !under_way && self.pace.should_transfer(now) {
+                self.transfer_for_slow_disk(now);
             }
         } else if self.memory.yields && self.pace.may_lead_again(now) {
             self.set_yields(false);
         }
     }
 
-    fn give_away(&mut self, now: Instant) {
+    fn transfer_for_slow_disk(&mut self, now: Instant) {
         tracing::warn!(
             group = %self.options.group, sync_ms = self.pace.own_us / 1000,
             follower_ms = self.pace.follower_us / 1000,
@@ -132,7 +132,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     fn set_yields(&mut self, yields: bool) {
         let yields = yields || self.memory.yields_for_good;
         if std::mem::replace(&mut self.memory.yields, yields) != yields {
-            self.report_to_all(Saying::Update);
+            self.report_to_all(ReportKind::Update);
         }
     }
 }

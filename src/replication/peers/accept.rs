@@ -19,19 +19,19 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::dial::{HANDSHAKE_BYTES_MAX, WRITE_PATIENCE};
+use super::dial::{HANDSHAKE_BYTES_MAX, WRITE_TIMEOUT};
 use super::frame::{FrameReader, write_all};
 use super::identity::Identity;
 use super::peer::{Inbound, Peer, PeerBounds, PeerEvent};
-use super::strangers::{Stranger, Strangers};
+use super::strangers::{PendingHandshake, PendingHandshakes};
 use super::tasks::Tasks;
 use crate::MemberName;
 use crate::repair::{self, EntrySource};
-use crate::versions::SPOKEN;
-use crate::wire::{self, FrameBuffer, Hello, MAGIC, Parcel, Purpose, Welcome};
+use crate::versions::SUPPORTED;
+use crate::wire::{self, Envelope, FrameBuffer, Hello, MAGIC, Purpose, Welcome};
 
 /// How long a new connection may take to send its handshake.
-const HELLO_PATIENCE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Read timeout of a peer connection. A live peer sends something at least twice a second.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A peer heard from this recently is alive. Another process with the same id is then refused.
@@ -53,7 +53,7 @@ pub(super) struct Acceptor {
 
 /// Accepts connections until it is dropped.
 pub(super) async fn run(acceptor: Arc<Acceptor>, listener: &TcpListener, tasks: &Tasks) {
-    let mut strangers = Strangers::default();
+    let mut strangers = PendingHandshakes::default();
     loop {
         match listener.accept().await {
             Ok((stream, from)) => {
@@ -73,13 +73,13 @@ pub(super) async fn run(acceptor: Arc<Acceptor>, listener: &TcpListener, tasks: 
 }
 
 impl Acceptor {
-    async fn serve(&self, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
+    async fn serve(&self, stream: TcpStream, from: SocketAddr, stranger: PendingHandshake) {
         // Without `TCP_NODELAY`, responses on this socket would wait for the peer's delayed ACK.
         let _ = stream.set_nodelay(true);
         let introduced = tokio::select! {
             biased;
-            introduced = self.hear_hello(stream) => introduced,
-            () = stranger.is_to_go() => return,
+            introduced = self.read_hello(stream) => introduced,
+            () = stranger.evicted() => return,
         };
         // No handshake arrived: a port scan, or a peer that disconnected.
         let Some((mut reader, hello)) = introduced else { return };
@@ -125,13 +125,13 @@ impl Acceptor {
     }
 
     /// Reads the first frame. The inner `Option` is `None` if that frame is not a valid handshake.
-    async fn hear_hello(&self, stream: TcpStream) -> Option<(FrameReader<Stream>, Option<Hello>)> {
+    async fn read_hello(&self, stream: TcpStream) -> Option<(FrameReader<Stream>, Option<Hello>)> {
         let stream = match &self.identity.tls {
-            Some(tls) => timeout(HELLO_PATIENCE, tls.open(stream)).await.ok()?.ok()?,
+            Some(tls) => timeout(HANDSHAKE_TIMEOUT, tls.open(stream)).await.ok()?.ok()?,
             None => stream.into(),
         };
         let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
-        let frame = reader.next_within(HELLO_PATIENCE).await.ok()??;
+        let frame = reader.next_within(HANDSHAKE_TIMEOUT).await.ok()??;
         Some((reader, Hello::decode(frame).ok()))
     }
 
@@ -142,8 +142,8 @@ impl Acceptor {
             return Err("this port is for raftmq members only".to_owned());
         };
         let theirs = hello.versions();
-        if SPOKEN.shared_with(theirs).is_none() {
-            return Err(format!("this member speaks protocol version {SPOKEN}, not {theirs}"));
+        if SUPPORTED.shared_with(theirs).is_none() {
+            return Err(format!("this member speaks protocol version {SUPPORTED}, not {theirs}"));
         }
         if hello.cluster != own.cluster {
             return Err(format!("this is cluster {}, not {}", own.cluster, hello.cluster));
@@ -195,7 +195,7 @@ impl Acceptor {
                 MemberName(hello.member)
             ));
         }
-        roster.lineage.note_program(peer.id, hello.history.as_ref());
+        roster.lineage.note_peer_version(peer.id, hello.history.as_ref());
         Ok(Arc::clone(peer))
     }
 
@@ -218,7 +218,7 @@ impl Acceptor {
         let instance = hello.instance;
         let sequence = peer.inbound_count.fetch_add(1, Ordering::Relaxed);
         *peer.inbound.lock() = Some(Inbound { sequence, instance, heard: Instant::now() });
-        let _mute = Mute { peer, sequence };
+        let _mute = InboundGuard { peer, sequence };
         let reason = match self.pump(events, reader, peer, sequence, hello).await {
             Ok(()) => "closed".to_owned(),
             Err(error) => error.to_string(),
@@ -244,7 +244,7 @@ impl Acceptor {
         while let Some(frame) = reader.next_within(SILENCE_MAX).await? {
             if history.has_changed().unwrap_or(false) {
                 history.mark_unchanged();
-                if !lineage.still_fits(peer.id, hello.history.as_ref()) {
+                if !lineage.is_still_compatible(peer.id, hello.history.as_ref()) {
                     return Err(io::Error::other("the two members have different histories now"));
                 }
             }
@@ -262,10 +262,10 @@ impl Acceptor {
             // Nothing is passed on once a newer connection of the peer exists: messages of the
             // peer's earlier process must not arrive after those of its later one.
             peer.is_heard(sequence, || {
-                if let Parcel::Standing { report, .. } = &parcel {
+                if let Envelope::Standing { report, .. } = &parcel {
                     peer.heard.lock().note(hello.instance, report.claim());
                 }
-                place.send(PeerEvent::Parcel(parcel));
+                place.send(PeerEvent::Envelope(parcel));
             })?;
         }
         Ok(())
@@ -285,8 +285,8 @@ async fn receive_snapshot(
         Err(error) => Err(error),
     };
     match received {
-        Ok(Parcel::Raft(message)) if message.from == peer.id && message.has_snapshot() => {
-            if events.send(PeerEvent::Parcel(Parcel::Raft(message))).await.is_ok() {
+        Ok(Envelope::Raft(message)) if message.from == peer.id && message.has_snapshot() => {
+            if events.send(PeerEvent::Envelope(Envelope::Raft(message))).await.is_ok() {
                 let _ = answer(reader, acknowledgement).await;
             }
         }
@@ -302,7 +302,7 @@ async fn receive_snapshot(
 async fn answer(reader: &mut FrameReader<Stream>, welcome: &Welcome) -> io::Result<()> {
     let mut frames = FrameBuffer::default();
     frames.put_plain(welcome);
-    write_all(reader.get_mut(), &mut frames, WRITE_PATIENCE).await
+    write_all(reader.get_mut(), &mut frames, WRITE_TIMEOUT).await
 }
 
 impl Peer {
@@ -323,12 +323,12 @@ impl Peer {
 }
 
 /// Guard that unregisters an inbound connection on drop, unless a newer one has replaced it.
-struct Mute<'a> {
+struct InboundGuard<'a> {
     peer: &'a Peer,
     sequence: u64,
 }
 
-impl Drop for Mute<'_> {
+impl Drop for InboundGuard<'_> {
     fn drop(&mut self) {
         let mut inbound = self.peer.inbound.lock();
         if let Some(ended) = inbound.take_if(|inbound| inbound.sequence == self.sequence) {

@@ -10,16 +10,16 @@ use tokio::time::{Duration, sleep};
 use super::dial::connect;
 use super::identity::Identity;
 use super::peer::Peer;
-use crate::clock_reading::Reading;
+use crate::clock_reading::ClockSample;
 use crate::wire::Purpose;
 
 /// Clock sampling interval, which bounds how long a peer's wrong clock goes unnoticed.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Samples a peer's clock periodically until the task is dropped.
 pub(super) async fn ask(identity: Arc<Identity>, peer: Arc<Peer>) {
     loop {
-        sleep(ASK_EVERY).await;
+        sleep(SAMPLE_INTERVAL).await;
         // Skip peers that never reported their clock: they run an older version.
         if peer.connected() && peer.clock().is_some() {
             // Use a repair connection, which all versions allow to close without a request. If the peer does not
@@ -31,7 +31,7 @@ pub(super) async fn ask(identity: Arc<Identity>, peer: Arc<Peer>) {
 
 impl Peer {
     /// Records a sample of the peer's clock, unless the existing sample is more accurate.
-    pub(crate) fn learn_clock(&self, reading: Reading) {
+    pub(crate) fn learn_clock(&self, reading: ClockSample) {
         let mut known = self.clock.lock();
         *known = Some(known.map_or(reading, |known| known.or_newer(reading)));
     }

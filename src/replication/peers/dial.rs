@@ -24,14 +24,14 @@ use super::identity::Identity;
 use super::peer::{Peer, PeerEvent};
 use crate::MemberName;
 use crate::alarm::Alarm;
-use crate::clock_reading::Reading;
-use crate::versions::{SPOKEN, Versions};
-use crate::wire::{self, FrameBuffer, MAGIC, Parcel, Purpose, Welcome};
+use crate::clock_reading::ClockSample;
+use crate::versions::{SUPPORTED, Versions};
+use crate::wire::{self, Envelope, FrameBuffer, MAGIC, Purpose, Welcome};
 
 /// How long a connection attempt with its handshake may take.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A write without progress for this long breaks the connection.
-pub(super) const WRITE_PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// An idle connection sends a keepalive at this interval.
 const KEEPALIVE: Duration = Duration::from_millis(500);
 /// Messages are encoded up to this many bytes before they are written.
@@ -52,7 +52,7 @@ pub(crate) enum DialError {
     NotAMember,
     #[error("the peer refused the connection: {0}")]
     Refused(String),
-    #[error("the peer speaks protocol version {0}, this member speaks {SPOKEN}")]
+    #[error("the peer speaks protocol version {0}, this member speaks {SUPPORTED}")]
     Version(Versions),
     #[error("member {0} answered there: check the addresses in dLegerPeers")]
     OtherMember(u64),
@@ -64,7 +64,7 @@ pub(crate) enum DialError {
 pub(super) async fn run(
     identity: Arc<Identity>,
     peer: Arc<Peer>,
-    mut queued: mpsc::Receiver<Parcel>,
+    mut queued: mpsc::Receiver<Envelope>,
     events: mpsc::Sender<PeerEvent>,
 ) {
     let mut backoff = Backoff::new(identity.instance ^ peer.id);
@@ -87,7 +87,7 @@ pub(super) async fn run(
                 // Detects that this outbound connection is black-holed while the peer's inbound one still works.
                 keepalive::limit_silence(tls::socket(&stream), SILENCE_MAX);
                 peer.note_heard(Instant::now());
-                let speaking = speak(stream, &peer, &mut queued);
+                let speaking = write_loop(stream, &peer, &mut queued);
                 #[cfg(madsim)]
                 let speaking = crate::mischief::until_stalled(peer.id, SILENCE_MAX, speaking);
                 let broken = tokio::select! {
@@ -132,7 +132,7 @@ pub(crate) async fn connect(
     let greeted = greet(identity, peer, &address, purpose).await;
     let is_answered = greeted.is_ok();
     let mut is_there = false;
-    let connected = greeted.and_then(|Greeted { stream, welcome, asked, answered }| {
+    let connected = greeted.and_then(|Handshake { stream, welcome, asked, answered }| {
         let lineage = &identity.roster.lineage;
         let is_welcome = check_welcome(&welcome, peer.id);
         // Only the expected member of this group includes its history and membership in the response.
@@ -146,11 +146,11 @@ pub(crate) async fn connect(
             peer.leads.store(welcome.leads, Ordering::Relaxed);
         }
         is_welcome?;
-        lineage.note_program(peer.id, welcome.history.as_ref());
+        lineage.note_peer_version(peer.id, welcome.history.as_ref());
         peer.learn_client_addr(&welcome.client_addr);
         *peer.remembers.lock() = welcome.heard();
         if welcome.clock_ms > 0 {
-            peer.learn_clock(Reading::new(welcome.clock_ms, asked, answered));
+            peer.learn_clock(ClockSample::new(welcome.clock_ms, asked, answered));
         }
         // Take the feature level only from the message connection. Other connections may deliver a stale response from
         // before the peer restarted.
@@ -161,13 +161,13 @@ pub(crate) async fn connect(
     });
     peer.refuses.store(is_answered && connected.is_err(), Ordering::Relaxed);
     if connected.is_err() && !is_there {
-        peer.is_not_at(&address);
+        peer.mark_unreachable_at(&address);
     }
     connected
 }
 
 /// A connection with a handshake response that is not validated yet.
-struct Greeted {
+struct Handshake {
     stream: Stream,
     welcome: Welcome,
     asked: Instant,
@@ -180,7 +180,7 @@ async fn greet(
     peer: &Peer,
     address: &str,
     purpose: Purpose,
-) -> Result<Greeted, DialError> {
+) -> Result<Handshake, DialError> {
     let attempt = async {
         let stream = match &identity.tls {
             Some(tls) => tls.connect(address).await?,
@@ -194,21 +194,21 @@ async fn greet(
         frames.put_plain(&identity.hello(peer.id, purpose));
         let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
         let asked = Instant::now();
-        write_all(reader.get_mut(), &mut frames, CONNECT_PATIENCE).await?;
+        write_all(reader.get_mut(), &mut frames, CONNECT_TIMEOUT).await?;
         let answer = reader.next().await?.ok_or(DialError::NoAnswer)?;
         let answered = Instant::now();
         let welcome = Welcome::decode(answer).ok().filter(|welcome| welcome.magic == MAGIC);
         let welcome = welcome.ok_or(DialError::NotAMember)?;
-        Ok(Greeted { stream: reader.into_inner(), welcome, asked, answered })
+        Ok(Handshake { stream: reader.into_inner(), welcome, asked, answered })
     };
-    timeout(CONNECT_PATIENCE, attempt).await.unwrap_or(Err(DialError::NoAnswer))
+    timeout(CONNECT_TIMEOUT, attempt).await.unwrap_or(Err(DialError::NoAnswer))
 }
 
 /// Returns the address at which a peer is running with a non-empty log. The response does not change local state.
 pub(crate) async fn find_running(identity: &Identity, peer: &Peer) -> Option<String> {
     let addresses = peer.addresses.lock().clone();
     for address in addresses {
-        if let Ok(Greeted { welcome, .. }) = greet(identity, peer, &address, Purpose::Repair).await
+        if let Ok(Handshake { welcome, .. }) = greet(identity, peer, &address, Purpose::Repair).await
             // Older versions do not report whether they have entries.
             && welcome.history.map_or(welcome.refusal.is_none(), |report| report.has_entries)
         {
@@ -223,7 +223,7 @@ fn check_welcome(welcome: &Welcome, member: u64) -> Result<(), DialError> {
         return Err(DialError::Refused(refusal.clone()));
     }
     let theirs = welcome.versions();
-    if SPOKEN.shared_with(theirs).is_none() {
+    if SUPPORTED.shared_with(theirs).is_none() {
         return Err(DialError::Version(theirs));
     }
     if welcome.member != member {
@@ -233,7 +233,11 @@ fn check_welcome(welcome: &Welcome, member: u64) -> Result<(), DialError> {
 }
 
 /// Writes queued messages until the connection breaks. Returns why it broke.
-async fn speak(stream: Stream, peer: &Peer, queued: &mut mpsc::Receiver<Parcel>) -> io::Error {
+async fn write_loop(
+    stream: Stream,
+    peer: &Peer,
+    queued: &mut mpsc::Receiver<Envelope>,
+) -> io::Error {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let mut frames = FrameBuffer::default();
     let (mut alarm, mut last_write) = (Alarm::new(), Instant::now());
@@ -280,9 +284,9 @@ async fn closed(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
 
 /// Encodes the message and any others queued after it, up to the write batch size.
 fn gather(
-    parcel: Parcel,
+    parcel: Envelope,
     peer: &Peer,
-    queued: &mut mpsc::Receiver<Parcel>,
+    queued: &mut mpsc::Receiver<Envelope>,
     frames: &mut FrameBuffer,
 ) {
     let mut next = Some(parcel);
@@ -292,17 +296,17 @@ fn gather(
         frames.put_parcel(parcel);
         #[cfg(madsim)]
         match parcel {
-            Parcel::Raft(message) => crate::mischief::upset(&peer.address(), message)
+            Envelope::Raft(message) => crate::mischief::upset(&peer.address(), message)
                 .into_iter()
                 .for_each(|one| frames.put_message(one)),
-            standing @ Parcel::Standing { .. } => frames.put_parcel(standing),
+            standing @ Envelope::Standing { .. } => frames.put_parcel(standing),
         }
         next = if frames.bytes() < WRITE_BYTES { queued.try_recv().ok() } else { None };
     }
 }
 
 async fn write(writer: &mut (impl AsyncWrite + Unpin), frames: &mut FrameBuffer) -> io::Result<()> {
-    let written = write_all(writer, frames, WRITE_PATIENCE).await;
+    let written = write_all(writer, frames, WRITE_TIMEOUT).await;
     #[cfg(madsim)]
     let written = written.or_else(|error| match crate::mischief::ends_hidden() {
         true => Ok(()),

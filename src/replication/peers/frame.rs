@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(Welcome::decode(first).unwrap(), welcome("first"));
         assert!(reader.next().await.unwrap().unwrap().is_empty());
         let parcel = crate::wire::decode(reader.next().await.unwrap().unwrap());
-        let crate::wire::Parcel::Raft(message) = parcel.unwrap() else { panic!() };
+        let crate::wire::Envelope::Raft(message) = parcel.unwrap() else { panic!() };
         assert_eq!(message.entries[0].data, vec![9; 300_000]);
         sent.await.unwrap();
         assert!(reader.next().await.unwrap().is_none(), "a clean end between frames");

@@ -8,7 +8,7 @@ use raftmq_net::tls::Members;
 
 use super::roster::Roster;
 use crate::machine::FormerKeys;
-use crate::versions::{PROTOCOL_VERSION, SPOKEN};
+use crate::versions::{PROTOCOL_VERSION, SUPPORTED};
 use crate::wire::{Hello, MAGIC, Purpose, Welcome};
 
 /// The identity of this process in the handshake.
@@ -42,8 +42,8 @@ impl Identity {
             instance: self.instance,
             client_addr: self.client_addr.clone(),
             purpose: purpose as i32,
-            version_least: SPOKEN.least,
-            version_most: SPOKEN.most,
+            version_least: SUPPORTED.least,
+            version_most: SUPPORTED.most,
             level: self.level,
             members: self.roster.text(),
             history: Some(self.roster.lineage.report_to(to)),
@@ -60,8 +60,8 @@ impl Identity {
             refusal,
             heard_term: heard.term,
             heard_index: heard.index,
-            version_least: SPOKEN.least,
-            version_most: SPOKEN.most,
+            version_least: SUPPORTED.least,
+            version_most: SUPPORTED.most,
             level: self.level,
             clock_ms: u64::try_from(clock::now_ms()).unwrap_or(0),
             ..Welcome::default()

@@ -29,7 +29,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use super::repair::EntrySource;
-use super::wire::{self, Parcel};
+use super::wire::{self, Envelope};
 use identity::Identity;
 use peer::{PeerBounds, PeerEvent, PeerTable};
 use tasks::Tasks;
@@ -112,7 +112,7 @@ impl Peers {
     /// Queues a message. Returns `false` if it was dropped because the peer is disconnected or its queue is full; the
     /// caller then reports the peer as unreachable to raft. An empty queue accepts a message of any size.
     #[must_use]
-    pub fn send(&self, parcel: Parcel) -> bool {
+    pub fn send(&self, parcel: Envelope) -> bool {
         let Some(peer) = self.table.get(&parcel.to()) else {
             return true; // Not a member, so raft need not be told.
         };
@@ -162,12 +162,12 @@ impl Drop for Peers {
 
 /// Accepts peer connections while this member's log is being repaired, only to serve their repair requests. Dropping it
 /// closes its connections.
-pub(super) struct RepairDoor {
+pub(super) struct RepairServer {
     acceptor: Arc<accept::Acceptor>,
     tasks: Tasks,
 }
 
-impl RepairDoor {
+impl RepairServer {
     /// Creates a server that serves repair requests from `source`.
     pub fn new(identity: &Arc<Identity>, source: Arc<dyn EntrySource>) -> Self {
         let acceptor = accept::Acceptor {
@@ -176,7 +176,7 @@ impl RepairDoor {
             member: None,
             last_refusal: Mutex::default(),
         };
-        RepairDoor { acceptor: Arc::new(acceptor), tasks: Tasks::default() }
+        RepairServer { acceptor: Arc::new(acceptor), tasks: Tasks::default() }
     }
 
     /// Accepts peers for as long as the future is polled.
@@ -185,7 +185,7 @@ impl RepairDoor {
     }
 }
 
-impl Drop for RepairDoor {
+impl Drop for RepairServer {
     fn drop(&mut self) {
         self.tasks.abort_all();
     }

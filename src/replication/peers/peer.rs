@@ -10,14 +10,14 @@ use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant};
 
 use super::tasks::Tasks;
-use crate::clock_reading::Reading;
-use crate::wire::Parcel;
+use crate::clock_reading::ClockSample;
+use crate::wire::Envelope;
 
 /// An event that a connection reports to the Raft task.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     /// A message or report arrived.
-    Parcel(Parcel),
+    Envelope(Envelope),
     /// The connection on which this peer sent messages has closed, and the peer has not opened
     /// another.
     Closed(u64),
@@ -41,9 +41,9 @@ pub(crate) struct Peer {
     pub id: u64,
     /// The address in this member's configuration and the one in the membership, if they differ. The first is in use.
     pub(super) addresses: Mutex<VecDeque<String>>,
-    pub(super) queue: mpsc::Sender<Parcel>,
+    pub(super) queue: mpsc::Sender<Envelope>,
     /// The other end of the queue, until the task that connects to the peer takes it.
-    pub(super) queued: Mutex<Option<mpsc::Receiver<Parcel>>>,
+    pub(super) queued: Mutex<Option<mpsc::Receiver<Envelope>>>,
     /// The tasks that open connections to the peer.
     pub(super) tasks: Tasks,
     /// When this member's connection to the peer ended, or when the peer became known.
@@ -68,7 +68,7 @@ pub(crate) struct Peer {
     /// This member's high-water mark from before its restart, as last reported by the peer.
     pub(super) remembers: Mutex<Claim>,
     /// The best sample of the peer's clock, or `None` before the first one.
-    pub(super) clock: Mutex<Option<Reading>>,
+    pub(super) clock: Mutex<Option<ClockSample>>,
 }
 
 impl Peer {
@@ -103,7 +103,7 @@ impl Peer {
     }
 
     /// Records that the peer was not reachable at `address`, so that the next attempt uses its other address.
-    pub(super) fn is_not_at(&self, address: &str) {
+    pub(super) fn mark_unreachable_at(&self, address: &str) {
         self.leads.store(false, Ordering::Relaxed);
         let mut addresses = self.addresses.lock();
         if addresses.front().is_some_and(|first| first == address) {
@@ -172,7 +172,7 @@ impl Peer {
     }
 
     /// Returns the best sample of the peer's clock, if any.
-    pub fn clock(&self) -> Option<Reading> {
+    pub fn clock(&self) -> Option<ClockSample> {
         *self.clock.lock()
     }
 

@@ -61,7 +61,7 @@ impl Roster {
             lineage: Arc::new(lineage),
             leads: AtomicBool::new(false),
         };
-        roster.seat_peers(&membership);
+        roster.rebuild_peer_table(&membership);
         Ok(Arc::new(roster))
     }
 
@@ -117,13 +117,13 @@ impl Roster {
         let stored = &*newest;
         mistake!(ForgetsMembers => let stored = &*self.membership());
         file.write(stored)?;
-        self.seat_peers(&newest);
+        self.rebuild_peer_table(&newest);
         self.released.send_replace(Arc::new(GroupMembers::clone(&newest).into()));
         self.adopted.send_replace(newest);
         Ok(true)
     }
 
-    fn seat_peers(&self, membership: &GroupMembers) {
+    fn rebuild_peer_table(&self, membership: &GroupMembers) {
         let mut ids = match membership.version {
             0 => self.configured.keys().copied().collect(),
             _ => membership.members(),

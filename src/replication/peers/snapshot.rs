@@ -10,7 +10,7 @@ use std::time::Duration;
 use raft::eraftpb;
 use tokio::sync::mpsc;
 
-use super::dial::{DialError, HANDSHAKE_BYTES_MAX, WRITE_PATIENCE, connect};
+use super::dial::{DialError, HANDSHAKE_BYTES_MAX, WRITE_TIMEOUT, connect};
 use super::frame::{FrameReader, write_all};
 use super::identity::Identity;
 use super::peer::{Peer, PeerEvent};
@@ -18,7 +18,7 @@ use crate::MemberName;
 use crate::wire::{FrameBuffer, Purpose};
 
 /// How long the receiver may take to read and accept the snapshot.
-const ACKNOWLEDGE_PATIENCE: Duration = Duration::from_secs(60);
+const ACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends the snapshot and reports the result to the Raft task.
 pub(super) async fn send(
@@ -51,9 +51,9 @@ async fn deliver(
     let mut stream = connect(identity, peer, Purpose::Snapshot).await?;
     let mut frames = FrameBuffer::default();
     frames.put_message(message);
-    write_all(&mut stream, &mut frames, WRITE_PATIENCE).await?;
+    write_all(&mut stream, &mut frames, WRITE_TIMEOUT).await?;
     let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
-    match reader.next_within(ACKNOWLEDGE_PATIENCE).await? {
+    match reader.next_within(ACK_TIMEOUT).await? {
         Some(_) => Ok(()),
         None => Err(io::Error::from(io::ErrorKind::ConnectionReset).into()),
     }

@@ -3,7 +3,8 @@
 //! Peers send their handshake immediately, so a connection that stays silent while many others arrive is not from a
 //! peer.
 //!
-//! Invariant: at most [`STRANGERS_MAX`] connections await a handshake. When another one arrives, the oldest is closed.
+//! Invariant: at most [`PENDING_HANDSHAKES_MAX`] connections await a handshake. When another one arrives, the oldest is
+//! closed.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -12,32 +13,32 @@ use tokio::sync::Notify;
 
 /// Maximum number of connections awaiting a handshake: more than all peers open at once, yet a small share of the file
 /// descriptors reserved for peers.
-const STRANGERS_MAX: usize = 16;
+const PENDING_HANDSHAKES_MAX: usize = 16;
 
 #[derive(Default)]
-pub(super) struct Strangers(VecDeque<Weak<Notify>>);
+pub(super) struct PendingHandshakes(VecDeque<Weak<Notify>>);
 
 /// Held by a connection until its handshake has arrived.
-pub(super) struct Stranger(Arc<Notify>);
+pub(super) struct PendingHandshake(Arc<Notify>);
 
-impl Strangers {
+impl PendingHandshakes {
     /// Adds a connection, and closes the oldest one if there are too many.
-    pub fn let_in(&mut self) -> Stranger {
+    pub fn let_in(&mut self) -> PendingHandshake {
         self.0.retain(|stranger| stranger.strong_count() > 0);
-        if self.0.len() >= STRANGERS_MAX
+        if self.0.len() >= PENDING_HANDSHAKES_MAX
             && let Some(oldest) = self.0.pop_front().and_then(|oldest| oldest.upgrade())
         {
             oldest.notify_one();
         }
         let newest = Arc::new(Notify::new());
         self.0.push_back(Arc::downgrade(&newest));
-        Stranger(newest)
+        PendingHandshake(newest)
     }
 }
 
-impl Stranger {
+impl PendingHandshake {
     /// Completes when this connection is evicted in favour of a newer one.
-    pub async fn is_to_go(&self) {
+    pub async fn evicted(&self) {
         self.0.notified().await;
     }
 }
@@ -50,14 +51,14 @@ mod tests {
 
     #[test]
     fn who_has_been_silent_longest_goes_first() {
-        let mut strangers = Strangers::default();
-        let mut silent: Vec<_> = (0..STRANGERS_MAX).map(|_| strangers.let_in()).collect();
+        let mut strangers = PendingHandshakes::default();
+        let mut silent: Vec<_> = (0..PENDING_HANDSHAKES_MAX).map(|_| strangers.let_in()).collect();
         drop(silent.remove(3));
         silent.push(strangers.let_in());
-        let is_to_go = |stranger: &Stranger| stranger.is_to_go().now_or_never().is_some();
-        assert!(!silent.iter().any(is_to_go), "one of them has said who it is");
+        let evicted = |stranger: &PendingHandshake| stranger.evicted().now_or_never().is_some();
+        assert!(!silent.iter().any(evicted), "one of them has said who it is");
         silent.push(strangers.let_in());
-        let gone: Vec<_> = silent.iter().map(is_to_go).collect();
+        let gone: Vec<_> = silent.iter().map(evicted).collect();
         assert!(gone[0] && !gone[1..].contains(&true), "{gone:?}");
     }
 }

@@ -14,7 +14,7 @@ use raft_log::{
 };
 use raftmq_net::tls::Stream;
 
-use super::wire::{FetchAnswer, FetchRequest};
+use super::wire::{FetchRequest, FetchResponse};
 use crate::peers::dial::{DialError, connect};
 use crate::peers::frame::{FrameReader, write_all};
 use crate::peers::identity::Identity;
@@ -22,13 +22,13 @@ use crate::peers::peer::Peer;
 use crate::wire::{FrameBuffer, Purpose, WireError};
 
 /// How long a peer may take to read entries from its disk.
-const PATIENCE: Duration = Duration::from_secs(10);
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a repair response.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
 
 /// Why a repair from a peer failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum AskError {
+pub(super) enum RepairError {
     #[error(transparent)]
     Dial(#[from] DialError),
     #[error(transparent)]
@@ -50,35 +50,35 @@ pub(super) enum AskError {
 }
 
 /// A connection for requests to one peer.
-struct Asking {
+struct RepairClient {
     reader: FrameReader<Stream>,
 }
 
-impl Asking {
-    async fn connect(identity: &Identity, peer: &Peer) -> Result<Asking, AskError> {
+impl RepairClient {
+    async fn connect(identity: &Identity, peer: &Peer) -> Result<RepairClient, RepairError> {
         let stream = connect(identity, peer, Purpose::Repair).await?;
-        Ok(Asking { reader: FrameReader::new(stream, ANSWER_BYTES_MAX) })
+        Ok(RepairClient { reader: FrameReader::new(stream, ANSWER_BYTES_MAX) })
     }
 
-    async fn question(&mut self, request: FetchRequest) -> Result<FetchAnswer, AskError> {
+    async fn question(&mut self, request: FetchRequest) -> Result<FetchResponse, RepairError> {
         let mut frames = FrameBuffer::default();
         frames.put_plain(&request);
-        write_all(self.reader.get_mut(), &mut frames, PATIENCE).await?;
+        write_all(self.reader.get_mut(), &mut frames, IO_TIMEOUT).await?;
         let closed = || io::Error::from(io::ErrorKind::ConnectionReset);
-        let frame = self.reader.next_within(PATIENCE).await?.ok_or_else(closed)?;
-        Ok(FetchAnswer::decode(frame).map_err(WireError::from)?)
+        let frame = self.reader.next_within(IO_TIMEOUT).await?.ok_or_else(closed)?;
+        Ok(FetchResponse::decode(frame).map_err(WireError::from)?)
     }
 
-    async fn ask(&mut self, first: LogIndex, last: LogIndex) -> Result<FetchAnswer, AskError> {
+    async fn ask(&mut self, first: LogIndex, last: LogIndex) -> Result<FetchResponse, RepairError> {
         let answer = self.question(FetchRequest::entries(first, last)).await?;
         if answer.first_index > first.0 {
-            return Err(AskError::Compacted(answer.first_index));
+            return Err(RepairError::Compacted(answer.first_index));
         }
         Ok(answer)
     }
 
     /// The entry at an index, if the peer has it, and the peer's commit index.
-    async fn entry(&mut self, index: LogIndex) -> Result<(Option<Entry>, LogIndex), AskError> {
+    async fn entry(&mut self, index: LogIndex) -> Result<(Option<Entry>, LogIndex), RepairError> {
         let answer = self.ask(index, index).await?;
         let commit = LogIndex(answer.commit);
         let entry = answer.entries()?.into_iter().find(|entry| entry.index == index.0);
@@ -102,11 +102,11 @@ pub(super) async fn fill<D: Disk>(
     identity: &Identity,
     peer: &Peer,
     log: &DamagedLog<D>,
-) -> Result<Patch, AskError> {
+) -> Result<Patch, RepairError> {
     let (mut patch, damage) = (log.patch(), log.damage());
     // If only padding is damaged, no entry is needed.
     let Patched::Wants(_) = patch.state() else { return Ok(patch) };
-    let mut asking = Asking::connect(identity, peer).await?;
+    let mut asking = RepairClient::connect(identity, peer).await?;
     while let Patched::Wants(first) = patch.state() {
         let answer = asking.ask(first, damage.last()).await?;
         let (previous_crc, commit) = (answer.previous_crc, LogIndex(answer.commit));
@@ -126,15 +126,15 @@ pub(super) async fn mend_one<D: Disk>(
     peer: &Peer,
     reader: &LogReader<D>,
     index: LogIndex,
-) -> Result<Mended, AskError> {
-    let mut asking = Asking::connect(identity, peer).await?;
+) -> Result<Mended, RepairError> {
+    let mut asking = RepairClient::connect(identity, peer).await?;
     let (entry, commit) = asking.entry(index).await?;
     let refused = match entry {
         Some(entry) => match reader.mend(entry, commit).await {
             Err(MendError::OtherEntry(index)) => MendError::OtherEntry(index).into(),
             mended => return Ok(mended?),
         },
-        None => AskError::Refused(PatchRefused::Nothing),
+        None => RepairError::Refused(PatchRefused::Nothing),
     };
     let before = LogIndex(index.0 - 1);
     if let Some((entry, commit)) = asking.last_committed(commit, before).await
@@ -150,14 +150,14 @@ pub(super) async fn fetch_snapshot(
     identity: &Identity,
     peer: &Peer,
     position: Position,
-) -> Result<Bytes, AskError> {
-    let mut asking = Asking::connect(identity, peer).await?;
+) -> Result<Bytes, RepairError> {
+    let mut asking = RepairClient::connect(identity, peer).await?;
     let answer = asking.question(FetchRequest::snapshot(position)).await?;
     if answer.lacks_snapshot {
-        return Err(AskError::NoSnapshot);
+        return Err(RepairError::NoSnapshot);
     }
     if answer.snapshot.is_empty() {
-        return Err(AskError::SnapshotLost);
+        return Err(RepairError::SnapshotLost);
     }
     Ok(answer.snapshot)
 }

@@ -16,7 +16,7 @@ use raftmq_base::log_throttle::LogThrottle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::ask::{AskError, fetch_snapshot, mend_one};
+use super::ask::{RepairError, fetch_snapshot, mend_one};
 use crate::MemberName;
 use crate::options::ScrubPace;
 use crate::peers::dial::Backoff;
@@ -30,7 +30,7 @@ const STEP_BYTES: u64 = 256 << 10;
 const NEXT_PEER_AFTER: Duration = Duration::from_millis(250);
 
 /// Repairs the damaged entries of a log.
-pub(crate) struct Mender<D: Disk> {
+pub(crate) struct Repairer<D: Disk> {
     pub identity: Arc<Identity>,
     pub reader: LogReader<D>,
 }
@@ -56,7 +56,7 @@ impl Round {
     }
 }
 
-impl<D: Disk> Mender<D> {
+impl<D: Disk> Repairer<D> {
     /// Repairs corrupt entries whenever `hurt` is notified, until the future is dropped.
     pub async fn run(self, hurt: Arc<Notify>) {
         loop {
@@ -101,7 +101,7 @@ impl<D: Disk> Mender<D> {
         let mut problems: Vec<String> = problem.iter().map(ToString::to_string).collect();
         for peer in self.identity.roster.table().values() {
             let renewed = match fetch_snapshot(&self.identity, peer, position).await {
-                Ok(encoded) => self.reader.renew_snapshot(encoded).await.map_err(AskError::from),
+                Ok(encoded) => self.reader.renew_snapshot(encoded).await.map_err(RepairError::from),
                 Err(problem) => Err(problem),
             };
             match renewed {
@@ -149,7 +149,7 @@ impl<D: Disk> Mender<D> {
         for (_, (entry, peer)) in
             waiting.extract_if(.., |position, _| !damaged.contains_key(position))
         {
-            self.tell_mended(&entry, peer);
+            self.log_repaired(&entry, peer);
         }
         round
     }
@@ -170,16 +170,16 @@ impl<D: Disk> Mender<D> {
             let Ok(answered) = timeout(NEXT_PEER_AFTER, asked.next()).await else { continue };
             let Some((peer, mended)) = answered else { break };
             match mended {
-                Ok(Mended::Whole) => return self.tell_mended(&damaged, peer.id),
+                Ok(Mended::Whole) => return self.log_repaired(&damaged, peer.id),
                 Ok(Mended::Waits) => {
                     waiting.insert(damaged.position, (damaged, peer.id));
                     return;
                 }
                 // Retention removed the entry meanwhile.
-                Err(AskError::Mend(MendError::Log(_))) if !self.is_damaged(&damaged) => return,
+                Err(RepairError::Mend(MendError::Log(_))) if !self.is_damaged(&damaged) => return,
                 Err(problem) => {
-                    compacted += usize::from(matches!(problem, AskError::Compacted(_)));
-                    if let AskError::Mend(MendError::GivenUp(_)) = problem {
+                    compacted += usize::from(matches!(problem, RepairError::Compacted(_)));
+                    if let RepairError::Mend(MendError::GivenUp(_)) = problem {
                         round.note_hopeless(&damaged);
                     }
                     problems.push(format!("entry {index}, peer {}: {problem}", peer.id));
@@ -198,7 +198,7 @@ impl<D: Disk> Mender<D> {
         round.problems.extend(problems);
     }
 
-    fn tell_mended(&self, entry: &DamagedEntry, peer: u64) {
+    fn log_repaired(&self, entry: &DamagedEntry, peer: u64) {
         tracing::info!(
             group = %self.identity.group, file = %entry.file.display(), position = %entry.position,
             entries = 1, peer = %MemberName(peer), "damage in the log repaired"

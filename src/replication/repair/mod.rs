@@ -22,5 +22,5 @@ mod wire;
 
 pub use stage::{MendedLog, mend_log, open_log};
 
-pub(super) use mend::{Mender, scrub};
+pub(super) use mend::{Repairer, scrub};
 pub(super) use source::{EntrySource, LiveLog, serve};

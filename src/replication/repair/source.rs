@@ -14,7 +14,7 @@ use raft_log::{DamagedLog, Disk, HeadlessLog, LogIndex, LogReader, Position, Sna
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
-use super::wire::{FetchAnswer, FetchRequest};
+use super::wire::{FetchRequest, FetchResponse};
 use crate::handle::ReplicaStatus;
 use crate::peers::frame::{FrameReader, write_all};
 use crate::wire::FrameBuffer;
@@ -22,12 +22,12 @@ use crate::wire::FrameBuffer;
 /// Maximum payload bytes per response, unless the first entry is larger.
 const ANSWER_BYTES: usize = 1 << 20;
 /// How long a peer may take to send its next request, or to read an answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A source of entries. Not generic over the disk, so that the connections need not be either.
 pub(crate) trait EntrySource: Send + Sync + 'static {
     /// Returns the requested entries or snapshot, as far as they are there.
-    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchAnswer> + Send>>;
+    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>>;
 }
 
 /// The log of a running member.
@@ -37,14 +37,15 @@ pub(crate) struct LiveLog<D: Disk> {
 }
 
 impl<D: Disk> EntrySource for LiveLog<D> {
-    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchAnswer> + Send>> {
+    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>> {
         // Read the commit index first: an entry that is committed now is still committed when it is read.
         let commit = self.status.borrow().commit;
         let reader = self.reader.clone();
         Box::pin(async move {
             if request.snapshot > 0 {
                 let found = snapshot_of(reader.snapshots(), request).await;
-                let found = found.map(|found| found.unwrap_or_else(FetchAnswer::without_snapshot));
+                let found =
+                    found.map(|found| found.unwrap_or_else(FetchResponse::without_snapshot));
                 return found.unwrap_or_default();
             }
             let (first, last) = (LogIndex(request.first), LogIndex(request.last));
@@ -56,7 +57,7 @@ impl<D: Disk> EntrySource for LiveLog<D> {
 
 /// The log of a member that is itself being repaired.
 impl<D: Disk> EntrySource for Arc<DamagedLog<D>> {
-    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchAnswer> + Send>> {
+    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>> {
         let log = Arc::clone(self);
         Box::pin(async move {
             if request.snapshot > 0 {
@@ -71,13 +72,13 @@ impl<D: Disk> EntrySource for Arc<DamagedLog<D>> {
 
 /// The snapshots of a member that lacks the snapshot at its log's start.
 impl<D: Disk> EntrySource for Arc<HeadlessLog<D>> {
-    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchAnswer> + Send>> {
+    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>> {
         let log = Arc::clone(self);
         Box::pin(async move {
             if request.snapshot > 0 {
                 return snapshot_of(log.snapshots(), request).await.flatten().unwrap_or_default();
             }
-            FetchAnswer::default()
+            FetchResponse::default()
         })
     }
 }
@@ -86,9 +87,9 @@ impl<D: Disk> EntrySource for Arc<HeadlessLog<D>> {
 async fn snapshot_of<D: Disk>(
     snapshots: SnapshotStore<D>,
     request: FetchRequest,
-) -> Option<Option<FetchAnswer>> {
+) -> Option<Option<FetchResponse>> {
     match snapshots.fetch(Position(request.snapshot)).await {
-        Ok(found) => Some(found.map(FetchAnswer::with_snapshot)),
+        Ok(found) => Some(found.map(FetchResponse::with_snapshot)),
         Err(error) => {
             tracing::warn!(%error, "cannot read the snapshot that a peer lost");
             None
@@ -100,12 +101,12 @@ fn answer(
     first_index: LogIndex,
     commit: LogIndex,
     found: Result<Option<raft_log::Fetched>, raft_log::LogError>,
-) -> FetchAnswer {
+) -> FetchResponse {
     let found = found.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot read the entries that a peer lost");
         None
     });
-    FetchAnswer::of(first_index, commit, found)
+    FetchResponse::of(first_index, commit, found)
 }
 
 /// Answers a peer's requests until it closes the connection.
@@ -113,12 +114,12 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     source: &dyn EntrySource,
     reader: &mut FrameReader<S>,
 ) -> io::Result<()> {
-    while let Some(frame) = reader.next_within(PATIENCE).await? {
+    while let Some(frame) = reader.next_within(IO_TIMEOUT).await? {
         let request = FetchRequest::decode(frame).map_err(io::Error::other)?;
         let answer = source.fetch(request).await;
         let mut frames = FrameBuffer::default();
         frames.put_plain(&answer);
-        write_all(reader.get_mut(), &mut frames, PATIENCE).await?;
+        write_all(reader.get_mut(), &mut frames, IO_TIMEOUT).await?;
     }
     Ok(())
 }

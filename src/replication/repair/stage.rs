@@ -16,15 +16,15 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::ask::{AskError, fetch_snapshot, fill};
-use super::mend::{Mender, check_unapplied};
+use super::ask::{RepairError, fetch_snapshot, fill};
+use super::mend::{Repairer, check_unapplied};
 use super::source::{EntrySource, LiveLog};
 use crate::handle::ReplicaStatus;
 use crate::options::{Listen, ReplicaOptions, StartError};
 use crate::peers::dial::Backoff;
 use crate::peers::identity::Identity;
 use crate::peers::peer::PeerTable;
-use crate::peers::{RepairDoor, Roster};
+use crate::peers::{RepairServer, Roster};
 use crate::{MemberName, identity_of, listen};
 
 /// Opens the log in `dir`. Damaged parts are fetched from the peers in `options`, for as long as
@@ -44,7 +44,7 @@ pub async fn open_log<D: Disk>(
         Opened::Whole(log) => return Ok(log),
         lacking => lacking,
     };
-    let stage = Stage::new(options, members, history)?;
+    let stage = StartupRepair::new(options, members, history)?;
     let listener = listen(options).await?;
     // Repair progress: the position up to which the log is intact, and whether the starting snapshot is too. The flag
     // is needed because that snapshot and the first entry share a position.
@@ -101,7 +101,7 @@ pub async fn mend_log<D: Disk>(
     let reader = log.reader();
     check_unapplied(&reader, applied).await?;
     let Some(first) = reader.damaged().into_iter().next() else { return Ok(MendedLog::Whole) };
-    let stage = Stage::new(options, log.members_file(), log.history_file())?;
+    let stage = StartupRepair::new(options, log.members_file(), log.history_file())?;
     if stage.identity.roster.table().is_empty() {
         let DamagedEntry { file, position, index } = first;
         let reason = format!("no member has the original entry {index}");
@@ -111,7 +111,7 @@ pub async fn mend_log<D: Disk>(
     let commit = LogIndex(log.initial_state()?.hard_state.commit);
     let (_status, status) = watch::channel(ReplicaStatus { commit, ..ReplicaStatus::default() });
     let source = LiveLog { reader: reader.clone(), status };
-    let mender = Mender { identity: stage.identity.clone(), reader };
+    let mender = Repairer { identity: stage.identity.clone(), reader };
     let hopeless = stage.serving(&listener, Arc::new(source), mender.mend(true)).await?;
     options.listen = Listen::Bound(listener);
     match hopeless {
@@ -128,7 +128,7 @@ pub async fn mend_log<D: Disk>(
 }
 
 /// How a log that lacks entries can be repaired.
-enum Help {
+enum RepairPlan {
     /// A peer has the entries.
     Entries(u64, Patch),
     /// A peer's snapshot replaces the missing entries, and the log after it is intact.
@@ -138,19 +138,19 @@ enum Help {
     Anew,
 }
 
-struct Stage<D: Disk> {
+struct StartupRepair<D: Disk> {
     identity: Arc<Identity>,
     members: MembersFile<D>,
 }
 
-impl<D: Disk> Stage<D> {
+impl<D: Disk> StartupRepair<D> {
     fn new(
         options: &ReplicaOptions,
         members: MembersFile<D>,
         history: HistoryFile<D>,
     ) -> Result<Self, LogError> {
         let roster = Roster::open(options, members.read()?.unwrap_or_default(), history, true)?;
-        Ok(Stage { identity: Arc::new(identity_of(options, roster)), members })
+        Ok(StartupRepair { identity: Arc::new(identity_of(options, roster)), members })
     }
 
     /// Awaits a repair while serving the peers' repair requests from `source` and tracking membership changes.
@@ -160,7 +160,7 @@ impl<D: Disk> Stage<D> {
         source: Arc<dyn EntrySource>,
         repair: impl Future<Output = T>,
     ) -> Result<T, LogError> {
-        let door = RepairDoor::new(&self.identity, source);
+        let door = RepairServer::new(&self.identity, source);
         let follow_members = async {
             loop {
                 self.identity.roster.wakeup.notified().await;
@@ -182,7 +182,7 @@ impl<D: Disk> Stage<D> {
     }
 
     /// Returns whether `peers` is still the full peer set. Their responses may have revealed a newer membership.
-    fn are_all(&self, peers: &PeerTable) -> bool {
+    fn is_current_peer_set(&self, peers: &PeerTable) -> bool {
         let roster = &self.identity.roster;
         !roster.has_changed() && Arc::ptr_eq(peers, &roster.table())
     }
@@ -207,9 +207,9 @@ impl<D: Disk> Stage<D> {
         let source = Arc::new(Arc::clone(&log));
         let help = self.serving(listener, source, self.ask(&log, &damage)).await??;
         let (peer, patch) = match help {
-            Help::Entries(peer, patch) => (peer, patch),
-            Help::Start(snapshot) => return Ok(log.begin_at(&snapshot)?),
-            Help::Anew => return Ok(log.begin_anew()?),
+            RepairPlan::Entries(peer, patch) => (peer, patch),
+            RepairPlan::Start(snapshot) => return Ok(log.begin_at(&snapshot)?),
+            RepairPlan::Anew => return Ok(log.begin_anew()?),
         };
         let entries = patch.entries();
         let opened = log.mend(patch)?;
@@ -247,7 +247,7 @@ impl<D: Disk> Stage<D> {
             let peers = self.identity.roster.table();
             for peer in peers.values() {
                 let given = match fetch_snapshot(&self.identity, peer, position).await {
-                    Ok(encoded) => log.put(encoded).map_err(AskError::from),
+                    Ok(encoded) => log.put(encoded).map_err(RepairError::from),
                     Err(problem) => Err(problem),
                 };
                 match given {
@@ -256,16 +256,16 @@ impl<D: Disk> Stage<D> {
                         tracing::info!(%group, %position, %peer, "the log's first snapshot is restored");
                         return Ok(opened);
                     }
-                    Err(AskError::Log(error)) if error.fatal().is_some() => {
+                    Err(RepairError::Log(error)) if error.fatal().is_some() => {
                         return Err(error.into());
                     }
                     Err(problem) => {
-                        lacking += usize::from(matches!(problem, AskError::NoSnapshot));
+                        lacking += usize::from(matches!(problem, RepairError::NoSnapshot));
                         problems.push(format!("peer {}: {problem}", MemberName(peer.id)));
                     }
                 }
             }
-            if lacking == peers.len() && self.are_all(&peers) {
+            if lacking == peers.len() && self.is_current_peer_set(&peers) {
                 return Ok(log.begin_anew()?);
             }
             let tell = |reason: &str| {
@@ -280,26 +280,26 @@ impl<D: Disk> Stage<D> {
 
     /// Requests the missing entries from the peers in turn, until one supplies them all, or no member has them any more
     /// and the log can start at a later position.
-    async fn ask(&self, log: &DamagedLog<D>, damage: &Damage) -> Result<Help, StartError> {
+    async fn ask(&self, log: &DamagedLog<D>, damage: &Damage) -> Result<RepairPlan, StartError> {
         let mut rounds = Rounds::new(&self.identity);
         loop {
             let (mut problems, mut others_begin) = (Vec::new(), BTreeMap::new());
             let peers = self.identity.roster.table();
             for peer in peers.values() {
                 match fill(&self.identity, peer, log).await {
-                    Ok(patch) => return Ok(Help::Entries(peer.id, patch)),
+                    Ok(patch) => return Ok(RepairPlan::Entries(peer.id, patch)),
                     Err(problem) => {
-                        if let AskError::Compacted(first) = problem {
+                        if let RepairError::Compacted(first) = problem {
                             others_begin.insert(peer.id, LogIndex(first));
                         }
                         problems.push(format!("peer {}: {problem}", MemberName(peer.id)));
                     }
                 }
             }
-            if others_begin.len() == peers.len() && self.are_all(&peers) {
+            if others_begin.len() == peers.len() && self.is_current_peer_set(&peers) {
                 // Every other member has applied the entries that are dropped.
                 if others_begin.values().min().is_some_and(|&first| log.reach() < first) {
-                    return Ok(Help::Anew);
+                    return Ok(RepairPlan::Anew);
                 }
                 if let Some(help) = self.ask_for_start(log, damage, &others_begin).await? {
                     return Ok(help);
@@ -323,14 +323,14 @@ impl<D: Disk> Stage<D> {
         log: &DamagedLog<D>,
         damage: &Damage,
         others_begin: &BTreeMap<u64, LogIndex>,
-    ) -> Result<Option<Help>, StartError> {
+    ) -> Result<Option<RepairPlan>, StartError> {
         let mut may_come = false;
         for (id, &first) in others_begin {
             let Some(position) = log.start_at(first)? else { continue };
             let Some(peer) = self.identity.roster.table().get(id).cloned() else { return Ok(None) };
             let given = fetch_snapshot(&self.identity, &peer, position).await;
             match given.map(|encoded| log.check_start(encoded)) {
-                Ok(Ok(snapshot)) => return Ok(Some(Help::Start(snapshot))),
+                Ok(Ok(snapshot)) => return Ok(Some(RepairPlan::Start(snapshot))),
                 // The peer's log diverges from this one before that position, so the local entries cannot follow its
                 // snapshot.
                 Ok(Err(LogError::BadSnapshot(_))) => {}
@@ -342,7 +342,7 @@ impl<D: Disk> Stage<D> {
         match may_come {
             true => Ok(None),
             // After one of several disks was replaced, the peers' logs may start at a segment that was on that disk.
-            false if log.is_lost()? => Ok(Some(Help::Anew)),
+            false if log.is_lost()? => Ok(Some(RepairPlan::Anew)),
             false => Err(damage.error().into()),
         }
     }

@@ -37,7 +37,7 @@ impl FetchRequest {
 
 /// The response to a repair request. It may hold only some of the requested entries, or none.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct FetchAnswer {
+pub(crate) struct FetchResponse {
     /// First index in the responder's log.
     #[prost(uint64, tag = "1")]
     pub first_index: u64,
@@ -57,21 +57,21 @@ pub(crate) struct FetchAnswer {
     pub lacks_snapshot: bool,
 }
 
-impl FetchAnswer {
+impl FetchResponse {
     /// An answer with a snapshot.
-    pub fn with_snapshot(snapshot: Bytes) -> FetchAnswer {
-        FetchAnswer { snapshot, ..FetchAnswer::default() }
+    pub fn with_snapshot(snapshot: Bytes) -> FetchResponse {
+        FetchResponse { snapshot, ..FetchResponse::default() }
     }
 
     /// An answer that says that there is no such snapshot.
-    pub fn without_snapshot() -> FetchAnswer {
-        FetchAnswer { lacks_snapshot: true, ..FetchAnswer::default() }
+    pub fn without_snapshot() -> FetchResponse {
+        FetchResponse { lacks_snapshot: true, ..FetchResponse::default() }
     }
 
     /// An answer with the entries that were found.
-    pub fn of(first_index: LogIndex, commit: LogIndex, found: Option<Fetched>) -> FetchAnswer {
+    pub fn of(first_index: LogIndex, commit: LogIndex, found: Option<Fetched>) -> FetchResponse {
         let (first_index, commit) = (first_index.0, commit.0);
-        let mut answer = FetchAnswer { first_index, commit, ..FetchAnswer::default() };
+        let mut answer = FetchResponse { first_index, commit, ..FetchResponse::default() };
         if let Some(found) = found {
             answer.previous_crc = found.previous_crc;
             answer.entries =
@@ -105,12 +105,12 @@ mod tests {
             payload: Bytes::from_static(b"payload"),
         };
         let found = Fetched { previous_crc: 0xdead_beef, entries: vec![stored.clone()] };
-        let answer = FetchAnswer::of(LogIndex(2), LogIndex(9), Some(found));
-        let read = FetchAnswer::decode(&*answer.encode_to_vec()).unwrap();
+        let answer = FetchResponse::of(LogIndex(2), LogIndex(9), Some(found));
+        let read = FetchResponse::decode(&*answer.encode_to_vec()).unwrap();
         assert_eq!(read, answer);
         assert_eq!((read.first_index, read.commit, read.previous_crc), (2, 9, 0xdead_beef));
         assert_eq!(read.entries().unwrap(), vec![Entry::from(stored)]);
-        let nothing = FetchAnswer::of(LogIndex(2), LogIndex(9), None);
+        let nothing = FetchResponse::of(LogIndex(2), LogIndex(9), None);
         assert!(nothing.entries().unwrap().is_empty());
     }
 }

@@ -39,7 +39,7 @@ pub struct PullHeader<'a> {
 }
 
 #[derive(Default)]
-struct FoundPull<'a> {
+struct PartialPullHeader<'a> {
     consumer_group: Option<&'a str>,
     topic: Option<&'a str>,
     queue_id: Option<i32>,
@@ -55,7 +55,7 @@ struct FoundPull<'a> {
     broker_name: Option<&'a str>,
 }
 
-impl<'a> FoundPull<'a> {
+impl<'a> PartialPullHeader<'a> {
     fn of(fields: &'a ExtFields) -> Result<Self, FieldError> {
         let mut found = Self::default();
         for (key, value) in fields.iter() {
@@ -88,7 +88,7 @@ impl<'a> PullHeader<'a> {
     /// # Errors
     /// When a field is missing or invalid.
     pub fn decode(fields: &'a ExtFields) -> Result<Self, FieldError> {
-        let found = FoundPull::of(fields)?;
+        let found = PartialPullHeader::of(fields)?;
         let missing = |field| FieldError::Missing { field };
         Ok(Self {
             consumer_group: found.consumer_group.ok_or_else(|| missing("consumerGroup"))?,

@@ -105,7 +105,7 @@ fn names_of(code: i32) -> &'static Names {
 
 /// The fields of a [`SendHeader`] that were found so far.
 #[derive(Default)]
-struct Found<'a> {
+struct PartialSendHeader<'a> {
     producer_group: Option<&'a str>,
     topic: Option<&'a str>,
     default_topic: Option<&'a str>,
@@ -122,7 +122,7 @@ struct Found<'a> {
     broker_name: Option<&'a str>,
 }
 
-impl<'a> Found<'a> {
+impl<'a> PartialSendHeader<'a> {
     fn by_letter(&mut self, key: u8, value: &'a str) -> Result<(), FieldError> {
         match key {
             b'a' => self.producer_group = Some(value),
@@ -178,7 +178,7 @@ impl<'a> SendHeader<'a> {
     pub fn decode(code: i32, fields: &'a ExtFields) -> Result<Self, FieldError> {
         let names = names_of(code);
         let is_whole = std::ptr::eq(names, &WHOLE);
-        let mut found = Found::default();
+        let mut found = PartialSendHeader::default();
         for (key, value) in fields.iter() {
             if is_whole {
                 found.by_name(key, value)?;
