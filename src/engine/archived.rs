@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use raft_log::{Position, StoredEntry};
 
-use super::carried::Whereabouts;
+use super::carried::MessageLocation;
 use super::dedup::WAITING_TOPICS;
 use super::losses::Lost;
 use super::shared::Shared;
@@ -35,7 +35,7 @@ impl Shared {
     /// Returns the first position from which this member serves messages.
     pub(super) fn kept_from(&self, state: &State) -> Position {
         mistake!(HidesArchived => return state.min_position().max(self.log.first_position()));
-        match self.reads_archive.load(Ordering::Acquire) && self.tiered.reaches_below() {
+        match self.reads_archive.load(Ordering::Acquire) && self.tiered.may_use_archive() {
             true => state.min_position(),
             false => state.min_position().max(self.log.first_position()),
         }
@@ -44,7 +44,7 @@ impl Shared {
     /// Like [`Shared::kept_from`], for one topic. Pending delayed and half messages are always in the local log, so
     /// their delivery never depends on the archive.
     pub(super) fn kept_from_in(&self, state: &State, topic: &str) -> Position {
-        match self.tiered.reaches_below() && WAITING_TOPICS.contains(&topic) {
+        match self.tiered.may_use_archive() && WAITING_TOPICS.contains(&topic) {
             true => state.local_position().max(self.log.first_position()),
             false => self.kept_from(state),
         }
@@ -132,12 +132,12 @@ impl GroupView {
     #[doc(hidden)]
     pub fn check_keys_are_indexed(&self, topic: &str) -> Result<(), StoreError> {
         let Some(created) = self.topic(topic).map(|it| it.created_position) else { return Ok(()) };
-        let awaited = self.not_given_up(topic, created);
+        let awaited = self.unaccepted_losses(topic, created);
         awaited.first().map_or(Ok(()), |it| Err(StoreError::Damaged { position: it.position }))
     }
 
     /// Returns the lost messages that may be in an archive block whose loss has not been accepted.
-    fn not_given_up(&self, topic: &str, created: Position) -> Vec<Lost> {
+    fn unaccepted_losses(&self, topic: &str, created: Position) -> Vec<Lost> {
         let mut lost = self.shared.extents.lost_of(topic, created.max(self.min_position()));
         lost.retain(|it| {
             !it.later_gaps
@@ -150,7 +150,7 @@ impl GroupView {
 
     /// Returns the offset at which a reader at `offset` resumes, if `error` refers to a message whose loss was
     /// accepted.
-    pub(super) fn behind_given_up(
+    pub(super) fn offset_after_accepted_loss(
         &self,
         queue: QueueKey<'_>,
         offset: i64,
@@ -161,13 +161,13 @@ impl GroupView {
             StoreError::Damaged { position } if tiered.is_given_up(*position) => *position,
             _ => return None,
         };
-        let from = match self.whereabouts(queue, offset) {
-            Whereabouts::Carried(stretch) => {
+        let from = match self.locate(queue, offset) {
+            MessageLocation::Carried(stretch) => {
                 return (stretch.position == failed.0).then_some(stretch.last_offset + 1);
             }
-            Whereabouts::InPlace(next) => next,
+            MessageLocation::InPlace(next) => next,
         };
-        let awaited = self.not_given_up(queue.topic, queue.created).into_iter();
+        let awaited = self.unaccepted_losses(queue.topic, queue.created).into_iter();
         let awaited = awaited
             .filter(|it| !it.is_carried && it.queue_id == queue.queue_id && it.offsets.end > from);
         let until = awaited.map(|it| it.offsets.start).min().unwrap_or(i64::MAX);

@@ -12,7 +12,7 @@ use raftmq_protocol::record::{RecordView, records};
 
 use super::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted, empty};
 use super::view::{GroupView, QueueBounds};
-use crate::state::{KeptQueue, State, Stretch};
+use crate::state::{KeptQueue, RewrittenRange, State};
 use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit};
 use crate::store::log::CommittedLog as _;
@@ -35,9 +35,9 @@ impl KeptBounds {
 }
 
 /// The location of the first message at or after an offset.
-pub(super) enum Whereabouts {
+pub(super) enum MessageLocation {
     /// In this range of rewritten messages.
-    Carried(Stretch),
+    Carried(RewrittenRange),
     /// At its original log position, starting at this offset.
     InPlace(i64),
 }
@@ -58,8 +58,8 @@ impl GroupView {
         let queue = state.kept_queues().get(topic, queue_id)?;
         let (kept_from, carried_until) = (self.shared.kept_from(state), queue.carried_until());
         let lacks_log = kept_from > state.min_position();
-        let lacked = lacks_log.then(|| queue.behind_stretches_below(kept_from)).flatten();
-        let first = queue.stretches_from(0).next().filter(|_| self.is_open());
+        let lacked = lacks_log.then(|| queue.end_of_ranges_before(kept_from)).flatten();
+        let first = queue.ranges_from(0).next().filter(|_| self.is_open());
         Some(KeptBounds {
             expired_below: queue.expired_below().max(lacked.unwrap_or(0)),
             first_carried: first.map_or(carried_until, |stretch| stretch.first_offset),
@@ -74,20 +74,20 @@ impl GroupView {
         self.shared.kept_from(&state) > state.min_position()
     }
 
-    pub(super) fn whereabouts(&self, queue: QueueKey<'_>, offset: i64) -> Whereabouts {
+    pub(super) fn locate(&self, queue: QueueKey<'_>, offset: i64) -> MessageLocation {
         let state = self.shared.state.read();
         let kept = state.kept_queues().get(queue.topic, queue.queue_id);
-        match kept.and_then(|kept| kept.stretches_from(offset).next()) {
-            Some(stretch) => Whereabouts::Carried(stretch),
-            None => Whereabouts::InPlace(offset.max(kept.map_or(0, KeptQueue::carried_until))),
+        match kept.and_then(|kept| kept.ranges_from(offset).next()) {
+            Some(stretch) => MessageLocation::Carried(stretch),
+            None => MessageLocation::InPlace(offset.max(kept.map_or(0, KeptQueue::carried_until))),
         }
     }
 
     /// Reads the records of a rewritten range.
-    pub(super) fn read_stretch(
+    pub(super) fn read_rewritten_range(
         &self,
         queue: QueueKey<'_>,
-        stretch: Stretch,
+        stretch: RewrittenRange,
     ) -> Result<Bytes, StoreError> {
         let position = Position(stretch.position);
         let stored = self.shared.log.read(position, stretch.bytes as usize)?;
@@ -103,9 +103,9 @@ impl GroupView {
     }
 
     /// Fetches the matching messages of a rewritten range, starting at an offset.
-    pub(super) fn fetch_carried(
+    pub(super) fn fetch_rewritten(
         &self,
-        (queue, stretch): (QueueKey<'_>, Stretch),
+        (queue, stretch): (QueueKey<'_>, RewrittenRange),
         offset: i64,
         bounds: QueueBounds,
         limits: FetchLimits,
@@ -116,7 +116,7 @@ impl GroupView {
         if self.shared.log.will_read(Position(stretch.position), bytes) && !may_read(bytes) {
             return Ok(Some(empty(FetchStatus::NotYet, offset, bounds)));
         }
-        let stored = match self.read_stretch(queue, stretch) {
+        let stored = match self.read_rewritten_range(queue, stretch) {
             Ok(stored) => stored,
             Err(error @ StoreError::Damaged { .. }) => return Err(error),
             Err(_) => return self.removed(queue, offset, bounds),
@@ -144,10 +144,10 @@ impl GroupView {
     }
 
     /// Returns up to `count` index entries for a rewritten range, starting at `from`.
-    pub(super) fn carried_units(
+    pub(super) fn rewritten_units(
         &self,
         queue: QueueKey<'_>,
-        stretch: Stretch,
+        stretch: RewrittenRange,
         (from, count): (i64, i64),
     ) -> Result<Vec<Unit>, StoreError> {
         let unit = |(_, record): (i64, RecordView<'_>)| Unit {
@@ -155,7 +155,7 @@ impl GroupView {
             size: record.bytes.len() as u32,
             tag_hash: record.indexed().tags_code() as i32,
         };
-        let stored = self.read_stretch(queue, stretch)?;
+        let stored = self.read_rewritten_range(queue, stretch)?;
         Ok(from_offset(&stored, queue, from)
             .take(usize::try_from(count).unwrap_or(0))
             .map(unit)

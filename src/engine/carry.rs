@@ -12,25 +12,25 @@ use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::record::{self, RecordView};
 use raftmq_protocol::retention::is_deletion;
 
-use super::carried::{Whereabouts, from_offset};
+use super::carried::{MessageLocation, from_offset};
 use super::compaction::{KeyTable, key_of};
 use super::dedup::MessageKey;
 use super::fetch::{FetchLimits, Wanted};
-use super::former_lives::wait_mark;
+use super::former_lives::origin_marker;
 use super::sequencer::GroupSequencer;
 use super::view::{GroupView, QueueBounds};
-use super::write::{CarriedPart, WriteError};
-use crate::state::{Carry, Command, LIGHT_QUEUE_ID, Stretch};
+use super::write::{RewritePart, WriteError};
+use crate::state::{Carry, Command, LIGHT_QUEUE_ID, RewrittenRange};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 
 /// Maximum size of a rewritten range of several messages. A pull reads a whole range, and each range takes one state
 /// item.
-const STRETCH_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
+const REWRITTEN_RANGE_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
 /// A rewritten range below this size is merged into the previous range, even if its own segment is not being deleted.
-const SHORT_BYTES: usize = STRETCH_BYTES_MAX / 4;
+const MERGE_THRESHOLD_BYTES: usize = REWRITTEN_RANGE_BYTES_MAX / 4;
 /// Maximum bytes read for one entry, because the read competes with sends for CPU.
-const READ_BYTES_MAX: usize = 2 * STRETCH_BYTES_MAX;
+const READ_BYTES_MAX: usize = 2 * REWRITTEN_RANGE_BYTES_MAX;
 
 /// Selects which messages of a topic survive a rewrite.
 #[derive(Clone, Copy)]
@@ -51,7 +51,7 @@ pub enum Keeps<'a> {
 /// The next rewrite entry to propose for a queue.
 pub struct Carried {
     /// What to propose.
-    pub part: CarriedPart,
+    pub part: RewritePart,
     /// The offset at which rewriting continues.
     pub until: i64,
     /// The bytes that were read.
@@ -63,14 +63,14 @@ pub struct Carried {
 }
 
 /// Gathers the records of one entry.
-struct Gatherer<'a> {
+struct RecordCollector<'a> {
     keeps: Keeps<'a>,
     records: Vec<u8>,
     offsets: Vec<i64>,
     deleted: Vec<(MessageKey, i64)>,
 }
 
-impl Gatherer<'_> {
+impl RecordCollector<'_> {
     /// Adds the surviving records of `source`, all or nothing. Returns false if they do not fit in the entry.
     fn add<'r>(
         &mut self,
@@ -83,7 +83,7 @@ impl Gatherer<'_> {
                 match record.topic {
                     SCHEDULE_TOPIC => record::copy_with_transaction_offset(
                         &record,
-                        wait_mark(&record),
+                        origin_marker(&record),
                         &mut self.records,
                     ),
                     _ => self.records.extend_from_slice(record.bytes),
@@ -91,7 +91,7 @@ impl Gatherer<'_> {
                 self.offsets.push(offset);
             }
         }
-        let fits = before.0 == 0 || self.records.len() <= STRETCH_BYTES_MAX.max(before.0);
+        let fits = before.0 == 0 || self.records.len() <= REWRITTEN_RANGE_BYTES_MAX.max(before.0);
         if !fits {
             self.records.truncate(before.0);
             self.offsets.truncate(before.1);
@@ -136,23 +136,27 @@ impl GroupView {
     ) -> Result<Option<Carried>, StoreError> {
         let read_at = self.applied();
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(None) };
-        let from = self.first_to_carry(queue, offset.max(bounds.min), below);
-        let mut gatherer =
-            Gatherer { keeps, records: Vec::new(), offsets: Vec::new(), deleted: Vec::new() };
+        let from = self.first_offset_to_rewrite(queue, offset.max(bounds.min), below);
+        let mut gatherer = RecordCollector {
+            keeps,
+            records: Vec::new(),
+            offsets: Vec::new(),
+            deleted: Vec::new(),
+        };
         let (mut until, mut read_bytes) = (from, 0);
         while read_bytes < READ_BYTES_MAX {
-            let (next, bytes) = match self.whereabouts(queue, until) {
-                Whereabouts::Carried(stretch) => {
+            let (next, bytes) = match self.locate(queue, until) {
+                MessageLocation::Carried(stretch) => {
                     let is_due = stretch.position < below.0;
-                    if !is_due && stretch.bytes as usize >= SHORT_BYTES {
+                    if !is_due && stretch.bytes as usize >= MERGE_THRESHOLD_BYTES {
                         break;
                     }
-                    let stored = self.read_stretch(queue, stretch)?;
+                    let stored = self.read_rewritten_range(queue, stretch)?;
                     let fits = gatherer.add(from_offset(&stored, queue, bounds.min), is_due);
                     (if fits { stretch.last_offset + 1 } else { until }, stored.len())
                 }
-                Whereabouts::InPlace(next) if next >= bounds.max => break,
-                Whereabouts::InPlace(next) => {
+                MessageLocation::InPlace(next) if next >= bounds.max => break,
+                MessageLocation::InPlace(next) => {
                     let (behind, bytes) =
                         self.gather_in_place((queue, bounds), next, below, &mut gatherer)?;
                     (behind.unwrap_or(until), bytes)
@@ -163,8 +167,8 @@ impl GroupView {
                 break;
             }
         }
-        let Gatherer { records, offsets, deleted, .. } = gatherer;
-        let stretch = offsets.first().zip(offsets.last()).map(|(first, last)| Stretch {
+        let RecordCollector { records, offsets, deleted, .. } = gatherer;
+        let stretch = offsets.first().zip(offsets.last()).map(|(first, last)| RewrittenRange {
             first_offset: *first,
             last_offset: *last,
             position: 0,
@@ -173,7 +177,7 @@ impl GroupView {
         let carry = Carry { topic: topic.to_owned(), queue_id, from, until, stretch };
         let (bytes, record_count) = (records.len(), offsets.len());
         let part =
-            CarriedPart { carry, records, record_count, created_position: queue.created, read_at };
+            RewritePart { carry, records, record_count, created_position: queue.created, read_at };
         Ok((until > from).then_some(Carried { part, until, read_bytes, bytes, deleted }))
     }
 
@@ -182,7 +186,7 @@ impl GroupView {
     ///
     /// # Errors
     /// When an index is corrupt and cannot be rebuilt.
-    pub fn bytes_to_carry(
+    pub fn bytes_to_rewrite(
         &self,
         (topic, queue_id): (&str, i32),
         offset: i64,
@@ -191,7 +195,7 @@ impl GroupView {
     ) -> Result<u64, StoreError> {
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(0) };
         let (from, mut bytes) =
-            (self.first_to_carry(queue, offset.max(bounds.min), Position(0)), 0);
+            (self.first_offset_to_rewrite(queue, offset.max(bounds.min), Position(0)), 0);
         if from < bounds.max {
             self.shared.extents.scan(queue, from, bounds.max, &mut |at, unit| {
                 if unit.position < below && accepts(at) {
@@ -216,12 +220,12 @@ impl GroupView {
 
     /// Returns the first offset of the first rewritten range before `below`, or else the first offset not yet
     /// rewritten.
-    fn first_to_carry(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
+    fn first_offset_to_rewrite(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
         let state = self.shared.state.read();
         let Some(kept) = state.kept_queues().get(queue.topic, queue.queue_id) else {
             return offset;
         };
-        let due = kept.stretches_from(offset).find(|stretch| stretch.position < below.0);
+        let due = kept.ranges_from(offset).find(|stretch| stretch.position < below.0);
         due.map_or(offset.max(kept.carried_until()), |stretch| stretch.first_offset)
     }
 
@@ -231,12 +235,12 @@ impl GroupView {
         (queue, bounds): (QueueKey<'_>, QueueBounds),
         offset: i64,
         below: Position,
-        gatherer: &mut Gatherer<'_>,
+        gatherer: &mut RecordCollector<'_>,
     ) -> Result<(Option<i64>, usize), StoreError> {
         if self.shared.extents.unit(queue, offset)?.is_some_and(|unit| unit.position >= below) {
             return Ok((None, 0));
         }
-        let limits = FetchLimits::of_pull(usize::MAX, SHORT_BYTES);
+        let limits = FetchLimits::of_pull(usize::MAX, MERGE_THRESHOLD_BYTES);
         let stored =
             self.fetch_within((queue, bounds), offset, limits, Wanted::All, &|_| true)?.records;
         let mut behind = None;
@@ -253,7 +257,7 @@ impl GroupView {
 
 impl GroupSequencer {
     /// Returns whether the topic has not been deleted since it was read. A gateway never reuses a queue name.
-    fn is_same_incarnation(&mut self, part: &CarriedPart) -> bool {
+    fn is_same_incarnation(&mut self, part: &RewritePart) -> bool {
         if part.carry.queue_id == LIGHT_QUEUE_ID {
             return true;
         }
@@ -263,7 +267,7 @@ impl GroupSequencer {
         self.overlay.deleted_by(topic) <= part.read_at && created == Some(part.created_position)
     }
 
-    pub(super) fn guard_carry(&mut self, part: &CarriedPart) -> Result<Vec<Command>, WriteError> {
+    pub(super) fn guard_rewrite(&mut self, part: &RewritePart) -> Result<Vec<Command>, WriteError> {
         if self.carried_by > part.read_at || !self.is_same_incarnation(part) {
             return Err(WriteError::Stale);
         }

@@ -17,12 +17,12 @@ use crate::store::checkpoint::{CheckpointStore, StateDigest, Tally, seal};
 use crate::store::worker::Worker;
 
 /// Maximum number of state items for which debug builds verify the incremental digest against a full one.
-const COMPARED_PIECES_MAX: u64 = 256;
+const VERIFIED_ITEMS_MAX: u64 = 256;
 /// Number of pending state changes that triggers an early drain. Short-lived items would otherwise pile up until a
 /// save.
 const UNTAKEN_CHANGES_MAX: usize = 4_096;
 /// Number of new state items that triggers an early save, because each is held in memory twice until saved.
-const UNSAVED_PIECES_MAX: usize = 16_384;
+const UNSAVED_ITEMS_MAX: usize = 16_384;
 
 pub(super) struct Checkpointer {
     store: Arc<Mutex<Box<dyn CheckpointStore>>>,
@@ -83,7 +83,7 @@ impl Checkpointer {
 
     /// Drains the state's pending changes if there are too many.
     pub(super) fn take_changes_if_many(&mut self, state: &RwLock<State>) {
-        if state.read().changes_beside_topics() >= UNTAKEN_CHANGES_MAX {
+        if state.read().non_topic_change_count() >= UNTAKEN_CHANGES_MAX {
             self.take_changes(&mut state.write());
         }
     }
@@ -92,7 +92,7 @@ impl Checkpointer {
     pub(super) fn digest(&mut self, state: &mut State) -> StateDigest {
         self.take_changes(state);
         let digest = self.tally.digest();
-        if cfg!(debug_assertions) && digest.pieces <= COMPARED_PIECES_MAX {
+        if cfg!(debug_assertions) && digest.pieces <= VERIFIED_ITEMS_MAX {
             let mut whole = Tally::default();
             whole.take(&all_of(state));
             let is_whole = whole.digest() == digest;
@@ -105,7 +105,7 @@ impl Checkpointer {
     /// Returns whether enough log was applied, or enough state was added, since the last save.
     pub(super) fn is_due(&self, applied_end: Position) -> bool {
         let enough = applied_end.0.saturating_sub(self.saved_at.0) >= self.interval_bytes
-            || self.created.len() >= UNSAVED_PIECES_MAX;
+            || self.created.len() >= UNSAVED_ITEMS_MAX;
         #[cfg(madsim)]
         let enough = enough || raftmq_base::hooks::buggify::early_checkpoint();
         enough && !self.busy.load(Ordering::Acquire)
@@ -153,7 +153,7 @@ impl Checkpointer {
     /// Replaces the checkpoint by a restored state.
     pub(super) fn replace(&mut self, state: &mut State, applied: LogIndex, log_start: Position) {
         self.saved_at = log_start;
-        let (everything, tally) = sealed_whole(state, applied);
+        let (everything, tally) = full_checkpoint(state, applied);
         (self.tally, self.changed, self.created) = (tally, BTreeMap::new(), BTreeMap::new());
         let mut store = self.store.lock();
         self.generation.fetch_add(1, Ordering::AcqRel);
@@ -166,7 +166,7 @@ impl Checkpointer {
 }
 
 /// Returns the whole state as the change set of an initial checkpoint.
-pub(super) fn sealed_whole(state: &mut State, applied: LogIndex) -> (Vec<Change>, Tally) {
+pub(super) fn full_checkpoint(state: &mut State, applied: LogIndex) -> (Vec<Change>, Tally) {
     drop(state.take_changes());
     let mut everything = all_of(state);
     let mut tally = Tally::default();

@@ -22,13 +22,13 @@ impl GroupSequencer {
     ) -> Result<Vec<Command>, WriteError> {
         let command = match advance {
             Advance::Level { queue_id, from, until }
-                if self.level_stands_at(*queue_id) == *from =>
+                if self.delay_level_offset(*queue_id) == *from =>
             {
                 mistake!(DeliversBeforeAdvance => return Ok(Vec::new()));
                 Command::advance_schedule(*queue_id, *from, *until)
             }
-            Advance::Timers(advance) if self.timers_stand(advance) => advance.command(),
-            Advance::Recall(timers) if self.all_wait(timers) => Command::recall_timers(timers),
+            Advance::Timers(advance) if self.can_advance_timers(advance) => advance.command(),
+            Advance::Recall(timers) if self.all_pending(timers) => Command::recall_timers(timers),
             Advance::Revival(revival) if revival.batches.iter().all(|it| self.is_popped(it)) => {
                 create_topics.append(&mut revival.create_topics);
                 Command::ack_messages(revival.batches.clone())
@@ -46,7 +46,7 @@ impl GroupSequencer {
     }
 
     /// Returns a delay level's next offset once all in-flight entries are applied.
-    fn level_stands_at(&self, queue_id: i32) -> i64 {
+    fn delay_level_offset(&self, queue_id: i32) -> i64 {
         let in_flight = self.overlay.schedule(queue_id);
         in_flight.unwrap_or_else(|| self.shared.state.read().schedule().next(queue_id))
     }

@@ -32,7 +32,7 @@ impl Encryptor {
     pub(super) fn encrypt(&mut self, keys: &Keys, index: LogIndex, payload: &mut [u8]) {
         let Some(seal) = self.seal else { return };
         self.counter += 1;
-        let salt = *self.salt.get_or_insert_with(draw_salt);
+        let salt = *self.salt.get_or_insert_with(random_salt);
         let encrypted = keys.encrypt_in_place(seal, (salt, self.counter), index.0, payload);
         encrypted.expect("a leader has decrypted with this key, or has it in its file");
     }
@@ -40,7 +40,7 @@ impl Encryptor {
 
 /// Generates a salt, which must be unique but not secret. The Raft term is not enough: terms repeat after a restore or
 /// rollback. The hasher's keys come from the operating system, or from the seed in a simulation.
-fn draw_salt() -> Salt {
+fn random_salt() -> Salt {
     let random = RandomState::new();
     (u128::from(random.hash_one(0)) << 64 | u128::from(random.hash_one(1))).to_be_bytes()
 }

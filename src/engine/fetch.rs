@@ -11,9 +11,9 @@ use raftmq_protocol::outline::Outline;
 use raftmq_protocol::record::{self, RecordView};
 use smallvec::SmallVec;
 
-use super::carried::Whereabouts;
+use super::carried::MessageLocation;
 use super::light_queues::is_at;
-use super::select::Chosen;
+use super::select::FilterMatches;
 use super::verdicts::Selection;
 use super::view::{GroupView, QueueBounds};
 use crate::store::StoreError;
@@ -116,7 +116,7 @@ type Span = (Position, usize);
 
 /// The messages that an index scan selected.
 #[derive(Default)]
-pub(super) struct Taken {
+pub(super) struct IndexScan {
     pub(super) spans: SmallVec<[Span; 4]>,
     /// The queue offset of each message, and the length of its record.
     pub(super) messages: SmallVec<[(i64, usize); 32]>,
@@ -193,19 +193,21 @@ impl GroupView {
         // An AMQP queue keeps a message until it is settled, regardless of its topic's retention.
         let is_of_amqp = || matches!(gateway::queue_of(topic), Some((Gateway::Amqp, _)));
         for _ in 0..2 {
-            let found = match self.whereabouts(queue, offset) {
-                Whereabouts::Carried(stretch) => {
-                    self.fetch_carried((queue, stretch), offset, bounds, limits, wanted, may_read)
+            let found = match self.locate(queue, offset) {
+                MessageLocation::Carried(stretch) => {
+                    self.fetch_rewritten((queue, stretch), offset, bounds, limits, wanted, may_read)
                 }
-                Whereabouts::InPlace(next) if next >= max => {
+                MessageLocation::InPlace(next) if next >= max => {
                     Ok(Some(empty(FetchStatus::NoMatchedMessage, max, bounds)))
                 }
-                Whereabouts::InPlace(next) => {
+                MessageLocation::InPlace(next) => {
                     self.find(queue, next, bounds, limits, wanted, may_read)
                 }
             };
-            if let Some(next) =
-                found.as_ref().err().and_then(|error| self.behind_given_up(queue, offset, error))
+            if let Some(next) = found
+                .as_ref()
+                .err()
+                .and_then(|error| self.offset_after_accepted_loss(queue, offset, error))
             {
                 return Ok(empty(FetchStatus::NoMatchedMessage, next.min(max), bounds));
             }
@@ -238,7 +240,7 @@ impl GroupView {
                 self.take_units(queue, offset, bounds.max, limits, Some(accepts))?
             }
             Wanted::Properties(accepts) => {
-                let mut chosen = Chosen::from(offset);
+                let mut chosen = FilterMatches::from(offset);
                 return self.select(queue, bounds, limits, accepts, may_read, &mut chosen);
             }
             Wanted::Selected(filter) => {
@@ -267,7 +269,7 @@ impl GroupView {
             Err(error @ StoreError::Damaged { .. }) => return Err(error),
             Err(_) => return removed(),
         };
-        if !taken.are(queue, &records) {
+        if !taken.match_records(queue, &records) {
             return Ok(None);
         }
         Ok(Some(FetchResult {
@@ -319,8 +321,8 @@ impl GroupView {
         max: i64,
         limits: FetchLimits,
         filter: Option<&dyn Fn(i64) -> bool>,
-    ) -> Result<Taken, StoreError> {
-        let mut taken = Taken { next_offset: offset, ..Taken::default() };
+    ) -> Result<IndexScan, StoreError> {
+        let mut taken = IndexScan { next_offset: offset, ..IndexScan::default() };
         let mut scanned = 0;
         let scan = self.shared.extents.scan(queue, offset, max, &mut |at, unit| {
             scanned += 1;
@@ -341,7 +343,7 @@ impl GroupView {
     }
 
     /// Returns whether the records have to be read from files. If so, reading ahead begins.
-    pub(super) fn is_in_files(&self, taken: &Taken) -> bool {
+    pub(super) fn is_in_files(&self, taken: &IndexScan) -> bool {
         let (Some((first, _)), Some((last, bytes))) = (taken.spans.first(), taken.spans.last())
         else {
             return false;
@@ -352,7 +354,7 @@ impl GroupView {
     }
 
     /// Returns the records, up to the first corrupt entry.
-    fn read_intact(&self, taken: &mut Taken) -> Result<Bytes, StoreError> {
+    fn read_intact(&self, taken: &mut IndexScan) -> Result<Bytes, StoreError> {
         loop {
             match self.shared.log.read_parts(&taken.spans) {
                 Err(StoreError::Damaged { position }) if taken.end_before(position) => {}
@@ -362,7 +364,7 @@ impl GroupView {
     }
 }
 
-impl Taken {
+impl IndexScan {
     /// Adds an index entry. Returns false if that would exceed the byte limit.
     pub(super) fn add(&mut self, offset: i64, unit: Unit, limits: FetchLimits) -> bool {
         let size = unit.size as usize;
@@ -401,9 +403,9 @@ impl Taken {
     }
 
     /// Verifies that the records match the index, whose file may have been corrupted since it was last verified.
-    fn are(&self, queue: QueueKey<'_>, records: &[u8]) -> bool {
+    fn match_records(&self, queue: QueueKey<'_>, records: &[u8]) -> bool {
         if queue.is_light() {
-            return self.are_light(queue, records);
+            return self.match_light_queue(queue, records);
         }
         let Ok(first) = RecordView::parse(records) else { return false };
         let mut at = 0;
@@ -417,8 +419,8 @@ impl Taken {
         in_their_places && at == records.len() && first.topic == queue.topic
     }
 
-    /// Like [`Taken::are`], for a light queue, whose offsets are stored in the message properties.
-    fn are_light(&self, queue: QueueKey<'_>, mut records: &[u8]) -> bool {
+    /// Like [`IndexScan::match_records`], for a light queue, whose offsets are stored in the message properties.
+    fn match_light_queue(&self, queue: QueueKey<'_>, mut records: &[u8]) -> bool {
         let in_their_places = self.messages.iter().all(|(offset, size)| {
             let Some((record, rest)) = records.split_at_checked(*size) else { return false };
             records = rest;

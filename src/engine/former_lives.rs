@@ -20,7 +20,7 @@ use super::write::{NewMessage, Records, Write, WriteError, Written};
 
 /// The incarnation of its topic to which a message was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Life {
+pub(super) enum Incarnation {
     /// The incarnation that is current once all in-flight entries are applied.
     Present,
     /// An incarnation that is deleted, or will be by an in-flight entry.
@@ -32,7 +32,7 @@ pub(super) enum Life {
 /// Returns the `prepared_transaction_offset` that records where a deferred message was first stored. For a committed
 /// message, this is the position of its half message. For any other, it is the negated original position, set while the
 /// message is rewritten or about to be delivered.
-pub(super) fn wait_mark(record: &RecordView<'_>) -> i64 {
+pub(super) fn origin_marker(record: &RecordView<'_>) -> i64 {
     match record.prepared_transaction_offset {
         0 => record.physical_offset.saturating_neg(),
         known => known,
@@ -47,7 +47,7 @@ impl NewMessage {
         store_host: SocketAddr,
     ) -> NewMessage {
         NewMessage {
-            prepared_transaction_offset: wait_mark(record),
+            prepared_transaction_offset: origin_marker(record),
             ..NewMessage::like(record, stored, store_host)
         }
     }
@@ -59,30 +59,30 @@ impl NewMessage {
     }
 
     /// Clears the position recorded by [`NewMessage::that_waited`].
-    pub(super) fn forget_wait(&mut self) {
+    pub(super) fn clear_origin_marker(&mut self) {
         self.prepared_transaction_offset = self.prepared_transaction_offset.max(0);
     }
 }
 
 impl GroupSequencer {
     /// Returns the destination incarnation of a message that is about to be stored in `topic`.
-    pub(super) fn life_of(&mut self, topic: &str, message: &NewMessage) -> Life {
-        mistake!(DeliversToNextLife => return Life::Present);
-        let Some(waited_at) = message.waited_at() else { return Life::Present };
+    pub(super) fn incarnation_of(&mut self, topic: &str, message: &NewMessage) -> Incarnation {
+        mistake!(DeliversToNextLife => return Incarnation::Present);
+        let Some(waited_at) = message.waited_at() else { return Incarnation::Present };
         let waits_on = [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
         let destination = waits_on.then(|| properties::destination(&message.properties)).flatten();
         let destination = destination.map_or(topic, |(destination, _)| destination);
         let id = self.known_topic(destination);
         if !self.overlay.exists(id) {
-            return Life::Former;
+            return Incarnation::Former;
         }
         // Read the applied index first: the state read afterwards can only be newer.
         if self.overlay.deleted_by(id) > self.applied() {
-            return Life::Unsettled;
+            return Incarnation::Unsettled;
         }
         match self.shared.state.read().topics().get(destination) {
-            Some(known) if known.created_position <= waited_at => Life::Present,
-            _ => Life::Former,
+            Some(known) if known.created_position <= waited_at => Incarnation::Present,
+            _ => Incarnation::Former,
         }
     }
 
@@ -93,10 +93,11 @@ impl GroupSequencer {
             let exists = self.will_exist(topic)
                 || write.create_topics.iter().any(|it| *it.topic_name == **topic);
             messages.retain(|message| {
-                let life = if exists { self.life_of(topic, message) } else { Life::Former };
-                is_settled &= life != Life::Unsettled;
-                former += usize::from(life == Life::Former);
-                life != Life::Former
+                let life =
+                    if exists { self.incarnation_of(topic, message) } else { Incarnation::Former };
+                is_settled &= life != Incarnation::Unsettled;
+                former += usize::from(life == Incarnation::Former);
+                life != Incarnation::Former
             });
         }
         write.records.retain(|records| !records.messages.is_empty());

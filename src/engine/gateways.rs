@@ -18,7 +18,7 @@ use raftmq_replication::machine::Refusal;
 use smallvec::{SmallVec, smallvec};
 
 use super::fetch::{FetchLimits, FetchResult, Wanted};
-use super::light_queues::Feeds;
+use super::light_queues::DispatchScope;
 use super::sequencer::GroupSequencer;
 use super::view::GroupView;
 use super::write::{GatewayMessage, GatewayStep, Records, WriteError};
@@ -82,7 +82,7 @@ fn routes_of(state: &State, gateway: Gateway) -> Routes {
 }
 
 /// Returns the message properties with `queues` as the light queue list, and with the properties in `without` removed.
-fn naming(message: &[u8], queues: &[String], without: &[&str]) -> Bytes {
+fn with_light_queue_list(message: &[u8], queues: &[String], without: &[&str]) -> Bytes {
     let without = [&[INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET], without].concat();
     let mut message = properties::without(message, &without);
     properties::append(&mut message, INNER_MULTI_DISPATCH, &queues.join(","));
@@ -91,7 +91,7 @@ fn naming(message: &[u8], queues: &[String], without: &[&str]) -> Bytes {
 
 impl GroupSequencer {
     /// Routes a message of another protocol to the matching subscriptions, and to no other queue of a gateway.
-    pub(super) fn route(&self, topic: &str, feeds: Feeds, message: &mut Bytes) {
+    pub(super) fn route(&self, topic: &str, feeds: DispatchScope, message: &mut Bytes) {
         let named = properties::get(message, INNER_MULTI_DISPATCH).unwrap_or_default();
         let origin = properties::get(message, gateway::ORIGIN_TOPIC);
         let origin = origin.filter(|origin| self.may_reach(topic, origin));
@@ -105,7 +105,8 @@ impl GroupSequencer {
             let fed = own.clone().filter(|queue| feeds.takes(topic, queue)).map(str::to_owned);
             // AMQP consumers trust the header, including its user id, so only the AMQP gateway may write one.
             let of_amqp = [gateway::AMQP_EXCHANGE, gateway::AMQP_ROUTING_KEY, gateway::AMQP_HEADER];
-            let with_routes = naming(message, &Vec::from_iter(fed.chain(routed)), &of_amqp);
+            let with_routes =
+                with_light_queue_list(message, &Vec::from_iter(fed.chain(routed)), &of_amqp);
             match light_queue::wanted(&with_routes).map(drop) {
                 Ok(()) => return *message = with_routes,
                 // The message was deferred before any gateway was in use. Later messages are rejected at send time.
@@ -114,7 +115,7 @@ impl GroupSequencer {
                 }
             }
         }
-        *message = naming(message, &Vec::from_iter(own.map(str::to_owned)), &[]);
+        *message = with_light_queue_list(message, &Vec::from_iter(own.map(str::to_owned)), &[]);
     }
 
     /// Returns whether a message in `topic` may claim the MQTT topic `origin`. A producer for one topic must not
@@ -170,7 +171,7 @@ impl GroupSequencer {
                 }
             }
             if !names.is_empty() {
-                message.properties = naming(&message.properties, &names, &[]);
+                message.properties = with_light_queue_list(&message.properties, &names, &[]);
                 light_queue::wanted(&message.properties).map_err(|_| Refusal::TooLarge)?;
             }
             let queue_id =

@@ -28,7 +28,7 @@ pub(super) struct LightOverlay {
 
 /// Tentative next offsets of light queues, counting messages not yet added to an entry.
 #[derive(Default)]
-pub(super) struct Ahead(pub(crate) FastMap<Box<str>, i64>);
+pub(super) struct TentativeOffsets(pub(crate) FastMap<Box<str>, i64>);
 
 impl LightOverlay {
     /// Returns the offset that the next message of a queue gets.

@@ -12,7 +12,7 @@ use raftmq_protocol::outline::Outline;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_protocol::{gateway, light_queue, lite_topic};
 
-use super::light_overlay::{Ahead, NUMBER_BYTES_MAX};
+use super::light_overlay::{NUMBER_BYTES_MAX, TentativeOffsets};
 use super::sequencer::GroupSequencer;
 use super::shared::{Shared, TopicRef};
 use super::view::{GroupView, QueueBounds};
@@ -26,7 +26,7 @@ const FORGOTTEN_MAX: usize = 10_000;
 
 /// The kinds of light queues to which a topic's messages are dispatched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Feeds {
+pub(super) enum DispatchScope {
     None,
     /// Only gateway queues. The following variants include these too.
     Gateways,
@@ -37,20 +37,20 @@ pub(super) enum Feeds {
 
 impl GroupSequencer {
     /// Returns the kinds of light queues to which a topic currently dispatches.
-    pub(super) fn feeds(&self, topic: &str) -> Feeds {
+    pub(super) fn feeds(&self, topic: &str) -> DispatchScope {
         let is_enabled = self.shared.has_light_queues.load(Ordering::Acquire);
         let level = || self.overlay.level(&self.shared.state.read());
         if is_enabled && light_queue::has_light_queues(topic) && level() >= level::LIGHT_QUEUES {
-            return Feeds::All;
+            return DispatchScope::All;
         }
         let has_lite_topics =
             || self.shared.topics.read().get(topic).is_some_and(|it| it.config.has_lite_topics());
         if has_lite_topics() && level() >= level::LITE_TOPICS {
-            Feeds::LiteTopics
+            DispatchScope::LiteTopics
         } else if self.routing.is_used {
-            Feeds::Gateways
+            DispatchScope::Gateways
         } else {
-            Feeds::None
+            DispatchScope::None
         }
     }
 
@@ -60,10 +60,10 @@ impl GroupSequencer {
         &self,
         topic: &str,
         messages: &mut [NewMessage],
-        ahead: &mut Ahead,
+        ahead: &mut TentativeOffsets,
     ) -> usize {
         let feeds = self.feeds(topic);
-        if feeds == Feeds::None {
+        if feeds == DispatchScope::None {
             return 0;
         }
         messages.iter_mut().for_each(|message| self.route(topic, feeds, &mut message.properties));
@@ -74,9 +74,9 @@ impl GroupSequencer {
     pub(super) fn number(
         &self,
         topic: &str,
-        feeds: Feeds,
+        feeds: DispatchScope,
         messages: &mut [NewMessage],
-        Ahead(ahead): &mut Ahead,
+        TentativeOffsets(ahead): &mut TentativeOffsets,
     ) -> usize {
         let state = self.shared.state.read();
         let mut bytes = 0;
@@ -101,7 +101,7 @@ impl GroupSequencer {
     pub(super) fn enter_light_queues(&mut self, topic: &str, messages: &[NewMessage]) -> Vec<u32> {
         let mut entering = Vec::new();
         let feeds = self.feeds(topic);
-        if feeds == Feeds::None {
+        if feeds == DispatchScope::None {
             return entering;
         }
         let state = self.shared.state.read();
@@ -143,7 +143,7 @@ impl GroupSequencer {
     }
 }
 
-impl Feeds {
+impl DispatchScope {
     /// Returns the light queues that a message lists, if it may be dispatched to all of them.
     fn queues<'a>(
         self,
@@ -158,10 +158,12 @@ impl Feeds {
     /// Returns whether a message of `topic` may be dispatched to `queue`.
     pub(super) fn takes(self, topic: &str, queue: &str) -> bool {
         match self {
-            Feeds::None => false,
-            Feeds::Gateways => gateway::is_queue(queue),
-            Feeds::LiteTopics => lite_topic::is_below(queue, topic) || gateway::is_queue(queue),
-            Feeds::All => true,
+            DispatchScope::None => false,
+            DispatchScope::Gateways => gateway::is_queue(queue),
+            DispatchScope::LiteTopics => {
+                lite_topic::is_below(queue, topic) || gateway::is_queue(queue)
+            }
+            DispatchScope::All => true,
         }
     }
 }

@@ -11,7 +11,7 @@ use raftmq_protocol::outline::Outline;
 use raftmq_protocol::properties::Indexed;
 use raftmq_protocol::record::{RecordView, place_of};
 
-use super::carried::{Whereabouts, from_offset};
+use super::carried::{MessageLocation, from_offset};
 use super::light_queues::is_at;
 use super::view::{GroupView, QueueBounds};
 use crate::store::StoreError;
@@ -131,11 +131,11 @@ impl GroupView {
             return Ok(Default::default());
         };
         let from = from.max(bounds.min);
-        let from = match self.whereabouts(queue, from) {
-            Whereabouts::Carried(stretch) => {
-                return Ok((bounds, self.carried_units(queue, stretch, (from, count))?));
+        let from = match self.locate(queue, from) {
+            MessageLocation::Carried(stretch) => {
+                return Ok((bounds, self.rewritten_units(queue, stretch, (from, count))?));
             }
-            Whereabouts::InPlace(next) => next,
+            MessageLocation::InPlace(next) => next,
         };
         let until = from.saturating_add(count).min(bounds.max);
         let mut units = Vec::new();
@@ -245,8 +245,8 @@ impl GroupView {
         offset: i64,
         timestamp_ms: i64,
     ) -> Result<Option<i64>, StoreError> {
-        if self.shared.tiered.reaches_below()
-            && matches!(self.whereabouts(queue, offset), Whereabouts::InPlace(next) if next == offset)
+        if self.shared.tiered.may_use_archive()
+            && matches!(self.locate(queue, offset), MessageLocation::InPlace(next) if next == offset)
             && let Some(unit) = self.shared.extents.unit(queue, offset)?
             && unit.position < self.shared.log.first_position()
             && let Some((first_ms, last_ms)) =
@@ -261,7 +261,7 @@ impl GroupView {
         };
         // If the tail of the queue was compacted away or lost, no message follows this offset.
         let is_past_last = || {
-            matches!(self.whereabouts(queue, offset), Whereabouts::InPlace(next) if next > offset)
+            matches!(self.locate(queue, offset), MessageLocation::InPlace(next) if next > offset)
                 || is_given_up()
         };
         Ok(self.store_time_of(queue, offset)?.or_else(|| is_past_last().then_some(i64::MAX)))
@@ -275,21 +275,23 @@ impl GroupView {
     ) -> Result<Option<i64>, StoreError> {
         loop {
             match self.read_store_time(queue, offset) {
-                Err(error) => offset = self.behind_given_up(queue, offset, &error).ok_or(error)?,
+                Err(error) => {
+                    offset = self.offset_after_accepted_loss(queue, offset, &error).ok_or(error)?
+                }
                 found => return found,
             }
         }
     }
 
     fn read_store_time(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<i64>, StoreError> {
-        let offset = match self.whereabouts(queue, offset) {
-            Whereabouts::Carried(stretch) => {
-                let stored = self.read_stretch(queue, stretch)?;
+        let offset = match self.locate(queue, offset) {
+            MessageLocation::Carried(stretch) => {
+                let stored = self.read_rewritten_range(queue, stretch)?;
                 return Ok(from_offset(&stored, queue, offset)
                     .next()
                     .map(|(_, record)| record.store_timestamp_ms));
             }
-            Whereabouts::InPlace(next) => next,
+            MessageLocation::InPlace(next) => next,
         };
         let head_of =
             |unit: Unit| self.shared.look_up(unit.position, STORE_TIME_END.min(unit.size as usize));

@@ -20,18 +20,18 @@ const BYTES_MAX: usize = 32 << 20;
 const OVERHEAD_BYTES: usize = 128;
 
 /// A position and a length.
-type Part = (Position, usize);
+type CachedRange = (Position, usize);
 
 /// A FIFO cache of byte ranges read from the archive.
 #[derive(Default)]
 pub(super) struct LookupCache {
-    parts: BTreeMap<Part, Bytes>,
-    order: VecDeque<Part>,
+    parts: BTreeMap<CachedRange, Bytes>,
+    order: VecDeque<CachedRange>,
     bytes: usize,
 }
 
 impl LookupCache {
-    fn keep(&mut self, part: Part, bytes: Bytes) {
+    fn keep(&mut self, part: CachedRange, bytes: Bytes) {
         if self.parts.insert(part, bytes).is_none() {
             self.order.push_back(part);
             self.bytes += part.1 + OVERHEAD_BYTES;

@@ -126,7 +126,7 @@ impl Losses {
             Vec::from_iter(self.queues.iter().map(|(queue, it)| (queue.clone(), it.offsets.end)))
         {
             let carried = self.after.kept_queues().get(&queue.0, queue.1);
-            for stretch in carried.iter().flat_map(|it| it.stretches_from(0)) {
+            for stretch in carried.iter().flat_map(|it| it.ranges_from(0)) {
                 let (position, offsets) =
                     (Position(stretch.position), stretch.first_offset..stretch.last_offset + 1);
                 if self.gaps.iter().any(|gap| gap.contains(&position)) {

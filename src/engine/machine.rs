@@ -35,7 +35,7 @@ use crate::store::log::LogEntry;
 use crate::traffic::{Gathered, TopicTraffic, Traffic};
 
 /// Maximum number of cached topic names.
-const NAMES: usize = 1 << 16;
+const CACHED_NAMES_MAX: usize = 1 << 16;
 
 /// The state machine, which applies committed entries.
 pub struct GroupMachine {
@@ -64,7 +64,7 @@ struct Candidate<'a> {
 
 /// Why an entry has no effect.
 #[derive(Debug, thiserror::Error)]
-enum NoEffect {
+enum VoidReason {
     #[error(transparent)]
     Payload(#[from] PayloadError),
     #[error(transparent)]
@@ -111,7 +111,7 @@ impl GroupMachine {
     }
 
     /// Indexes an entry and applies it, if it is consistent with the state.
-    fn take_in(&mut self, entry: &LogEntry) -> Result<ApplyOutcome, NoEffect> {
+    fn validate_and_apply(&mut self, entry: &LogEntry) -> Result<ApplyOutcome, VoidReason> {
         self.runs.clear();
         self.keys.clear();
         if entry.payload.is_empty() {
@@ -130,11 +130,11 @@ impl GroupMachine {
         self.shared.extents.index_entry(entry, &mut candidate)?;
         match candidate.misfit {
             Some(misfit) => Err(misfit.into()),
-            None => Ok(self.fold_in(entry, &payload)),
+            None => Ok(self.apply_validated(entry, &payload)),
         }
     }
 
-    fn fold_in(&mut self, entry: &LogEntry, payload: &Payload) -> ApplyOutcome {
+    fn apply_validated(&mut self, entry: &LogEntry, payload: &Payload) -> ApplyOutcome {
         let mut state = self.shared.state.write();
         let was_local_from = state.local_position();
         let effects = state.apply_entry(entry.position, &payload.batch, &self.runs.runs);
@@ -164,7 +164,7 @@ impl GroupMachine {
                 self.shared.dedup.update(|window| positions.for_each(|at| window.forget(at)));
             }
         }
-        self.keys.hand_over(&self.shared);
+        self.keys.flush_to_window(&self.shared);
         for run in &self.runs.runs {
             let is_light = run.queue_id == LIGHT_QUEUE_ID;
             self.arrivals.push(Arrival {
@@ -177,7 +177,7 @@ impl GroupMachine {
     }
 
     /// Skips a void entry, as every other member does.
-    fn leave_out(&mut self, entry: &LogEntry, reason: &NoEffect) {
+    fn leave_out(&mut self, entry: &LogEntry, reason: &VoidReason) {
         tracing::error!(
             index = %entry.index, position = %entry.position, %reason,
             "a committed entry does not fit the state and is void: the leader of its term had a damaged state"
@@ -253,7 +253,7 @@ impl Machine for GroupMachine {
             entry.index,
             entry.position
         );
-        let (outcome, fits) = match self.take_in(&entry) {
+        let (outcome, fits) = match self.validate_and_apply(&entry) {
             Ok(outcome) => (outcome, true),
             Err(reason) => {
                 self.leave_out(&entry, &reason);
@@ -338,7 +338,7 @@ impl Machine for GroupMachine {
         self.shared.tiered.follow(&state);
         state.order_keys(&self.shared.keys);
         let kept_from = self.shared.kept_from(&state).min(log_start);
-        let archived = if self.shared.tiered.reaches_below() { kept_from } else { log_start };
+        let archived = if self.shared.tiered.may_use_archive() { kept_from } else { log_start };
         self.shared.extents.reset_keeping(archived..log_start, index);
         self.checkpointer.replace(&mut state, index, log_start);
         *self.shared.state.write() = state;
@@ -476,7 +476,7 @@ impl RunCollector {
     }
 
     fn first_seen(&mut self, topic: &str) -> Arc<TopicTraffic> {
-        if self.names.len() >= NAMES {
+        if self.names.len() >= CACHED_NAMES_MAX {
             self.names.clear();
         }
         let traffic = self.traffic.of_topic(topic);

@@ -1,8 +1,8 @@
 //! Digests of a member's state at agreed entries, so that members can compare their states.
 //!
 //! All members record their state digest (a "mark") after the same entries, so no log record is needed: after each
-//! term's first entry, and after one entry in [`EVERY`]. A member also records a digest after an entry that it found
-//! void; any member that applied that entry has a different state.
+//! term's first entry, and after one entry in [`DIGEST_INTERVAL_ENTRIES`]. A member also records a digest after an
+//! entry that it found void; any member that applied that entry has a different state.
 //!
 //! Invariant: a mark holds the digest of the state immediately after its entry.
 
@@ -15,9 +15,9 @@ use tokio::sync::watch;
 use crate::store::checkpoint::StateDigest;
 
 /// Number of entries between periodic state digests.
-const EVERY: u64 = if cfg!(madsim) { 64 } else { 4096 };
+const DIGEST_INTERVAL_ENTRIES: u64 = if cfg!(madsim) { 64 } else { 4096 };
 /// Number of digests kept. The leader may query a follower about entries applied some time ago.
-const KEPT: usize = 64;
+const DIGESTS_MAX: usize = 64;
 
 /// The state digest recorded after an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,27 +44,27 @@ pub enum Verdict {
 }
 
 /// One member's recent state digests.
-pub(super) struct Marks {
+pub(super) struct DigestHistory {
     marks: Mutex<VecDeque<Mark>>,
     newest: watch::Sender<LogIndex>,
 }
 
-impl Default for Marks {
-    fn default() -> Marks {
-        Marks { marks: Mutex::default(), newest: watch::Sender::new(LogIndex(0)) }
+impl Default for DigestHistory {
+    fn default() -> DigestHistory {
+        DigestHistory { marks: Mutex::default(), newest: watch::Sender::new(LogIndex(0)) }
     }
 }
 
 /// Returns whether a state digest is recorded after this entry even if it is not void.
 pub(super) fn is_marked(index: LogIndex, opens_term: bool) -> bool {
-    opens_term || index.0.is_multiple_of(EVERY)
+    opens_term || index.0.is_multiple_of(DIGEST_INTERVAL_ENTRIES)
 }
 
-impl Marks {
+impl DigestHistory {
     pub(super) fn note(&self, mark: Mark) {
         let mut marks = self.marks.lock();
         debug_assert!(marks.back().is_none_or(|last| last.index < mark.index), "marks rise");
-        if marks.len() >= KEPT {
+        if marks.len() >= DIGESTS_MAX {
             marks.pop_front();
         }
         marks.push_back(mark);
@@ -103,14 +103,14 @@ mod tests {
 
     #[test]
     fn what_was_passed_without_a_mark_fits_as_far_as_is_remembered() {
-        let marks = Marks::default();
+        let marks = DigestHistory::default();
         let digest = StateDigest { pieces: 1, sum: 2 };
         let note = |index| {
             marks.note(Mark { index: LogIndex(index), term: Term(1), opens_term: false, digest });
         };
         let verdict = |index| marks.verdict(LogIndex(index), LogIndex(900));
         assert_eq!(verdict(10), Verdict::Unknown);
-        (1..=KEPT as u64 + 1).for_each(|number| note(number * 10));
+        (1..=DIGESTS_MAX as u64 + 1).for_each(|number| note(number * 10));
         assert_eq!(
             [9, 15, 20].map(verdict),
             [Verdict::Unknown, Verdict::Unknown, Verdict::Marked(digest)]

@@ -40,7 +40,7 @@ impl NewTimers {
 
     /// Returns the earliest due time of the timers stored after the first `known`, or `None` if they are not all
     /// tracked.
-    pub(super) fn first_behind(&self, known: u64) -> Option<i64> {
+    pub(super) fn earliest_due_after(&self, known: u64) -> Option<i64> {
         let first = self.earliest.partition_point(|(number, _)| *number <= known);
         let due_ms = self.earliest.get(first).map_or(i64::MAX, |(_, due_ms)| *due_ms);
         (known >= self.forgotten).then_some(due_ms)
@@ -49,7 +49,8 @@ impl NewTimers {
     /// Returns whether all timers stored after the first `known` are due at or after `due_ms`. `stored` is the total
     /// count.
     pub(super) fn are_due_from(&self, due_ms: i64, known: u64, stored: u64) -> bool {
-        stored == self.last && self.first_behind(known).is_some_and(|first_ms| first_ms >= due_ms)
+        stored == self.last
+            && self.earliest_due_after(known).is_some_and(|first_ms| first_ms >= due_ms)
     }
 }
 

@@ -14,15 +14,15 @@ use raftmq_base::read_lock::RwLock;
 use raftmq_encryption::{Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
 
-use super::checkpointer::{Checkpointer, sealed_whole};
+use super::checkpointer::{Checkpointer, full_checkpoint};
 use super::dedup::{Dedup, DedupLimits, recall};
 use super::effects::EffectsSink;
 use super::lease_clock::LeaseClock;
 use super::machine::GroupMachine;
-use super::marks::Marks;
+use super::marks::DigestHistory;
 use super::sequencer::GroupSequencer;
 use super::shared::Shared;
-use super::verdicts::Verdicts;
+use super::verdicts::FilterCache;
 use super::view::GroupView;
 use crate::host::Host;
 use crate::state::{SnapshotError, State};
@@ -193,7 +193,8 @@ pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<G
     let (state, applied, tally) = initial_state(&mut options)?;
     tiered.follow(&state);
     state.order_keys(&keys);
-    let kept_from = if tiered.reaches_below() { state.min_position() } else { Position(u64::MAX) };
+    let kept_from =
+        if tiered.may_use_archive() { state.min_position() } else { Position(u64::MAX) };
     let voids: Vec<Position> = state.void_entries().iter().map(|(_, position)| position).collect();
     let log = Arc::new(VoidingLog::new(Arc::clone(&options.log), voids.iter().copied())?);
     // An earlier process may have closed these extents before it knew that the entries are void.
@@ -228,10 +229,10 @@ pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<G
         next_seal: Mutex::default(),
         traffic: Arc::default(),
         dedup: Dedup::new(options.dedup),
-        verdicts: Verdicts::default(),
+        verdicts: FilterCache::default(),
         new_timers: Mutex::default(),
         lease_clock: LeaseClock::default(),
-        marks: Marks::default(),
+        marks: DigestHistory::default(),
         distrusted: AtomicBool::new(false),
         has_light_queues: AtomicBool::new(false),
         applied: AtomicU64::new(applied.0),
@@ -287,7 +288,7 @@ fn initial_state(options: &mut GroupOptions) -> Result<(State, LogIndex, Tally),
         }
     })?;
     // The checkpoint store takes changes only, so its first save holds the whole state.
-    let (everything, tally) = sealed_whole(&mut state, snapshot.index);
+    let (everything, tally) = full_checkpoint(&mut state, snapshot.index);
     options.checkpoint.save(&everything, snapshot.index)?;
     Ok((state, snapshot.index, tally))
 }

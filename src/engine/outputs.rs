@@ -26,9 +26,9 @@ const MARK_BYTES: usize = 40;
 
 /// The pipeline inputs that one entry marks as done.
 #[derive(Default)]
-pub(super) struct Marks(BTreeMap<Pipeline, BTreeSet<i64>>);
+pub(super) struct InputMarks(BTreeMap<Pipeline, BTreeSet<i64>>);
 
-impl Marks {
+impl InputMarks {
     pub(super) fn into_command(self) -> Command {
         let inputs = self.0.into_iter().map(|(pipeline, offsets)| PipelineInputs {
             pipeline,
@@ -51,7 +51,7 @@ impl GroupSequencer {
         inputs: Vec<Option<Input>>,
         entry: LogIndex,
     ) {
-        let Marks(marks) = plan.marks(mark_bytes(&inputs));
+        let InputMarks(marks) = plan.marks(mark_bytes(&inputs));
         for input in inputs.into_iter().flatten() {
             let key = self.overlay.in_flight.key_of(&input);
             self.overlay.in_flight.add(key, entry);

@@ -10,7 +10,7 @@ use raftmq_protocol::record;
 use raftmq_replication::machine::Slot;
 
 use super::light_overlay::{NUMBER_BYTES_MAX, renumber};
-use super::outputs::Marks;
+use super::outputs::InputMarks;
 use super::write::{GroupPending, NewMessage, Records, Reply, Stored, Written};
 use crate::state::{Command, CommandBatch, Kind, payload};
 
@@ -26,7 +26,7 @@ pub(super) struct Plan {
     pub(super) records_bytes: usize,
     record_count: usize,
     /// The pipeline inputs that the entry marks as done, if it has that command.
-    marks: Option<Marks>,
+    marks: Option<InputMarks>,
     /// Rewritten records, which need an entry of their own.
     pub(super) carried: Option<Vec<u8>>,
     /// The replies that belong to no send.
@@ -75,7 +75,7 @@ impl Plan {
 
     /// Reserves space for the command that marks inputs as done. That command comes after those that create the output
     /// topics.
-    pub(super) fn marks(&mut self, bytes: usize) -> &mut Marks {
+    pub(super) fn marks(&mut self, bytes: usize) -> &mut InputMarks {
         self.command_bytes += bytes;
         self.marks.get_or_insert_default()
     }
@@ -118,11 +118,11 @@ impl Plan {
             }),
             "the sends of a queue continue each other"
         );
-        self.commands.extend(self.marks.map(Marks::into_command));
+        self.commands.extend(self.marks.map(InputMarks::into_command));
         let entering = entering_light_queues(&self.sends);
         self.commands.extend(entering);
         let mut batch = CommandBatch { commands: self.commands, store_timestamp_ms };
-        let mark = if founds_group { &payload::FOUNDING_MARK[..] } else { &[] };
+        let mark = if founds_group { &payload::BOOTSTRAP_MARKER[..] } else { &[] };
         let records_start =
             payload.len() + payload::PREFIX_BYTES + mark.len() + batch.encoded_len();
         let total = records_start + self.records_bytes;

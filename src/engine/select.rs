@@ -1,7 +1,7 @@
 //! Fetches messages of a queue by their properties.
 //!
 //! The index has no properties, so the records are examined in place in the log. SQL92 filter results are cached
-//! ([`Verdicts`](super::verdicts::Verdicts)).
+//! ([`FilterCache`](super::verdicts::FilterCache)).
 //!
 //! Invariant: the bytes that one fetch examines are bounded, whether or not it finds messages. The next fetch resumes
 //! where it stopped.
@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use raftmq_protocol::outline::Outline;
 use smallvec::SmallVec;
 
-use super::fetch::{FetchLimits, FetchResult, FetchStatus, Taken, empty};
+use super::fetch::{FetchLimits, FetchResult, FetchStatus, IndexScan, empty};
 use super::light_queues::is_at;
 use super::verdicts::{Selected, Selection};
 use super::view::{GroupView, QueueBounds};
@@ -21,14 +21,14 @@ use crate::store::extent::QueueKey;
 use crate::store::log::CommittedLog as _;
 
 /// Bytes of records per log read. A fetch from files examines at most this much, the same as an unfiltered fetch reads.
-const STRETCH_BYTES: usize = 256 << 10;
+const READ_CHUNK_BYTES: usize = 256 << 10;
 /// Bytes of records in memory that one fetch examines.
 const SCANNED_BYTES_MAX: usize = 4 << 20;
 /// Offset distance from which the next matching message gets its own index lookup instead of a continued scan.
-const NEAR: i64 = 64;
+const SCAN_GAP_MESSAGES: i64 = 64;
 
 /// The messages that were selected so far.
-pub(super) struct Chosen {
+pub(super) struct FilterMatches {
     records: SmallVec<[Bytes; 4]>,
     /// The matching offsets, and the offset after the last examined message.
     selected: Selected,
@@ -46,9 +46,9 @@ impl GroupView {
         max: i64,
         limits: FetchLimits,
         selection: &Selection<'_>,
-    ) -> Result<Taken, StoreError> {
+    ) -> Result<IndexScan, StoreError> {
         let selected = self.shared.verdicts.known(selection, offset..max, limits.messages);
-        let mut taken = Taken { next_offset: offset, ..Taken::default() };
+        let mut taken = IndexScan { next_offset: offset, ..IndexScan::default() };
         let mut offsets = selected.offsets.iter().copied().peekable();
         while let Some(next) = offsets.peek().copied() {
             let mut is_full = false;
@@ -59,7 +59,7 @@ impl GroupView {
                         taken.next_offset = at + 1;
                     }
                 }
-                !is_full && offsets.peek().is_some_and(|next| next - at < NEAR)
+                !is_full && offsets.peek().is_some_and(|next| next - at < SCAN_GAP_MESSAGES)
             })?;
             // Retention may have removed the remaining messages concurrently.
             if is_full || after == next {
@@ -81,7 +81,7 @@ impl GroupView {
         may_read: &dyn Fn(usize) -> bool,
     ) -> Result<Option<FetchResult>, StoreError> {
         let accepts = |properties: &[u8]| selection.filter.selects(properties);
-        let mut chosen = Chosen::from(offset);
+        let mut chosen = FilterMatches::from(offset);
         let found = self.select(queue, bounds, limits, &accepts, may_read, &mut chosen);
         self.shared.verdicts.note(selection, offset, &chosen.selected);
         found
@@ -95,7 +95,7 @@ impl GroupView {
         limits: FetchLimits,
         accepts: &dyn Fn(&[u8]) -> bool,
         may_read: &dyn Fn(usize) -> bool,
-        chosen: &mut Chosen,
+        chosen: &mut FilterMatches,
     ) -> Result<Option<FetchResult>, StoreError> {
         let offset = chosen.selected.until;
         let (mut messages, mut bytes) = (0, 0);
@@ -103,7 +103,7 @@ impl GroupView {
             let from = chosen.selected.until;
             let stretch = FetchLimits {
                 messages: limits.scanned - messages,
-                bytes: STRETCH_BYTES,
+                bytes: READ_CHUNK_BYTES,
                 scanned: limits.scanned,
             };
             let taken = self.take_units(queue, from, bounds.max, stretch, None)?;
@@ -144,11 +144,11 @@ impl GroupView {
     }
 }
 
-impl Chosen {
+impl FilterMatches {
     /// Creates an empty selection that starts at `offset`.
-    pub(super) fn from(offset: i64) -> Chosen {
+    pub(super) fn from(offset: i64) -> FilterMatches {
         let selected = Selected { until: offset, ..Selected::default() };
-        Chosen { records: SmallVec::new(), selected, bytes: 0, is_full: false }
+        FilterMatches { records: SmallVec::new(), selected, bytes: 0, is_full: false }
     }
 
     /// Examines adjacent records. False if one of them is not the message that is next in `messages`.

@@ -105,7 +105,7 @@ impl Sequencer for GroupSequencer {
 
     fn end_term(&mut self) {
         self.shared.lease_clock.end();
-        self.shared.dedup.give_back();
+        self.shared.dedup.reject_waiting();
         mistake!(KeepsOldOffsets => return);
         self.overlay.clear();
     }

@@ -16,9 +16,9 @@ use raftmq_protocol::topic::TopicConfig;
 
 use super::dedup::Dedup;
 use super::lease_clock::LeaseClock;
-use super::marks::Marks;
+use super::marks::DigestHistory;
 use super::new_timers::NewTimers;
-use super::verdicts::Verdicts;
+use super::verdicts::FilterCache;
 use crate::lookup_cache::LookupCache;
 use crate::state::{State, TopicRules};
 use crate::store::extent::Extents;
@@ -63,12 +63,12 @@ pub(super) struct Shared {
     /// The keys of messages in topics that deduplicate.
     pub(super) dedup: Dedup,
     /// Cached results of SQL92 filters.
-    pub(super) verdicts: Verdicts,
+    pub(super) verdicts: FilterCache,
     /// Due times of the timers that this leader stored. `None` until the first timer of its term.
     pub(super) new_timers: Mutex<Option<NewTimers>>,
     pub(super) lease_clock: LeaseClock,
     /// Digests of the state that are compared with those of other members.
-    pub(super) marks: Marks,
+    pub(super) marks: DigestHistory,
     /// The state was found to differ from the group's, so none of it may be saved.
     pub(super) distrusted: AtomicBool,
     /// This member's configuration enables light queues.

@@ -7,8 +7,8 @@ use raft_log::Position;
 use raftmq_replication::machine::{Refusal, Slot};
 
 use super::in_flight::Key;
-use super::light_overlay::Ahead;
-use super::light_queues::Feeds;
+use super::light_overlay::TentativeOffsets;
+use super::light_queues::DispatchScope;
 use super::outputs::mark_bytes;
 use super::plan::{Plan, PlannedSend, encoded_bytes};
 use super::postpone::postpone;
@@ -71,7 +71,7 @@ impl GroupSequencer {
                 self.guard_transaction(change, &mut write.records, now_ms)
             }
             Guard::Mirror { origin, span } => self.guard_mirror(origin, span, &write.records[0]),
-            Guard::Carry(part) => self.guard_carry(part),
+            Guard::Carry(part) => self.guard_rewrite(part),
             Guard::Gateway(step) => self.guard_step(step, &mut write.records),
         }
     }
@@ -108,7 +108,7 @@ impl GroupSequencer {
             self.finish(command);
             bytes += encoded_bytes(command);
         }
-        let (mut records_bytes, mut ahead) = (0, Ahead::default());
+        let (mut records_bytes, mut ahead) = (0, TentativeOffsets::default());
         for records in &mut write.records {
             let Records { topic, messages, .. } = records;
             if !self.will_exist(topic)
@@ -117,7 +117,9 @@ impl GroupSequencer {
                 return Err(WriteError::TopicNotFound);
             }
             bytes += match write.guard {
-                Guard::Gateway(_) => self.number(topic, Feeds::Gateways, messages, &mut ahead),
+                Guard::Gateway(_) => {
+                    self.number(topic, DispatchScope::Gateways, messages, &mut ahead)
+                }
                 _ => self.address(topic, messages, &mut ahead),
             };
             records_bytes += records.encoded_len().ok_or(Refusal::TooLarge)?;
@@ -171,7 +173,7 @@ impl GroupSequencer {
     }
 
     fn add_command(&mut self, plan: &mut Plan, command: Command, slot: &Slot<'_>) {
-        let forget = self.forget_with(&command);
+        let forget = self.cleanup_commands(&command);
         self.overlay.command(&command, slot.index, &self.shared.state.read());
         plan.command(command);
         for forget in forget {
@@ -183,7 +185,7 @@ impl GroupSequencer {
 
     /// Returns the cleanup commands for `command`: after retention, those that remove deleted topics and light queues
     /// with no messages left; after a topic deletion, the one that removes its lite topics.
-    fn forget_with(&self, command: &Command) -> impl Iterator<Item = Command> + use<> {
+    fn cleanup_commands(&self, command: &Command) -> impl Iterator<Item = Command> + use<> {
         let (mut retained, mut lite_topics) = (None, None);
         match &command.kind {
             Some(Kind::Retain(retain)) => retained = Some(Position(retain.position)),
@@ -216,7 +218,7 @@ impl GroupSequencer {
         reply: Option<Reply>,
     ) {
         if let Guard::Advance { .. } = guard {
-            records.messages.iter_mut().for_each(|message| message.forget_wait());
+            records.messages.iter_mut().for_each(|message| message.clear_origin_marker());
         }
         self.note_timers(&records);
         let (entering, count) =

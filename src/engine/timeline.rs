@@ -59,12 +59,12 @@ pub struct WaitingTimer {
 
 impl Default for Timeline {
     fn default() -> Timeline {
-        Timeline::with_room_for(TIMERS_MAX)
+        Timeline::with_limit(TIMERS_MAX)
     }
 }
 
 impl Timeline {
-    pub(super) fn with_room_for(timers_max: usize) -> Timeline {
+    pub(super) fn with_limit(timers_max: usize) -> Timeline {
         Timeline {
             waiting: BTreeMap::new(),
             until: TimerPlace::default(),
@@ -97,7 +97,7 @@ impl Timeline {
         let (read, ends) = view.timers_and_ends();
         let outcome = self.read_until(view, &read, &ends, now_ms).await;
         if outcome.is_err() {
-            *self = Timeline::with_room_for(self.timers_max);
+            *self = Timeline::with_limit(self.timers_max);
         }
         debug_assert!(self.waiting.len() <= self.timers_max, "the timeline is bounded");
         debug_assert!(
@@ -115,7 +115,7 @@ impl Timeline {
         now_ms: i64,
     ) -> Result<(), StoreError> {
         let progress = read.progress;
-        self.forget_left(&progress);
+        self.drop_finished(&progress);
         self.until = self.until.max(progress.delivered);
         for queue_id in timer::queues_of(progress.delivered.due_ms, self.until.due_ms) {
             let from = self.queues[queue_id as usize].scanned;
@@ -174,7 +174,7 @@ impl Timeline {
         }
     }
 
-    fn forget_left(&mut self, progress: &TimerProgress) {
+    fn drop_finished(&mut self, progress: &TimerProgress) {
         if self.rolled_to != progress.rolled_to {
             self.rolled_to = progress.rolled_to;
             self.waiting.retain(|timer, _| !progress.has_left(*timer));

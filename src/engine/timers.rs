@@ -67,7 +67,7 @@ impl GroupView {
     /// Returns the latest due time that can be delivered without skipping a timer stored since `read`.
     pub fn may_deliver_until(&self, read: &TimersRead) -> i64 {
         match &*self.shared.new_timers.lock() {
-            Some(new) => new.first_behind(read.stored).unwrap_or(read.store_timestamp_ms),
+            Some(new) => new.earliest_due_after(read.stored).unwrap_or(read.store_timestamp_ms),
             None => i64::MAX,
         }
     }
@@ -81,7 +81,7 @@ impl GroupView {
 
 impl GroupSequencer {
     /// Returns whether an advance starts at the timer cursor, including in-flight entries, and skips no unread timer.
-    pub(super) fn timers_stand(&mut self, advance: &TimersAdvance) -> bool {
+    pub(super) fn can_advance_timers(&mut self, advance: &TimersAdvance) -> bool {
         let TimersAdvance { read, until, recalled, .. } = advance;
         let state = self.shared.state.read();
         let delivers = until.delivered != read.progress.delivered;
@@ -111,7 +111,7 @@ impl GroupSequencer {
     }
 
     /// Returns whether all these timers are still pending after the in-flight entries.
-    pub(super) fn all_wait(&mut self, timers: &[TimerPlace]) -> bool {
+    pub(super) fn all_pending(&mut self, timers: &[TimerPlace]) -> bool {
         let state = self.shared.state.read();
         let progress = self.overlay.timers(&state).progress();
         timers.iter().all(|timer| !progress.has_left(*timer))

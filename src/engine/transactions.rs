@@ -3,7 +3,7 @@
 //! Invariant: one entry contains a change to a transaction and the message that belongs to it. The entry is written
 //! only if the transaction is open, entries in flight included. So a second request to end it finds it ended.
 
-use super::former_lives::Life;
+use super::former_lives::Incarnation;
 use super::in_flight::Key;
 use super::postpone::postpone;
 use super::sequencer::GroupSequencer;
@@ -25,7 +25,9 @@ impl GroupSequencer {
             assert_eq!(records.messages.len(), 1, "a transaction has one message");
             postpone(records, now_ms);
             let ends = matches!(change, TransactionChange::End { .. });
-            if ends && self.life_of(&records.topic, &records.messages[0]) != Life::Present {
+            if ends
+                && self.incarnation_of(&records.topic, &records.messages[0]) != Incarnation::Present
+            {
                 return Err(WriteError::TopicNotFound);
             }
         }

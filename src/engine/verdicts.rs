@@ -45,13 +45,13 @@ pub(super) struct Selected {
 
 /// The cache of SQL92 filter results.
 #[derive(Default)]
-pub(super) struct Verdicts {
-    known: Mutex<Known>,
+pub(super) struct FilterCache {
+    known: Mutex<Generations>,
 }
 
 /// Two generations of cache blocks. When the new generation is full, the old one is evicted.
 #[derive(Default)]
-struct Known {
+struct Generations {
     new: FastMap<BlockKey, Box<Block>>,
     old: FastMap<BlockKey, Box<Block>>,
 }
@@ -78,7 +78,7 @@ impl<'a> Selection<'a> {
     }
 }
 
-impl Verdicts {
+impl FilterCache {
     /// Returns up to `max` matching offsets from the cached prefix of `offsets`.
     pub fn known(&self, selection: &Selection<'_>, offsets: Range<i64>, max: usize) -> Selected {
         let mut selected = Selected { offsets: SmallVec::new(), until: offsets.start };
@@ -126,11 +126,11 @@ impl Verdicts {
 
     /// Clears the cache, because the log was replaced.
     pub fn clear(&self) {
-        *self.known.lock() = Known::default();
+        *self.known.lock() = Generations::default();
     }
 }
 
-impl Known {
+impl Generations {
     fn block(&mut self, key: BlockKey) -> Option<&mut Box<Block>> {
         if let Some(block) = self.old.remove(&key) {
             self.insert(key, block);
@@ -207,7 +207,7 @@ mod tests {
         ) {
             let filter = PropertyFilter::parse("a = 1").unwrap();
             let selection = Selection::new(&filter, QUEUE);
-            let verdicts = Verdicts::default();
+            let verdicts = FilterCache::default();
             for (from, count) in &stretches {
                 verdicts.note(&selection, *from, &thirds(*from..from + count));
             }
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn each_filter_and_each_queue_has_verdicts_of_its_own() {
         let [one, other] = ["a = 1", "a = 2"].map(|text| PropertyFilter::parse(text).unwrap());
-        let verdicts = Verdicts::default();
+        let verdicts = FilterCache::default();
         let knows =
             |filter, queue| verdicts.known(&Selection::new(filter, queue), 0..9, 9).until > 0;
         verdicts.note(&Selection::new(&one, QUEUE), 0, &thirds(0..9));
@@ -240,7 +240,7 @@ mod tests {
     fn the_oldest_verdicts_make_room() {
         let filter = PropertyFilter::parse("a = 1").unwrap();
         let selection = Selection::new(&filter, QUEUE);
-        let verdicts = Verdicts::default();
+        let verdicts = FilterCache::default();
         let knows = |block: i64| {
             let begin = block * BLOCK_MESSAGES;
             verdicts.known(&selection, begin..begin + 1, 1).until > begin

@@ -10,7 +10,7 @@ use raftmq_protocol::credentials::Secret;
 use serde::{Deserialize, Serialize};
 
 use super::needs::Need;
-use super::policy::{Action, Decision, Rule, RuleError, deciding};
+use super::policy::{Action, Decision, Rule, RuleError, winning_rule};
 
 /// The prefix of an ACL subject that names a user.
 const SUBJECT_PREFIX: &str = "User:";
@@ -78,15 +78,15 @@ impl Account {
         if self.is_super {
             return Ok(());
         }
-        if need.actions.iter().any(|action| self.allowing(need, &[*action], from).is_ok()) {
+        if need.actions.iter().any(|action| self.allowing_rule(need, &[*action], from).is_ok()) {
             return Ok(());
         }
-        self.allowing(need, need.actions, from).map(drop)
+        self.allowing_rule(need, need.actions, from).map(drop)
     }
 
     /// Returns the rule that allows `actions` on the resource of `need`. The actions are evaluated together: the most
     /// specific rule for any of them wins.
-    pub(super) fn allowing(
+    pub(super) fn allowing_rule(
         &self,
         need: &Need<'_>,
         actions: &[Action],
@@ -95,7 +95,7 @@ impl Account {
         match self
             .rules_in_order()
             .into_iter()
-            .find_map(|rules| deciding(rules, need, actions, from))
+            .find_map(|rules| winning_rule(rules, need, actions, from))
         {
             Some(rule) if rule.decision == Decision::Allow => Ok(rule),
             Some(_) => Err("the decision is deny"),

@@ -16,14 +16,14 @@ use raftmq_protocol::properties::{self, CONSUMED_FROM, ORIGIN_GROUP, REAL_TOPIC,
 use raftmq_protocol::{gateway, light_queue, names};
 
 use super::account::{Account, subject};
-use super::gateway_rules::Question;
+use super::gateway_rules::AccessQuery;
 use super::guard::Denied;
 use super::needs::{DELETE, Need, PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
 use super::policy::{Action, Decision, Resource, ResourceKind, Rule};
 
 /// The principal of a request, with its permissions at the time of the request. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Asker(Option<User>);
+pub struct Principal(Option<User>);
 
 #[derive(Debug, Clone)]
 struct User {
@@ -48,12 +48,12 @@ fn holds_copies(topic: &str) -> bool {
         || names::is_for_waiting(topic)
 }
 
-impl Asker {
+impl Principal {
     /// A super user, or any client when authorization is disabled.
-    pub const UNRESTRICTED: Asker = Asker(None);
+    pub const UNRESTRICTED: Principal = Principal(None);
 
-    pub(super) fn user(name: Arc<str>, account: Arc<Account>, from: IpAddr) -> Asker {
-        Asker(Some(User { name, account, from }))
+    pub(super) fn user(name: Arc<str>, account: Arc<Account>, from: IpAddr) -> Principal {
+        Principal(Some(User { name, account, from }))
     }
 
     /// Returns whether this principal is subject to permission checks.
@@ -94,7 +94,7 @@ impl Asker {
         self.0.as_ref().map_or(Ok(()), |user| user.reach(target, client_id, PUB))
     }
 
-    /// Like [`Asker::may_publish`], but checks the permission to subscribe or bind.
+    /// Like [`Principal::may_publish`], but checks the permission to subscribe or bind.
     ///
     /// # Errors
     /// When the permission is missing.
@@ -109,8 +109,8 @@ impl Asker {
     pub fn may_use_queue(&self, virtual_host: &str, name: &str) -> Result<(), Denied> {
         let Some(user) = &self.0 else { return Ok(()) };
         user.ask("", SUB)
-            .about_queue(virtual_host, name)
-            .map_or_else(|| self.may_consume_as(name), |rule| user.obey(rule))
+            .rule_for_queue(virtual_host, name)
+            .map_or_else(|| self.may_consume_as(name), |rule| user.enforce(rule))
     }
 
     /// Checks the permission to connect to an AMQP virtual host.
@@ -119,7 +119,7 @@ impl Asker {
     /// When a rule denies access.
     pub fn may_open(&self, virtual_host: &str) -> Result<(), Denied> {
         let Some(user) = &self.0 else { return Ok(()) };
-        user.ask("", SUB).about_host(virtual_host).map_or(Ok(()), |rule| user.obey(rule))
+        user.ask("", SUB).host_denial(virtual_host).map_or(Ok(()), |rule| user.enforce(rule))
     }
 
     /// Returns whether a topic's messages must be authorized one by one, because the permission to consume the topic
@@ -169,7 +169,7 @@ impl Asker {
         self.check_read(stored, reading, whole, ("", None))
     }
 
-    /// Like [`Asker::may_read`], for an MQTT client or a consumer of an AMQP queue.
+    /// Like [`Principal::may_read`], for an MQTT client or a consumer of an AMQP queue.
     ///
     /// # Errors
     /// When the permission is missing.
@@ -192,7 +192,7 @@ impl Asker {
         let Some(user) = &self.0 else { return Ok(()) };
         let actions = if reading == Reading::Consumes { SUB } else { SUB_OR_GET };
         let property = |name| properties::get(message, name);
-        let is_opened = |topic| user.rule(&whole(topic), actions).is_ok_and(names_copies);
+        let is_opened = |topic| user.rule(&whole(topic), actions).is_ok_and(targets_holding_topic);
         if names::is_for_waiting(topic) {
             if is_opened(topic) {
                 return Ok(());
@@ -224,8 +224,14 @@ impl Asker {
 }
 
 impl User {
-    fn ask<'a>(&'a self, client_id: &'a str, actions: &'static [Action]) -> Question<'a> {
-        Question { account: &self.account, user: &self.name, client_id, from: self.from, actions }
+    fn ask<'a>(&'a self, client_id: &'a str, actions: &'static [Action]) -> AccessQuery<'a> {
+        AccessQuery {
+            account: &self.account,
+            user: &self.name,
+            client_id,
+            from: self.from,
+            actions,
+        }
     }
 
     fn reach(
@@ -237,13 +243,13 @@ impl User {
         let has_own_name = target.mqtt_topic.is_some()
             || target.amqp.is_some()
             || gateway::is_default_topic(target.topic);
-        match has_own_name.then(|| self.ask(client_id, actions).about_target(target)).flatten() {
-            Some(rule) => self.obey(rule),
+        match has_own_name.then(|| self.ask(client_id, actions).rule_for_target(target)).flatten() {
+            Some(rule) => self.enforce(rule),
             None => self.rule(target.topic, actions).map(drop),
         }
     }
 
-    fn obey(&self, rule: &Rule) -> Result<(), Denied> {
+    fn enforce(&self, rule: &Rule) -> Result<(), Denied> {
         if rule.decision == Decision::Allow {
             return Ok(());
         }
@@ -258,14 +264,14 @@ impl User {
     }
 
     fn rule_for(&self, need: &Need<'_>) -> Result<&Rule, Denied> {
-        let rule = self.account.allowing(need, need.actions, self.from);
+        let rule = self.account.allowing_rule(need, need.actions, self.from);
         rule.map_err(|reason| Denied::lacks(&self.name, need, self.from, reason))
     }
 }
 
 /// Returns whether a rule explicitly targets the dead-letter or holding topic that it matches. `Topic:*` and `Topic:S*`
 /// do not.
-fn names_copies(rule: &Rule) -> bool {
+fn targets_holding_topic(rule: &Rule) -> bool {
     match &rule.resource {
         Resource::Named(..) => true,
         Resource::Prefix(_, prefix) => prefix.starts_with(names::DEAD_LETTER_PREFIX),
@@ -294,11 +300,11 @@ pub(super) mod tests {
         Account { custom, ..Account::new(Secret::new("s"), false) }
     }
 
-    pub fn asker(rules: &[&str]) -> Asker {
-        Asker::user("ann".into(), Arc::new(account(rules)), [0; 4].into())
+    pub fn asker(rules: &[&str]) -> Principal {
+        Principal::user("ann".into(), Arc::new(account(rules)), [0; 4].into())
     }
 
-    pub fn reads(asker: &Asker, reading: Reading, topic: &str, properties: &str) -> bool {
+    pub fn reads(asker: &Principal, reading: Reading, topic: &str, properties: &str) -> bool {
         let properties = properties.replace('=', "\u{1}").replace(';', "\u{2}");
         asker.may_read((topic, properties.as_bytes()), reading, Cow::Borrowed).is_ok()
     }

@@ -12,7 +12,7 @@ use raftmq_protocol::gateway::{AMQP_PREFIX, AmqpResource, Target, first_level, i
 
 use super::account::Account;
 use super::needs::{Need, PUB, SUB};
-use super::policy::{Action, Decision, Resource, ResourceKind, Rule, deciding};
+use super::policy::{Action, Decision, Resource, ResourceKind, Rule, winning_rule};
 
 const CLIENT_ID: &str = "${clientId}";
 const USERNAME: &str = "${username}";
@@ -123,7 +123,7 @@ fn is_narrower(one: &Rule, other: &Rule) -> bool {
 
 /// An authorization query: a client and the actions that it requests.
 #[derive(Clone, Copy)]
-pub(super) struct Question<'a> {
+pub(super) struct AccessQuery<'a> {
     pub account: &'a Account,
     pub user: &'a str,
     /// Empty for other protocols than MQTT.
@@ -132,9 +132,9 @@ pub(super) struct Question<'a> {
     pub actions: &'static [Action],
 }
 
-impl<'a> Question<'a> {
+impl<'a> AccessQuery<'a> {
     /// Returns the rule that governs a target. On `None`, the rules of the backing RocketMQ topic apply.
-    pub fn about_target(self, target: &Target<'_>) -> Option<&'a Rule> {
+    pub fn rule_for_target(self, target: &Target<'_>) -> Option<&'a Rule> {
         let is_default = is_default_topic(target.topic);
         let by_filter = target.mqtt_topic.as_deref().and_then(|name| self.by_filter(name));
         let by_amqp = match target.amqp {
@@ -158,20 +158,20 @@ impl<'a> Question<'a> {
 
     /// Returns the rule that governs an AMQP queue. On `None`, the rules of the consumer group with the same name
     /// apply.
-    pub fn about_queue(self, virtual_host: &str, name: &str) -> Option<&'a Rule> {
+    pub fn rule_for_queue(self, virtual_host: &str, name: &str) -> Option<&'a Rule> {
         self.denial_by_name(ResourceKind::Group, name)
             .or_else(|| self.by_amqp(AmqpResource::Queue(virtual_host, name)))
     }
 
     /// Returns the deny rule, if any, that blocks all of the user's access to a virtual host.
-    pub fn about_host(self, virtual_host: &str) -> Option<&'a Rule> {
+    pub fn host_denial(self, virtual_host: &str) -> Option<&'a Rule> {
         let host = AmqpResource::Host(virtual_host);
         let prefix = host.to_string();
         let is_exception = |rule: &Rule| {
             !is_denial(rule) && pattern(rule).is_some_and(|it| it.0.starts_with(&prefix))
         };
         let [of_pub, of_sub] = [PUB, SUB].map(|actions| {
-            let question = Question { actions, ..self };
+            let question = AccessQuery { actions, ..self };
             question.by_amqp(host).filter(|it| is_denial(it) && !question.rules().any(is_exception))
         });
         of_pub.and(of_sub)
@@ -196,7 +196,12 @@ impl<'a> Question<'a> {
     fn denial_by_name(self, kind: ResourceKind, name: &str) -> Option<&'a Rule> {
         let need = Need { kind, name: Some(name.into()), actions: self.actions };
         let of_list = |rules: &'a [Rule]| {
-            deciding(rules.iter().filter(|it| !is_gateway_rule(it)), &need, self.actions, self.from)
+            winning_rule(
+                rules.iter().filter(|it| !is_gateway_rule(it)),
+                &need,
+                self.actions,
+                self.from,
+            )
         };
         let rule = self.account.rules_in_order().into_iter().find_map(of_list);
         rule.filter(|it| {
@@ -212,7 +217,7 @@ impl<'a> Question<'a> {
             actions: self.actions,
         };
         let of_list = |rules: &'a [Rule]| {
-            deciding(rules.iter().filter(|it| is_of_amqp(it)), &need, self.actions, self.from)
+            winning_rule(rules.iter().filter(|it| is_of_amqp(it)), &need, self.actions, self.from)
         };
         self.account.rules_in_order().into_iter().find_map(of_list)
     }

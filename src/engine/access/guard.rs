@@ -17,7 +17,7 @@ use raftmq_protocol::credentials::Credentials;
 
 use super::account::{Account, subject};
 use super::accounts::Accounts;
-use super::asker::Asker;
+use super::asker::Principal;
 use super::needs::{self, Need, to_change_cluster};
 
 /// The access control settings.
@@ -200,12 +200,12 @@ impl Guard {
     }
 
     /// Returns the principal used for per-message authorization of a request with this code.
-    pub fn asker(&self, caller: &Caller, code: i32, from: IpAddr) -> Asker {
+    pub fn asker(&self, caller: &Caller, code: i32, from: IpAddr) -> Principal {
         match (&caller.name, &caller.account) {
             (Some(name), Some(account)) if !caller.is_super && self.needs_rights(code) => {
-                Asker::user(Arc::clone(name), Arc::clone(account), from)
+                Principal::user(Arc::clone(name), Arc::clone(account), from)
             }
-            _ => Asker::UNRESTRICTED,
+            _ => Principal::UNRESTRICTED,
         }
     }
 

@@ -26,7 +26,7 @@ pub mod quota;
 
 pub use account::Account;
 pub use accounts::Accounts;
-pub use asker::{Asker, Reading};
+pub use asker::{Principal, Reading};
 pub use guard::{Caller, Denied, Guard};
 pub use needs::{Need, Needs};
 pub use policy::{Action, Decision, Resource, ResourceKind, Rule};

@@ -59,7 +59,7 @@ impl std::fmt::Display for Need<'_> {
 }
 
 /// Collects the required permissions of one request.
-struct Gatherer<'a> {
+struct PermissionCollector<'a> {
     command: &'a RemotingCommand,
     cluster: &'a str,
     needs: Needs<'a>,
@@ -73,12 +73,12 @@ pub fn of<'a>(
     command: &'a RemotingCommand,
     cluster: &'a str,
 ) -> Result<Option<Needs<'a>>, BodyError> {
-    let mut gather = Gatherer { command, cluster, needs: Needs::new() };
+    let mut gather = PermissionCollector { command, cluster, needs: Needs::new() };
     let has_row = gather.row()?;
     Ok(has_row.then_some(gather.needs))
 }
 
-impl<'a> Gatherer<'a> {
+impl<'a> PermissionCollector<'a> {
     /// Collects the request's required permissions. Returns false for an unknown request code.
     fn row(&mut self) -> Result<bool, BodyError> {
         match self.command.code {

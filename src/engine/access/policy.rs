@@ -269,11 +269,11 @@ fn source(text: &str) -> Result<IpNet, RuleError> {
 
 /// Evaluates the rules for a permission that a client at `from` needs. Returns `None` if no rule matches.
 pub fn decide(rules: &[Rule], need: &Need<'_>, from: IpAddr) -> Option<Decision> {
-    deciding(rules, need, need.actions, from).map(|rule| rule.decision)
+    winning_rule(rules, need, need.actions, from).map(|rule| rule.decision)
 }
 
 /// Returns the winning rule for `actions` on the resource of `need`.
-pub(super) fn deciding<'r>(
+pub(super) fn winning_rule<'r>(
     rules: impl IntoIterator<Item = &'r Rule>,
     need: &Need<'_>,
     actions: &[Action],

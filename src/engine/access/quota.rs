@@ -29,12 +29,12 @@ pub struct Allowance {
 #[derive(Debug)]
 pub struct Quotas {
     allowance: Allowance,
-    clients: Mutex<HashMap<String, Purse>>,
+    clients: Mutex<HashMap<String, TokenBucket>>,
 }
 
 /// One client's token bucket. A large request may make the balance negative.
 #[derive(Debug, Clone, Copy)]
-struct Purse {
+struct TokenBucket {
     requests: f64,
     bytes: f64,
     at: Instant,
@@ -53,7 +53,7 @@ impl Quotas {
 
     /// Charges a request of `bytes` to a client's quota. Returns false if the quota is exhausted.
     pub fn take(&self, client: &str, bytes: usize, now: Instant) -> bool {
-        let full = Purse {
+        let full = TokenBucket {
             requests: self.allowance.requests as f64,
             bytes: self.allowance.bytes as f64,
             at: now,

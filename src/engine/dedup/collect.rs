@@ -12,7 +12,7 @@ use raftmq_protocol::properties::{self, TRAN_MSG};
 
 use super::super::shared::Shared;
 use super::key::MessageKey;
-use super::window::{Part, Place};
+use super::window::{RecordLocation, TransactionRole};
 use super::{WAITING_TOPICS, deduplicates};
 use crate::store::extent::RecordFacts;
 
@@ -21,15 +21,15 @@ use crate::store::extent::RecordFacts;
 pub(crate) struct KeyCollector {
     /// The topics that deduplicate, with the positions at which they were created.
     topics: FastMap<Arc<str>, Position>,
-    found: Vec<Found>,
+    found: Vec<CollectedKey>,
     /// A topic has deduplicated since this process started.
     was_used: bool,
 }
 
-struct Found {
+struct CollectedKey {
     topic: Arc<str>,
     key: MessageKey,
-    place: Place,
+    place: RecordLocation,
 }
 
 impl KeyCollector {
@@ -85,31 +85,31 @@ impl KeyCollector {
         let key_of = if is_half { MessageKey::of_half } else { MessageKey::of };
         let Some(key) = key_of(topic, record.properties) else { return };
         let part = match is_half {
-            true => Part::Half,
+            true => TransactionRole::Half,
             // Committed messages keep the `TRAN_MSG` property of their half message.
             false if properties::get(record.properties, TRAN_MSG) == Some("true") => {
-                Part::Committed
+                TransactionRole::Committed
             }
-            false => Part::Whole,
+            false => TransactionRole::Whole,
         };
-        let place = Place {
+        let place = RecordLocation {
             position: record.position,
             queue_id: sent_to.1,
             queue_offset: record.queue_offset,
             store_timestamp_ms: record.store_timestamp_ms,
             part,
         };
-        self.found.push(Found { topic: Arc::clone(topic), key, place });
+        self.found.push(CollectedKey { topic: Arc::clone(topic), key, place });
     }
 
     /// Inserts the collected keys into the deduplication window.
-    pub fn hand_over(&mut self, shared: &Shared) {
+    pub fn flush_to_window(&mut self, shared: &Shared) {
         if self.found.is_empty() {
             return;
         }
         let is_open = |half: i64| shared.state.read().transactions().get(half).is_some();
         shared.dedup.update(|window| {
-            for Found { topic, key, place } in self.found.drain(..) {
+            for CollectedKey { topic, key, place } in self.found.drain(..) {
                 // The entry itself may have deleted the topic.
                 if let Some(created) = self.topics.get(&topic) {
                     window.insert(key, place, *created, is_open);

@@ -10,18 +10,18 @@ use raftmq_protocol::properties;
 use raftmq_replication::machine::{Refusal, Slot};
 
 use super::key::MessageKey;
-use super::shared::WaitingCopy;
-use super::window::{Part, Place};
+use super::shared::PendingDuplicate;
+use super::window::{RecordLocation, TransactionRole};
 use crate::in_flight::Key;
 use crate::sequencer::GroupSequencer;
 use crate::write::{DedupKeys, Guard, TransactionChange, Write};
 
 /// The result of the duplicate check for an incoming message.
-enum Known {
+enum DuplicateCheck {
     /// Not a duplicate.
     New,
     /// A duplicate whose original is stored.
-    Stored(Place),
+    Stored(RecordLocation),
     /// A duplicate whose original is in an in-flight entry.
     InFlight(LogIndex),
 }
@@ -33,7 +33,7 @@ impl GroupSequencer {
         write.dedup.take_if(|_| write.records.is_empty());
         let Some(keyed) = &write.dedup else { return false };
         let known = self.known(keyed, matches!(write.guard, Guard::Transaction(_)), slot);
-        let count = known.iter().filter(|known| !matches!(known, Known::New)).count();
+        let count = known.iter().filter(|known| !matches!(known, DuplicateCheck::New)).count();
         match write.guard {
             Guard::None | Guard::Transaction(TransactionChange::Open { resumes: None, .. }) => {}
             Guard::Transaction(_) => {
@@ -69,16 +69,16 @@ impl GroupSequencer {
         let (mut places, mut last) = (Vec::with_capacity(count), None);
         for known in known {
             match known {
-                Known::New => {}
-                Known::Stored(place) => places.push(place),
-                Known::InFlight(index) => last = last.max(Some(index)),
+                DuplicateCheck::New => {}
+                DuplicateCheck::Stored(place) => places.push(place),
+                DuplicateCheck::InFlight(index) => last = last.max(Some(index)),
             }
         }
         let (bytes, reply) = (write.weight(), write.take_reply());
         match last {
             None => reply(self.shared.dedup.answer(&places, count)),
             Some(index) => {
-                let copy = WaitingCopy { keys, bytes, reply };
+                let copy = PendingDuplicate { keys, bytes, reply };
                 self.shared.dedup.wait(index, copy, &self.shared.applied);
             }
         }
@@ -86,7 +86,12 @@ impl GroupSequencer {
     }
 
     /// Runs the duplicate check for each message.
-    fn known(&mut self, keyed: &DedupKeys, is_transaction: bool, slot: &Slot<'_>) -> Vec<Known> {
+    fn known(
+        &mut self,
+        keyed: &DedupKeys,
+        is_transaction: bool,
+        slot: &Slot<'_>,
+    ) -> Vec<DuplicateCheck> {
         let now_ms = self.store_timestamp_ms(slot);
         let topic = self.known_topic(&keyed.topic);
         let deleted = Some(self.overlay.deleted_by(topic)).filter(|entry| *entry > self.applied());
@@ -96,9 +101,9 @@ impl GroupSequencer {
             None => self.shared.topics.read().get(&keyed.topic).map(|topic| topic.created_position),
         };
         // A half message may be rolled back, so an ordinary send is never treated as its duplicate.
-        let lasts = |place: &Place| {
+        let lasts = |place: &RecordLocation| {
             created.is_some_and(|created: Position| place.position >= created)
-                && (place.part != Part::Half
+                && (place.part != TransactionRole::Half
                     || (is_transaction
                         && self.overlay.is_open(place.queue_offset, &self.shared.state.read())))
         };
@@ -106,15 +111,15 @@ impl GroupSequencer {
             let in_flight = self.overlay.in_flight.entry_of(Key::Message(*key));
             if let Some(index) = in_flight.filter(|index| *index >= self.overlay.deleted_by(topic))
             {
-                return Known::InFlight(index);
+                return DuplicateCheck::InFlight(index);
             }
             if let Some(place) = window.get(key, now_ms).filter(&lasts) {
-                return Known::Stored(place);
+                return DuplicateCheck::Stored(place);
             }
             // A batch may have one message twice.
             match keyed.keys[..at].contains(key) {
-                true => Known::InFlight(slot.index),
-                false => Known::New,
+                true => DuplicateCheck::InFlight(slot.index),
+                false => DuplicateCheck::New,
             }
         };
         self.shared.dedup.read(|window| {
@@ -124,11 +129,11 @@ impl GroupSequencer {
 }
 
 /// Removes the duplicates and their keys from a batch.
-fn retain_new(write: &mut Write, known: &[Known]) {
+fn retain_new(write: &mut Write, known: &[DuplicateCheck]) {
     let mut each = known.iter();
-    write.records[0].messages.retain(|_| matches!(each.next(), Some(Known::New)));
+    write.records[0].messages.retain(|_| matches!(each.next(), Some(DuplicateCheck::New)));
     if let Some(DedupKeys { keys, .. }) = &mut write.dedup {
         let mut each = known.iter();
-        keys.retain(|_| matches!(each.next(), Some(Known::New)));
+        keys.retain(|_| matches!(each.next(), Some(DuplicateCheck::New)));
     }
 }

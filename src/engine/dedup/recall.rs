@@ -48,11 +48,11 @@ fn read(view: &GroupView) -> Result<(), StoreError> {
             let entry = entries.with(unit.position)?;
             let at = (unit.position.0 - entry.payload_position.0) as usize;
             let record = RecordFacts::parse(&entry.payload[at..], unit.position)?;
-            if record.topic != names::TIMER_TOPIC || still_waits(view, &record) {
+            if record.topic != names::TIMER_TOPIC || is_timer_pending(view, &record) {
                 keys.record(&record);
             }
         }
-        keys.hand_over(&view.shared);
+        keys.flush_to_window(&view.shared);
     }
     let known = view.shared.dedup.figures();
     tracing::info!(messages = units.len(), keys = known.keys, "deduplication window loaded");
@@ -61,7 +61,7 @@ fn read(view: &GroupView) -> Result<(), StoreError> {
 
 /// Returns whether a timer is still pending. A finished timer may have been recalled; if it was delivered, the record
 /// in its real topic supplies the key.
-fn still_waits(view: &GroupView, record: &RecordFacts<'_>) -> bool {
+fn is_timer_pending(view: &GroupView, record: &RecordFacts<'_>) -> bool {
     let place = TimerPlace { due_ms: timer::due_of(record.properties), position: record.position };
     view.with_state(|state| {
         !state.timers().progress().has_left(place) && !state.timers().recalled().contains(&place)

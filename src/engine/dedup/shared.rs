@@ -12,7 +12,7 @@ use raft_log::LogIndex;
 use raftmq_replication::machine::Refusal;
 
 use super::key::MessageKey;
-use super::window::{DedupFigures, DedupLimits, KeyWindow, Place};
+use super::window::{DedupFigures, DedupLimits, KeyWindow, RecordLocation};
 use crate::write::{Reply, Stored, WriteError, WriteOutcome, Written};
 
 /// Maximum number and total size of duplicates that wait for in-flight entries.
@@ -20,20 +20,20 @@ const WAITING_MAX: usize = 65_536;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) struct Dedup {
-    known: Mutex<Known>,
+    known: Mutex<DedupState>,
     copies: AtomicU64,
 }
 
-struct Known {
+struct DedupState {
     window: KeyWindow,
     /// Waiting duplicates, keyed by the index of the entry that they wait for.
-    waiting: BTreeMap<LogIndex, Vec<WaitingCopy>>,
+    waiting: BTreeMap<LogIndex, Vec<PendingDuplicate>>,
     waiting_count: usize,
     waiting_bytes: usize,
 }
 
 /// A duplicate send that waits for its originals to be applied.
-pub(super) struct WaitingCopy {
+pub(super) struct PendingDuplicate {
     pub keys: Vec<MessageKey>,
     /// About how many bytes the send takes in memory.
     pub bytes: usize,
@@ -42,7 +42,7 @@ pub(super) struct WaitingCopy {
 
 impl Dedup {
     pub fn new(limits: DedupLimits) -> Dedup {
-        let known = Known {
+        let known = DedupState {
             window: KeyWindow::new(limits),
             waiting: BTreeMap::new(),
             waiting_count: 0,
@@ -67,7 +67,7 @@ impl Dedup {
     }
 
     /// Builds the response to a send whose messages are all stored. `copies` is the number of duplicates among them.
-    pub(super) fn answer(&self, places: &[Place], copies: usize) -> WriteOutcome {
+    pub(super) fn answer(&self, places: &[RecordLocation], copies: usize) -> WriteOutcome {
         let (first, more) = places.split_first().ok_or(Refusal::Unknown)?;
         self.copies.fetch_add(copies as u64, Ordering::Relaxed);
         Ok(Written::Stored(Stored {
@@ -81,12 +81,12 @@ impl Dedup {
     }
 
     /// Returns the locations of the messages with these keys, or `None` if any key is unknown.
-    pub(super) fn places(&self, keys: &[MessageKey]) -> Option<Vec<Place>> {
+    pub(super) fn places(&self, keys: &[MessageKey]) -> Option<Vec<RecordLocation>> {
         self.read(|window| keys.iter().map(|key| window.get(key, i64::MIN)).collect())
     }
 
     /// Parks a duplicate until its original's entry is applied. `applied` is the index of the last applied entry.
-    pub(super) fn wait(&self, index: LogIndex, copy: WaitingCopy, applied: &AtomicU64) {
+    pub(super) fn wait(&self, index: LogIndex, copy: PendingDuplicate, applied: &AtomicU64) {
         let mut known = self.known.lock();
         let bytes = known.waiting_bytes + copy.bytes;
         if known.waiting_count >= WAITING_MAX || bytes > WAITING_BYTES_MAX {
@@ -118,14 +118,14 @@ impl Dedup {
     }
 
     /// Rejects all waiting duplicates, because this member is no longer the leader. Nothing was written for them.
-    pub fn give_back(&self) {
+    pub fn reject_waiting(&self) {
         for copy in self.take_waiting(None) {
             (copy.reply)(Err(Refusal::NotLeader { leader: None }.into()));
         }
     }
 
     /// Removes and returns the duplicates that wait for entries up to `until`, or all of them.
-    fn take_waiting(&self, until: Option<LogIndex>) -> Vec<WaitingCopy> {
+    fn take_waiting(&self, until: Option<LogIndex>) -> Vec<PendingDuplicate> {
         let mut known = self.known.lock();
         if known.waiting.is_empty() {
             return Vec::new();
@@ -135,7 +135,7 @@ impl Dedup {
             None => BTreeMap::new(),
         };
         let taken = std::mem::replace(&mut known.waiting, later);
-        let taken: Vec<WaitingCopy> = taken.into_values().flatten().collect();
+        let taken: Vec<PendingDuplicate> = taken.into_values().flatten().collect();
         known.waiting_count -= taken.len();
         known.waiting_bytes -= taken.iter().map(|copy| copy.bytes).sum::<usize>();
         taken

@@ -41,7 +41,7 @@ pub struct DedupFigures {
 
 /// The location of an original message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct RecordLocation {
     /// Position of the record.
     pub position: Position,
     /// The queue to which the message was sent, even if it is still held in an internal topic.
@@ -51,12 +51,12 @@ pub(crate) struct Place {
     /// Store time of the record.
     pub store_timestamp_ms: i64,
     /// The record's role in a transaction.
-    pub part: Part,
+    pub part: TransactionRole,
 }
 
 /// A record's role in a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum TransactionRole {
     /// A non-transactional message, or one whose transaction has committed.
     Whole,
     /// The half message of a transaction that was not committed yet.
@@ -67,17 +67,17 @@ pub(crate) enum Part {
 
 struct Slot {
     key: MessageKey,
-    place: Place,
+    place: RecordLocation,
 }
 
 /// A slot number with a prefix of its key, so that resizing the hash table need not read the slots, which would be
 /// slow.
-struct Numbered {
+struct SlotRef {
     number: u32,
     part: u32,
 }
 
-impl Numbered {
+impl SlotRef {
     fn hash(&self) -> u64 {
         u64::from(self.part).wrapping_mul(HASH_MULTIPLIER)
     }
@@ -91,7 +91,7 @@ pub(crate) struct KeyWindow {
     /// The number of the first slot. Numbers wrap around.
     first: u32,
     /// For each key the number of its slot.
-    numbers: HashTable<Numbered>,
+    numbers: HashTable<SlotRef>,
     last_ms: i64,
     /// Store time of the newest key that was evicted early.
     cut_ms: Option<i64>,
@@ -114,7 +114,7 @@ impl KeyWindow {
     }
 
     /// Returns the location of the message with this key, if it is still within the window at `now_ms`.
-    pub fn get(&self, key: &MessageKey, now_ms: i64) -> Option<Place> {
+    pub fn get(&self, key: &MessageKey, now_ms: i64) -> Option<RecordLocation> {
         let place = self.slots[self.find(key)?].place;
         (place.store_timestamp_ms.saturating_add(self.limits.window_ms) >= now_ms).then_some(place)
     }
@@ -124,7 +124,7 @@ impl KeyWindow {
     pub fn insert(
         &mut self,
         key: MessageKey,
-        mut place: Place,
+        mut place: RecordLocation,
         created: Position,
         is_open: impl Fn(i64) -> bool,
     ) {
@@ -135,29 +135,29 @@ impl KeyWindow {
                 >= place.store_timestamp_ms;
             // After a rollback the message may be sent anew.
             let is_same = match (known.part, place.part) {
-                (Part::Half, Part::Half) => is_open(known.queue_offset),
-                (Part::Half, Part::Whole) => false,
+                (TransactionRole::Half, TransactionRole::Half) => is_open(known.queue_offset),
+                (TransactionRole::Half, TransactionRole::Whole) => false,
                 _ => true,
             };
             if lasts && is_same && known.position >= created {
-                if place.part == Part::Committed {
-                    known.part = Part::Whole;
+                if place.part == TransactionRole::Committed {
+                    known.part = TransactionRole::Whole;
                 }
                 return self.trim();
             }
         }
-        if place.part == Part::Committed {
-            place.part = Part::Whole;
+        if place.part == TransactionRole::Committed {
+            place.part = TransactionRole::Whole;
         }
         let number = self.first.wrapping_add(self.slots.len() as u32);
-        let new = Numbered { number, part: key.part() };
+        let new = SlotRef { number, part: key.part() };
         let (slots, first) = (&self.slots, self.first);
-        let is_same = |known: &Numbered| {
+        let is_same = |known: &SlotRef| {
             known.part == new.part && slots[known.number.wrapping_sub(first) as usize].key == key
         };
         match self.numbers.find_mut(new.hash(), is_same) {
             Some(known) => known.number = number,
-            None => drop(self.numbers.insert_unique(new.hash(), new, Numbered::hash)),
+            None => drop(self.numbers.insert_unique(new.hash(), new, SlotRef::hash)),
         }
         self.slots.push_back(Slot { key, place });
         self.trim();
@@ -190,10 +190,10 @@ impl KeyWindow {
     }
 
     fn find(&self, key: &MessageKey) -> Option<usize> {
-        let wanted = Numbered { number: 0, part: key.part() };
-        let at = |known: &Numbered| known.number.wrapping_sub(self.first) as usize;
+        let wanted = SlotRef { number: 0, part: key.part() };
+        let at = |known: &SlotRef| known.number.wrapping_sub(self.first) as usize;
         let is_same =
-            |known: &Numbered| known.part == wanted.part && self.slots[at(known)].key == *key;
+            |known: &SlotRef| known.part == wanted.part && self.slots[at(known)].key == *key;
         self.numbers.find(wanted.hash(), is_same).map(at)
     }
 
@@ -213,10 +213,8 @@ impl KeyWindow {
 
     /// Makes a slot unreachable. Its key may have a newer slot by now.
     fn unlink(&mut self, at: usize) {
-        let slot = Numbered {
-            number: self.first.wrapping_add(at as u32),
-            part: self.slots[at].key.part(),
-        };
+        let slot =
+            SlotRef { number: self.first.wrapping_add(at as u32), part: self.slots[at].key.part() };
         if let Ok(entry) = self.numbers.find_entry(slot.hash(), |known| known.number == slot.number)
         {
             entry.remove();
@@ -239,21 +237,27 @@ mod tests {
         MessageKey::of("t", format!("UNIQ_KEY\u{1}{name}\u{2}").as_bytes()).unwrap()
     }
 
-    fn place(position: u64, store_timestamp_ms: i64) -> Place {
+    fn place(position: u64, store_timestamp_ms: i64) -> RecordLocation {
         let queue_offset = position.cast_signed();
         let position = Position(position);
-        Place { position, queue_id: 0, queue_offset, store_timestamp_ms, part: Part::Whole }
+        RecordLocation {
+            position,
+            queue_id: 0,
+            queue_offset,
+            store_timestamp_ms,
+            part: TransactionRole::Whole,
+        }
     }
 
-    fn half(position: u64) -> Place {
-        Place { part: Part::Half, ..place(position, 0) }
+    fn half(position: u64) -> RecordLocation {
+        RecordLocation { part: TransactionRole::Half, ..place(position, 0) }
     }
 
     fn window(window_ms: i64, keys_max: usize) -> KeyWindow {
         KeyWindow::new(DedupLimits { window_ms, keys_max })
     }
 
-    fn insert(window: &mut KeyWindow, name: &str, place: Place) {
+    fn insert(window: &mut KeyWindow, name: &str, place: RecordLocation) {
         window.insert(key(name), place, Position(0), |_| false);
     }
 
@@ -305,7 +309,11 @@ mod tests {
         assert_eq!(window.get(&key("a"), 0), Some(half(1)), "it is open");
         window.insert(key("a"), half(3), Position(0), |_| false);
         assert_eq!(window.get(&key("a"), 0), Some(half(3)), "it was rolled back");
-        insert(&mut window, "a", Place { part: Part::Committed, ..place(4, 0) });
+        insert(
+            &mut window,
+            "a",
+            RecordLocation { part: TransactionRole::Committed, ..place(4, 0) },
+        );
         assert_eq!(window.get(&key("a"), 0), Some(place(3, 0)), "it was committed");
         window.insert(key("b"), half(5), Position(0), |_| false);
         insert(&mut window, "b", place(6, 0));

@@ -90,7 +90,7 @@ pub fn open(options: GroupOptions) -> Result<Group, StoreError> {
 impl From<DueMessages> for MessagesProposal {
     fn from(due: DueMessages) -> MessagesProposal {
         let DueMessages { topic, queue_id, mut messages } = due;
-        messages.iter_mut().for_each(NewMessage::forget_wait);
+        messages.iter_mut().for_each(NewMessage::clear_origin_marker);
         // The producers already got their responses when the delayed messages were first stored.
         MessagesProposal {
             topic,

@@ -12,7 +12,7 @@ use super::gateways::ChangeRows;
 use super::kept_queues::{Carry, Expire};
 use super::settings::SetSettings;
 use super::storage::{MarkRestored, Tier};
-use super::subscriptions::KeptSubscription;
+use super::subscriptions::StoredSubscription;
 use super::topic_rules::SetTopicRules;
 
 /// All commands of one entry, with the time the leader gave it.
@@ -557,7 +557,7 @@ pub struct SetSubscription {
     pub topic: String,
     /// The group's new subscription to the topic.
     #[prost(message, required, tag = "3")]
-    pub subscription: KeptSubscription,
+    pub subscription: StoredSubscription,
 }
 
 /// See [`Kind::SetRetired`].

@@ -3,7 +3,7 @@
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
 
-use super::KeptSubscription;
+use super::StoredSubscription;
 use super::command::{
     AckMessages, AckedBatch, AdvanceSchedule, CheckTransactions, Command, CommitOffsets,
     CommittedOffset, DeleteGroup, DeleteTopic, EndTransaction, EnterLightQueues, ForgetLightQueues,
@@ -109,7 +109,7 @@ impl Command {
     }
 
     /// Sets a consumer group's subscription to a topic.
-    pub fn set_subscription(group: &str, topic: &str, subscription: KeptSubscription) -> Command {
+    pub fn set_subscription(group: &str, topic: &str, subscription: StoredSubscription) -> Command {
         let (group, topic) = (group.to_owned(), topic.to_owned());
         Kind::SetSubscription(SetSubscription { group, topic, subscription }).into()
     }

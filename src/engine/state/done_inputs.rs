@@ -93,7 +93,7 @@ impl Chunk {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Marks {
+struct InputBitmap {
     forgotten_below: i64,
     /// Bitmap chunks, keyed by first offset divided by [`CHUNK_INPUTS`].
     chunks: BTreeMap<i64, Chunk>,
@@ -102,7 +102,7 @@ struct Marks {
 /// The bitmaps of processed inputs, by pipeline.
 #[derive(Debug, Clone, Default)]
 pub struct DoneInputs {
-    by_pipeline: BTreeMap<Arc<Pipeline>, Marks>,
+    by_pipeline: BTreeMap<Arc<Pipeline>, InputBitmap>,
     bytes: u64,
 }
 
@@ -139,10 +139,10 @@ impl DoneInputs {
         self.by_pipeline.keys().map(|pipeline| &**pipeline)
     }
 
-    fn marks_mut(&mut self, pipeline: &Arc<Pipeline>) -> &mut Marks {
+    fn marks_mut(&mut self, pipeline: &Arc<Pipeline>) -> &mut InputBitmap {
         self.by_pipeline.entry(Arc::clone(pipeline)).or_insert_with(|| {
             self.bytes += PIPELINE_BYTES;
-            Marks::default()
+            InputBitmap::default()
         })
     }
 

@@ -118,7 +118,7 @@ impl State {
     ) -> Result<(), Misfit> {
         self.transactions.check(&batch.commands)?;
         self.timers.check(&batch.commands)?;
-        if batch.commands.iter().any(decides_fit) || names_a_queue_twice(runs) {
+        if batch.commands.iter().any(affects_validity) || names_a_queue_twice(runs) {
             return self.part_of(batch, runs).try_apply(at, batch, runs);
         }
         for run in runs {
@@ -182,7 +182,7 @@ impl State {
                 }
                 Some(_) => {}
             }
-            if decides_fit(command) {
+            if affects_validity(command) {
                 self.command(at, command, &mut Effects::default());
             }
         }
@@ -215,7 +215,7 @@ impl State {
 }
 
 /// Returns whether a command affects the validity of the rest of its entry.
-fn decides_fit(command: &Command) -> bool {
+fn affects_validity(command: &Command) -> bool {
     match &command.kind {
         None
         | Some(

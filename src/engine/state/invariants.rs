@@ -10,10 +10,10 @@ use super::snapshot::Key;
 use super::{State, Topic};
 
 /// The invariant that does not hold.
-pub(super) type Broken = &'static str;
+pub(super) type Violation = &'static str;
 
 /// `Ok` if the invariant holds.
-pub(super) fn holds(is_true: bool, invariant: Broken) -> Result<(), Broken> {
+pub(super) fn holds(is_true: bool, invariant: Violation) -> Result<(), Violation> {
     if is_true { Ok(()) } else { Err(invariant) }
 }
 
@@ -31,7 +31,7 @@ impl State {
         }
     }
 
-    fn check_piece(&self, key: &Key) -> Result<(), Broken> {
+    fn check_piece(&self, key: &Key) -> Result<(), Violation> {
         match key {
             Key::Topic(name) | Key::Ended(name) => match self.topics.get(name) {
                 Some(topic) => self.check_topic(name, topic),
@@ -71,28 +71,28 @@ impl State {
             Key::Transactions(piece) => self.transactions.check_piece(*piece),
             Key::RecalledTimers => {
                 let progress = self.timers.progress();
-                let all_wait =
+                let all_pending =
                     self.timers.recalled().iter().all(|timer| !progress.has_left(*timer));
-                holds(all_wait, "recalled timers have not left")
+                holds(all_pending, "recalled timers have not left")
             }
             _ => Ok(()),
         }
     }
 
-    fn check_topic(&self, name: &str, topic: &Topic) -> Result<(), Broken> {
+    fn check_topic(&self, name: &str, topic: &Topic) -> Result<(), Violation> {
         holds(!self.topics.ended.contains_key(name), "a topic that exists has not ended")?;
         let mut begins = (0..).zip(topic.begins.as_slice());
         let are_in_order = begins.all(|(queue_id, first)| *first <= topic.queues.next(queue_id));
         holds(are_in_order, "a queue does not end before it begins")
     }
 
-    fn check_no_topic(&self, name: &str) -> Result<(), Broken> {
+    fn check_no_topic(&self, name: &str) -> Result<(), Violation> {
         // A light queue may have the name of a deleted topic.
         let has_none = light_queue::is_light(name) || self.offsets.groups_of(name).next().is_none();
         holds(has_none, "a deleted topic leaves no offsets")
     }
 
-    fn check_offsets(&self, group: &str, topic: &str) -> Result<(), Broken> {
+    fn check_offsets(&self, group: &str, topic: &str) -> Result<(), Violation> {
         let is_set = self.offsets.progress(group, topic).is_some();
         holds(!is_set || self.has_offsets(topic), "offsets have a topic")?;
         let mut resets = self.offsets.resets_in(group, topic).into_iter().flatten();
@@ -101,7 +101,7 @@ impl State {
         holds(are_set, "a reset has set an offset")
     }
 
-    fn check_locks(&self, group: &str) -> Result<(), Broken> {
+    fn check_locks(&self, group: &str) -> Result<(), Violation> {
         let Some(locks) = self.locks.of_group(group) else { return Ok(()) };
         holds(!locks.is_empty(), "a group without locks is not kept")?;
         locks.iter().try_for_each(|((topic, _), lock)| {

@@ -18,7 +18,7 @@ use super::{Command, Kind, LIGHT_QUEUE_ID, State};
 
 /// A range of rewritten records of one queue, contiguous in the log and in offset order.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Stretch {
+pub struct RewrittenRange {
     /// The offset of the first record.
     #[prost(int64, tag = "1")]
     pub first_offset: i64,
@@ -50,7 +50,7 @@ pub struct Carry {
     pub until: i64,
     /// The rewritten records, or `None` if no message in the offset range survives.
     #[prost(message, optional, tag = "5")]
-    pub stretch: Option<Stretch>,
+    pub stretch: Option<RewrittenRange>,
 }
 
 impl Carry {
@@ -89,7 +89,7 @@ struct Bounds {
 pub struct KeptQueue {
     bounds: Bounds,
     /// The rewritten ranges, keyed by last offset.
-    stretches: BTreeMap<i64, Stretch>,
+    stretches: BTreeMap<i64, RewrittenRange>,
 }
 
 impl KeptQueue {
@@ -104,12 +104,12 @@ impl KeptQueue {
     }
 
     /// Iterates over the rewritten ranges that end at or after `offset`.
-    pub fn stretches_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = Stretch> + '_ {
+    pub fn ranges_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = RewrittenRange> + '_ {
         self.stretches.range(offset..).map(|(_, stretch)| *stretch)
     }
 
     /// Returns the offset after the last rewritten range stored before `position`.
-    pub fn behind_stretches_below(&self, position: Position) -> Option<i64> {
+    pub fn end_of_ranges_before(&self, position: Position) -> Option<i64> {
         let last = self.stretches.values().rfind(|stretch| stretch.position < position.0)?;
         Some(last.last_offset + 1)
     }
@@ -159,7 +159,7 @@ impl KeptQueues {
         let queue_id = parts.next().unwrap_or_default().parse().map_err(decode_error)?;
         let queue = self.queue_mut(&topic, queue_id);
         if parts.next().is_some() {
-            let stretch = Stretch::decode(value).map_err(decode_error)?;
+            let stretch = RewrittenRange::decode(value).map_err(decode_error)?;
             queue.stretches.insert(stretch.last_offset, stretch);
         } else {
             queue.bounds = Bounds::decode(value).map_err(decode_error)?;
@@ -236,7 +236,7 @@ impl State {
         let mut cut = Vec::new();
         for (topic, queues) in &self.kept_queues.0 {
             for (queue_id, queue) in queues {
-                let behind = queue.behind_stretches_below(position);
+                let behind = queue.end_of_ranges_before(position);
                 cut.extend(behind.map(|offset| (Arc::clone(topic), *queue_id, offset)));
             }
         }

@@ -65,7 +65,7 @@ pub use self::done_inputs::{DoneInputs, InputState, MarkInputs, Pipeline, Pipeli
 pub use self::fit::{Misfit, VoidEntries};
 pub use self::gateways::{ChangeRows, Row, Rows};
 pub use self::groups::Groups;
-pub use self::kept_queues::{Carry, Expire, KeptQueue, KeptQueues, Stretch};
+pub use self::kept_queues::{Carry, Expire, KeptQueue, KeptQueues, RewrittenRange};
 pub use self::level::LEVEL;
 pub use self::light_queues::{LIGHT_QUEUE_ID, LightQueue, LightQueues};
 pub use self::locks::{GroupLocks, LOCK_BELIEF_MS, LOCK_LIFE_MS, Locks, QueueLock};
@@ -78,9 +78,9 @@ pub use self::schedule::Schedule;
 pub use self::settings::{SetSettings, StoredSetting, StoredSettings};
 pub use self::snapshot::{Change, SnapshotError};
 pub use self::storage::{MarkRestored, Restore, Tier};
-pub use self::subscriptions::{KeptSubscription, Subscriptions};
+pub use self::subscriptions::{StoredSubscription, Subscriptions};
 pub use self::timers::{TimerPlace, TimerProgress, Timers};
-pub use self::topic_rules::{GivenRules, TopicRules};
+pub use self::topic_rules::{EnabledRules, TopicRules};
 pub use self::topics::{Topic, Topics};
 pub use self::transactions::{Transaction, Transactions};
 
@@ -474,7 +474,7 @@ impl State {
             self.set_offset(offset);
             self.reopen_inputs(offset);
             let names = self.offsets.names(&offset.group, &offset.topic);
-            self.offsets.stand(names.clone(), offset.queue_id, offset.offset);
+            self.offsets.set_pending_reset(names.clone(), offset.queue_id, offset.offset);
             self.changed.insert(Key::Offsets(names.0.clone(), names.1.clone()));
             let (group, topic) = names;
             self.end_popped(GroupQueue { group, topic, queue_id: offset.queue_id });

@@ -46,7 +46,12 @@ impl Offsets {
     }
 
     /// Marks the offset that was just set as a pending reset.
-    pub(super) fn stand(&mut self, names: (Arc<str>, Arc<str>), queue_id: i32, offset: i64) {
+    pub(super) fn set_pending_reset(
+        &mut self,
+        names: (Arc<str>, Arc<str>),
+        queue_id: i32,
+        offset: i64,
+    ) {
         let topics = self.resets.entry(names.0).or_default();
         topics.entry(names.1).or_default().insert(queue_id, offset);
     }

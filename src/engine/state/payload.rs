@@ -10,7 +10,7 @@
 //!
 //! An encrypted payload has an envelope before all of this. See [`crate::store::decrypting`].
 //!
-//! In a group's first entry, [`FOUNDING_MARK`] precedes the commands and is included in `command_bytes`.
+//! In a group's first entry, [`BOOTSTRAP_MARKER`] precedes the commands and is included in `command_bytes`.
 //!
 //! Invariant: the records are the payload's tail, so a record's position is the payload's position
 //! plus its distance from the payload's start, on every member.
@@ -28,7 +28,7 @@ const LEVEL_SHIFT: u32 = 28;
 
 /// Marks the entry that bootstraps a group. It decodes as protobuf field 15 with the value 1, which [`CommandBatch`]
 /// does not define, so every release skips it.
-pub(crate) const FOUNDING_MARK: [u8; 2] = [15 << 3, 1];
+pub(crate) const BOOTSTRAP_MARKER: [u8; 2] = [15 << 3, 1];
 
 /// An entry's parsed payload.
 #[derive(Debug, Clone)]
@@ -125,9 +125,9 @@ pub fn prefix(payload: &[u8]) -> Result<(u32, usize), PayloadError> {
     Ok((u32::from_be_bytes(*record_count), PREFIX_BYTES + command_bytes))
 }
 
-/// Returns whether a payload has the [`FOUNDING_MARK`].
+/// Returns whether a payload has the [`BOOTSTRAP_MARKER`].
 pub fn founds_group(payload: &[u8]) -> bool {
-    prefix(payload).is_ok_and(|(_, end)| payload[PREFIX_BYTES..end].starts_with(&FOUNDING_MARK))
+    prefix(payload).is_ok_and(|(_, end)| payload[PREFIX_BYTES..end].starts_with(&BOOTSTRAP_MARKER))
 }
 
 /// Writes the payload's header and commands.

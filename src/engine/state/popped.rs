@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::command::{AckedBatch, ChangeInvisibleTime, CommittedOffset, PopMessages};
-use super::invariants::{Broken, holds};
+use super::invariants::{Violation, holds};
 use super::popped_in_order::PoppedInOrder;
 use super::snapshot::Key;
 use super::{State, level};
@@ -290,7 +290,7 @@ impl Popped {
         &self,
         queue: &GroupQueue,
         in_flight: &QueueInFlight,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         holds(!in_flight.is_empty(), "a queue without messages in flight is not kept")?;
         let mut count = 0;
         for (id, batch) in &in_flight.batches {

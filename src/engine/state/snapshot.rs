@@ -18,7 +18,7 @@ use super::locks::QueueLock;
 use super::popped::GroupQueue;
 use super::settings::StoredSettings;
 use super::storage::Storage;
-use super::topic_rules::GivenRules;
+use super::topic_rules::EnabledRules;
 use super::topics::{Ended, Topic};
 
 /// The format version at feature level 0. Each level increments it, so a program rejects the state of a group at a
@@ -134,7 +134,7 @@ struct TopicValue {
     #[prost(int64, repeated, tag = "4")]
     first_offsets: Vec<i64>,
     #[prost(message, optional, boxed, tag = "5")]
-    given_rules: Option<Box<GivenRules>>,
+    given_rules: Option<Box<EnabledRules>>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -297,7 +297,7 @@ impl State {
     }
 
     /// Returns a lower bound on the number of changed items other than topics.
-    pub(crate) fn changes_beside_topics(&self) -> usize {
+    pub(crate) fn non_topic_change_count(&self) -> usize {
         self.changed.len().saturating_sub(self.topics.by_name.len())
     }
 

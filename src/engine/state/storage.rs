@@ -136,7 +136,7 @@ impl State {
             for (queue_id, offset) in queues {
                 let queue = GroupQueue { group: group.clone(), topic: topic.clone(), queue_id };
                 if !popped.contains(&queue) {
-                    self.offsets.stand((queue.group, queue.topic), queue_id, offset);
+                    self.offsets.set_pending_reset((queue.group, queue.topic), queue_id, offset);
                 }
             }
             self.changed.insert(Key::Offsets(group, topic));

@@ -13,7 +13,7 @@ use super::snapshot::Key;
 
 /// A group's subscription to a topic.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct KeptSubscription {
+pub struct StoredSubscription {
     /// The SQL92 expression, or `None` for a tag filter, which consumers check themselves.
     #[prost(string, optional, tag = "1")]
     pub expression: Option<String>,
@@ -25,12 +25,12 @@ pub struct KeptSubscription {
 /// The subscriptions, by group and topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Subscriptions {
-    by_group: BTreeMap<Arc<str>, BTreeMap<Arc<str>, KeptSubscription>>,
+    by_group: BTreeMap<Arc<str>, BTreeMap<Arc<str>, StoredSubscription>>,
 }
 
 impl Subscriptions {
     /// Returns the subscription of a group to a topic.
-    pub fn get(&self, group: &str, topic: &str) -> Option<&KeptSubscription> {
+    pub fn get(&self, group: &str, topic: &str) -> Option<&StoredSubscription> {
         self.by_group.get(group)?.get(topic)
     }
 
@@ -41,7 +41,7 @@ impl Subscriptions {
     }
 
     pub(super) fn encode(&self, group: &str, topic: &str) -> Option<Vec<u8>> {
-        self.get(group, topic).map(KeptSubscription::encode_to_vec)
+        self.get(group, topic).map(StoredSubscription::encode_to_vec)
     }
 
     pub(super) fn read(
@@ -50,7 +50,7 @@ impl Subscriptions {
         topic: &str,
         value: &[u8],
     ) -> Result<(), DecodeError> {
-        let subscription = KeptSubscription::decode(value)?;
+        let subscription = StoredSubscription::decode(value)?;
         self.by_group.entry(group.into()).or_default().insert(topic.into(), subscription);
         Ok(())
     }
@@ -115,8 +115,8 @@ mod tests {
 
     #[test]
     fn a_subscription_lasts_until_it_is_replaced_or_its_topic_or_group_goes() {
-        let by_sql = KeptSubscription { expression: Some("a = 1".to_owned()), version: 7 };
-        let set = |state: &mut State, subscription: &KeptSubscription| {
+        let by_sql = StoredSubscription { expression: Some("a = 1".to_owned()), version: 7 };
+        let set = |state: &mut State, subscription: &StoredSubscription| {
             apply(state, Command::set_subscription("g", "t", subscription.clone()));
             state.subscriptions().get("g", "t").cloned()
         };
@@ -125,7 +125,7 @@ mod tests {
             assert_eq!(set(&mut state, &by_sql), None, "there is no such topic");
             apply(&mut state, Command::create_topic_if_absent(&TopicConfig::new("t", 4, 6)));
             apply(&mut state, Command::create_group_if_absent(&SubscriptionGroupConfig::new("g")));
-            for subscription in [&by_sql, &KeptSubscription::default(), &by_sql] {
+            for subscription in [&by_sql, &StoredSubscription::default(), &by_sql] {
                 assert_eq!(set(&mut state, subscription).as_ref(), Some(subscription));
             }
             apply(&mut state, end);

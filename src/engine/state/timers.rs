@@ -43,7 +43,7 @@ impl TimerProgress {
     }
 
     /// Returns whether this cursor is strictly ahead of `other`.
-    fn is_behind(&self, other: &TimerProgress) -> bool {
+    fn is_ahead_of(&self, other: &TimerProgress) -> bool {
         self != other && self.delivered >= other.delivered && self.rolled_to >= other.rolled_to
     }
 }
@@ -89,7 +89,7 @@ impl Timers {
         for command in commands {
             if let Some(Kind::AdvanceTimers(advance)) = &command.kind {
                 let (from, until) = (advance.from(), advance.until());
-                if progress != from || !until.is_behind(&from) {
+                if progress != from || !until.is_ahead_of(&from) {
                     return Err(Misfit::Timers { from, until, next: progress });
                 }
                 progress = until;

@@ -17,7 +17,7 @@ use super::{Command, Effects, Kind, State, Topic};
 
 /// The rules that commands have enabled for a topic, in addition to its settings.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct GivenRules {
+pub struct EnabledRules {
     /// Whether the attribute `reserve.time` is in effect.
     #[prost(bool, tag = "1")]
     pub confirms_reserve_time: bool,
@@ -37,7 +37,7 @@ pub struct SetTopicRules {
     pub settings: TopicSettings,
     /// The rules to add. False or absent fields leave the current rule unchanged.
     #[prost(message, required, tag = "2")]
-    pub rules: GivenRules,
+    pub rules: EnabledRules,
 }
 
 /// A topic's effective rules.
@@ -58,7 +58,7 @@ impl TopicRules {
     }
 }
 
-impl GivenRules {
+impl EnabledRules {
     /// Returns the mapping, if there is one.
     pub fn mapping(&self) -> Option<Mapping> {
         Mapping::decode(self.mapping_json.as_ref()?).ok()
@@ -67,8 +67,8 @@ impl GivenRules {
 
 impl Command {
     /// Creates the topic or replaces its settings, and adds rules if there are any.
-    pub fn upsert_topic_with(config: &TopicConfig, rules: GivenRules) -> Command {
-        match rules == GivenRules::default() {
+    pub fn upsert_topic_with(config: &TopicConfig, rules: EnabledRules) -> Command {
+        match rules == EnabledRules::default() {
             true => Command::upsert_topic(config),
             false => Kind::SetTopicRules(SetTopicRules { settings: topic_settings(config), rules })
                 .into(),

@@ -13,7 +13,7 @@ use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::topic::TopicConfig;
 
 use super::queues::QueueOffsets;
-use super::topic_rules::GivenRules;
+use super::topic_rules::EnabledRules;
 
 /// One topic.
 #[derive(Debug, Clone, PartialEq)]
@@ -27,7 +27,7 @@ pub struct Topic {
     /// The queues' start offsets, if not zero: inherited from a previous incarnation, or set by a command.
     pub(super) begins: QueueOffsets,
     /// The per-topic rules. `None` for nearly all topics.
-    pub(super) given_rules: Option<Box<GivenRules>>,
+    pub(super) given_rules: Option<Box<EnabledRules>>,
     /// Changed since the last checkpoint. No part of the replicated state.
     pub(super) dirty: bool,
 }

@@ -16,7 +16,7 @@ use super::command::{
     CheckTransactions, Command, EndTransaction, KeepTransaction, Kind, OpenTransaction,
 };
 use super::fit::Misfit;
-use super::invariants::{Broken, holds};
+use super::invariants::{Violation, holds};
 use super::snapshot::Key;
 
 /// Number of consecutive transaction ids per snapshot item.
@@ -153,7 +153,7 @@ impl Transactions {
     }
 
     /// Checks that a snapshot item's transactions are indexed by check time and by producer group.
-    pub(super) fn check_piece(&self, piece: i64) -> Result<(), Broken> {
+    pub(super) fn check_piece(&self, piece: i64) -> Result<(), Violation> {
         holds(self.due.len() == self.open.len(), "only open transactions are checked")?;
         self.of_piece(piece).try_for_each(|(offset, open)| {
             holds(

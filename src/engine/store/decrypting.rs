@@ -24,7 +24,7 @@ pub struct DecryptingLog {
 }
 
 /// The log range of a payload's content, and its envelope if it is encrypted.
-struct Text {
+struct PayloadSpan {
     positions: Range<Position>,
     envelope: Option<Envelope>,
 }
@@ -72,15 +72,15 @@ impl DecryptingLog {
         DecryptingLog { log, keys }
     }
 
-    fn text_around(&self, position: Position) -> Result<Text, StoreError> {
+    fn text_around(&self, position: Position) -> Result<PayloadSpan, StoreError> {
         let Range { start, end } = self.log.payload_around(position)?;
         let head = self.log.read(start, ENVELOPE_BYTES.min((end.0 - start.0) as usize))?;
         if !is_encrypted(&head) {
-            return Ok(Text { positions: start..end, envelope: None });
+            return Ok(PayloadSpan { positions: start..end, envelope: None });
         }
         let envelope = Envelope::of(&head).map_err(|error| key_error(start, error))?;
         let positions = Position(start.0 + ENVELOPE_BYTES as u64)..end;
-        Ok(Text { positions, envelope: Some(envelope) })
+        Ok(PayloadSpan { positions, envelope: Some(envelope) })
     }
 }
 
@@ -92,7 +92,7 @@ impl CommittedLog for DecryptingLog {
     fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
         // This reuses a buffer read from a file, and copies a slice of the log's shared memory.
         let mut all = BytesMut::from(self.log.read_parts(parts)?);
-        let (mut rest, mut last): (&mut [u8], Option<Text>) = (&mut all, None);
+        let (mut rest, mut last): (&mut [u8], Option<PayloadSpan>) = (&mut all, None);
         for (position, bytes) in parts {
             let text = match last.take().filter(|text| text.positions.contains(position)) {
                 Some(text) => text,

@@ -38,11 +38,11 @@ pub struct TieredLog {
     local: Arc<dyn CommittedLog>,
     archive: Option<Arc<dyn ArchivedLog>>,
     /// A copy of the state's archived ranges, so that reads never wait for an entry being applied.
-    kept: RwLock<Kept>,
+    kept: RwLock<ArchivedRanges>,
 }
 
 #[derive(Default)]
-struct Kept {
+struct ArchivedRanges {
     from: Position,
     /// The end position and archive run of each archived range.
     tiers: Vec<(Position, Arc<str>)>,
@@ -57,13 +57,13 @@ impl TieredLog {
     /// Copies the archived ranges from the state.
     pub fn follow(&self, state: &State) {
         let tiers = state.tiers().iter().map(|tier| (Position(tier.until), tier.run[..].into()));
-        *self.kept.write() = Kept { from: state.min_position(), tiers: tiers.collect() };
+        *self.kept.write() = ArchivedRanges { from: state.min_position(), tiers: tiers.collect() };
     }
 
     /// Returns whether retained messages may precede the local log. A configured archive suffices: after a snapshot
     /// install, the local log starts at the snapshot before the member applies the entry that records the archived
     /// range.
-    pub fn reaches_below(&self) -> bool {
+    pub fn may_use_archive(&self) -> bool {
         self.archive.is_some() || !self.kept.read().tiers.is_empty()
     }
 
@@ -83,7 +83,7 @@ impl TieredLog {
 
     /// Returns whether a retained position exists only in the archive.
     pub fn is_archived(&self, position: Position) -> bool {
-        self.reaches_below()
+        self.may_use_archive()
             && position >= self.kept.read().from
             && position < self.local.first_position()
     }

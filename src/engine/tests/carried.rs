@@ -3,7 +3,7 @@
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 
 use super::*;
-use crate::state::{Expire, GivenRules, Kind};
+use crate::state::{EnabledRules, Expire, Kind};
 
 const QUEUE: (&str, i32) = ("t", 0);
 
@@ -15,7 +15,7 @@ fn topic_with(attribute: &str, value: &str) -> TopicConfig {
 
 fn node_with(attribute: &str, value: &str) -> Node {
     let mut node = Node::new();
-    let rules = GivenRules {
+    let rules = EnabledRules {
         confirms_reserve_time: true,
         confirms_cleanup_policy: true,
         mapping_json: None,

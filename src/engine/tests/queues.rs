@@ -4,7 +4,7 @@ use raftmq_protocol::properties;
 use raftmq_protocol::tags::tags_code;
 
 use super::*;
-use crate::fetch::Taken;
+use crate::fetch::IndexScan;
 use crate::store::extent::Unit;
 
 #[test]
@@ -92,7 +92,7 @@ fn who_has_to_wait_for_a_turn_reads_nothing_and_stays_where_it_is() {
 fn places_from_a_damaged_index_are_looked_up_without_panic() {
     let node = Node::new();
     for spans in [[(9, 1), (3, 1)], [(0, 1), (u64::MAX, 1)], [(u64::MAX, 1), (0, 1)]] {
-        let mut taken = Taken::default();
+        let mut taken = IndexScan::default();
         for (position, size) in spans {
             let unit = Unit { position: Position(position), size, tag_hash: 0 };
             assert!(taken.add(0, unit, ALL));

@@ -94,7 +94,7 @@ async fn timers_are_found_in_the_order_in_which_they_are_due() {
 async fn a_timeline_without_room_holds_the_first_and_finds_the_others_later() {
     let due_ms: Vec<i64> = (0..40).map(|n| 2_000 + n * 7 % 40).collect();
     let (mut node, outcomes) = (with_timers(&due_ms), Outcomes::default());
-    let mut timeline = Timeline::with_room_for(8);
+    let mut timeline = Timeline::with_limit(8);
     node.now_ms = 5_000;
     let mut delivered = 0;
     while delivered < 40 {

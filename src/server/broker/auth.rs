@@ -12,7 +12,7 @@ use std::sync::Arc;
 use raftmq_config::BrokerConfig;
 use raftmq_engine::access::guard::GuardOptions;
 use raftmq_engine::access::quota::{ASKED_BY, Allowance, Quotas};
-use raftmq_engine::access::{Accounts, Asker, Caller, Denied, Guard};
+use raftmq_engine::access::{Accounts, Caller, Denied, Guard, Principal};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::request_limits::{self, OverLimit};
 use raftmq_protocol::front_end::{USER, USER_ADDRESS};
@@ -61,7 +61,7 @@ impl Admitted {
     }
 
     /// Returns the principal used to authorize access to the messages that the request refers to.
-    pub fn asker(&self, core: &Core, code: i32) -> Asker {
+    pub fn asker(&self, core: &Core, code: i32) -> Principal {
         core.guard.asker(&self.caller, code, self.from)
     }
 }

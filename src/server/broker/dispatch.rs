@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_net::remoting::header::{
     AllConsumeStatsHeader, ConsumerGroupHeader, GroupHeader, ProducerGroupHeader, TopicHeader,
 };
@@ -124,7 +124,7 @@ fn forget(core: &Arc<Core>, connection: &Connection) {
     core.consuming.long_polling.connection_closed(connection.id());
 }
 
-fn spawn(core: &Arc<Core>, request: Request, duty: Duty, asker: Asker) {
+fn spawn(core: &Arc<Core>, request: Request, duty: Duty, asker: Principal) {
     let (core, began) = (core.clone(), Instant::now());
     let Request { mut command, connection, responder } = request;
     if command.code == request::END_TRANSACTION {
@@ -160,7 +160,7 @@ async fn process(
     core: &Arc<Core>,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
-    asker: &Asker,
+    asker: &Principal,
 ) -> Outcome {
     let operator = Operator::of(command, connection.peer_addr());
     let carried_out = repair_wait::carry_out(|| carry_out(core, command, connection, asker));
@@ -171,7 +171,7 @@ async fn carry_out(
     core: &Arc<Core>,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
-    asker: &Asker,
+    asker: &Principal,
 ) -> Outcome {
     use consume::{assignment, offsets, pop, queue_locks};
     use operate::{access, broker, group, message, offset, replication, settings, topic, upkeep};

@@ -1,6 +1,6 @@
 //! Authorizes access to individual messages after a request has found them; see [`raftmq_engine::access::asker`].
 
-use raftmq_engine::access::{Asker, Reading};
+use raftmq_engine::access::{Principal, Reading};
 use raftmq_net::remoting::Connection;
 use raftmq_protocol::record::records;
 
@@ -11,7 +11,7 @@ impl Core {
     /// Checks that a principal may read all of these stored messages.
     pub fn check_reads(
         &self,
-        asker: &Asker,
+        asker: &Principal,
         stored: &[u8],
         reading: Reading,
     ) -> Result<(), Failure> {
@@ -26,7 +26,12 @@ impl Core {
     }
 
     /// Checks per-message read permission, where needed, for messages from a topic that the consumer may read.
-    pub fn check_copies(&self, asker: &Asker, topic: &str, stored: &[u8]) -> Result<(), Failure> {
+    pub fn check_copies(
+        &self,
+        asker: &Principal,
+        topic: &str,
+        stored: &[u8],
+    ) -> Result<(), Failure> {
         match asker.checks_each_message_of(topic) {
             true => self.check_reads(asker, stored, Reading::Consumes),
             false => Ok(()),
@@ -36,9 +41,9 @@ impl Core {
     /// Returns the current principal of a connection's client, to authorize a broker-initiated push. `code` is the
     /// request that needs the same permissions. Returns `None` if the user is gone, or this member's accounts are
     /// stale.
-    pub fn asker_on(&self, connection: &Connection, code: i32) -> Option<Asker> {
+    pub fn asker_on(&self, connection: &Connection, code: i32) -> Option<Principal> {
         let known = self.clients.user_of(connection.id());
-        let Some((name, was_super)) = known else { return Some(Asker::UNRESTRICTED) };
+        let Some((name, was_super)) = known else { return Some(Principal::UNRESTRICTED) };
         if !self.serving() && !self.has_current_accounts() {
             return None;
         }

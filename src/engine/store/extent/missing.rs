@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use raft_log::Position;
 
 use super::open::OpenExtent;
-use super::set::{Extents, Place, mark_of, records_of};
+use super::set::{Extents, IndexLocation, mark_of, records_of};
 use super::unit::Unit;
 use crate::Lost;
 use crate::store::StoreError;
@@ -85,7 +85,7 @@ impl Extents {
     pub(super) fn add_missing(&self, numbers: Range<u64>) {
         for number in numbers {
             if self.closed.read().binary_search_by_key(&number, |extent| extent.number).is_err() {
-                self.add_closed(number, Place::Missing);
+                self.add_closed(number, IndexLocation::Missing);
             }
         }
         self.note_missing();
@@ -123,7 +123,7 @@ impl Extents {
         if let Some(extent) =
             self.closed.read().iter().find(|it| it.number == self.number_of(position))
         {
-            *extent.place.write() = Place::Missing;
+            *extent.place.write() = IndexLocation::Missing;
         }
         self.note_missing();
     }
@@ -134,7 +134,7 @@ impl Extents {
         let index = Arc::new(builder.index);
         let extent = self.closed.read().iter().find(|it| it.number == index.number).cloned();
         if let Some(extent) = extent.filter(|extent| extent.is_missing()) {
-            *extent.place.write() = Place::Memory(Arc::clone(&index));
+            *extent.place.write() = IndexLocation::Memory(Arc::clone(&index));
             // A partial index is not persisted, because the file would be stale once the archive is repaired.
             if !builder.is_partial {
                 self.seal(extent, index);
@@ -147,7 +147,7 @@ impl Extents {
     pub(crate) fn lost_of(&self, topic: &str, from: Position) -> Vec<Lost> {
         let (closed, mut lost) = (Arc::clone(&self.closed.read()), Vec::new());
         for extent in closed.iter() {
-            if let Place::Memory(index) = &*extent.place.read() {
+            if let IndexLocation::Memory(index) = &*extent.place.read() {
                 lost.extend(
                     index
                         .lost

@@ -16,7 +16,7 @@ use raft_log::{LogIndex, Position};
 
 use super::open::OpenExtent;
 use super::sealed::SealedFile;
-use super::set::{Extents, ExtentsOptions, Place, file_name};
+use super::set::{Extents, ExtentsOptions, IndexLocation, file_name};
 use crate::store::StoreError;
 use crate::store::files::DerivedFiles;
 use crate::store::log::CommittedLog;
@@ -85,24 +85,24 @@ impl Extents {
         let mut recovered = Recovered { files: files.len(), rebuilt: 0 };
         for number in extents.number_of(kept_from.min(first))..open_number {
             if let Some(file) = files.remove(&number) {
-                extents.add_closed(number, Place::File(Arc::new(file)));
+                extents.add_closed(number, IndexLocation::File(Arc::new(file)));
             } else if number < extents.number_of(first) {
-                extents.add_closed(number, Place::Missing);
+                extents.add_closed(number, IndexLocation::Missing);
             } else {
                 let index = Arc::new(extents.index_of_missing(number)?);
-                let extent = extents.add_closed(number, Place::Memory(Arc::clone(&index)));
+                let extent = extents.add_closed(number, IndexLocation::Memory(Arc::clone(&index)));
                 extents.seal(extent, index);
                 recovered.rebuilt += 1;
             }
         }
         extents.note_missing();
-        *extents.open.write() = extents.index_stretch(open_number)?;
+        *extents.open.write() = extents.rebuild_index(open_number)?;
         Ok((extents, recovered))
     }
 
     fn index_of_missing(&self, number: u64) -> Result<OpenExtent, StoreError> {
         mistake!(LeavesIndexesEmpty => return Ok(OpenExtent::new(number, self.extent_bytes)));
-        self.index_stretch(number)
+        self.rebuild_index(number)
     }
 
     /// Returns the last byte of an entry; `None` when the log begins after it.

@@ -67,12 +67,12 @@ pub struct Extents {
 /// A closed extent.
 pub(super) struct Extent {
     pub(super) number: u64,
-    pub(super) place: RwLock<Place>,
+    pub(super) place: RwLock<IndexLocation>,
 }
 
 /// Where the index of a closed extent is.
 #[derive(Clone)]
-pub(super) enum Place {
+pub(super) enum IndexLocation {
     Memory(Arc<OpenExtent>),
     File(Arc<SealedFile>),
     /// There is no index, and the extent's entries are only in the archive.
@@ -80,7 +80,7 @@ pub(super) enum Place {
 }
 
 /// The index of a closed extent, ready to be read.
-pub(super) enum Kept {
+pub(super) enum LoadedIndex {
     Memory(Arc<OpenExtent>),
     File(Arc<ExtentFile>),
 }
@@ -192,7 +192,7 @@ impl Extents {
     /// Forces every file to be verified again on its next use, after a wrong result or a long time without a check.
     pub fn doubt(&self) {
         for extent in self.closed.read().iter() {
-            if let Place::File(file) = &*extent.place.read() {
+            if let IndexLocation::File(file) = &*extent.place.read() {
                 file.doubt();
             }
         }
@@ -223,47 +223,47 @@ impl Extents {
     pub(super) fn look_up<R>(
         &self,
         extent: &Arc<Extent>,
-        mut look: impl FnMut(&Kept) -> R,
+        mut look: impl FnMut(&LoadedIndex) -> R,
     ) -> Result<R, StoreError> {
         loop {
             let index = self.index_of(extent)?;
             let found = look(&index);
-            if !matches!(&index, Kept::File(file) if file.is_damaged()) {
+            if !matches!(&index, LoadedIndex::File(file) if file.is_damaged()) {
                 return Ok(found);
             }
         }
     }
 
     /// Returns an extent's index. It is rebuilt when its file is known to be corrupt.
-    fn index_of(&self, extent: &Arc<Extent>) -> Result<Kept, StoreError> {
+    fn index_of(&self, extent: &Arc<Extent>) -> Result<LoadedIndex, StoreError> {
         let position = self.start_of(extent.number);
         let file = match extent.place.read().clone() {
-            Place::Memory(index) => return Ok(Kept::Memory(index)),
-            Place::File(file) => file,
-            Place::Missing => return Err(StoreError::Damaged { position }),
+            IndexLocation::Memory(index) => return Ok(LoadedIndex::Memory(index)),
+            IndexLocation::File(file) => file,
+            IndexLocation::Missing => return Err(StoreError::Damaged { position }),
         };
         if let Ok((content, was_closed)) = file.content(|| self.open_file(extent.number)) {
             if was_closed {
                 self.keep_open(extent);
             }
             if !content.is_damaged() {
-                return Ok(Kept::File(content));
+                return Ok(LoadedIndex::File(content));
             }
         }
         tracing::warn!(
             file = file_name(extent.number),
             "an extent's index is damaged and is made again from the log"
         );
-        let again = self.index_stretch(extent.number);
+        let again = self.rebuild_index(extent.number);
         if position < self.log.first_position() {
-            *extent.place.write() = Place::Missing;
+            *extent.place.write() = IndexLocation::Missing;
             self.note_missing();
             return Err(StoreError::Damaged { position });
         }
         let again = Arc::new(again?);
-        *extent.place.write() = Place::Memory(Arc::clone(&again));
+        *extent.place.write() = IndexLocation::Memory(Arc::clone(&again));
         self.seal(Arc::clone(extent), Arc::clone(&again));
-        Ok(Kept::Memory(again))
+        Ok(LoadedIndex::Memory(again))
     }
 
     /// Returns the content of an extent's file.
@@ -284,7 +284,7 @@ impl Extents {
     }
 
     /// Rebuilds an extent's index from its range of the log.
-    pub(super) fn index_stretch(&self, number: u64) -> Result<OpenExtent, StoreError> {
+    pub(super) fn rebuild_index(&self, number: u64) -> Result<OpenExtent, StoreError> {
         let last = LogIndex(self.indexed.load(Ordering::Acquire));
         let mut builder = self.builder(number);
         let Range { start, end } = builder.stretch();
@@ -299,7 +299,7 @@ impl Extents {
     fn close_below(&self, open: &mut OpenExtent, number: u64) {
         while open.number < number {
             let full = Arc::new(std::mem::take(open));
-            let extent = self.add_closed(full.number, Place::Memory(Arc::clone(&full)));
+            let extent = self.add_closed(full.number, IndexLocation::Memory(Arc::clone(&full)));
             *open = full.next(self.extent_bytes);
             self.seal(extent, full);
         }
@@ -319,11 +319,11 @@ impl Extents {
             if extent.number * self.extent_bytes < first.0 {
                 continue;
             }
-            let again = encode(&self.index_stretch(extent.number)?, self.extent_bytes);
+            let again = encode(&self.rebuild_index(extent.number)?, self.extent_bytes);
             // A file that a loss of power left incomplete is rebuilt at its first use, as here.
             let equal = self.look_up(extent, |index| match index {
-                Kept::Memory(index) => encode(index, self.extent_bytes)[..] == again[..],
-                Kept::File(file) => file.intact() && file.content()[..] == again[..],
+                LoadedIndex::Memory(index) => encode(index, self.extent_bytes)[..] == again[..],
+                LoadedIndex::File(file) => file.intact() && file.content()[..] == again[..],
             })?;
             if !equal {
                 differences.push(extent.number);
@@ -333,7 +333,7 @@ impl Extents {
     }
 
     /// Inserts a closed extent in order of the numbers.
-    pub(super) fn add_closed(&self, number: u64, place: Place) -> Arc<Extent> {
+    pub(super) fn add_closed(&self, number: u64, place: IndexLocation) -> Arc<Extent> {
         let extent = Arc::new(Extent { number, place: RwLock::new(place) });
         let mut closed = self.closed.write();
         // Copies the list only while a reader holds it.
@@ -364,7 +364,9 @@ impl Extents {
                 .write(&name, &encode(&index, extent_bytes))
                 .and_then(|()| open_file(&*files, extent.number, extent_bytes));
             match sealed {
-                Ok(file) => *extent.place.write() = Place::File(Arc::new(SealedFile::of(&file))),
+                Ok(file) => {
+                    *extent.place.write() = IndexLocation::File(Arc::new(SealedFile::of(&file)))
+                }
                 Err(error) => {
                     tracing::warn!(%error, "cannot write an extent's index; keeping it in memory")
                 }
@@ -383,20 +385,20 @@ impl Extents {
     }
 }
 
-impl Kept {
+impl LoadedIndex {
     /// Returns the queue's run for the topic's current incarnation, if the extent has one. That is always the last run.
     pub(super) fn run(&self, topic: &str, queue_id: i32, created: Position) -> Option<Run<'_>> {
         let run = match self {
-            Kept::Memory(index) => index.runs(topic, queue_id).next_back(),
-            Kept::File(file) => file.runs(topic, queue_id).next_back(),
+            LoadedIndex::Memory(index) => index.runs(topic, queue_id).next_back(),
+            LoadedIndex::File(file) => file.runs(topic, queue_id).next_back(),
         };
         run.filter(|run| run.visible_from(created))
     }
 
     pub(super) fn find_key(&self, hash: u32) -> Vec<Position> {
         match self {
-            Kept::Memory(index) => index.find_key(hash),
-            Kept::File(file) => file.find_key(hash),
+            LoadedIndex::Memory(index) => index.find_key(hash),
+            LoadedIndex::File(file) => file.find_key(hash),
         }
     }
 }
@@ -405,20 +407,20 @@ impl Extent {
     /// Returns the store times of the extent's first and last record. Does not open the file.
     pub(super) fn store_times_ms(&self) -> Option<(i64, i64)> {
         match &*self.place.read() {
-            Place::Memory(index) => index.store_times_ms,
-            Place::File(file) => file.store_times_ms(),
+            IndexLocation::Memory(index) => index.store_times_ms,
+            IndexLocation::File(file) => file.store_times_ms(),
             // An unindexed extent may hold messages with any timestamp.
-            Place::Missing => Some((i64::MIN, i64::MAX)),
+            IndexLocation::Missing => Some((i64::MIN, i64::MAX)),
         }
     }
 
     pub(super) fn is_missing(&self) -> bool {
-        matches!(*self.place.read(), Place::Missing)
+        matches!(*self.place.read(), IndexLocation::Missing)
     }
 
     /// Closes the extent's file.
     fn close(&self) {
-        if let Place::File(file) = &*self.place.read() {
+        if let IndexLocation::File(file) = &*self.place.read() {
             file.close();
         }
     }

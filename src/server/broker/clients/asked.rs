@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use raftmq_engine::access::{Asker, Reading};
+use raftmq_engine::access::{Principal, Reading};
 use raftmq_net::remoting::header::{ConsumerGroupHeader, ConsumerStatusHeader};
 use raftmq_net::remoting::{Connection, InvokeError, RemotingCommand, signature};
 use raftmq_protocol::body::ConsumerStatusBody;
@@ -34,7 +34,11 @@ pub async fn running_info(core: &Core, command: &RemotingCommand) -> Outcome {
 }
 
 /// Makes a consumer consume one message at once (309).
-pub async fn consume_directly(core: &Core, command: &RemotingCommand, asker: &Asker) -> Outcome {
+pub async fn consume_directly(
+    core: &Core,
+    command: &RemotingCommand,
+    asker: &Principal,
+) -> Outcome {
     let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
     let client_id = command.ext_fields.get("clientId").filter(|id| !id.is_empty());
     let channel = channel(core, group, client_id)?;

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use raftmq_engine::state::{Command, KeptSubscription, level};
+use raftmq_engine::state::{Command, StoredSubscription, level};
 use raftmq_net::remoting::Language;
 use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, SubscriptionData};
 use raftmq_protocol::names;
@@ -22,7 +22,7 @@ pub fn names_its_filter(language: Language) -> bool {
 }
 
 /// Returns a group's persisted subscription to a topic.
-pub fn kept(core: &Core, group: &str, topic: &str) -> Option<KeptSubscription> {
+pub fn kept(core: &Core, group: &str, topic: &str) -> Option<StoredSubscription> {
     core.view.with_state(|state| state.subscriptions().get(group, topic).cloned())
 }
 
@@ -54,18 +54,18 @@ pub(super) fn changes<'a>(
 /// Returns the new value of a persisted subscription, if it needs an update.
 fn change(
     Subscription { data, filter }: &Subscription,
-    kept: Option<KeptSubscription>,
+    kept: Option<StoredSubscription>,
     language: Language,
-) -> Option<KeptSubscription> {
+) -> Option<StoredSubscription> {
     let SubscriptionData { expression_type, sub_string, sub_version, .. } = data;
     let new = match expression_type == EXPRESSION_SQL92 {
         // Only an expression that was parsed has a bounded length.
         true if filter.is_err() => return None,
-        true => KeptSubscription { expression: Some(sub_string.clone()), version: *sub_version },
+        true => StoredSubscription { expression: Some(sub_string.clone()), version: *sub_version },
         false if kept.is_none() && names_its_filter(language) => return None,
         // Non-Go clients bump the version at each rebalance, and the filter type in their pulls is trusted anyway.
-        false if names_its_filter(language) => KeptSubscription::default(),
-        false => KeptSubscription { expression: None, version: *sub_version },
+        false if names_its_filter(language) => StoredSubscription::default(),
+        false => StoredSubscription { expression: None, version: *sub_version },
     };
     (kept.as_ref() != Some(&new)).then_some(new)
 }

@@ -11,7 +11,7 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_engine::traffic::GroupTraffic;
 use raftmq_engine::{FetchLimits, FetchResult, FetchStatus};
 use raftmq_net::remoting::header::PullHeader;
@@ -64,7 +64,7 @@ enum Verdict {
 }
 
 /// Handles a pull request.
-pub fn handle(core: &Arc<Core>, request: Request, asker: Asker) {
+pub fn handle(core: &Arc<Core>, request: Request, asker: Principal) {
     if let Err(failure) = static_topics::check_translated(core, &request.command) {
         return refuse(request.responder, &failure);
     }
@@ -125,7 +125,7 @@ fn missed_reset(core: &Core, checked: &Checked, connection_id: u64) -> Option<i6
 }
 
 /// Handles a refused pull. The leader may know the topic or group, or the group has to be created first.
-fn refused(core: &Arc<Core>, request: Request, asker: Asker, failure: Failure) {
+fn refused(core: &Arc<Core>, request: Request, asker: Principal, failure: Failure) {
     let unknown_here = matches!(
         failure.code,
         response::TOPIC_NOT_EXIST
@@ -185,7 +185,7 @@ struct Checked {
 }
 
 impl Checked {
-    fn into_pull(self, core: &Core, request: Request, asker: Asker) -> Pull {
+    fn into_pull(self, core: &Core, request: Request, asker: Principal) -> Pull {
         if let Some((key, offset)) = self.commit
             && core.serving()
         {

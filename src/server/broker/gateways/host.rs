@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use raftmq_engine::access::{Asker, Denied, gateway_rules};
+use raftmq_engine::access::{Denied, Principal, gateway_rules};
 use raftmq_engine::state::level;
 use raftmq_engine::{FetchLimits, FetchStatus};
 use raftmq_front::grpc::plain_body;
@@ -35,7 +35,7 @@ fn are_equal(one: &[u8], other: &[u8]) -> bool {
 }
 
 impl BrokerHost {
-    fn asker(&self, user: &User) -> Result<Asker, Denied> {
+    fn asker(&self, user: &User) -> Result<Principal, Denied> {
         let (guard, accounts) = (&self.core.guard, self.core.accounts());
         let name = Some(&*user.name).filter(|name| !name.is_empty());
         let caller = guard.identify(&accounts, name, |account| {

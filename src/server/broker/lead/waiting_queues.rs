@@ -57,7 +57,7 @@ impl Queue {
     /// Returns the size of the queue's rewritten messages that are still live.
     fn carried_bytes(&self, state: &State) -> u64 {
         let kept = state.kept_queues().get(&self.name, self.queue_id).into_iter();
-        let stretches = kept.flat_map(|kept| kept.stretches_from(self.first_offset));
+        let stretches = kept.flat_map(|kept| kept.ranges_from(self.first_offset));
         let needed =
             stretches.filter(|it| self.deliveries.has_unsettled(it.first_offset..=it.last_offset));
         needed.map(|stretch| u64::from(stretch.bytes)).sum()
@@ -156,10 +156,12 @@ fn check_room(
     check_makes_room(core, carried_bytes)?;
     let mut bytes = 0;
     for queue in queues {
-        bytes +=
-            view.bytes_to_carry((&queue.name, queue.queue_id), queue.first_offset, below, &|at| {
-                queue.is_unsettled(at)
-            })?;
+        bytes += view.bytes_to_rewrite(
+            (&queue.name, queue.queue_id),
+            queue.first_offset,
+            below,
+            &|at| queue.is_unsettled(at),
+        )?;
     }
     let log_bytes = view.max_position().0.saturating_sub(view.local_position().0);
     // On a full disk, the copies must not take more space than the segment that they free.

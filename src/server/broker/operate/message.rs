@@ -6,7 +6,7 @@
 use bytes::{Bytes, BytesMut};
 use raft_log::Position;
 use raftmq_engine::KeyQuery;
-use raftmq_engine::access::{Asker, Reading};
+use raftmq_engine::access::{Principal, Reading};
 use raftmq_net::remoting::header::{QueryMessageHeader, ViewMessageHeader};
 use raftmq_protocol::code::response;
 
@@ -22,7 +22,7 @@ const MESSAGES_MAX: usize = 1_000;
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 
 /// The message stored at a position.
-pub fn by_id(core: &Core, asked: &ViewMessageHeader, asker: &Asker) -> Outcome {
+pub fn by_id(core: &Core, asked: &ViewMessageHeader, asker: &Principal) -> Outcome {
     let stored = stored_at(core, asked.offset)?;
     core.check_reads(asker, &stored, Reading::LooksUp)?;
     Ok(success_with(stored))
@@ -39,7 +39,7 @@ pub fn stored_at(core: &Core, offset: i64) -> Result<Bytes, Failure> {
 }
 
 /// Returns a topic's messages with a given key and store time range, filtered by the caller's permissions.
-pub fn by_key(core: &Core, asked: &QueryMessageHeader, asker: &Asker) -> Outcome {
+pub fn by_key(core: &Core, asked: &QueryMessageHeader, asker: &Principal) -> Outcome {
     let (topic, key) = (named("topic", &asked.topic)?, named("key", &asked.key)?);
     let (begin_ms, end_ms) = (asked.begin_timestamp, asked.end_timestamp);
     let wanted = asked.max_num;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use raftmq_config::group::GroupSettings;
 use raftmq_config::{BrokerConfig, Configuration as _, Problem, Properties};
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_engine::state::{StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
 use tokio::time::Instant;
@@ -34,7 +34,7 @@ pub async fn update(
     core: &Core,
     command: &RemotingCommand,
     peer: SocketAddr,
-    asker: &Asker,
+    asker: &Principal,
 ) -> Outcome {
     let in_effect = core.settings();
     let change = changed(in_effect, &command.body)?;

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use futures_util::future::{OptionFuture, try_join_all};
-use raftmq_engine::access::Asker;
-use raftmq_engine::state::{Command, CommittedOffset, GivenRules, level};
+use raftmq_engine::access::Principal;
+use raftmq_engine::state::{Command, CommittedOffset, EnabledRules, level};
 use raftmq_engine::{DEDUP_ATTRIBUTE, may_deduplicate};
 use raftmq_net::remoting::header::CreateTopicHeader;
 use raftmq_protocol::attributes::OF_TOPICS;
@@ -39,7 +39,7 @@ const PERMISSION_MAX: i32 =
     permission::PRIORITY | permission::READ | permission::WRITE | permission::INHERIT;
 
 /// Creates a topic or changes its settings.
-pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Asker) -> Outcome {
+pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Principal) -> Outcome {
     let turn =
         turn_for(core, [&*wanted.topic], wanted.attributes.as_deref().is_some_and(names_rule))
             .await;
@@ -53,7 +53,7 @@ pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Asker) -> Ou
 
 /// Creates topics or changes their settings. If one of them is invalid, none is stored. If leadership is lost
 /// meanwhile, some may have been stored, and the request can be repeated safely.
-pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Asker) -> Outcome {
+pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Principal) -> Outcome {
     let count = list.topic_config_list.len();
     if count > LIST_MAX {
         let remark = format!("the request has {count} topics, but at most {LIST_MAX} are allowed");
@@ -99,15 +99,15 @@ fn turn_for<'a>(
 }
 
 /// Returns the retention attributes that take effect now, because the request sets them explicitly.
-fn confirmed(config: &TopicConfig, is_named: impl Fn(&str) -> bool) -> GivenRules {
-    GivenRules {
+fn confirmed(config: &TopicConfig, is_named: impl Fn(&str) -> bool) -> EnabledRules {
+    EnabledRules {
         confirms_reserve_time: config.reserve_ms().is_some() && is_named(RESERVE_TIME),
         confirms_cleanup_policy: config.is_compacted() && is_named(CLEANUP_POLICY),
         mapping_json: None,
     }
 }
 
-async fn store(core: &Core, config: &TopicConfig, rules: GivenRules) -> Result<(), Failure> {
+async fn store(core: &Core, config: &TopicConfig, rules: EnabledRules) -> Result<(), Failure> {
     core.propose(Command::upsert_topic_with(config, rules)).await?;
     tracing::info!(
         topic = config.topic_name,
@@ -123,7 +123,7 @@ async fn store(core: &Core, config: &TopicConfig, rules: GivenRules) -> Result<(
 pub fn changed(
     core: &Core,
     wanted: CreateTopicHeader,
-) -> Result<(TopicConfig, GivenRules), Failure> {
+) -> Result<(TopicConfig, EnabledRules), Failure> {
     let known = known_attributes(core, &wanted.topic);
     let changes = wanted.attributes.unwrap_or_default();
     let config = TopicConfig {
@@ -151,8 +151,8 @@ fn known_attributes(core: &Core, topic: &str) -> Attributes {
 fn check(
     core: &Core,
     config: &TopicConfig,
-    given: &GivenRules,
-    asker: &Asker,
+    given: &EnabledRules,
+    asker: &Principal,
 ) -> Result<(), Failure> {
     check_settings(core, config, given, asker)?;
     match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
@@ -193,8 +193,8 @@ pub fn refuse_compaction_after_move(
 pub fn check_settings(
     core: &Core,
     config: &TopicConfig,
-    given: &GivenRules,
-    asker: &Asker,
+    given: &EnabledRules,
+    asker: &Principal,
 ) -> Result<(), Failure> {
     refuse_system_topic(&config.topic_name, names::is_system_topic)?;
     refuse_light_queue(core, &config.topic_name)?;
@@ -235,7 +235,7 @@ fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
 }
 
 /// Validates the retention attributes that a request sets explicitly.
-fn check_retention(core: &Core, config: &TopicConfig, given: &GivenRules) -> Result<(), Failure> {
+fn check_retention(core: &Core, config: &TopicConfig, given: &EnabledRules) -> Result<(), Failure> {
     if !given.confirms_reserve_time && !given.confirms_cleanup_policy {
         return Ok(());
     }
@@ -256,7 +256,7 @@ fn check_retention(core: &Core, config: &TopicConfig, given: &GivenRules) -> Res
 }
 
 /// Returns whether a topic that exists would lose messages earlier with these settings.
-fn keeps_less(core: &Core, config: &TopicConfig, given: &GivenRules) -> bool {
+fn keeps_less(core: &Core, config: &TopicConfig, given: &EnabledRules) -> bool {
     let (before, log_ms) =
         (core.view.rules(&config.topic_name).unwrap_or_default(), log_keeps_ms(core));
     let reserve_ms =

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_net::remoting::Request;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -37,7 +37,7 @@ struct Pending {
     /// Sequence number, in arrival order.
     number: u64,
     request: Request,
-    asker: Asker,
+    asker: Principal,
     began: Instant,
 }
 
@@ -48,11 +48,11 @@ impl Forwarding {
     }
 
     /// Requeues a send that this member proposed just as it lost leadership.
-    pub(super) fn retry(&self, request: Request, asker: Asker, began: Instant) {
+    pub(super) fn retry(&self, request: Request, asker: Principal, began: Instant) {
         self.requeue(self.numbered(request, asker, began));
     }
 
-    fn numbered(&self, request: Request, asker: Asker, began: Instant) -> Pending {
+    fn numbered(&self, request: Request, asker: Principal, began: Instant) -> Pending {
         Pending { number: self.last_number.fetch_add(1, Ordering::Relaxed), request, asker, began }
     }
 
@@ -77,7 +77,7 @@ impl Forwarding {
 }
 
 /// Forwards a send to the leader, or queues it until there is one.
-pub(super) fn submit(core: &Arc<Core>, request: Request, asker: Asker) {
+pub(super) fn submit(core: &Arc<Core>, request: Request, asker: Principal) {
     let forwarding = &core.producing.forwarding;
     let send = forwarding.numbered(request, asker, Instant::now());
     match core.leader_elsewhere().filter(|_| !forwarding.has_backlog()) {

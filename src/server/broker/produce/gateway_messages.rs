@@ -1,7 +1,7 @@
 //! Checks the messages that producers address to clients of MQTT and AMQP.
 
 use raftmq_engine::NewMessage;
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_protocol::code::response;
 use raftmq_protocol::gateway::{Gateway, ROUTE_ROWS, Target};
 use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH};
@@ -13,7 +13,7 @@ use crate::broker::gateways;
 /// Checks those of the messages sent to `topic` that carry an MQTT topic.
 pub fn check(
     core: &Core,
-    asker: &Asker,
+    asker: &Principal,
     topic: &str,
     messages: &[NewMessage],
 ) -> Result<(), Failure> {

@@ -11,7 +11,7 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use raft_log::Position;
-use raftmq_engine::access::{Asker, Reading};
+use raftmq_engine::access::{Principal, Reading};
 use raftmq_engine::state::{InputState, Pipeline, level};
 use raftmq_engine::{Input, KeyQuery, NewMessage, deduplicates};
 use raftmq_protocol::code::response;
@@ -44,7 +44,7 @@ pub fn is_output(message: &NewMessage) -> bool {
 /// empty list if no message is an output.
 pub fn take(
     core: &Core,
-    asker: &Asker,
+    asker: &Principal,
     config: &TopicConfig,
     messages: &mut [NewMessage],
 ) -> Result<Vec<Option<Input>>, Failure> {
@@ -94,7 +94,7 @@ fn check_dedup_key(core: &Core, config: &TopicConfig, is_output: bool) -> Result
 
 fn input_of(
     core: &Core,
-    asker: &Asker,
+    asker: &Principal,
     topic: &str,
     given: &[u8],
 ) -> Result<Option<Input>, Failure> {

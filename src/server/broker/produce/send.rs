@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_engine::state::level;
 use raftmq_engine::{
     DedupKeys, Guard, MessageKey, NewMessage, Records, Stored, Write, WriteError, WriteOutcome,
@@ -166,7 +166,7 @@ pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
 }
 
 /// Stores a send that has waited since `began` for this member to lead.
-pub(super) fn store_late(core: &Arc<Core>, request: Request, asker: Asker, began: Instant) {
+pub(super) fn store_late(core: &Arc<Core>, request: Request, asker: Principal, began: Instant) {
     let read = Sending::read(core, &request.command, request.connection.peer_addr());
     let checked = read.and_then(|sending| check(core, &sending, || asker.clone()));
     store(core, request, checked, || asker, Some(began));
@@ -176,7 +176,7 @@ fn store(
     core: &Arc<Core>,
     request: Request,
     checked: Result<Checked, Failure>,
-    asker: impl FnOnce() -> Asker,
+    asker: impl FnOnce() -> Principal,
     began: Option<Instant>,
 ) {
     let Checked { permit, mut write, told } = match checked {
@@ -197,7 +197,7 @@ fn store(
         Err(WriteError::Stale | WriteError::Refused(Refusal::NotLeader { .. })) => {
             // The sender was already authorized, so the retry needs no permission checks.
             let began = began.unwrap_or_else(Instant::now);
-            reply_core.producing.forwarding.retry(request, Asker::UNRESTRICTED, began);
+            reply_core.producing.forwarding.retry(request, Principal::UNRESTRICTED, began);
         }
         Err(error) => {
             reply_core.stats.put_failed.count(1, 0);
@@ -208,7 +208,7 @@ fn store(
 }
 
 /// Spawns a task that retries a send on the leader once the corrupt entry it needs is repaired.
-fn send_after_repair(core: &Arc<Core>, request: Request, asker: Asker) {
+fn send_after_repair(core: &Arc<Core>, request: Request, asker: Principal) {
     hand_over(core, request, Instant::now(), move |core, command, peer| {
         send_and_wait(core, command, peer, asker.clone())
     });
@@ -218,7 +218,7 @@ async fn send_and_wait(
     core: Arc<Core>,
     command: RemotingCommand,
     peer: SocketAddr,
-    asker: Asker,
+    asker: Principal,
 ) -> Outcome {
     let sending = Sending::read(&core, &command, peer)?;
     let Checked { permit, write, told } =
@@ -298,7 +298,7 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
 pub fn check(
     core: &Core,
     sending: &Sending<'_>,
-    asker: impl Fn() -> Asker,
+    asker: impl Fn() -> Principal,
 ) -> Result<Checked, Failure> {
     let header = &sending.header;
     names::validate_topic(header.topic).map_err(|error| Failure::invalid(error.to_string()))?;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_log::Position;
 use raftmq_engine::NewMessage;
-use raftmq_engine::access::{Asker, Reading};
+use raftmq_engine::access::{Principal, Reading};
 use raftmq_net::remoting::header::SendBackHeader;
 use raftmq_protocol::code::response;
 use raftmq_protocol::exactly_once::{FIRST_PLACE, FirstPlace};
@@ -47,7 +47,7 @@ pub async fn take(
     core: &Core,
     header: &SendBackHeader,
     client_version: i32,
-    asker: &Asker,
+    asker: &Principal,
 ) -> Result<(), Failure> {
     let group = core.group_or_create(&header.group).await?;
     let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;

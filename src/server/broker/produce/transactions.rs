@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_engine::state::{Transaction, level};
 use raftmq_engine::{
     FetchLimits, FetchStatus, Guard, NewMessage, TransactionChange, Write, WriteError,
@@ -100,7 +100,11 @@ pub fn park(
 ///
 /// # Errors
 /// When the transaction has already ended, with this or another outcome, or when the end cannot be written now.
-pub async fn end(core: &Core, header: &EndTransactionHeader, asker: &Asker) -> Result<(), Failure> {
+pub async fn end(
+    core: &Core,
+    header: &EndTransactionHeader,
+    asker: &Principal,
+) -> Result<(), Failure> {
     let commits = match header.commit_or_rollback {
         // The producer does not know the outcome yet.
         0 => return Ok(()),
@@ -180,7 +184,7 @@ async fn until_ended(core: &Core, transaction: i64) -> Result<(), Failure> {
 pub async fn resume(
     core: &Core,
     header: &ResumeTransactionHeader,
-    asker: &Asker,
+    asker: &Principal,
 ) -> Result<(), Failure> {
     let id = OffsetMessageId::decode(&header.msg_id)
         .map_err(|error| Failure::invalid(error.to_string()))?;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use raftmq_engine::DEDUP_ATTRIBUTE;
-use raftmq_engine::state::GivenRules;
+use raftmq_engine::state::EnabledRules;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -64,7 +64,7 @@ pub(super) fn keep_rules(
     origins: &[Origin],
     is_new: bool,
     config: &mut TopicConfig,
-    rules: &mut GivenRules,
+    rules: &mut EnabledRules,
 ) -> Result<(), Failure> {
     if let Some(time) =
         origins.first().and_then(|origin| origin.config.attributes.get(RESERVE_TIME))

@@ -2,8 +2,8 @@
 //!
 //! Invariant: changes are serialized, and each is validated against the mapping that it replaces.
 
-use raftmq_engine::access::Asker;
-use raftmq_engine::state::{Command, GivenRules, level};
+use raftmq_engine::access::Principal;
+use raftmq_engine::state::{Command, EnabledRules, level};
 use raftmq_net::remoting::header::CreateTopicHeader;
 use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -25,10 +25,10 @@ fn mapping_of(core: &Core, topic: &str) -> Option<Mapping> {
 async fn store(
     core: &Core,
     config: &TopicConfig,
-    rules: GivenRules,
+    rules: EnabledRules,
     mapping: &Mapping,
 ) -> Result<(), Failure> {
-    let rules = GivenRules { mapping_json: Some(mapping.encode().into()), ..rules };
+    let rules = EnabledRules { mapping_json: Some(mapping.encode().into()), ..rules };
     Ok(core.propose(Command::upsert_topic_with(config, rules)).await?)
 }
 
@@ -37,7 +37,7 @@ pub async fn update(
     core: &Core,
     wanted: CreateTopicHeader,
     mut mapping: Mapping,
-    asker: &Asker,
+    asker: &Principal,
 ) -> Outcome {
     feature_level::require(core.view.level(), level::TOPIC_RULES, "a static topic")?;
     let (name, here, is_forced) = (&wanted.topic.clone(), &core.config.broker_name, wanted.force);
@@ -105,7 +105,7 @@ pub async fn shorten_lists(core: &Core, topic: &str) -> Result<(), Failure> {
     }
     let _turn = core.kept_topics.turn.lock().await;
     match core.view.topic(topic).filter(|_| mapping_of(core, topic) == Some(before)) {
-        Some(known) => store(core, &known.config, GivenRules::default(), &mapping).await,
+        Some(known) => store(core, &known.config, EnabledRules::default(), &mapping).await,
         None => Ok(()),
     }
 }

@@ -5,7 +5,7 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use raftmq_engine::FetchLimits;
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_net::remoting::header::{NotificationHeader, PeekHeader, PollingInfoHeader};
 use tokio::time::{Instant, timeout};
 
@@ -60,7 +60,7 @@ pub struct Peeked {
 }
 
 /// Returns a group's next messages without consuming them.
-pub async fn peek(core: &Core, asked: &PeekHeader, asker: &Asker) -> Result<Peeked, Failure> {
+pub async fn peek(core: &Core, asked: &PeekHeader, asker: &Principal) -> Result<Peeked, Failure> {
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let target = Target { group, topic, queue_id, in_order: false };
     target.check(core).await?;

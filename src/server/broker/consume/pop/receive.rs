@@ -11,7 +11,7 @@ use std::pin::pin;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::join_all;
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_engine::state::{BatchId, Kind, PopMessages, State};
 use raftmq_engine::{FetchLimits, FetchStatus};
 use raftmq_net::remoting::header::PopHeader;
@@ -57,7 +57,7 @@ pub struct Popped {
 /// A pop that has passed all checks.
 pub(super) struct CheckedPop<'a> {
     pub(super) asked: &'a PopHeader,
-    pub(super) asker: &'a Asker,
+    pub(super) asker: &'a Principal,
     pub(super) filter: &'a Filter,
     pub(super) pop_time_ms: i64,
     pub(super) reader: Reader,
@@ -87,7 +87,7 @@ struct Taken<'a> {
 pub async fn pop(
     core: &Core,
     asked: &PopHeader,
-    asker: &Asker,
+    asker: &Principal,
     gone: impl Future<Output = ()>,
 ) -> Result<Popped, Failure> {
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);

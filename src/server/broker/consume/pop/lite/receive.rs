@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::pin;
 
 use futures_util::future::maybe_done;
-use raftmq_engine::access::Asker;
+use raftmq_engine::access::Principal;
 use raftmq_engine::state::level;
 use raftmq_net::remoting::header::{PopHeader, PopLiteHeader};
 use raftmq_protocol::code::response;
@@ -79,7 +79,7 @@ pub async fn pop(
         let pop_time_ms = core.replica.now_ms();
         let offer = offer(core, asked, pop_time_ms, count);
         // Lite topics hold only messages of their parent topic.
-        let asker = &Asker::UNRESTRICTED;
+        let asker = &Principal::UNRESTRICTED;
         let checked = CheckedPop { asked: &header, asker, filter: &filter, pop_time_ms, reader };
         let queues = offer.queues.into_iter().map(|key| (PoppedTopic::Normal, key));
         let (handed_out, next) = take_from(core, &checked, queues, count).await?;
