@@ -20,7 +20,7 @@ const CONNECTIONS_MAX: usize = 32;
 /// Bytes of the request line and the headers together.
 const HEAD_BYTES_MAX: usize = 8 << 10;
 /// Time for the request to arrive.
-const PATIENCE: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Total time limit per connection: receiving the request, building the response, and sending it.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(30);
 /// How long input is drained after the response. Closing with unread input could make the client lose the response.
@@ -81,7 +81,7 @@ pub async fn serve(listener: TcpListener, site: Arc<dyn Site>) {
 async fn converse(mut stream: TcpStream, site: Arc<dyn Site>) -> io::Result<()> {
     let service = service_fn(|request| respond(request, Arc::clone(&site)));
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_BYTES_MAX);
+    builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
     // Scripts close their side after the request, and search the response for `Content-Length`.
     builder.keep_alive(false).half_close(true).title_case_headers(true);
     let connection = builder.serve_connection(TokioIo::new(&mut stream), service);
@@ -187,6 +187,6 @@ mod tests {
     async fn a_request_that_does_not_end_is_given_up() {
         let asked = tokio::time::Instant::now();
         assert_eq!(ask(b"GET /here HTTP/1.1\r\n").await, "");
-        assert!((PATIENCE..CONNECTION_AGE_MAX).contains(&asked.elapsed()));
+        assert!((READ_TIMEOUT..CONNECTION_AGE_MAX).contains(&asked.elapsed()));
     }
 }

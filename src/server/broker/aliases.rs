@@ -40,7 +40,7 @@ pub async fn keep_registered(core: Arc<Core>) {
 
 /// Returns an empty response if the query reached this member through its alias. RocketMQ's tools query every broker
 /// name in a route and merge the results.
-pub async fn answer_repetition(core: &Core, command: &RemotingCommand) -> Option<Outcome> {
+pub async fn empty_alias_response(core: &Core, command: &RemotingCommand) -> Option<Outcome> {
     let nothing = match command.code {
         request::QUERY_MESSAGE => {
             Err(Failure::new(response::QUERY_NOT_FOUND, "the leader answers for this alias"))
@@ -48,10 +48,10 @@ pub async fn answer_repetition(core: &Core, command: &RemotingCommand) -> Option
         request::QUERY_CONSUME_TIME_SPAN => Ok(success_with(r#"{"consumeTimeSpanSet":[]}"#)),
         _ => return None,
     };
-    is_repetition(core, command).await.then_some(nothing)
+    is_alias_query(core, command).await.then_some(nothing)
 }
 
-async fn is_repetition(core: &Core, command: &RemotingCommand) -> bool {
+async fn is_alias_query(core: &Core, command: &RemotingCommand) -> bool {
     let may_be = core.config.route_alias_enable
         && command.ext_fields.get(alias::WITHOUT).is_none()
         && core.leader_elsewhere().is_some();

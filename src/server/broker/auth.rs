@@ -101,7 +101,7 @@ pub fn quotas(config: &BrokerConfig) -> Quotas {
 }
 
 /// Logs at startup if this broker accepts remote clients without authentication.
-pub fn tell_if_open(core: &Core) {
+pub fn log_if_unauthenticated(core: &Core) {
     if !core.guard.authenticates() && !core.config.bind_address.is_loopback() {
         tracing::info!(
             bind_address = %core.config.bind_address,
@@ -112,7 +112,11 @@ pub fn tell_if_open(core: &Core) {
 }
 
 /// Authenticates and authorizes a request from `peer` against this member's accounts.
-pub fn judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> Result<Admitted, Refused> {
+pub fn authorize(
+    core: &Core,
+    command: &RemotingCommand,
+    peer: IpAddr,
+) -> Result<Admitted, Refused> {
     let (guard, mut admitted) = (&core.guard, Admitted::signed_by(Caller::anybody(), peer));
     if !guard.authenticates() {
         request_limits::check(command)?;

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::answer::Failure;
 use super::clients::front_ends::FrontEnds;
-use super::clients::known_lists::KnownLists;
+use super::clients::known_lists::ClientListCache;
 use super::clients::lost_pulls::LostPulls;
 use super::clients::manager::ClientManager;
 use super::consume::Consuming;
@@ -88,7 +88,7 @@ pub struct Core {
     /// The gateways for MQTT and AMQP.
     pub gateways: Arc<Gateways>,
     /// Cached client lists of large consumer groups, used while other members must be queried too.
-    pub known_lists: KnownLists,
+    pub known_lists: ClientListCache,
     /// Tracks consumers that may be waiting on pulls lost with a previous connection.
     pub lost_pulls: LostPulls,
     /// Counts the clients that were refused because of a limit on connections or open files.

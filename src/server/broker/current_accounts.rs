@@ -70,7 +70,7 @@ pub async fn confirm(core: Arc<Core>) {
 }
 
 /// Returns whether this member can authorize a request without the leader.
-pub fn can_judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
+pub fn can_authorize_locally(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
     let is_of_cluster =
         || auth::vouched_for(command, peer).is_none() && core.guard.own_signer(command).is_some();
     !core.guard.needs_signature(command.code)
@@ -81,7 +81,7 @@ pub fn can_judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
 }
 
 /// Asks the leader to authenticate and authorize a request from `peer`.
-pub async fn judge_at_leader(
+pub async fn authorize_at_leader(
     core: &Core,
     command: &RemotingCommand,
     peer: IpAddr,
@@ -97,12 +97,14 @@ pub async fn judge_at_leader(
         response::NO_PERMISSION | response::INVALID_PARAMETER => {
             Err(Failure::new(answer.code, remark))
         }
-        _ if Purpose::of(command.code) == Purpose::Status => Ok(auth::judge(core, command, peer)?),
-        _ => Err(not_judged(remark)),
+        _ if Purpose::of(command.code) == Purpose::Status => {
+            Ok(auth::authorize(core, command, peer)?)
+        }
+        _ => Err(stale_accounts_error(remark)),
     }
 }
 
-fn not_judged(reason: &str) -> Failure {
+fn stale_accounts_error(reason: &str) -> Failure {
     let remark =
         format!("this member's accounts may be old, and it could not ask its leader: {reason}");
     Failure { not_leader: true, ..Failure::unavailable(remark) }
@@ -131,7 +133,7 @@ fn admitted_by(
     told().unwrap_or_else(|| {
         // A leader built from commit 53e8eb0 neither returns the user nor confirms followers' accounts. A member then
         // falls back on its own accounts. Otherwise the user gets no permissions beyond those the leader has checked.
-        let own = auth::judge(core, command, peer).ok().filter(|_| core.is_member());
+        let own = auth::authorize(core, command, peer).ok().filter(|_| core.is_member());
         own.unwrap_or_else(|| {
             let vouched = auth::vouched_for(command, peer)
                 .filter(|_| core.guard.own_signer(command).is_some());
@@ -167,10 +169,10 @@ fn check(core: &Core, question: &RemotingCommand) -> Outcome {
     let from: IpAddr = fields.require("address")?.parse().map_err(|_| unreadable("address"))?;
     let checked = checked(question)?;
     let judged = match fields.get("signedText") {
-        None => auth::judge(core, &checked, from),
+        None => auth::authorize(core, &checked, from),
         Some(text) => {
             let user = fields.get("user").filter(|user| !user.is_empty());
-            judge_call(core, user, (text, fields.require("signature")?), &checked, from)
+            authorize_grpc_call(core, user, (text, fields.require("signature")?), &checked, from)
         }
     };
     match judged {
@@ -201,7 +203,7 @@ fn unreadable(what: &str) -> Failure {
     Failure::invalid(format!("the {what} of the checked request cannot be read"))
 }
 
-fn judge_call(
+fn authorize_grpc_call(
     core: &Core,
     user: Option<&str>,
     (text, signature): (&str, &str),

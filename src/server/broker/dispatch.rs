@@ -26,7 +26,7 @@ use super::auth::Admitted;
 use super::core::Core;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
-use super::requests::Duty;
+use super::requests::HandledBy;
 use super::{
     aliases, audit, auth, clients, consume, current_accounts, follower_read, gateways, lead,
     long_names, operate, produce, repair_wait, static_topics, stats,
@@ -47,13 +47,13 @@ impl Dispatcher {
 impl RequestHandler for Dispatcher {
     fn handle(&self, request: Request) {
         let (core, peer) = (&self.core, request.connection.peer_addr().ip());
-        if current_accounts::can_judge(core, &request.command, peer) {
-            let judged = auth::judge(core, &request.command, peer);
+        if current_accounts::can_authorize_locally(core, &request.command, peer) {
+            let judged = auth::authorize(core, &request.command, peer);
             return dispatch(core, request, judged.map_err(Failure::from));
         }
         let core = core.clone();
         tokio::spawn(async move {
-            let judged = current_accounts::judge_at_leader(&core, &request.command, peer).await;
+            let judged = current_accounts::authorize_at_leader(&core, &request.command, peer).await;
             let connection = Arc::clone(&request.connection);
             dispatch(&core, request, judged);
             // A delayed heartbeat must not re-register a client that has disconnected meanwhile.
@@ -86,7 +86,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         auth::sent_by(command, &admitted);
         return static_topics::serve(core, request, logical);
     }
-    let (code, duty) = (command.code, Duty::of(command.code));
+    let (code, duty) = (command.code, HandledBy::of(command.code));
     // A send on the leader never reads the sender fields, so skip the cost of adding them.
     if duty.is_some() || !core.serving() {
         auth::sent_by(command, &admitted);
@@ -124,7 +124,7 @@ fn forget(core: &Arc<Core>, connection: &Connection) {
     core.consuming.long_polling.connection_closed(connection.id());
 }
 
-fn spawn(core: &Arc<Core>, request: Request, duty: Duty, asker: Principal) {
+fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, asker: Principal) {
     let (core, began) = (core.clone(), Instant::now());
     let Request { mut command, connection, responder } = request;
     if command.code == request::END_TRANSACTION {
@@ -137,16 +137,16 @@ fn spawn(core: &Arc<Core>, request: Request, duty: Duty, asker: Principal) {
         command = command.detached();
     }
     tokio::spawn(async move {
-        if let Some(nothing) = aliases::answer_repetition(&core, &command).await {
+        if let Some(nothing) = aliases::empty_alias_response(&core, &command).await {
             return respond(responder, nothing);
         }
         let outcome = match duty {
-            Duty::Anyone => process(&core, &command, &connection, &asker).await,
-            Duty::AnyoneCurrent => {
+            HandledBy::Anyone => process(&core, &command, &connection, &asker).await,
+            HandledBy::AnyoneCurrent => {
                 follower_read::carry_out(&core, || process(&core, &command, &connection, &asker))
                     .await
             }
-            Duty::Leader => {
+            HandledBy::Leader => {
                 let peer = connection.peer_addr();
                 let run = || process(&core, &command, &connection, &asker);
                 lead_or_forward(&core, &command, peer, began, run).await
@@ -319,7 +319,7 @@ async fn carry_out(
             }
         }
         request::NOTE_CONSUMERS_CHANGED => {
-            core.clients.tell_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
+            core.clients.notify_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
             Ok(success())
         }
         request::GET_CONSUMER_CONNECTION_LIST => {

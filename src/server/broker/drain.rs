@@ -21,7 +21,7 @@ use super::requests::Purpose;
 
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 /// How long a drain continues without a known leader. Longer than an election.
-const LEADER_PATIENCE: Duration = Duration::from_secs(3);
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The connections of clients that found this member through a route, and whether draining has begun.
 #[derive(Default)]
@@ -66,7 +66,7 @@ pub(super) async fn wait(core: &Core) {
             led_at = Instant::now();
         }
         let connections = connections(core).len();
-        if connections == 0 || core.serving() || led_at.elapsed() >= LEADER_PATIENCE {
+        if connections == 0 || core.serving() || led_at.elapsed() >= LEADERLESS_TIMEOUT {
             return;
         }
         if !core.drain.has_begun.swap(true, Ordering::Relaxed) {

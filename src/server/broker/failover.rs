@@ -42,7 +42,7 @@ impl Core {
     /// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
     /// here for the end of an election.
     #[cfg(not(madsim))]
-    pub fn sits_out_election(&self) -> bool {
+    pub fn stays_ready_during_election(&self) -> bool {
         self.group_address().is_some() && self.failover.expects_leader.load(Ordering::Relaxed)
     }
 

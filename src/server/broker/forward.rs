@@ -34,7 +34,7 @@ const ELECTION_WAIT: Duration = Duration::from_millis(1500);
 /// How long a forwarded request waits for a leader. The forwarding member soon learns of the new leader and retries.
 const FORWARDED_WAIT: Duration = Duration::from_millis(200);
 /// The limit for all waiting and forwarding of one request. Clients time out after three seconds.
-pub const TOTAL: Duration = Duration::from_millis(2600);
+pub const FORWARD_TIMEOUT: Duration = Duration::from_millis(2600);
 /// Timeout for a forwarded pull. Exceeds the longest long poll.
 const FORWARD_PULL_TIMEOUT: Duration = Duration::from_secs(25);
 
@@ -78,7 +78,7 @@ where
     let mut status = core.status.clone();
     loop {
         status.mark_unchanged();
-        let left = TOTAL.saturating_sub(began.elapsed());
+        let left = FORWARD_TIMEOUT.saturating_sub(began.elapsed());
         if left.is_zero() {
             return Err(no_leader());
         }

@@ -30,7 +30,7 @@ use tokio::time::{Duration, Instant};
 
 use super::answer::{Failure, refuse};
 use super::clients::front_ends::FrontEnds;
-use super::clients::known_lists::KnownLists;
+use super::clients::known_lists::ClientListCache;
 use super::clients::lost_pulls::LostPulls;
 use super::clients::manager::ClientManager;
 use super::clients::notify;
@@ -216,7 +216,7 @@ pub async fn start<H: Host>(
         clients: ClientManager::new(true),
         front_ends: FrontEnds::default(),
         gateways: effects.gateways,
-        known_lists: KnownLists::default(),
+        known_lists: ClientListCache::default(),
         lost_pulls: LostPulls::default(),
         admission: server.admission(),
         producing: Producing::new(address),
@@ -242,7 +242,7 @@ pub async fn start<H: Host>(
     }
     #[cfg(not(madsim))]
     if let Some(exporter) = &exporter {
-        exporter.speaks_for(&core);
+        exporter.attach_broker(&core);
     }
     let heartbeats = RemotingClient::secured(ClientOptions::default(), security, None);
     let registering = Some(tokio::spawn(name_servers::run(core.clone(), heartbeats)));
@@ -250,7 +250,7 @@ pub async fn start<H: Host>(
         tokio::spawn(pull::answer_woken(core.clone())),
         tokio::spawn(forwarding::run(core.clone())),
         tokio::spawn(duties::sweep(core.clone())),
-        tokio::spawn(notify::tell_consumers(core.clone())),
+        tokio::spawn(notify::notify_consumers(core.clone())),
         tokio::spawn(duties::doubt_indexes(core.clone())),
         tokio::spawn(flush::flush_commits(core.clone())),
         tokio::spawn(duties::follow_role(core.clone())),
@@ -285,7 +285,7 @@ pub async fn start<H: Host>(
     vip_port::open(&core.config, &host.disk(), &server).await;
     #[cfg(not(madsim))]
     tasks.push(tokio::spawn(super::loopback::warn(core.clone())));
-    auth::tell_if_open(&core);
+    auth::log_if_unauthenticated(&core);
     tracing::info!(
         broker = core.config.broker_name,
         member = core.config.dleger_self_id,

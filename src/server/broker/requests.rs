@@ -4,7 +4,7 @@ use raftmq_protocol::code::request;
 
 /// Which member carries out a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Duty {
+pub enum HandledBy {
     /// The member that received the request.
     Anyone,
     /// The member that received the request. A follower catches up before it returns an error.
@@ -26,9 +26,9 @@ pub enum Purpose {
     Other,
 }
 
-impl Duty {
+impl HandledBy {
     /// Returns which member handles a request code; `None` if it is unknown or runs on the connection's reader task.
-    pub fn of(code: i32) -> Option<Duty> {
+    pub fn of(code: i32) -> Option<HandledBy> {
         row(code).0
     }
 }
@@ -40,14 +40,16 @@ impl Purpose {
     }
 }
 
-fn row(code: i32) -> (Option<Duty>, Purpose) {
+fn row(code: i32) -> (Option<HandledBy>, Purpose) {
     match code {
         request::SEND_MESSAGE
         | request::SEND_MESSAGE_V2
         | request::SEND_BATCH_MESSAGE
         | request::PULL_MESSAGE
         | request::LITE_PULL_MESSAGE => (None, Purpose::Traffic),
-        request::POP_MESSAGE | request::POP_LITE_MESSAGE => (Some(Duty::Leader), Purpose::Traffic),
+        request::POP_MESSAGE | request::POP_LITE_MESSAGE => {
+            (Some(HandledBy::Leader), Purpose::Traffic)
+        }
         request::UPDATE_AND_CREATE_TOPIC
         | request::UPDATE_AND_CREATE_TOPIC_LIST
         | request::UPDATE_AND_CREATE_STATIC_TOPIC
@@ -72,11 +74,11 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         | request::AUTH_DELETE_USER
         | request::AUTH_CREATE_ACL
         | request::AUTH_UPDATE_ACL
-        | request::AUTH_DELETE_ACL => (Some(Duty::Leader), Purpose::Change),
-        request::UPDATE_BROKER_CONFIG => (Some(Duty::Anyone), Purpose::Change),
+        | request::AUTH_DELETE_ACL => (Some(HandledBy::Leader), Purpose::Change),
+        request::UPDATE_BROKER_CONFIG => (Some(HandledBy::Anyone), Purpose::Change),
         request::GET_BROKER_CLUSTER_INFO => (None, Purpose::Status),
         request::RAFT_STATUS | request::GET_BROKER_RUNTIME_INFO | request::GET_BROKER_CONFIG => {
-            (Some(Duty::Anyone), Purpose::Status)
+            (Some(HandledBy::Anyone), Purpose::Status)
         }
         request::QUERY_CONSUMER_OFFSET
         | request::CONSUMER_SEND_MSG_BACK
@@ -109,13 +111,13 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         | request::AUTH_GET_ACL
         | request::AUTH_LIST_ACL
         | request::GET_AUDIT_LOG
-        | request::NOTE_CHANGE => (Some(Duty::Leader), Purpose::Other),
+        | request::NOTE_CHANGE => (Some(HandledBy::Leader), Purpose::Other),
         request::QUERY_MESSAGE
         | request::VIEW_MESSAGE_BY_ID
         | request::QUERY_CONSUME_QUEUE
         | request::GET_TOPIC_CONFIG
         | request::GET_SUBSCRIPTIONGROUP_CONFIG
-        | request::LITE_SUBSCRIPTION_CTL => (Some(Duty::AnyoneCurrent), Purpose::Other),
+        | request::LITE_SUBSCRIPTION_CTL => (Some(HandledBy::AnyoneCurrent), Purpose::Other),
         request::UNREGISTER_CLIENT
         | request::CHECK_CLIENT_CONFIG
         | request::GET_CONSUMER_LIST_BY_GROUP
@@ -141,7 +143,7 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         | request::SEND_REPLY_MESSAGE_V2
         | request::CHECK_TRANSACTION_STATE
         | request::COMPARE_STATE
-        | request::CHECK_ACCESS => (Some(Duty::Anyone), Purpose::Other),
+        | request::CHECK_ACCESS => (Some(HandledBy::Anyone), Purpose::Other),
         _ => (None, Purpose::Other),
     }
 }
@@ -152,7 +154,7 @@ mod tests {
 
     #[test]
     fn every_request_that_updates_or_deletes_is_recorded() {
-        for code in (0..10_000).filter(|code| Duty::of(*code).is_some()) {
+        for code in (0..10_000).filter(|code| HandledBy::of(*code).is_some()) {
             let name = request::name(code).unwrap_or_default();
             if ["UPDATE_", "DELETE_", "CREATE_"].iter().any(|verb| name.contains(verb)) {
                 assert_eq!(Purpose::of(code), Purpose::Change, "{name}");

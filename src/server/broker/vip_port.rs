@@ -18,7 +18,7 @@ const PORTS_BELOW: u16 = 2;
 
 /// Why the VIP port cannot be opened.
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum VipPortError {
     #[error("listenPort is too low for a port {PORTS_BELOW} below it")]
     None,
     #[error(
@@ -49,19 +49,19 @@ async fn try_open<D: Disk>(
     config: &BrokerConfig,
     disk: &D,
     server: &RemotingServer,
-) -> Result<(), Refusal> {
+) -> Result<(), VipPortError> {
     let below = config.listen_port.checked_sub(PORTS_BELOW).filter(|port| *port > 0);
-    let port = below.ok_or(Refusal::None)?;
-    let failed = |source| Refusal::System { port, source };
-    let note = Note { disk: disk.clone(), path: note_path(config, port) };
+    let port = below.ok_or(VipPortError::None)?;
+    let failed = |source| VipPortError::System { port, source };
+    let note = MarkerFile { disk: disk.clone(), path: note_path(config, port) };
     if note.is_there().map_err(failed)? {
-        return Err(Refusal::Anothers { port, note: note.path.display().to_string() });
+        return Err(VipPortError::Anothers { port, note: note.path.display().to_string() });
     }
     let calls = Calls::for_port(port).map_err(failed)?;
     let listener = match listen_if_free(SocketAddr::new(config.bind_address, port)).await {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             note.leave().map_err(failed)?;
-            return Err(Refusal::Anothers { port, note: note.path.display().to_string() });
+            return Err(VipPortError::Anothers { port, note: note.path.display().to_string() });
         }
         bound => bound.map_err(failed)?,
     };
@@ -84,12 +84,12 @@ fn note_path(config: &BrokerConfig, port: u16) -> PathBuf {
 }
 
 /// An empty marker file that persists across restarts.
-struct Note<D> {
+struct MarkerFile<D> {
     disk: D,
     path: PathBuf,
 }
 
-impl<D: Disk> Note<D> {
+impl<D: Disk> MarkerFile<D> {
     fn is_there(&self) -> io::Result<bool> {
         self.disk.exists(&self.path)
     }

@@ -97,8 +97,8 @@ pub fn run(limit: Duration) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let silent = runtime.and_then(|runtime| runtime.block_on(hear(limit)));
     match silent {
-        Ok(Heard::End) => ExitCode::SUCCESS,
-        Ok(Heard::Silence) => {
+        Ok(WatchOutcome::End) => ExitCode::SUCCESS,
+        Ok(WatchOutcome::Silence) => {
             kill(watched, limit);
             ExitCode::SUCCESS
         }
@@ -110,14 +110,14 @@ pub fn run(limit: Duration) -> ExitCode {
 }
 
 /// Why the wait for heartbeats ended.
-enum Heard {
+enum WatchOutcome {
     /// The watched process has exited.
     End,
     /// No heartbeat arrived within the timeout.
     Silence,
 }
 
-async fn hear(limit: Duration) -> io::Result<Heard> {
+async fn hear(limit: Duration) -> io::Result<WatchOutcome> {
     // These signals are meant for the watched process. The watchdog ends after that process.
     let _ignored = [signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?];
     let mut beats =
@@ -128,12 +128,12 @@ async fn hear(limit: Duration) -> io::Result<Heard> {
     while silence.lasted < limit {
         let began = Instant::now();
         match timeout(slice, beats.read(&mut heard)).await {
-            Ok(Ok(0)) | Ok(Err(_)) => return Ok(Heard::End),
+            Ok(Ok(0)) | Ok(Err(_)) => return Ok(WatchOutcome::End),
             Ok(Ok(_)) => silence.lasted = Duration::ZERO,
             Err(_) => silence.goes_on(began.elapsed()),
         }
     }
-    Ok(Heard::Silence)
+    Ok(WatchOutcome::Silence)
 }
 
 /// Time since the last heartbeat, counting only time in which the watchdog ran.

@@ -33,7 +33,7 @@ impl Loss {
     ) -> Result<Loss, RestoreError> {
         let before =
             run.snapshot_at_or_before(positions.start - positions.start % segment_bytes).await?;
-        let after = snapshot_at_or_behind(run, positions.end).await?;
+        let after = snapshot_at_or_after(run, positions.end).await?;
         let (start, end) = (
             before.as_ref().map_or(Position(0), |it| it.boundary.position),
             after.boundary.position,
@@ -54,7 +54,7 @@ impl Loss {
     }
 }
 
-async fn snapshot_at_or_behind(run: &Run, position: u64) -> Result<BoundarySnapshot, RestoreError> {
+async fn snapshot_at_or_after(run: &Run, position: u64) -> Result<BoundarySnapshot, RestoreError> {
     for at in run.snapshots().await?.into_iter().filter(|at| *at >= position) {
         if let Ok(snapshot) = checked(run.snapshot(at, None).await)? {
             return Ok(snapshot);

@@ -29,7 +29,7 @@ use crate::broker::answer::{Failure, Outcome, refuse, success, success_json, suc
 use crate::broker::consume::queue_locks;
 use crate::broker::core::Core;
 use crate::broker::fields::{body, named};
-use crate::broker::forward::TOTAL;
+use crate::broker::forward::FORWARD_TIMEOUT;
 use crate::broker::long_names;
 
 /// Maximum number of a heartbeat's commands that are proposed together, and so share a log entry.
@@ -67,7 +67,7 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
     answer.ext_fields.insert("IS_SUPPORT_HEART_BEAT_V2", true);
     answer.ext_fields.insert("IS_SUB_CHANGE", wants_full);
     let joined = new_in.into_iter().filter(|group| core.clients.is_member(group, &data.client_id));
-    joined.for_each(|group| ids::tell_members(core, group));
+    joined.for_each(|group| ids::notify_members(core, group));
     let mut commands = missing_groups(core, groups.iter().copied());
     let subscribed = groups.iter().map(|group| (*group, core.clients.subscriptions_of(group)));
     commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
@@ -81,7 +81,7 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
         // Errors are ignored: the next heartbeat retries whatever was not stored.
         return core
             .client
-            .invoke_with(&leader, store, TOTAL, |_| request.responder.respond(answer));
+            .invoke_with(&leader, store, FORWARD_TIMEOUT, |_| request.responder.respond(answer));
     }
     answer_after(core, commands, request.responder, answer);
 }

@@ -20,7 +20,7 @@ use tokio::time::{Duration, timeout};
 use crate::broker::answer::{Failure, Outcome, success_with};
 use crate::broker::core::Core;
 use crate::broker::fields::header;
-use crate::broker::forward::{HOP, TOTAL, is_forwarded};
+use crate::broker::forward::{FORWARD_TIMEOUT, HOP, is_forwarded};
 
 /// Within this time every running client sends a heartbeat. By default clients send one every thirty seconds.
 const ALL_HEARD_AFTER: Duration = Duration::from_secs(45);
@@ -46,7 +46,7 @@ pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
 }
 
 /// Reports a local change in a consumer group to the other members, so that they notify their clients to rebalance.
-pub fn tell_members(core: &Core, group: &str) {
+pub fn notify_members(core: &Core, group: &str) {
     if core.has_own_consumers() {
         let notice = RemotingCommand::request(request::NOTE_CONSUMERS_CHANGED)
             .with_ext("consumerGroup", group);
@@ -78,7 +78,7 @@ async fn known_to_others(core: &Core, group: &str) -> Vec<String> {
         async move {
             // A member that knows no client, or does not respond, adds nothing. The RPC's own timeout is longer,
             // because its expiry resets the connection on which sends are forwarded.
-            let asked = core.client.invoke(&address, command, TOTAL);
+            let asked = core.client.invoke(&address, command, FORWARD_TIMEOUT);
             let answer = timeout(PEER_LIMIT, asked).await.ok()?.ok()?;
             ConsumerIdList::decode(&answer.body).ok().map(|list| list.consumer_id_list)
         }

@@ -17,7 +17,7 @@ use super::manager::Subscription;
 use crate::broker::core::Core;
 
 /// Returns whether this client labels its pulls `TAG` only when it really subscribes by tags.
-pub fn names_its_filter(language: Language) -> bool {
+pub fn has_reliable_filter_type(language: Language) -> bool {
     language != Language::GO
 }
 
@@ -62,9 +62,9 @@ fn change(
         // Only an expression that was parsed has a bounded length.
         true if filter.is_err() => return None,
         true => StoredSubscription { expression: Some(sub_string.clone()), version: *sub_version },
-        false if kept.is_none() && names_its_filter(language) => return None,
+        false if kept.is_none() && has_reliable_filter_type(language) => return None,
         // Non-Go clients bump the version at each rebalance, and the filter type in their pulls is trusted anyway.
-        false if names_its_filter(language) => StoredSubscription::default(),
+        false if has_reliable_filter_type(language) => StoredSubscription::default(),
         false => StoredSubscription { expression: None, version: *sub_version },
     };
     (kept.as_ref() != Some(&new)).then_some(new)

@@ -13,20 +13,22 @@ use tokio::time::{Duration, Instant};
 use super::manager::ClientManager;
 
 /// Lifetime of a cached list. The other members are then queried again, even if nothing changed locally.
-const ASKED_AGAIN_AFTER: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The cached client list of each large consumer group, shared by concurrent requests.
 #[derive(Default)]
-pub struct KnownLists(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Option<KnownList>>>>>);
+pub struct ClientListCache(
+    Mutex<HashMap<String, Arc<tokio::sync::Mutex<Option<CachedClientList>>>>>,
+);
 
-struct KnownList {
+struct CachedClientList {
     /// The last change on this member that the list includes.
     change: u64,
     made_at: Instant,
     list: Option<Bytes>,
 }
 
-impl KnownLists {
+impl ClientListCache {
     /// The client ids that this member or another one knows; none if there are none. `make` asks the other members.
     pub async fn of_all(
         &self,
@@ -41,9 +43,9 @@ impl KnownLists {
         let known = self.0.lock().entry(group.to_owned()).or_default().clone();
         // Clients that ask while a list is being made wait for the next one and share it.
         let mut known = known.lock().await;
-        let is_enough = |known: &&KnownList| {
+        let is_enough = |known: &&CachedClientList| {
             let has_changes = clients.listed_at_least(group) <= Some(known.change);
-            let is_young = known.made_at.elapsed() < ASKED_AGAIN_AFTER;
+            let is_young = known.made_at.elapsed() < CACHE_TTL;
             known.made_at >= asked_at || has_changes && is_young
         };
         if let Some(known) = known.as_ref().filter(is_enough) {
@@ -51,7 +53,7 @@ impl KnownLists {
         }
         let (made_at, change) = (Instant::now(), clients.changes(group));
         let list = make().await;
-        *known = Some(KnownList { change, made_at, list: list.clone() });
+        *known = Some(CachedClientList { change, made_at, list: list.clone() });
         list
     }
 

@@ -22,7 +22,7 @@ use raftmq_protocol::heartbeat::{
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
 
-use super::turn::Turn;
+use super::turn::NotifyPass;
 use crate::broker::consume::filter::{Filter, NoFilter};
 
 /// A client without a heartbeat for this long counts as dead.
@@ -101,7 +101,7 @@ pub(super) struct ConsumerGroup<C> {
     pub(super) changes: u64,
     /// Sequence number of the last group change of which any client was notified.
     pub(super) newest_told: u64,
-    pub(super) turn: Turn,
+    pub(super) turn: NotifyPass,
     /// Cached response with all client ids, and the sequence number of the last change it includes.
     pub(super) id_list: Option<(u64, Bytes)>,
     /// The subscriptions by topic; `None` until a heartbeat carries them. The first heartbeat after this member
@@ -122,7 +122,7 @@ impl<C> Default for ConsumerGroup<C> {
             client_ids: BTreeMap::new(),
             changes: 0,
             newest_told: 0,
-            turn: Turn::default(),
+            turn: NotifyPass::default(),
             id_list: None,
             subscriptions: None,
             consume_type: ConsumeType::default(),
@@ -326,8 +326,8 @@ impl<C: ClientChannel> ClientManager<C> {
 
     /// Records the connection on which a producer can be reached. Returns false if another user's connected client has
     /// this id.
-    pub fn answers_to(&self, client_id: &str, channel: &Arc<C>) -> bool {
-        self.tables.lock().answers_to(client_id, channel)
+    pub fn bind_producer_channel(&self, client_id: &str, channel: &Arc<C>) -> bool {
+        self.tables.lock().bind_producer_channel(client_id, channel)
     }
 
     /// The newest connection of a producer.
@@ -497,10 +497,10 @@ impl<C: ClientChannel> Tables<C> {
             groups.producers.insert(group.to_owned());
         }
         self.producers.entry(group.to_owned()).or_default().insert(id, member.clone());
-        self.answers_to(&member.client_id, &member.channel);
+        self.bind_producer_channel(&member.client_id, &member.channel);
     }
 
-    fn answers_to(&mut self, client_id: &str, channel: &Arc<C>) -> bool {
+    fn bind_producer_channel(&mut self, client_id: &str, channel: &Arc<C>) -> bool {
         let id = channel.id();
         let user = |id| self.users.get(&id).map(|(name, _)| name);
         match self.channels.get(client_id) {

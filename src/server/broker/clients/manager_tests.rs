@@ -67,7 +67,7 @@ fn after_rest() -> Instant {
 
 /// The number of notices that a client got since the last call, after all pending notices were sent.
 fn told(manager: &ClientManager<Channel>, channel: &Channel) -> usize {
-    while manager.tell_some(after_rest()) {}
+    while manager.notify_round(after_rest()) {}
     std::mem::take(&mut *channel.told.lock()).len()
 }
 
@@ -122,7 +122,7 @@ async fn a_client_has_left_when_its_last_connection_has() {
     assert_eq!(manager.connection_closed(1), [], "it came back before");
     assert!(manager.is_member("g", "a"));
     told(&manager, &new);
-    manager.tell_group("g");
+    manager.notify_group("g");
     assert_eq!(told(&manager, &new), 1);
     assert_eq!(manager.connection_closed(2).len(), 1);
     assert!(!manager.is_member("g", "a"));
@@ -174,15 +174,15 @@ async fn a_crowd_is_told_in_turns_and_each_client_once() {
         beat(&manager, one, &heartbeat(&format!("c{}", one.id), &["T"]));
     }
     let each = || crowd.iter().map(|one| one.told.lock().len()).collect::<Vec<_>>();
-    assert!(manager.tell_some(after_rest()));
+    assert!(manager.notify_round(after_rest()));
     let first: usize = each().iter().sum();
     assert!((1..crowd.len() / 4).contains(&first), "{first} at a time");
-    while manager.tell_some(after_rest()) {}
+    while manager.notify_round(after_rest()) {}
     assert_eq!(each(), [1; 2_000]);
     // A waiting client is notified even if the group changes continuously.
     for round in 0..crowd.len() / first {
-        manager.tell_group("g");
-        assert!(manager.tell_some(after_rest()), "round {round}");
+        manager.notify_group("g");
+        assert!(manager.notify_round(after_rest()), "round {round}");
     }
     assert_eq!(each(), [2; 2_000]);
 }
@@ -216,16 +216,16 @@ async fn a_large_group_is_told_when_it_has_rested() {
     for one in &crowd[..100] {
         join(one);
     }
-    assert!(manager.tell_some(began), "they are told later");
+    assert!(manager.notify_round(began), "they are told later");
     assert_eq!(told(), 0);
-    assert!(!manager.tell_some(after_rest()));
+    assert!(!manager.notify_round(after_rest()));
     assert_eq!(told(), 100);
     for one in &crowd[100..] {
         join(one);
-        assert!(manager.tell_some(Instant::now()));
+        assert!(manager.notify_round(Instant::now()));
     }
     assert_eq!(told(), 100, "one notice covers them all");
-    assert!(!manager.tell_some(after_rest()));
+    assert!(!manager.notify_round(after_rest()));
     assert_eq!(told(), 250);
 }
 
@@ -244,14 +244,14 @@ fn the_ids_of_a_large_group_are_listed_once_for_all_who_are_told_together() {
     for id in 64..600 {
         join(id);
     }
-    manager.tell_some(after_rest());
+    manager.notify_round(after_rest());
     assert_eq!(ids(), 600);
     join(600);
     assert_eq!(ids(), 600, "nobody has been told of the last one");
-    while manager.tell_some(after_rest()) {}
+    while manager.notify_round(after_rest()) {}
     assert_eq!(ids(), 601);
     manager.connection_closed(3);
-    manager.tell_some(after_rest());
+    manager.notify_round(after_rest());
     assert_eq!((ids(), manager.is_member("g", "client-3")), (600, false));
 }
 

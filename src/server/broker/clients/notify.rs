@@ -21,7 +21,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::manager::{ClientChannel, ClientManager, ConsumerGroup, Tables};
-use super::turn::Turn;
+use super::turn::NotifyPass;
 use crate::broker::core::Core;
 
 /// Interval between notification rounds. Rounds are short, so that sends can interleave.
@@ -29,9 +29,9 @@ const ROUND: Duration = Duration::from_millis(10);
 /// Budget per round: clients notified times the ids that each will request. A group of 200 fits in one round.
 const IDS_PER_ROUND: usize = 50_000;
 /// Changes within this window are coalesced into one notification.
-const GATHERING: Duration = Duration::from_millis(50);
+const COALESCE_WINDOW: Duration = Duration::from_millis(50);
 /// Above this group size, the id list is not rebuilt for each change, and notifications are debounced.
-const LISTED_ANEW_MAX: usize = 64;
+const SMALL_GROUP_MAX: usize = 64;
 
 /// A timer that is later than this shows that the broker's threads are busy.
 const LATENESS_USUAL: Duration = Duration::from_millis(2);
@@ -40,18 +40,18 @@ const YIELD_PER_LATENESS: u32 = 4;
 const YIELD_MAX: Duration = Duration::from_millis(100);
 
 /// Sends rebalance notifications for as long as the broker runs.
-pub async fn tell_consumers(core: Arc<Core>) {
+pub async fn notify_consumers(core: Arc<Core>) {
     let wants_notices = |group: &str| {
         core.view.group(group).is_none_or(|config| config.notify_consumer_ids_changed_enable)
     };
     loop {
         core.clients.changed.notified().await;
-        while core.clients.tell_some_of(Instant::now(), wants_notices) {
+        while core.clients.notify_round_for(Instant::now(), wants_notices) {
             let due = Instant::now() + ROUND;
             sleep(ROUND).await;
             sleep(yield_after(due.elapsed())).await;
         }
-        sleep(GATHERING).await;
+        sleep(COALESCE_WINDOW).await;
     }
 }
 
@@ -65,7 +65,7 @@ fn yield_after(lateness: Duration) -> Duration {
 
 impl<C: ClientChannel> ClientManager<C> {
     /// Tells the members of a group to rebalance.
-    pub fn tell_group(&self, group: &str) {
+    pub fn notify_group(&self, group: &str) {
         self.note_change(&mut self.tables.lock(), group);
     }
 
@@ -83,20 +83,20 @@ impl<C: ClientChannel> ClientManager<C> {
     }
 
     #[cfg(test)]
-    pub(super) fn tell_some(&self, now: Instant) -> bool {
-        self.tell_some_of(now, |_| true)
+    pub(super) fn notify_round(&self, now: Instant) -> bool {
+        self.notify_round_for(now, |_| true)
     }
 
     /// Notifies one round of clients in each changed group that has notifications enabled. Returns false if none
     /// remain.
-    fn tell_some_of(&self, now: Instant, wants_notices: impl Fn(&str) -> bool) -> bool {
+    fn notify_round_for(&self, now: Instant, wants_notices: impl Fn(&str) -> bool) -> bool {
         let mut told = Vec::new();
         let more = {
             let mut tables = self.tables.lock();
             let Tables { consumers, untold, .. } = &mut *tables;
             untold.retain(|name| {
                 let Some(group) = consumers.get_mut(name) else { return false };
-                let (channels, more) = group.next_told(now);
+                let (channels, more) = group.next_to_notify(now);
                 told.push((name.clone(), channels));
                 more
             });
@@ -141,20 +141,20 @@ impl<C: ClientChannel> ClientManager<C> {
 impl<C: ClientChannel> ConsumerGroup<C> {
     /// See [`ClientManager::listed_at_least`]. A client whose list lacks the latest changes is notified again later.
     fn listed_at_least(&self) -> Option<u64> {
-        (self.members.len() > threshold!(ListedClients, LISTED_ANEW_MAX))
+        (self.members.len() > threshold!(ListedClients, SMALL_GROUP_MAX))
             .then_some(self.newest_told)
     }
 
     /// Returns the clients to notify next, and whether others remain.
-    fn next_told(&mut self, now: Instant) -> (Vec<Arc<C>>, bool) {
+    fn next_to_notify(&mut self, now: Instant) -> (Vec<Arc<C>>, bool) {
         let through = self.turn.through;
         if self.members.values().all(|member| member.told >= through) {
-            if self.members.len() > threshold!(ListedClients, LISTED_ANEW_MAX)
-                && self.turn.awaits_rest(now)
+            if self.members.len() > threshold!(ListedClients, SMALL_GROUP_MAX)
+                && self.turn.is_debouncing(now)
             {
                 return (Vec::new(), true);
             }
-            self.turn = Turn { through: self.changes, changed: None };
+            self.turn = NotifyPass { through: self.changes, changed: None };
         }
         let through = self.turn.through;
         let at_once = (IDS_PER_ROUND / self.members.len().max(1)).max(1);

@@ -41,7 +41,7 @@ impl From<&CommittedOffset> for OffsetKey {
 pub type CommitReply = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 
 #[derive(Default)]
-struct Gathering {
+struct CommitBuffer {
     commits: BTreeMap<OffsetKey, i64>,
     /// The offset resets that consumers have adopted, with their target offsets.
     taken: BTreeMap<OffsetKey, i64>,
@@ -68,7 +68,7 @@ pub struct Flush {
 
 /// Collects commits until the next flush.
 pub struct OffsetCommits {
-    gathering: Mutex<Gathering>,
+    gathering: Mutex<CommitBuffer>,
     wake: Notify,
     /// Number of the last flush whose outcome is known.
     flushed: watch::Sender<u64>,
@@ -79,7 +79,7 @@ pub struct OffsetCommits {
 impl OffsetCommits {
     /// Flushes by itself after `period`, and holds at most `commits_max` commits.
     pub fn new(period: Duration, commits_max: usize) -> Self {
-        let gathering = Gathering { next_flush: 1, ..Gathering::default() };
+        let gathering = CommitBuffer { next_flush: 1, ..CommitBuffer::default() };
         OffsetCommits {
             gathering: Mutex::new(gathering),
             wake: Notify::new(),
@@ -143,7 +143,7 @@ impl OffsetCommits {
     /// Buffers a commit. Hands `reply` back if the buffer is full.
     fn gather(
         &self,
-        gathering: &mut Gathering,
+        gathering: &mut CommitBuffer,
         key: OffsetKey,
         offset: i64,
         reply: Option<CommitReply>,
@@ -292,7 +292,7 @@ impl OffsetCommits {
     }
 }
 
-impl Gathering {
+impl CommitBuffer {
     /// Returns whether a commit for `key` waits or is being flushed.
     fn has(&self, key: &OffsetKey) -> bool {
         self.newest(key).is_some()

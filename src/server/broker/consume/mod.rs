@@ -58,7 +58,7 @@ pub struct Consuming {
     /// How far groups have pulled.
     pub pulled: Pulled,
     /// Tracks ordered-consumption queues whose offset is not advancing.
-    pub standstills: stuck::Standstills,
+    pub standstills: stuck::StalledQueues,
     /// Limits the reads of consumers that are far behind.
     pub catch_up: CatchUp,
     /// Permits for commits that move an offset backwards, which are held briefly.
@@ -87,7 +87,7 @@ impl Consuming {
             popping: Popping::new(waiting_pops, lite),
             reset_notices: ResetNotices::default(),
             pulled: Pulled::default(),
-            standstills: stuck::Standstills::default(),
+            standstills: stuck::StalledQueues::default(),
             catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
             commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
             memory_reach_bytes: host.memory_bytes() / 100 * MEMORY_REACH_PERCENT,
@@ -95,7 +95,7 @@ impl Consuming {
     }
 
     /// Handles a step-down: rejects buffered commits, which must go to the next leader, and releases parked pulls.
-    pub fn leads_no_more(&self, refusal: &Refusal) {
+    pub fn on_step_down(&self, refusal: &Refusal) {
         self.commits.abandon(refusal);
         self.reset_notices.clear();
         self.pulled.clear();

@@ -95,7 +95,7 @@ fn commit_back(
 
 /// Commits an offset, unless an operator's reset prevents it.
 fn take(core: &Arc<Core>, request: Request, key: OffsetKey, offset: i64, began: Instant) {
-    if reset_stands(core, &key) {
+    if is_reset_pending(core, &key) {
         // This member may no longer lead, so the current leader has to decide.
         return take_late(core, request, began);
     }
@@ -138,7 +138,7 @@ async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
         core.consuming.commits.settled(Some(&key)).await;
         // The answers below need no proposal, so this member has to make sure that it still leads.
         core.read_barrier().await?;
-        if reset_stands(core, &key) {
+        if is_reset_pending(core, &key) {
             return Ok(success());
         }
         let known = || core.view.offset(&key.group, &key.topic, key.queue_id);
@@ -156,14 +156,14 @@ async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
 
 /// Returns whether an offset reset is pending: the group has not pulled from the new offset yet. Until it does, commits
 /// are ignored, and none may be buffered that would reach the log after the reset is adopted.
-fn reset_stands(core: &Core, key: &OffsetKey) -> bool {
+fn is_reset_pending(core: &Core, key: &OffsetKey) -> bool {
     mistake!(CommitsUndoResets => return false);
-    standing_reset(core, key).is_some()
+    pending_reset(core, key).is_some()
 }
 
 /// Returns the target offset of a pending reset. The leader treats a reset as adopted as soon as the group pulls from
 /// the new offset, before the log records that.
-pub fn standing_reset(core: &Core, key: &OffsetKey) -> Option<i64> {
+pub fn pending_reset(core: &Core, key: &OffsetKey) -> Option<i64> {
     // Read before the state: a reset that is no longer listed here is already applied.
     let taken = core.consuming.commits.taken_reset(key);
     let reset = core.view.reset(&key.group, &key.topic, key.queue_id);
@@ -276,7 +276,8 @@ pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, F
     }
     let is_young = units.first().is_none_or(|first| {
         let distance_bytes = core.view.max_position().0.saturating_sub(first.position.0);
-        distance_bytes <= core.consuming.memory_reach_bytes || grew_by(core, key, first.position)
+        distance_bytes <= core.consuming.memory_reach_bytes
+            || was_added_while_consuming(core, key, first.position)
     });
     Ok(is_young.then_some(bounds.min))
 }
@@ -285,7 +286,7 @@ pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, F
 /// consumed the other queues. New queues get the highest ids. A group's retry topic exists since its first heartbeat.
 /// If the retry topic is younger than the queue, the group is new: it may have begun at the end of some queues and not
 /// have reached this one yet.
-fn grew_by(core: &Core, key: &OffsetKey, first: Position) -> bool {
+fn was_added_while_consuming(core: &Core, key: &OffsetKey, first: Position) -> bool {
     let progress = core.view.progress(&key.group, &key.topic);
     let consumes_others = progress.range(..key.queue_id).next().is_some();
     let retry_topic = core.view.topic(&names::kept_topic(names::retry_topic(&key.group)));

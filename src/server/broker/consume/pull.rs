@@ -52,7 +52,7 @@ const FORBIDDEN_BY_GROUP: i32 = 2;
 const FORBIDDEN_BY_TOPIC: i32 = 3;
 
 /// What to do with a pull after its queue was searched.
-enum Verdict {
+enum PullAction {
     Answer(i32, FetchResult),
     /// There are no messages, or none up to the queue's end matches the filter.
     Wait(FetchResult),
@@ -71,7 +71,7 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Principal) {
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
     match header.and_then(|header| check(core, &header, request.command.language)) {
         // Only the leader can record that the group has seen its offset reset.
-        Ok(Checked { reset: Some(_), .. }) if !core.serving() => {
+        Ok(CheckedPull { reset: Some(_), .. }) if !core.serving() => {
             refused(core, request, asker, no_leader());
         }
         // A removed member gets no more messages, and clients may keep its address for half a minute.
@@ -100,7 +100,7 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Principal) {
                     core.consuming.commits.take_reset(key, offset);
                     fetch_first(core, pull);
                 }
-                (Some(offset), _) => go_there(core, pull, offset),
+                (Some(offset), _) => redirect_to_reset(core, pull, offset),
             }
         }
         Err(failure) => refused(core, request, asker, failure),
@@ -113,7 +113,7 @@ fn lacks_carried(core: &Core, topic: &str) -> bool {
 }
 
 /// Returns the group's current offset, if this consumer may have missed an offset reset.
-fn missed_reset(core: &Core, checked: &Checked, connection_id: u64) -> Option<i64> {
+fn missed_reset(core: &Core, checked: &CheckedPull, connection_id: u64) -> Option<i64> {
     if core.consuming.reset_notices.is_empty() || !core.serving() {
         return None;
     }
@@ -169,7 +169,7 @@ fn refused(core: &Arc<Core>, request: Request, asker: Principal, failure: Failur
 }
 
 /// The parameters of a validated pull.
-struct Checked {
+struct CheckedPull {
     topic: String,
     queue_id: i32,
     offset: i64,
@@ -184,7 +184,7 @@ struct Checked {
     reset: Option<(OffsetKey, i64)>,
 }
 
-impl Checked {
+impl CheckedPull {
     fn into_pull(self, core: &Core, request: Request, asker: Principal) -> Pull {
         if let Some((key, offset)) = self.commit
             && core.serving()
@@ -215,7 +215,7 @@ fn forbidden(by: i32, remark: String) -> Failure {
     Failure { forbidden_type: Some(by), ..Failure::new(response::NO_PERMISSION, remark) }
 }
 
-fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Checked, Failure> {
+fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<CheckedPull, Failure> {
     let PullHeader { consumer_group: group, topic, queue_id, sys_flag, .. } = *header;
     if !permission::is_readable(core.settings().broker_permission) {
         let remark =
@@ -241,7 +241,7 @@ fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Che
     // There may be very many light queues, so they share their counters.
     let is_light = core.view.is_light_queue(topic);
     let counted_topic = if is_light { light_queue::PREFIX } else { topic };
-    Ok(Checked {
+    Ok(CheckedPull {
         topic: topic.to_owned(),
         queue_id,
         offset: header.queue_offset,
@@ -254,7 +254,7 @@ fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Che
         traffic: core.view.traffic().of_group(group, counted_topic),
         reset: reset.and_then(|_| {
             let key = key();
-            offsets::standing_reset(core, &key).map(|offset| (key, offset))
+            offsets::pending_reset(core, &key).map(|offset| (key, offset))
         }),
     })
 }
@@ -279,7 +279,7 @@ fn hold(core: &Core, header: &PullHeader<'_>) -> Option<Duration> {
 }
 
 /// Searches for messages of up to `bytes_max` bytes, but returns at least one message.
-fn try_fetch(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
+fn try_fetch(core: &Core, pull: &Pull, bytes_max: usize) -> PullAction {
     let Pull { topic, queue_id, offset, limits, .. } = pull;
     let scanned = match &pull.filter {
         Filter::Properties(_) => EXAMINED_MAX,
@@ -289,31 +289,31 @@ fn try_fetch(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
     let place = (&**topic, *queue_id, *offset);
     let fetched = match paced_fetch::fetch(core, place, limits, &pull.filter, pull.reader) {
         Ok(Ok(fetched)) => fetched,
-        Ok(Err(turn)) => return Verdict::NotBefore(turn),
-        Err(error) => return Verdict::Fail(Failure::from(error)),
+        Ok(Err(turn)) => return PullAction::NotBefore(turn),
+        Err(error) => return PullAction::Fail(Failure::from(error)),
     };
     match fetched.status {
         // Fail on an unauthorized retry message: skipping it would lose it for the group's consumers that have
         // permission.
         FetchStatus::Found => match core.check_copies(&pull.asker, topic, &fetched.records) {
-            Ok(()) => Verdict::Answer(response::SUCCESS, fetched),
-            Err(failure) => Verdict::Fail(failure),
+            Ok(()) => PullAction::Answer(response::SUCCESS, fetched),
+            Err(failure) => PullAction::Fail(failure),
         },
         FetchStatus::NoMatchedMessage if fetched.next_begin_offset == fetched.max_offset => {
-            Verdict::Wait(fetched)
+            PullAction::Wait(fetched)
         }
         FetchStatus::NoMatchedMessage | FetchStatus::MessageWasRemoving | FetchStatus::NotYet => {
-            Verdict::Answer(response::PULL_RETRY_IMMEDIATELY, fetched)
+            PullAction::Answer(response::PULL_RETRY_IMMEDIATELY, fetched)
         }
         FetchStatus::OffsetTooSmall | FetchStatus::OffsetReset => {
-            Verdict::Answer(response::PULL_OFFSET_MOVED, fetched)
+            PullAction::Answer(response::PULL_OFFSET_MOVED, fetched)
         }
-        FetchStatus::OffsetOverflowOne => Verdict::Wait(fetched),
-        FetchStatus::OffsetOverflowBadly => Verdict::Beyond(fetched),
+        FetchStatus::OffsetOverflowOne => PullAction::Wait(fetched),
+        FetchStatus::OffsetOverflowBadly => PullAction::Beyond(fetched),
         FetchStatus::NoMatchedLogicQueue | FetchStatus::NoMessageInQueue => match pull.offset {
-            0 => Verdict::Wait(fetched),
-            offset if offset < 0 => Verdict::Answer(response::PULL_OFFSET_MOVED, fetched),
-            _ => Verdict::Beyond(fetched),
+            0 => PullAction::Wait(fetched),
+            offset if offset < 0 => PullAction::Answer(response::PULL_OFFSET_MOVED, fetched),
+            _ => PullAction::Beyond(fetched),
         },
     }
 }
@@ -341,7 +341,7 @@ fn fetch_when_writable(core: &Arc<Core>, pull: Pull) {
 
 fn answer_or_wait(core: &Arc<Core>, pull: Pull, bytes_max: usize) {
     match try_fetch(core, &pull, bytes_max) {
-        Verdict::Fail(failure) if failure.awaits_repair => fetch_after_repair(core, pull),
+        PullAction::Fail(failure) if failure.awaits_repair => fetch_after_repair(core, pull),
         verdict => follow(core, pull, verdict),
     }
 }
@@ -353,7 +353,7 @@ fn fetch_after_repair(core: &Arc<Core>, mut pull: Pull) {
     tokio::spawn(async move {
         // Only a probe: the memory available for the response is known only after the wait.
         let probe = || match try_fetch(&core, &pull, usize::MAX) {
-            Verdict::Fail(failure) => ready(Err(failure)),
+            PullAction::Fail(failure) => ready(Err(failure)),
             _ => ready(Ok(())),
         };
         match repair_wait::carry_out(probe).await {
@@ -364,13 +364,13 @@ fn fetch_after_repair(core: &Arc<Core>, mut pull: Pull) {
     });
 }
 
-fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
+fn follow(core: &Arc<Core>, mut pull: Pull, verdict: PullAction) {
     match verdict {
-        Verdict::Answer(code, fetched) => answer(core, pull, code, &fetched),
-        Verdict::Fail(failure) => fail(pull, &failure),
-        Verdict::NotBefore(turn) => fetch_again(core, pull, turn),
+        PullAction::Answer(code, fetched) => answer(core, pull, code, &fetched),
+        PullAction::Fail(failure) => fail(pull, &failure),
+        PullAction::NotBefore(turn) => fetch_again(core, pull, turn),
         // After an empty response the consumer would pull here again at once.
-        Verdict::Wait(_) | Verdict::Beyond(_)
+        PullAction::Wait(_) | PullAction::Beyond(_)
             if pull.deadline.is_some() && core.sheds_clients() =>
         {
             fail(
@@ -378,18 +378,18 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
                 &Failure::unavailable("this member is cut off or stopping; pull at another"),
             );
         }
-        Verdict::Wait(fetched) => {
+        PullAction::Wait(fetched) => {
             // Do not rescan messages that the filter has rejected.
             pull.offset = pull.offset.max(fetched.next_begin_offset);
             match pull.deadline {
                 Some(deadline) if !core.is_stopping() => park(core, pull, deadline),
-                _ => nothing_there(core, pull, fetched),
+                _ => respond_empty(core, pull, fetched),
             }
         }
-        Verdict::Beyond(_) if core.serving() => confirm_beyond(core, pull),
-        Verdict::Beyond(fetched) => match pull.deadline {
+        PullAction::Beyond(_) if core.serving() => confirm_beyond(core, pull),
+        PullAction::Beyond(fetched) => match pull.deadline {
             Some(deadline) if !core.is_stopping() => park(core, pull, deadline),
-            _ => nothing_there(core, pull, fetched),
+            _ => respond_empty(core, pull, fetched),
         },
     }
 }
@@ -414,7 +414,7 @@ fn without_messages(core: &Core, pull: &Pull, status: FetchStatus, next: i64) ->
 }
 
 /// Redirects a consumer to the offset to which an operator reset its group.
-fn go_there(core: &Core, pull: Pull, offset: i64) {
+fn redirect_to_reset(core: &Core, pull: Pull, offset: i64) {
     let moved = without_messages(core, &pull, FetchStatus::OffsetReset, offset);
     answer(core, pull, response::PULL_OFFSET_MOVED, &moved);
 }
@@ -425,20 +425,20 @@ fn confirm_beyond(core: &Arc<Core>, mut pull: Pull) {
     tokio::spawn(async move {
         let confirmed = core.read_barrier().await.is_ok();
         match try_fetch(&core, &pull, usize::MAX) {
-            Verdict::Beyond(mut fetched) if confirmed => {
+            PullAction::Beyond(mut fetched) if confirmed => {
                 let restored =
                     core.offset_after_restore(&pull.traffic.group, &pull.topic, pull.queue_id);
                 fetched.next_begin_offset = restored.unwrap_or(fetched.next_begin_offset);
                 answer(&core, pull, response::PULL_OFFSET_MOVED, &fetched);
             }
-            Verdict::Beyond(fetched) => nothing_there(&core, pull, fetched),
-            Verdict::Wait(fetched) => {
+            PullAction::Beyond(fetched) => respond_empty(&core, pull, fetched),
+            PullAction::Wait(fetched) => {
                 pull.offset = pull.offset.max(fetched.next_begin_offset);
-                nothing_there(&core, pull, fetched);
+                respond_empty(&core, pull, fetched);
             }
-            Verdict::Answer(code, fetched) => answer(&core, pull, code, &fetched),
-            Verdict::Fail(failure) => fail(pull, &failure),
-            Verdict::NotBefore(turn) => fetch_again(&core, pull, turn),
+            PullAction::Answer(code, fetched) => answer(&core, pull, code, &fetched),
+            PullAction::Fail(failure) => fail(pull, &failure),
+            PullAction::NotBefore(turn) => fetch_again(&core, pull, turn),
         }
     });
 }
@@ -459,7 +459,7 @@ fn fetch_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
 
 /// Returns whether an operator has reset the group since the pull arrived.
 fn was_reset(core: &Core, pull: &Pull) -> bool {
-    let reset = offsets::standing_reset(core, &pull.key());
+    let reset = offsets::pending_reset(core, &pull.key());
     reset.is_some_and(|offset| offset != pull.requested_offset)
 }
 
@@ -501,7 +501,7 @@ pub fn fetch_last(core: &Arc<Core>, mut pull: Pull) {
     fetch_first(core, pull);
 }
 
-fn nothing_there(core: &Core, pull: Pull, mut fetched: FetchResult) {
+fn respond_empty(core: &Core, pull: Pull, mut fetched: FetchResult) {
     // On a lagging member, only the client's own offset is sure not to rewind it. The client still advances past
     // messages that were filtered out.
     fetched.next_begin_offset = pull.offset;

@@ -14,7 +14,7 @@ use raftmq_protocol::names;
 use super::filter::{Filter, check_allowed};
 use super::retry_owner;
 use crate::broker::answer::Failure;
-use crate::broker::clients::kept_subscriptions::{kept, names_its_filter};
+use crate::broker::clients::kept_subscriptions::{has_reliable_filter_type, kept};
 use crate::broker::clients::manager::SubscriptionLookup;
 use crate::broker::core::Core;
 
@@ -84,7 +84,7 @@ fn without_heartbeat(
 ) -> Result<Option<Filter>, Failure> {
     let says_tags = header.expression_type == EXPRESSION_TAG;
     // All clients subscribe to the whole of their retry topic.
-    let is_believed = names_its_filter(language) || names::is_retry_topic(header.topic);
+    let is_believed = has_reliable_filter_type(language) || names::is_retry_topic(header.topic);
     let kept = kept(core, header.consumer_group, header.topic);
     let by_tags = match &kept {
         // A subscription newer than the persisted one may use SQL92.

@@ -32,7 +32,7 @@ const QUEUES_MAX: usize = 1 << 14;
 const LOCK_TRIES: usize = 4;
 /// Allowance for a response's transit time. The client's lease starts when the response arrives, which is later than
 /// the timestamp in the entry.
-const ANSWER_ON_ITS_WAY_MS: i64 = 3_000;
+const RESPONSE_TRANSIT_MS: i64 = 3_000;
 
 /// Locks queues for a client, or renews its locks.
 pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchResponse, Failure> {
@@ -123,7 +123,7 @@ pub async fn unlock(core: &Core, request: LockBatchRequest) -> Result<(), Failur
 
 /// Frees the locks of clients that have left. If they may return, it first waits for `queueLockReturnMs`.
 pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
-    departures.iter().for_each(|departure| ids::tell_members(core, &departure.group));
+    departures.iter().for_each(|departure| ids::notify_members(core, &departure.group));
     if !core.serving() {
         return;
     }
@@ -146,8 +146,8 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
                         client_id,
                         "the queue locks of a client that left are free"
                     );
-                    core.clients.tell_group(&group);
-                    ids::tell_members(&core, &group);
+                    core.clients.notify_group(&group);
+                    ids::notify_members(&core, &group);
                 }
                 // The new leader has no connection of the client either, and frees its locks when another client
                 // asks.
@@ -159,7 +159,7 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
 
 /// Returns whether the holder is not connected to this leader and its client-side lease has expired.
 fn is_gone(core: &Core, group: &str, lock: &QueueLock) -> bool {
-    let gone_at_ms = lock.granted_ms + LOCK_BELIEF_MS + ANSWER_ON_ITS_WAY_MS;
+    let gone_at_ms = lock.granted_ms + LOCK_BELIEF_MS + RESPONSE_TRANSIT_MS;
     mistake!(FreesUnseenHolders => let gone_at_ms = lock.granted_ms);
     core.view.lease_time_ms() >= gone_at_ms && !core.clients.is_member(group, &lock.client_id)
 }

@@ -7,7 +7,7 @@
 //!
 //! Invariant: while a consumer may have missed a reset, its commits do not advance the group, and it is redirected to
 //! the group's current offset before it gets any message. This ends when the group has committed everything the queue
-//! held at the reset, or after [`REMEMBERED`]. This data is not replicated, so a new leader knows only of pending
+//! held at the reset, or after [`RESET_TTL`]. This data is not replicated, so a new leader knows only of pending
 //! resets.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ use tokio::time::{Duration, Instant};
 use super::commits::OffsetKey;
 
 /// How long a reset is tracked. A client with no request for this long counts as gone.
-const REMEMBERED: Duration = Duration::from_secs(120);
+const RESET_TTL: Duration = Duration::from_secs(120);
 
 /// A queue normally has one consumer, or two for a moment. If more connections than this pull from it, as in a group
 /// that broadcasts, no consumer takes the queue over from another, and the reset is forgotten.
@@ -94,7 +94,7 @@ impl ResetNotices {
         queues.notices.retain(|_, notice| now < notice.until);
         for Reset { key, end, .. } in resets {
             let heard = queues.announced.remove(&key).map(|announced| announced.told);
-            let notice = Notice { heard: heard.unwrap_or_default(), end, until: now + REMEMBERED };
+            let notice = Notice { heard: heard.unwrap_or_default(), end, until: now + RESET_TTL };
             queues.notices.insert(key, notice);
         }
         self.count(&queues);
@@ -205,9 +205,9 @@ mod tests {
         assert!(notices.has_missed(&key(0), 3, 100, 99, now));
         assert!(!notices.has_missed(&key(0), 3, 101, 100, now));
         assert!(!notices.has_missed(&key(0), 3, 60, 20, now), "it is over for good");
-        let last = now + REMEMBERED - Duration::from_millis(1);
+        let last = now + RESET_TTL - Duration::from_millis(1);
         assert!(notices.has_missed(&key(1), 3, 60, 20, last));
-        assert!(!notices.has_missed(&key(1), 3, 60, 20, now + REMEMBERED));
+        assert!(!notices.has_missed(&key(1), 3, 60, 20, now + RESET_TTL));
         assert!(notices.is_empty());
     }
 

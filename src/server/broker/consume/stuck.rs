@@ -13,7 +13,7 @@ use crate::broker::core::Core;
 
 /// The consumer offset of each ordered queue with a backlog, and when this leader first saw that offset.
 #[derive(Default)]
-pub struct Standstills(Mutex<BTreeMap<GroupQueue, (i64, Instant)>>);
+pub struct StalledQueues(Mutex<BTreeMap<GroupQueue, (i64, Instant)>>);
 
 /// Samples the offsets, and returns each stuck queue with its offset and how long it has been stuck.
 pub fn look(core: &Core) -> Vec<(GroupQueue, i64, Duration)> {

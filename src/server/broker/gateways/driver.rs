@@ -37,7 +37,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How long a step is retried before the clients are disconnected.
 const RETRY_LIMIT: Duration = Duration::from_secs(5);
 /// How long a new group may take to reach the required feature level before a warning is logged.
-const LEVEL_PATIENCE: Duration = Duration::from_secs(5);
+const LEVEL_WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The size at which a step accepts no more work. A step is always first in its log entry.
 const STEP_BYTES_TARGET: usize = 256 << 10;
 /// Allowance for the properties of a maximum-size message.
@@ -47,7 +47,7 @@ const PROPERTIES_ROOM_BYTES: usize = 32 << 10;
 pub async fn run(core: Arc<Core>, gateway: Gateway, term: Term) {
     let shared = core.gateways.of(gateway);
     let _turn = shared.turn.lock().await;
-    let mut warns_at = Some(Instant::now() + LEVEL_PATIENCE);
+    let mut warns_at = Some(Instant::now() + LEVEL_WARNING_DELAY);
     while core.leads_in(term) {
         if let Err(failure) =
             feature_level::require(core.view.level(), level::GATEWAYS, gateway.name())

@@ -13,8 +13,8 @@ use raftmq_protocol::gateway::operation::Operation;
 use tokio::sync::Notify;
 
 /// Maximum chunk size for data passed to or from a gateway.
-pub const PIECE_BYTES: usize = 64 << 10;
-const OUTPUT_BYTES: usize = 4 * PIECE_BYTES;
+pub const CHUNK_BYTES: usize = 64 << 10;
+const OUTPUT_BYTES: usize = 4 * CHUNK_BYTES;
 
 /// An input event for a gateway.
 pub enum Event {
@@ -148,7 +148,7 @@ impl Link {
     /// Gives the gateway a client's bytes, and waits until it wants more. They are dropped if it has closed the link.
     pub async fn send(&self, mut bytes: Bytes) {
         while !bytes.is_empty() && !self.pipe.output.lock().is_closed {
-            let piece = bytes.split_to(bytes.len().min(PIECE_BYTES));
+            let piece = bytes.split_to(bytes.len().min(CHUNK_BYTES));
             self.inbox.push(Event::Received(self.id, Some(piece)));
             self.pipe.is_hungry.notified().await;
         }

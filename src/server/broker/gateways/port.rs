@@ -24,7 +24,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::link::{Link, PIECE_BYTES};
+use super::link::{CHUNK_BYTES, Link};
 use super::relay::Relay;
 use crate::broker::core::Core;
 use crate::broker::error::BrokerError;
@@ -125,7 +125,7 @@ async fn accept(core: Arc<Core>, gateway: Gateway, listener: TcpListener, tls: O
 /// Reads the available bytes; `None` at end of stream. The buffer is on the stack, so an idle connection holds none.
 async fn read_some(stream: &mut (impl AsyncRead + Unpin)) -> Option<Bytes> {
     poll_fn(|context| {
-        let mut space = [MaybeUninit::uninit(); PIECE_BYTES];
+        let mut space = [MaybeUninit::uninit(); CHUNK_BYTES];
         let mut buffer = ReadBuf::uninit(&mut space);
         let read = ready!(Pin::new(&mut *stream).poll_read(context, &mut buffer));
         Poll::Ready(
@@ -190,7 +190,8 @@ async fn converse(
     }));
     let (stream, first) = opening.await.map_err(|_| io::ErrorKind::TimedOut)??;
     let peer = Peer { address: peer, identity: common_name(&stream) };
-    let way = Box::pin(Way::open(core, gateway, peer)).await.map_err(io::Error::other)?;
+    let way =
+        Box::pin(GatewayTransport::open(core, gateway, peer)).await.map_err(io::Error::other)?;
     #[cfg(not(madsim))]
     if gateway == Gateway::Mqtt && first.starts_with(b"G") {
         let bytes_max = core.config.max_message_size;
@@ -207,22 +208,26 @@ async fn converse(
 }
 
 /// How a connection reaches its gateway: locally, or relayed to the leader.
-enum Way {
+enum GatewayTransport {
     Own(Link),
     Relayed(Relay),
 }
 
-impl Way {
-    async fn open(core: &Arc<Core>, gateway: Gateway, peer: Peer) -> Result<Way, String> {
+impl GatewayTransport {
+    async fn open(
+        core: &Arc<Core>,
+        gateway: Gateway,
+        peer: Peer,
+    ) -> Result<GatewayTransport, String> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             let opened = match (
                 core.gateways.of(gateway).inbox.connect(peer.clone()),
                 core.leader_elsewhere(),
             ) {
-                (Some(link), _) => Ok(Way::Own(link)),
+                (Some(link), _) => Ok(GatewayTransport::Own(link)),
                 (None, Some(leader)) => {
-                    Relay::open(core, leader, gateway, &peer).await.map(Way::Relayed)
+                    Relay::open(core, leader, gateway, &peer).await.map(GatewayTransport::Relayed)
                 }
                 (None, None) => Err("no leader serves it at the moment".to_owned()),
             };
@@ -269,8 +274,8 @@ impl Way {
         let mut next = Some(first);
         while let Some(bytes) = next {
             match self {
-                Way::Own(link) => link.send(bytes).await,
-                Way::Relayed(relay) => {
+                GatewayTransport::Own(link) => link.send(bytes).await,
+                GatewayTransport::Relayed(relay) => {
                     if !Box::pin(relay.send(bytes)).await {
                         // The leader may still have a final packet for the client.
                         return sleep(LINGER).await;
@@ -284,8 +289,8 @@ impl Way {
     async fn carry_out(&self, outlet: &mut impl Outlet) -> io::Result<()> {
         loop {
             let next = match self {
-                Way::Own(link) => link.next().await,
-                Way::Relayed(relay) => Box::pin(relay.next()).await,
+                GatewayTransport::Own(link) => link.next().await,
+                GatewayTransport::Relayed(relay) => Box::pin(relay.next()).await,
             };
             let Some(mut bytes) = next else { return Ok(()) };
             while !bytes.is_empty() {
@@ -301,7 +306,7 @@ impl Way {
     async fn deposed(&self, core: &Core) {
         // Shutdown waits for this connection as long as this receiver is held.
         let mut role = core.gateways.role.subscribe();
-        let Way::Relayed(relay) = self else { return std::future::pending().await };
+        let GatewayTransport::Relayed(relay) = self else { return std::future::pending().await };
         while !core.is_stopping()
             && core.leader_elsewhere().is_some_and(|leader| leader == relay.leader)
             && role.changed().await.is_ok()

@@ -18,17 +18,17 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::gateway::Gateway;
 use tokio::time::{Duration, sleep, timeout};
 
-use super::link::{Link, PIECE_BYTES};
+use super::link::{CHUNK_BYTES, Link};
 use crate::broker::answer::{Failure, Outcome, respond, success, success_with};
 use crate::broker::core::Core;
 
 /// How long a relay read long-polls at the leader.
 const HOLD: Duration = Duration::from_secs(30);
 /// Timeout for a relayed write to a blocked connection. Meanwhile the reads detect an unresponsive leader.
-const WRITE_PATIENCE: Duration = Duration::from_secs(24 * 3_600);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 /// How long a follower waits for the response to a read.
-const PATIENCE: Duration = Duration::from_secs(40);
-const OPEN_PATIENCE: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(40);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 const ROOM_PAUSE: Duration = Duration::from_millis(20);
 const LINK: &str = "link";
 const ACTION: &str = "action";
@@ -105,7 +105,7 @@ async fn carry_out(
                 Arc::new(core.gateways.of(gateway).inbox.connect(client).ok_or_else(not_here)?),
             );
         }
-        "write" if command.body.len() <= PIECE_BYTES => link()?.send(command.body).await,
+        "write" if command.body.len() <= CHUNK_BYTES => link()?.send(command.body).await,
         "read" => {
             let link = link()?;
             let Some(bytes) = timeout(HOLD, link.next()).await.unwrap_or(Some(Bytes::new())) else {
@@ -154,7 +154,7 @@ impl Relay {
             .with_ext("gateway", gateway.name())
             .with_ext("client", client.address.to_string())
             .with_ext(IDENTITY, client.identity.as_deref().unwrap_or_default());
-        relay.ask(request, OPEN_PATIENCE).await.map(|_| relay)
+        relay.ask(request, OPEN_TIMEOUT).await.map(|_| relay)
     }
 
     fn request(&self, action: &str) -> RemotingCommand {
@@ -175,8 +175,8 @@ impl Relay {
     pub async fn send(&self, mut bytes: Bytes) -> bool {
         while !bytes.is_empty() {
             let request =
-                self.request("write").with_body(bytes.split_to(bytes.len().min(PIECE_BYTES)));
-            if self.ask(request, WRITE_PATIENCE).await.is_err() {
+                self.request("write").with_body(bytes.split_to(bytes.len().min(CHUNK_BYTES)));
+            if self.ask(request, WRITE_TIMEOUT).await.is_err() {
                 return false;
             }
         }
@@ -190,7 +190,7 @@ impl Relay {
 
     /// Returns the next bytes for the client, like [`Link::next`]. They are empty if the long poll timed out.
     pub async fn next(&self) -> Option<Bytes> {
-        self.ask(self.request("read"), PATIENCE).await.ok()
+        self.ask(self.request("read"), READ_TIMEOUT).await.ok()
     }
 }
 

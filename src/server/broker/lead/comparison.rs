@@ -30,9 +30,9 @@ const CONFIRMED_WITHIN: Duration = Duration::from_secs(10);
 /// How long a queried member waits to apply the requested entry before it responds.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(400);
 /// Timeout for a state comparison request.
-const ASKED_FOR: Duration = Duration::from_secs(1);
+const PEER_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backoff before a state comparison is retried.
-const ASKED_AGAIN: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How often a member that was elected right after its start checks whether the name servers have answered.
 const REGISTRATION_POLL: Duration = Duration::from_millis(10);
 
@@ -45,7 +45,7 @@ const LEADS: &str = "leads";
 
 /// Another member's report of its state at a log index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Answer {
+enum PeerReport {
     Has {
         verdict: Verdict,
         rebuilt: bool,
@@ -58,7 +58,7 @@ enum Answer {
 
 /// The outcome of comparing this member's state with the others' reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Judgement {
+enum ComparisonResult {
     /// A majority has this member's state.
     Agreed,
     /// A majority has the same state, and it differs from this member's.
@@ -126,11 +126,11 @@ async fn confirm(core: &Core, term: Term) -> bool {
         // The term's opening digest is missing only if a later snapshot replaced the state.
         let opening = core.view.newest_term().filter(|mark| mark.term == term);
         let index = opening.map_or(core.view.applied(), |mark| mark.index);
-        match judge(core, index, Instant::now() + ASKED_FOR).await {
-            Judgement::Odd => return false,
+        match compare_states(core, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
+            ComparisonResult::Odd => return false,
             // The other member has rebuilt its state and it still differs, so this member's state is wrong.
-            Judgement::Disputed { rebuilt: true, .. } if !agreement.rebuilt => return false,
-            Judgement::Disputed { .. } => {
+            ComparisonResult::Disputed { rebuilt: true, .. } if !agreement.rebuilt => return false,
+            ComparisonResult::Disputed { .. } => {
                 if !std::mem::replace(&mut warned, true) {
                     tracing::error!(
                         broker = core.config.broker_name, %term,
@@ -138,10 +138,12 @@ async fn confirm(core: &Core, term: Term) -> bool {
                          can decide which one is right: start the missing members"
                     );
                 }
-                sleep(ASKED_AGAIN).await;
+                sleep(RETRY_BACKOFF).await;
             }
-            Judgement::Unheard if since.elapsed() < CONFIRMED_WITHIN => sleep(ASKED_AGAIN).await,
-            Judgement::Unheard => {
+            ComparisonResult::Unheard if since.elapsed() < CONFIRMED_WITHIN => {
+                sleep(RETRY_BACKOFF).await
+            }
+            ComparisonResult::Unheard => {
                 tracing::warn!(
                     broker = core.config.broker_name, %term,
                     "serving without a comparison, because no other member said whether this \
@@ -149,7 +151,7 @@ async fn confirm(core: &Core, term: Term) -> bool {
                 );
                 agreement.confirmed.send_replace(term);
             }
-            Judgement::Agreed => {
+            ComparisonResult::Agreed => {
                 agreement.agree(index);
                 agreement.confirmed.send_replace(term);
             }
@@ -160,11 +162,11 @@ async fn confirm(core: &Core, term: Term) -> bool {
 
 /// Compares the members' states at a log index. Returns false if this member's state is wrong.
 async fn poll(core: &Core, index: LogIndex) -> bool {
-    match judge(core, index, Instant::now() + ASKED_FOR).await {
-        Judgement::Agreed => core.agreement.agree(index),
-        Judgement::Unheard => {}
-        Judgement::Odd => return false,
-        Judgement::Disputed { rebuilt, leader } => {
+    match compare_states(core, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
+        ComparisonResult::Agreed => core.agreement.agree(index),
+        ComparisonResult::Unheard => {}
+        ComparisonResult::Odd => return false,
+        ComparisonResult::Disputed { rebuilt, leader } => {
             // A leader does not stop because of a member that may be wrong itself, unless that member has rebuilt
             // its state.
             let leads = core.agreement.role.borrow().serving;
@@ -175,7 +177,7 @@ async fn poll(core: &Core, index: LogIndex) -> bool {
 }
 
 /// Queries the other members' states at a log index, until the responses are conclusive or the deadline passes.
-async fn judge(core: &Core, index: LogIndex, until: Instant) -> Judgement {
+async fn compare_states(core: &Core, index: LogIndex, until: Instant) -> ComparisonResult {
     let own = core.view.verdict(index);
     let (group, peers) = (core.members(), core.status.borrow().peers.clone());
     let members = group.voters.len();
@@ -189,7 +191,8 @@ async fn judge(core: &Core, index: LogIndex, until: Instant) -> Judgement {
     let mut answers = Vec::new();
     loop {
         let judgement = judgement(own, &answers, members);
-        if matches!(judgement, Judgement::Agreed | Judgement::Odd) || asked.is_empty() {
+        if matches!(judgement, ComparisonResult::Agreed | ComparisonResult::Odd) || asked.is_empty()
+        {
             return judgement;
         }
         match timeout(until.saturating_duration_since(Instant::now()), asked.next()).await {
@@ -199,36 +202,36 @@ async fn judge(core: &Core, index: LogIndex, until: Instant) -> Judgement {
     }
 }
 
-fn judgement(own: Verdict, answers: &[Answer], members: usize) -> Judgement {
-    mistake!(ServesUnconfirmed => return Judgement::Agreed);
+fn judgement(own: Verdict, answers: &[PeerReport], members: usize) -> ComparisonResult {
+    mistake!(ServesUnconfirmed => return ComparisonResult::Agreed);
     if own == Verdict::Unknown {
-        return Judgement::Unheard;
+        return ComparisonResult::Unheard;
     }
     let majority = members / 2 + 1;
     let count = |wanted| {
-        let has = |answer: &&Answer| match answer {
-            Answer::Has { verdict, .. } => *verdict == wanted,
-            Answer::CannotTell => own == wanted,
-            Answer::Silent => false,
+        let has = |answer: &&PeerReport| match answer {
+            PeerReport::Has { verdict, .. } => *verdict == wanted,
+            PeerReport::CannotTell => own == wanted,
+            PeerReport::Silent => false,
         };
         answers.iter().filter(has).count()
     };
     if count(own) + 1 >= majority {
-        return Judgement::Agreed;
+        return ComparisonResult::Agreed;
     }
     let (mut disputed, mut by_rebuilt, mut by_leader) = (false, false, false);
     for answer in answers {
-        let Answer::Has { verdict, rebuilt, leads } = *answer else { continue };
+        let PeerReport::Has { verdict, rebuilt, leads } = *answer else { continue };
         if differs(own, verdict) {
             if count(verdict) >= majority {
-                return Judgement::Odd;
+                return ComparisonResult::Odd;
             }
             (disputed, by_rebuilt, by_leader) = (true, by_rebuilt | rebuilt, by_leader | leads);
         }
     }
     match disputed {
-        true => Judgement::Disputed { rebuilt: by_rebuilt, leader: by_leader },
-        false => Judgement::Unheard,
+        true => ComparisonResult::Disputed { rebuilt: by_rebuilt, leader: by_leader },
+        false => ComparisonResult::Unheard,
     }
 }
 
@@ -236,19 +239,19 @@ fn differs(one: Verdict, other: Verdict) -> bool {
     one != other && one != Verdict::Unknown && other != Verdict::Unknown
 }
 
-async fn ask(core: &Core, address: String, index: LogIndex, own: Verdict) -> Answer {
+async fn ask(core: &Core, address: String, index: LogIndex, own: Verdict) -> PeerReport {
     let mut question = RemotingCommand::request(request::COMPARE_STATE).with_ext(INDEX, index.0);
     put(&mut question, own);
-    match core.client.invoke(&address, question, ASKED_FOR).await {
+    match core.client.invoke(&address, question, PEER_REQUEST_TIMEOUT).await {
         Ok(answer) if answer.code == response::SUCCESS => match taken(&answer) {
             Ok(verdict) => {
                 let said = |name| answer.ext_fields.get(name) == Some("true");
-                Answer::Has { verdict, rebuilt: said(REBUILT), leads: said(LEADS) }
+                PeerReport::Has { verdict, rebuilt: said(REBUILT), leads: said(LEADS) }
             }
-            Err(_) => Answer::Silent,
+            Err(_) => PeerReport::Silent,
         },
-        Ok(answer) if answer.code == response::REQUEST_CODE_NOT_SUPPORTED => Answer::CannotTell,
-        _ => Answer::Silent,
+        Ok(answer) if answer.code == response::REQUEST_CODE_NOT_SUPPORTED => PeerReport::CannotTell,
+        _ => PeerReport::Silent,
     }
 }
 
@@ -320,31 +323,31 @@ mod tests {
     const OWN: Verdict = Verdict::Marked(StateDigest { pieces: 1, sum: 1 });
     const OTHER: Verdict = Verdict::Marked(StateDigest { pieces: 1, sum: 2 });
 
-    fn has(verdict: Verdict) -> Answer {
-        Answer::Has { verdict, rebuilt: false, leads: false }
+    fn has(verdict: Verdict) -> PeerReport {
+        PeerReport::Has { verdict, rebuilt: false, leads: false }
     }
 
     #[test]
     fn a_majority_decides_and_else_the_leader_or_who_has_made_sure() {
-        let disputed = |rebuilt, leader| Judgement::Disputed { rebuilt, leader };
+        let disputed = |rebuilt, leader| ComparisonResult::Disputed { rebuilt, leader };
         let cases = [
-            (vec![], 1, Judgement::Agreed),
-            (vec![], 3, Judgement::Unheard),
-            (vec![Answer::Silent, has(Verdict::Unknown)], 3, Judgement::Unheard),
-            (vec![has(OWN)], 3, Judgement::Agreed),
-            (vec![has(OWN)], 5, Judgement::Unheard),
-            (vec![has(OTHER), has(OWN)], 3, Judgement::Agreed),
-            (vec![Answer::CannotTell], 3, Judgement::Agreed),
-            (vec![has(OTHER), has(OTHER)], 3, Judgement::Odd),
+            (vec![], 1, ComparisonResult::Agreed),
+            (vec![], 3, ComparisonResult::Unheard),
+            (vec![PeerReport::Silent, has(Verdict::Unknown)], 3, ComparisonResult::Unheard),
+            (vec![has(OWN)], 3, ComparisonResult::Agreed),
+            (vec![has(OWN)], 5, ComparisonResult::Unheard),
+            (vec![has(OTHER), has(OWN)], 3, ComparisonResult::Agreed),
+            (vec![PeerReport::CannotTell], 3, ComparisonResult::Agreed),
+            (vec![has(OTHER), has(OTHER)], 3, ComparisonResult::Odd),
             (vec![has(OTHER), has(OTHER)], 5, disputed(false, false)),
             (vec![has(OTHER), has(Verdict::Fits)], 3, disputed(false, false)),
             (
-                vec![Answer::Has { verdict: OTHER, rebuilt: false, leads: true }],
+                vec![PeerReport::Has { verdict: OTHER, rebuilt: false, leads: true }],
                 3,
                 disputed(false, true),
             ),
             (
-                vec![Answer::Has { verdict: OTHER, rebuilt: true, leads: false }],
+                vec![PeerReport::Has { verdict: OTHER, rebuilt: true, leads: false }],
                 3,
                 disputed(true, false),
             ),
@@ -352,9 +355,12 @@ mod tests {
         for (answers, members, expected) in cases {
             assert_eq!(judgement(OWN, &answers, members), expected, "{answers:?} of {members}");
         }
-        assert_eq!(judgement(Verdict::Unknown, &[has(OTHER), has(OTHER)], 3), Judgement::Unheard);
+        assert_eq!(
+            judgement(Verdict::Unknown, &[has(OTHER), has(OTHER)], 3),
+            ComparisonResult::Unheard
+        );
         // A member that applied a void entry has noted no digest there.
-        assert_eq!(judgement(Verdict::Fits, &[has(OTHER), has(OTHER)], 3), Judgement::Odd);
+        assert_eq!(judgement(Verdict::Fits, &[has(OTHER), has(OTHER)], 3), ComparisonResult::Odd);
     }
 
     #[test]

@@ -136,18 +136,18 @@ pub async fn follow_role(core: Arc<Core>) {
                 core.registrar.changed();
             }
             if served && !serving {
-                core.consuming.leads_no_more(&Refusal::NotLeader { leader });
+                core.consuming.on_step_down(&Refusal::NotLeader { leader });
             }
             if serving && (!served || term != before.2) {
                 tokio::spawn(feature_level::begin(core.clone(), term));
                 tokio::spawn(bootstrap(core.clone(), term));
                 tokio::spawn(group_settings::adopt_files(core.clone(), term));
                 tokio::spawn(kept_topics::follow_keys(core.clone(), term));
-                tokio::spawn(after_quiet(core.clone(), term, kept_topics::expire));
-                tokio::spawn(after_quiet(core.clone(), term, schedule::deliver));
-                tokio::spawn(after_quiet(core.clone(), term, revival::revive));
-                tokio::spawn(after_quiet(core.clone(), term, timers::deliver));
-                tokio::spawn(after_quiet(core.clone(), term, transactions::check));
+                tokio::spawn(after_restore_fence(core.clone(), term, kept_topics::expire));
+                tokio::spawn(after_restore_fence(core.clone(), term, schedule::deliver));
+                tokio::spawn(after_restore_fence(core.clone(), term, revival::revive));
+                tokio::spawn(after_restore_fence(core.clone(), term, timers::deliver));
+                tokio::spawn(after_restore_fence(core.clone(), term, transactions::check));
                 gateways::lead(&core, term);
             }
             core.gateways.role_changed();
@@ -168,12 +168,12 @@ pub async fn follow_role(core: Arc<Core>) {
 
 /// Runs a leader task that adds or removes messages. Like producers, it first waits out the write fence after a
 /// restore.
-async fn after_quiet<F: Future<Output = ()>>(
+async fn after_restore_fence<F: Future<Output = ()>>(
     core: Arc<Core>,
     term: raft_log::Term,
     duty: impl FnOnce(Arc<Core>, raft_log::Term) -> F,
 ) {
-    while core.check_not_quiet().is_err() && core.leads_in(term) {
+    while core.check_restore_fence().is_err() && core.leads_in(term) {
         sleep(BOOTSTRAP_RETRY).await;
     }
     duty(core, term).await;

@@ -11,12 +11,12 @@ use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, UNSURE_MS};
 use raftmq_replication::history::Founding;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
-use super::registrar::NAME_SERVER_PATIENCE;
+use super::registrar::NAME_SERVER_WAIT;
 use crate::broker::core::Core;
 
 /// How long a group smaller than [`ENOUGH_FOUNDERS`] delays its bootstrap to hear from members missing from its config.
 /// Those try to connect every second.
-const STRANGER_PATIENCE: Duration = Duration::from_millis(1500);
+const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_millis(1500);
 const ENOUGH_FOUNDERS: usize = 3;
 /// The longest wait for a name server that has just started.
 const UNSURE_MAX: Duration = Duration::from_secs(30);
@@ -28,12 +28,12 @@ const LEVEL_PERIOD: Duration = Duration::from_secs(1);
 pub async fn allow(core: Arc<Core>) {
     let (started, lineage) = (Instant::now(), core.replica.lineage());
     // Name servers that stay silent must not keep a new cluster from starting.
-    let _ = timeout(NAME_SERVER_PATIENCE, core.registrar.first_answers()).await;
+    let _ = timeout(NAME_SERVER_WAIT, core.registrar.first_answers()).await;
     if lineage.founding() == Founding::Waits && !core.config.is_standalone() {
         core.registrar.sure_answers().await;
     }
     if core.config.dleger_peers.len() < ENOUGH_FOUNDERS && !core.config.is_standalone() {
-        sleep_until(started + STRANGER_PATIENCE).await;
+        sleep_until(started + UNKNOWN_MEMBER_WAIT).await;
     }
     lineage.set_founding(Founding::Allowed);
     while core.view.level() < level::HISTORY {

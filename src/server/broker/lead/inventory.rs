@@ -17,18 +17,18 @@ use crate::broker::core::Core;
 /// On a full disk, half messages are rewritten only up to the size of the removed log divided by this.
 const KEPT_PER_REMOVED: u64 = 4;
 
-/// Declares the `Holding` enum together with the list of its variants.
+/// Declares the `LiveDataKind` enum together with the list of its variants.
 macro_rules! holdings {
     ($($(#[$doc:meta])* $kind:ident,)*) => {
         /// A kind of live data that a group holds for clients.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Holding {
+        pub enum LiveDataKind {
             $($(#[$doc])* $kind,)*
         }
 
-        impl Holding {
+        impl LiveDataKind {
             /// All kinds, in the order in which retention releases them.
-            pub const ALL: &[Holding] = &[$(Holding::$kind,)*];
+            pub const ALL: &[LiveDataKind] = &[$(LiveDataKind::$kind,)*];
         }
     };
 }
@@ -54,7 +54,7 @@ holdings! {
 
 /// The storage tier in which a kind of live data must stay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Needs {
+pub enum RequiredTier {
     /// On the members' disks.
     LocalLog,
     /// On the members' disks or in the archive.
@@ -63,13 +63,13 @@ pub enum Needs {
     Nothing,
 }
 
-impl Holding {
-    /// Returns the storage tier that this kind requires; see [`Needs`].
-    pub fn needs(self) -> Needs {
+impl LiveDataKind {
+    /// Returns the storage tier that this kind requires; see [`RequiredTier`].
+    pub fn needs(self) -> RequiredTier {
         match self {
-            Self::Transactions | Self::Timers | Self::Delayed => Needs::LocalLog,
-            Self::AmqpQueues | Self::KeptTopics | Self::Popped => Needs::AnyTier,
-            Self::Backlogs | Self::LogicalQueues | Self::MqttState => Needs::Nothing,
+            Self::Transactions | Self::Timers | Self::Delayed => RequiredTier::LocalLog,
+            Self::AmqpQueues | Self::KeptTopics | Self::Popped => RequiredTier::AnyTier,
+            Self::Backlogs | Self::LogicalQueues | Self::MqttState => RequiredTier::Nothing,
         }
     }
 
@@ -98,10 +98,10 @@ impl Holding {
         guards: &mut Vec<MutexGuard<'a, ()>>,
     ) -> Option<Position> {
         match self {
-            Self::AmqpQueues => waiting_queues::carry_amqp_below(core, position).await,
-            Self::Delayed => waiting_queues::carry_delayed_below(core, position).await,
+            Self::AmqpQueues => waiting_queues::rewrite_amqp_below(core, position).await,
+            Self::Delayed => waiting_queues::rewrite_delayed_below(core, position).await,
             Self::KeptTopics => {
-                let (reached, turn) = kept_topics::carry_below(core, position).await?;
+                let (reached, turn) = kept_topics::rewrite_below(core, position).await?;
                 guards.push(turn);
                 Some(reached)
             }

@@ -17,7 +17,7 @@ use raftmq_engine::{Boundary, Carried, Guard, Keeps, KeyTable, Write};
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
-use super::pins::holding_expiry_up;
+use super::pins::unacked_blocking_expiry;
 use super::retention::reserved_ms;
 use crate::broker::answer::Failure;
 use crate::broker::consume::catch_up::CatchUp;
@@ -218,8 +218,9 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
             continue;
         }
         let first_young = core.view.offset_by_time(topic, queue_id, oldest_ms, Boundary::Lower)?;
-        let popped = popped
-            .get_or_insert_with(|| core.view.with_state(|state| holding_expiry_up(state, now_ms)));
+        let popped = popped.get_or_insert_with(|| {
+            core.view.with_state(|state| unacked_blocking_expiry(state, now_ms))
+        });
         let popped = popped.get(&(topic.to_owned(), queue_id)).into_iter().flatten().copied();
         let first = popped.filter(|offset| *offset >= min).fold(first_young, i64::min);
         offsets.extend((first > min).then_some((queue_id, first)));
@@ -233,7 +234,7 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
 }
 
 /// Returns the topics that are compacted, or have a longer retention than the log.
-pub(super) fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
+pub(super) fn long_lived_topics(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
     let log_ms = reserved_ms(core.settings().file_reserved_time_hours);
     let mut topics = core.view.all_rules();
     topics.retain(|_, rules| rules.is_compacted || rules.reserve_ms.is_some_and(|ms| ms > log_ms));
@@ -242,7 +243,7 @@ pub(super) fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
 
 /// Rewrites the live messages below `position`. Returns the position up to which the log may be deleted while the guard
 /// is held. Stops early after rewriting a segment's worth, because a full disk has no space for more.
-pub async fn carry_below(
+pub async fn rewrite_below(
     core: &Core,
     position: Position,
 ) -> Option<(Position, MutexGuard<'_, ()>)> {
@@ -250,15 +251,15 @@ pub async fn carry_below(
         mistake!(RetainsBeforeCarry => return Ok((position, core.kept_topics.turn.lock().await)));
         let (term, segment_bytes) =
             (core.status.borrow().term, core.config.mapped_file_size_commit_log);
-        check_makes_room(core, 0)?;
+        check_rewrite_frees_space(core, 0)?;
         let (mut reached, mut bytes) = (core.view.min_position(), 0);
         while reached < position && bytes < segment_bytes {
             reached = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
-            bytes += carry_all(core, reached, term).await?;
+            bytes += rewrite_topics(core, reached, term).await?;
         }
         let turn = core.kept_topics.turn.lock().await;
         // Second pass under the lock: a topic may have gained a retention rule meanwhile.
-        carry_all(core, reached, term).await?;
+        rewrite_topics(core, reached, term).await?;
         Ok::<_, Failure>((reached.min(position), turn))
     };
     let tell = |failure: &Failure| {
@@ -271,9 +272,9 @@ pub async fn carry_below(
 
 /// Fails if rewriting would free almost no space, because the topics' rewritten messages plus `other_bytes` fill most
 /// of the log.
-pub(super) fn check_makes_room(core: &Core, other_bytes: u64) -> Result<(), Failure> {
+pub(super) fn check_rewrite_frees_space(core: &Core, other_bytes: u64) -> Result<(), Failure> {
     let live = core.kept_topics.sizes();
-    let kept_bytes = outliving(core).into_keys().map(|topic| {
+    let kept_bytes = long_lived_topics(core).into_keys().map(|topic| {
         let carried = core.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
         live.get(&topic).map_or(carried, |(_, live_bytes)| carried.min(*live_bytes))
     });
@@ -287,15 +288,15 @@ pub(super) fn check_makes_room(core: &Core, other_bytes: u64) -> Result<(), Fail
 }
 
 /// Rewrites the live messages below `below` for all long-lived topics. Returns the bytes rewritten.
-async fn carry_all(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
+async fn rewrite_topics(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
     let mut bytes = 0;
-    for (topic, rules) in outliving(core) {
+    for (topic, rules) in long_lived_topics(core) {
         if rules.is_compacted {
             read_keys(core, &topic, term).await?;
         }
         for queue_id in queue_ids(core, &topic) {
             bytes +=
-                carry_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
+                rewrite_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
                     .await?;
         }
     }
@@ -303,7 +304,7 @@ async fn carry_all(core: &Core, below: Position, term: Term) -> Result<u64, Fail
 }
 
 /// Rewrites one queue's live messages. `compacted_in` is the term of the key table, if the topic is compacted.
-async fn carry_queue(
+async fn rewrite_queue(
     core: &Core,
     (topic, queue_id): (&Arc<str>, i32),
     compacted_in: Option<Term>,

@@ -18,8 +18,8 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, broadcast};
 use tokio::time::{Duration, sleep};
 
-use super::registrar::{Known, NameServer};
-use super::registration::{Told, Untold, broker_id, identified, tell};
+use super::registrar::{NameServer, NameServerState};
+use super::registration::{RegistrationError, RegistrationState, broker_id, identified, tell};
 use crate::broker::core::Core;
 use crate::broker::gateways;
 
@@ -28,7 +28,7 @@ use crate::broker::gateways;
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 /// Timeout for unregistering.
-const GOODBYE: Duration = Duration::from_secs(1);
+const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Keeps this broker registered until it stops. Heartbeats use a separate client, because a timeout resets the
@@ -87,7 +87,7 @@ pub async fn unregister(core: &Core) {
 
 async fn unregister_at(core: &Core, address: &str) {
     let command = identified(core, request::UNREGISTER_BROKER, broker_id(core));
-    if let Err(error) = core.client.invoke(address, command, GOODBYE).await {
+    if let Err(error) = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await {
         tracing::debug!(name_server = address, %error, "not unregistered");
     }
 }
@@ -97,7 +97,7 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
     let mut closed = core.client.subscribe_closed();
     let mut retry = RETRY_MIN;
     let mut failing = false;
-    let mut told = Told::default();
+    let mut told = RegistrationState::default();
     let mut members = core.replica.group_members();
     let mut history = core.replica.lineage().watch();
     loop {
@@ -107,7 +107,7 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
         members.mark_unchanged();
         if !core.is_routed() {
             unregister_at(&core, address).await;
-            told = Told::default();
+            told = RegistrationState::default();
             tokio::select! {
                 biased;
                 _ = members.changed() => {}
@@ -117,7 +117,7 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
         }
         let number = *wanted.borrow_and_update();
         let outcome = tell(&core, address, &mut told, number).await;
-        if let Err(Untold { reason: error, .. }) = &outcome
+        if let Err(RegistrationError { reason: error, .. }) = &outcome
             && !failing
         {
             tracing::warn!(name_server = address, error, "registration failed, and is tried again");
@@ -131,19 +131,19 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
             Ok(leader) => (leader, None),
             Err(untold) => (None, untold.rival),
         };
-        known.send_replace(Known { tried: number, answered: !failing, leader, rival });
+        known.send_replace(NameServerState { tried: number, answered: !failing, leader, rival });
         if let Some(rival) = core.registrar.rival() {
             core.replica.lineage().yield_to(rival);
         }
         tokio::select! {
             biased;
             // Polled first, so that a stream of changes cannot starve the disconnect event.
-            () = closed_to(&mut closed, address), if !failing => told = Told::default(),
-            () = forgotten.notified() => told = Told::default(),
+            () = closed_to(&mut closed, address), if !failing => told = RegistrationState::default(),
+            () = forgotten.notified() => told = RegistrationState::default(),
             // The sender belongs to `core`, so this does not fail.
             _ = wanted.changed() => {}
             _ = members.changed() => {}
-            _ = history.changed() => told = Told::default(),
+            _ = history.changed() => told = RegistrationState::default(),
             () = sleep(pause) => {}
         }
     }
@@ -155,7 +155,7 @@ async fn report_fenced(core: &Core, address: &str) {
     loop {
         let command = identified(core, request::REPORT_FENCED_BROKER, broker_id(core));
         // RocketMQ's name server does not know the request, and nothing depends on it.
-        let _ = core.client.invoke(address, command, GOODBYE).await;
+        let _ = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await;
         sleep(Duration::from_millis(core.config.register_name_server_period_ms)).await;
     }
 }

@@ -50,7 +50,7 @@ pub fn first_in_flight(core: &Core) -> Option<Position> {
 }
 
 /// The messages in flight that could not be retried if their queue expired past them.
-pub fn holding_expiry_up(state: &State, now_ms: i64) -> BTreeMap<(String, i32), Vec<i64>> {
+pub fn unacked_blocking_expiry(state: &State, now_ms: i64) -> BTreeMap<(String, i32), Vec<i64>> {
     in_flight(state, now_ms, |batch| {
         let kept = state.kept_queues().get(&batch.topic, batch.queue_id);
         state.level() < level::EXPIRES_PAST_POPS

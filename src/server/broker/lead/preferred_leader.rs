@@ -57,7 +57,10 @@ async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
     let status = core.status.borrow().clone();
     let (own, all) = (core.registrar.reached(), core.registrar.addresses().len());
     let lacks_archive = core.lacks_archive();
-    if !lacks_archive && !is_hard_to_find(own, all) && better_leader(&status, preferred).is_none() {
+    if !lacks_archive
+        && !misses_half_of_name_servers(own, all)
+        && better_leader(&status, preferred).is_none()
+    {
         return None;
     }
     let fit = status.peers.iter().filter(|peer| can_take_over(&status, peer));
@@ -86,7 +89,7 @@ struct Candidate {
     lacks_archive: bool,
 }
 
-fn is_hard_to_find(reached: usize, name_servers: usize) -> bool {
+fn misses_half_of_name_servers(reached: usize, name_servers: usize) -> bool {
     reached < name_servers && reached * 2 <= name_servers
 }
 
@@ -94,7 +97,7 @@ fn is_hard_to_find(reached: usize, name_servers: usize) -> bool {
 fn ranked(preferred: &[u64], mut members: Vec<Candidate>, all: usize) -> Vec<u64> {
     // The sort is stable, so among equals the leader stays.
     members.sort_by_key(|Candidate { id, reached, lacks_archive }| {
-        let missed = if is_hard_to_find(*reached, all) { all - reached } else { 0 };
+        let missed = if misses_half_of_name_servers(*reached, all) { all - reached } else { 0 };
         (missed, *lacks_archive, preferred.iter().position(|it| it == id).unwrap_or(usize::MAX))
     });
     members.into_iter().map(|member| member.id).collect()

@@ -14,13 +14,13 @@ use tokio::time::{Duration, Instant, sleep_until, timeout};
 use super::topic_changes::TopicChanges;
 
 /// How long [`Registrar::register_now`] waits for slow name servers.
-const PROMPT: Duration = Duration::from_secs(1);
+const REGISTER_WAIT: Duration = Duration::from_secs(1);
 /// How long after startup a member waits for unresponsive name servers before it bootstraps or leads a group.
-pub(super) const NAME_SERVER_PATIENCE: Duration = Duration::from_secs(3);
+pub(super) const NAME_SERVER_WAIT: Duration = Duration::from_secs(3);
 
 /// The last known state of one name server.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Known {
+pub(super) struct NameServerState {
     /// The last change that was sent, successfully or not.
     pub(super) tried: u64,
     /// Whether the name server answered the last request.
@@ -32,7 +32,7 @@ pub(super) struct Known {
 }
 
 /// The address of a name server, and its state.
-pub(super) type NameServer = (String, watch::Sender<Known>);
+pub(super) type NameServer = (String, watch::Sender<NameServerState>);
 
 /// Collects the changes for the name servers.
 pub struct Registrar {
@@ -50,7 +50,8 @@ pub struct Registrar {
 impl Registrar {
     /// A registrar for the name servers of a configuration.
     pub fn new(config: &BrokerConfig) -> Registrar {
-        let known = |address: &String| (address.clone(), watch::channel(Known::default()).0);
+        let known =
+            |address: &String| (address.clone(), watch::channel(NameServerState::default()).0);
         let mut changes = TopicChanges::default();
         let first = changes.everything_changed();
         Registrar {
@@ -114,7 +115,7 @@ impl Registrar {
     }
 
     /// Sends these topics, and waits briefly until the request was sent to every name server.
-    pub async fn tell_topics_now(&self, topics: &[Arc<str>]) {
+    pub async fn register_topics_now(&self, topics: &[Arc<str>]) {
         self.asked(self.tell_of(|changes| changes.topics_changed(topics))).await;
     }
 
@@ -126,7 +127,7 @@ impl Registrar {
             }
         };
         // A slower name server learns of the change a moment later.
-        let _ = timeout(PROMPT, all).await;
+        let _ = timeout(REGISTER_WAIT, all).await;
     }
 
     /// Waits until every name server has been asked, and one of them has answered.
@@ -178,12 +179,13 @@ impl Registrar {
         let name_servers = self.all();
         let all = || name_servers.iter().map(|(_, known)| known.borrow());
         let were_asked = all().any(|known| known.answered) || all().all(|known| known.tried > 0);
-        (were_asked || self.started.elapsed() >= NAME_SERVER_PATIENCE) && self.rival().is_none()
+        (were_asked || self.started.elapsed() >= NAME_SERVER_WAIT) && self.rival().is_none()
     }
 
     /// Returns the competing history listed instead of this member's, if no name server lists this member.
     pub fn rival(&self) -> Option<History> {
-        let all: Vec<Known> = self.all().iter().map(|(_, known)| known.borrow().clone()).collect();
+        let all: Vec<NameServerState> =
+            self.all().iter().map(|(_, known)| known.borrow().clone()).collect();
         let is_unlisted = all.iter().all(|known| known.tried > 0 && !known.answered);
         all.into_iter().find_map(|known| known.rival).filter(|_| is_unlisted)
     }
@@ -218,7 +220,11 @@ mod tests {
     async fn a_member_leads_once_a_name_server_lists_it_or_all_have_failed() {
         let registrar = with_two_name_servers();
         let tried = |at: usize, answered| {
-            registrar.all()[at].1.send_replace(Known { tried: 1, answered, ..Known::default() })
+            registrar.all()[at].1.send_replace(NameServerState {
+                tried: 1,
+                answered,
+                ..NameServerState::default()
+            })
         };
         assert!(!registrar.allows_leading());
         tried(0, false);
@@ -233,7 +239,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn silent_name_servers_delay_a_leader_for_a_bounded_time() {
         let registrar = with_two_name_servers();
-        tokio::time::advance(NAME_SERVER_PATIENCE).await;
+        tokio::time::advance(NAME_SERVER_WAIT).await;
         assert!(registrar.allows_leading());
     }
 }

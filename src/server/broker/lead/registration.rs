@@ -42,7 +42,7 @@ const SUCCESSOR_POLL: Duration = Duration::from_millis(20);
 
 /// The data that a name server received over its current connection.
 #[derive(Debug, Default)]
-pub struct Told {
+pub struct RegistrationState {
     /// The last change that the name server knows; 0 before the first registration.
     change: u64,
     /// The version of the last whole list, and when it was sent.
@@ -57,7 +57,7 @@ pub struct Told {
     needs_lists: bool,
 }
 
-impl Told {
+impl RegistrationState {
     /// The time until the name server needs the next registration.
     pub fn due_in(&self, core: &Core) -> Duration {
         let period = Duration::from_millis(core.config.register_name_server_period_ms);
@@ -68,15 +68,15 @@ impl Told {
 
 /// Why a registration with a name server failed.
 #[derive(Debug)]
-pub struct Untold {
+pub struct RegistrationError {
     pub reason: String,
     /// The competing group history that the name server lists instead of this member's.
     pub rival: Option<History>,
 }
 
-impl From<String> for Untold {
-    fn from(reason: String) -> Untold {
-        Untold { reason, rival: None }
+impl From<String> for RegistrationError {
+    fn from(reason: String) -> RegistrationError {
+        RegistrationError { reason, rival: None }
     }
 }
 
@@ -95,16 +95,16 @@ enum Topics {
 pub async fn tell(
     core: &Arc<Core>,
     address: &str,
-    told: &mut Told,
+    told: &mut RegistrationState,
     change: u64,
-) -> Result<Option<String>, Untold> {
+) -> Result<Option<String>, RegistrationError> {
     let outcome = send_changes(core, address, told, change).await;
     match &outcome {
         Ok(leader) => {
             told.change = change;
             told.leader.clone_from(leader);
         }
-        Err(_) => *told = Told::default(),
+        Err(_) => *told = RegistrationState::default(),
     }
     outcome
 }
@@ -112,9 +112,9 @@ pub async fn tell(
 async fn send_changes(
     core: &Arc<Core>,
     address: &str,
-    told: &mut Told,
+    told: &mut RegistrationState,
     change: u64,
-) -> Result<Option<String>, Untold> {
+) -> Result<Option<String>, RegistrationError> {
     if told.as_master && !core.serving() {
         // Without a successor in time, the routes rightly show that the group has no leader.
         let _ = timeout(SUCCESSOR_WAIT, successor_is_listed(core, address)).await;
@@ -233,7 +233,7 @@ async fn register(
     core: &Arc<Core>,
     address: &str,
     topics: Topics,
-) -> Result<Option<String>, Untold> {
+) -> Result<Option<String>, RegistrationError> {
     let term = core.status.borrow().term;
     let mut command = identified(core, request::REGISTER_BROKER, broker_id(core));
     let compressed =
@@ -274,7 +274,10 @@ async fn register(
     let rival = history::learn(core, &answer);
     if answer.code != response::SUCCESS {
         let remark = answer.remark.unwrap_or_default();
-        return Err(Untold { reason: format!("it answered {}: {remark}", answer.code), rival });
+        return Err(RegistrationError {
+            reason: format!("it answered {}: {remark}", answer.code),
+            rival,
+        });
     }
     if let Some(group) = answer.ext_fields.get(GATEWAY_GROUP) {
         *core.gateways.other_group.lock() = Some(group.to_owned());

@@ -62,7 +62,7 @@ const POLLS_UNTIL_HEARD: u32 = 3;
 
 /// The fullest of the disks needed for a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Fullest {
+struct FullestDisk {
     used_percent: u8,
     /// Whether the disk belongs to a follower.
     elsewhere: bool,
@@ -70,16 +70,16 @@ struct Fullest {
     disk_bytes: Option<u64>,
 }
 
-impl Fullest {
+impl FullestDisk {
     /// Picks the fuller of the local disk and the needed follower's. A follower's disk size is estimated from the log
     /// size, which is the same on all members.
-    fn of(own: (u8, Option<u64>), needed_used_percent: u8, log_bytes: u64) -> Fullest {
+    fn of(own: (u8, Option<u64>), needed_used_percent: u8, log_bytes: u64) -> FullestDisk {
         let (used_percent, disk_bytes) = own;
         if needed_used_percent <= used_percent {
-            return Fullest { used_percent, elsewhere: false, disk_bytes };
+            return FullestDisk { used_percent, elsewhere: false, disk_bytes };
         }
         let disk_bytes = Some(log_bytes / u64::from(needed_used_percent) * 100);
-        Fullest { used_percent: needed_used_percent, elsewhere: true, disk_bytes }
+        FullestDisk { used_percent: needed_used_percent, elsewhere: true, disk_bytes }
     }
 
     /// Returns how long after a deletion the reported disk usage is up to date again.
@@ -110,11 +110,11 @@ pub async fn run<D: Disk>(
     };
     loop {
         let used = note_use();
-        log.set_ahead_at_rest_bytes(ahead_at_rest_bytes(disk_bytes, used));
+        log.set_ahead_at_rest_bytes(idle_preallocation_bytes(disk_bytes, used));
         log.set_spare_segments_max(spare_segments_max(&core, disk_bytes));
         let needed = disks.borrow_and_update().needed_used_percent;
         let log_bytes = log.tail().0.saturating_sub(log.first_position().0);
-        let fullest = Fullest::of((used, disk_bytes), needed, log_bytes);
+        let fullest = FullestDisk::of((used, disk_bytes), needed, log_bytes);
         // Segments that are still being deleted count as used.
         let is_settled = given_up.is_none_or(|at| at.elapsed() >= fullest.settles_after(period));
         let is_time =
@@ -193,7 +193,7 @@ fn free_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
 }
 
 /// Returns how much an idle log preallocates: enough for a burst, but a small fraction of the free space.
-fn ahead_at_rest_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
+fn idle_preallocation_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
     let free_bytes = disk_bytes.map_or(0, |bytes| free_bytes(Some(bytes), used_percent));
     (free_bytes / AHEAD_PER_FREE).min(AHEAD_AT_REST_BYTES_MAX)
 }
@@ -225,7 +225,7 @@ async fn filled_elsewhere(disks: &mut watch::Receiver<GroupDisks>, forced_percen
 }
 
 /// The segments that message age and disk usage allow deleting.
-struct Choice {
+struct DeletionPlan {
     /// The segments below this position may be deleted.
     position: Position,
     segments: Vec<SegmentAge>,
@@ -233,7 +233,12 @@ struct Choice {
 }
 
 /// Checks age and disks. Returns whether messages were removed.
-async fn poll<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool) -> bool {
+async fn poll<D: Disk>(
+    core: &Core,
+    log: &LogReader<D>,
+    fullest: FullestDisk,
+    is_time: bool,
+) -> bool {
     let Some(choice) = choose(core, log, fullest, is_time) else {
         core.disk.note_retention(false, None);
         core.disk.note_leaving_below(Position(0));
@@ -241,7 +246,7 @@ async fn poll<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_tim
     };
     let removal = Removal::Delete { is_forced: fullest.used_percent >= forced_percent(core) };
     let Some(position) = removal.below(core, log, choice.position).await else { return false };
-    log_removal(core, &Choice { position, ..choice }, fullest);
+    log_removal(core, &DeletionPlan { position, ..choice }, fullest);
     true
 }
 
@@ -257,9 +262,9 @@ fn forced_percent(core: &Core) -> u8 {
 fn choose<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
-    Fullest { used_percent, disk_bytes, .. }: Fullest,
+    FullestDisk { used_percent, disk_bytes, .. }: FullestDisk,
     is_time: bool,
-) -> Option<Choice> {
+) -> Option<DeletionPlan> {
     if !core.serving() {
         return None;
     }
@@ -277,7 +282,7 @@ fn choose<D: Disk>(
     let segments = full_segments(core, log);
     let position = retain_position(&segments, now_ms, &settings, disk)?;
     let position = within_archive(core, position, used_percent);
-    let choice = Choice { position, segments, reserved_ms: settings.reserved_ms };
+    let choice = DeletionPlan { position, segments, reserved_ms: settings.reserved_ms };
     (position > core.view.min_position()).then_some(choice)
 }
 
@@ -310,9 +315,9 @@ fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position
     if is_too_full && archived <= core.view.min_position() { position } else { archived }
 }
 
-fn log_removal(core: &Core, choice: &Choice, fullest: Fullest) {
+fn log_removal(core: &Core, choice: &DeletionPlan, fullest: FullestDisk) {
     let (position, reserved_hours) = (choice.position, choice.reserved_ms / reserved_ms(1));
-    let Fullest { used_percent, elsewhere, .. } = fullest;
+    let FullestDisk { used_percent, elsewhere, .. } = fullest;
     let early = is_early(&choice.segments, position, core.replica.now_ms(), choice.reserved_ms);
     match early {
         true => tracing::warn!(
@@ -371,11 +376,11 @@ mod tests {
 
     #[test]
     fn the_fullest_disk_decides_wherever_it_is() {
-        let of = |needed| Fullest::of((70, Some(1_000)), needed, 450);
-        let own = Fullest { used_percent: 70, elsewhere: false, disk_bytes: Some(1_000) };
+        let of = |needed| FullestDisk::of((70, Some(1_000)), needed, 450);
+        let own = FullestDisk { used_percent: 70, elsewhere: false, disk_bytes: Some(1_000) };
         assert_eq!((of(0), of(70)), (own, own));
         // The follower's disk holds at least the log's 450 bytes, at 90 % usage.
-        let other = Fullest { used_percent: 90, elsewhere: true, disk_bytes: Some(500) };
+        let other = FullestDisk { used_percent: 90, elsewhere: true, disk_bytes: Some(500) };
         assert_eq!(of(90), other);
         assert!(other.settles_after(FULL_POLL_PERIOD) > own.settles_after(FULL_POLL_PERIOD));
     }
@@ -389,9 +394,9 @@ mod tests {
 
     #[test]
     fn a_log_at_rest_takes_little_of_what_is_free() {
-        assert_eq!(ahead_at_rest_bytes(None, 0), 0);
-        assert_eq!(ahead_at_rest_bytes(Some(100 << 20), 36), 1 << 20);
-        assert_eq!(ahead_at_rest_bytes(Some(100 << 20), 100), 0);
-        assert_eq!(ahead_at_rest_bytes(Some(1 << 40), 80), AHEAD_AT_REST_BYTES_MAX);
+        assert_eq!(idle_preallocation_bytes(None, 0), 0);
+        assert_eq!(idle_preallocation_bytes(Some(100 << 20), 36), 1 << 20);
+        assert_eq!(idle_preallocation_bytes(Some(100 << 20), 100), 0);
+        assert_eq!(idle_preallocation_bytes(Some(1 << 40), 80), AHEAD_AT_REST_BYTES_MAX);
     }
 }

@@ -44,7 +44,7 @@ const PEER_LIMIT: Duration = Duration::from_millis(500);
 const KEPT_AT_ONCE: usize = 64;
 
 /// Per-round cache for each (group, topic) with no local producer: the address of a member that has one, if any.
-type Elsewhere = BTreeMap<(Arc<str>, String), Option<String>>;
+type RemoteProducers = BTreeMap<(Arc<str>, String), Option<String>>;
 
 /// Checks open transactions while this member leads in that term.
 pub async fn check(core: Arc<Core>, term: Term) {
@@ -95,7 +95,7 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
             return pause.max(POLL_PERIOD);
         }
     }
-    let mut elsewhere = Elsewhere::new();
+    let mut elsewhere = RemoteProducers::new();
     for transaction in due {
         let asked = match read_half(core, transaction).await {
             Ok(Some(half)) => ask(core, &half, turn, &mut elsewhere).await,
@@ -141,7 +141,7 @@ async fn ask(
     core: &Core,
     half: &Half,
     turn: &mut usize,
-    elsewhere: &mut Elsewhere,
+    elsewhere: &mut RemoteProducers,
 ) -> Result<(), Failure> {
     let question = question(core, half)?;
     let group = &half.open.producer_group;

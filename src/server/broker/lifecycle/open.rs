@@ -33,7 +33,7 @@ pub(super) struct Store<D: Disk> {
 }
 
 /// The inputs, other than the log, for opening a group.
-struct Beside<'a> {
+struct GroupDependencies<'a> {
     effects: &'a Effects,
     storage: StorageOptions,
 }
@@ -77,7 +77,7 @@ pub(super) async fn open<H: Host>(
     let key_file = Arc::new(KeyFile::open(host.disk(), config).map_err(unusable)?);
     let disk = config.log_disk(host).map_err(StartError::from)?;
     let storage = Storage::new(config, key_file.keys(), disk.writable());
-    let beside = Beside { effects, storage: storage.options(&key_file) };
+    let beside = GroupDependencies { effects, storage: storage.options(&key_file) };
     let (log, group) = open_whole(host, &disk, config, &beside, options, distrust).await?;
     key_file.store().map_err(unusable)?;
     Ok(Store { log, group, storage, key_file })
@@ -88,7 +88,7 @@ async fn open_whole<H: Host>(
     host: &H,
     disk: &SpreadDisk<H::Disk>,
     config: &BrokerConfig,
-    beside: &Beside<'_>,
+    beside: &GroupDependencies<'_>,
     options: &mut ReplicaOptions,
     mut distrust: Option<Distrust>,
 ) -> Result<(Log<SpreadDisk<H::Disk>>, Group), BrokerError> {
@@ -149,7 +149,7 @@ async fn derive<H: Host>(
     host: &H,
     config: &BrokerConfig,
     log: &Log<SpreadDisk<H::Disk>>,
-    beside: &Beside<'_>,
+    beside: &GroupDependencies<'_>,
     options: &mut ReplicaOptions,
 ) -> Result<Derived, BrokerError> {
     loop {
@@ -181,7 +181,7 @@ fn open_group<H: Host>(
     host: &H,
     config: &BrokerConfig,
     log: &Log<SpreadDisk<H::Disk>>,
-    beside: &Beside<'_>,
+    beside: &GroupDependencies<'_>,
 ) -> Result<Group, BrokerError> {
     let root = &config.store_path_root_dir;
     let sink = Arc::new(beside.effects.clone());

@@ -21,7 +21,7 @@ use crate::broker::core::Core;
 use crate::broker::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::broker::lead::name_server_list;
 use crate::broker::produce::delayed::queue_of_level;
-use crate::broker::stats::counters::{Mornings, shown_rates};
+use crate::broker::stats::counters::{MidnightTotals, shown_rates};
 use crate::broker::stats::store;
 
 /// The version of the broker that tools show: the RocketMQ release whose protocol it speaks.
@@ -138,13 +138,12 @@ pub async fn transfer_leader(core: &Core, asked: &TransferLeaderHeader) -> Outco
         )));
     }
     core.consuming.commits.settled(None).await;
-    let leader =
-        core.replica.transfer_leader(target).await.map_err(|refusal| {
-            match why_nobody(&status, target).filter(|_| refusal == Refusal::Overloaded) {
-                Some(why) => Failure::unavailable(why),
-                None => refusal.into(),
-            }
-        })?;
+    let leader = core.replica.transfer_leader(target).await.map_err(|refusal| {
+        match transfer_obstacle(&status, target).filter(|_| refusal == Refusal::Overloaded) {
+            Some(why) => Failure::unavailable(why),
+            None => refusal.into(),
+        }
+    })?;
     tracing::info!(leader = %MemberName(leader), "leadership handed over on request");
     let mut answer = success();
     answer.ext_fields.insert("target", leader);
@@ -152,7 +151,7 @@ pub async fn transfer_leader(core: &Core, asked: &TransferLeaderHeader) -> Outco
 }
 
 /// Why no member, or not the named one, can take over leadership.
-fn why_nobody(status: &ReplicaStatus, target: Option<u64>) -> Option<String> {
+fn transfer_obstacle(status: &ReplicaStatus, target: Option<u64>) -> Option<String> {
     let Some(target) = target else {
         let alone = !status.peers.iter().any(|peer| peer.connected);
         return alone.then(|| {
@@ -179,7 +178,7 @@ fn why_nobody(status: &ReplicaStatus, target: Option<u64>) -> Option<String> {
 /// Returns runtime statistics under the names that tools expect. Some do not apply here and are zero, because tools
 /// fail if one is missing.
 pub async fn runtime_info(core: &Core) -> Outcome {
-    let certificates = ends_of_certificates(&core.config).await;
+    let certificates = certificate_expiries(&core.config).await;
     let mut table = super::replication::members_info(core);
     table.extend(crate::broker::storage::report::runtime_info(core));
     let mut put = |key: &str, value: String| {
@@ -235,7 +234,7 @@ fn ignored_attributes(core: &Core) -> String {
 }
 
 /// Lists the config key and expiry time of each certificate.
-async fn ends_of_certificates(config: &BrokerConfig) -> String {
+async fn certificate_expiries(config: &BrokerConfig) -> String {
     let files = [
         ("tls.server.certPath", &config.tls_server_cert_path),
         ("tls.peer.certPath", &config.tls_peer_cert_path),
@@ -271,7 +270,7 @@ fn traffic_stats(core: &Core, put: Put<'_>) {
     let now_ms = raftmq_base::clock::now_ms();
     let (stored, handed_out) = (traffic.put.totals(), traffic.get.totals());
     stats.observe_day(now_ms, (stored.messages, handed_out.messages));
-    let Mornings { yesterday, today } = stats.mornings();
+    let MidnightTotals { yesterday, today } = stats.mornings();
     // The totals of past days are lost at a restart.
     for (name, yesterday, today, now) in [
         ("msgPutTotal", yesterday.0, today.0, stored.messages),
@@ -417,7 +416,8 @@ mod tests {
             peers: vec![peer(1, connected), peer(3, false)],
             ..ReplicaStatus::default()
         };
-        let why = |connected, target| why_nobody(&status(connected), target).unwrap_or_default();
+        let why =
+            |connected, target| transfer_obstacle(&status(connected), target).unwrap_or_default();
         assert!(why(true, Some(8)).ends_with("no member n7: it has n0, n1, n2"));
         assert!(why(true, Some(3)).starts_with("n2 is not connected"));
         assert!(why(false, None).contains("nobody can take over"));

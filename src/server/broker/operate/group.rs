@@ -84,7 +84,7 @@ pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
     let popped = Vec::from_iter(topics.iter().map(|topic| (group, &**topic)));
     let deleted = topic::delete_with_retries(core, commands, &retry_topics, &popped).await?;
     if !deleted.is_empty() {
-        core.registrar.tell_topics_now(&deleted).await;
+        core.registrar.register_topics_now(&deleted).await;
     }
     core.consuming.pulled.forget(group);
     tracing::info!(group, clean_offset, "group removed");

@@ -36,7 +36,7 @@ pub fn ha_status(core: &Core) -> Outcome {
         let in_sync = info.ha_connection_info.iter().filter(|peer| peer.in_sync).count();
         info.in_sync_slave_nums = i32::try_from(in_sync).unwrap_or(i32::MAX);
     } else {
-        let committed = position_behind(core, &status, status.commit);
+        let committed = position_after(core, &status, status.commit);
         info.ha_client_runtime_info = HaClientInfo {
             activated: status.leader.is_some(),
             master_addr: core.leader_elsewhere().unwrap_or_default(),
@@ -100,7 +100,7 @@ pub fn standbys_behind_ms(core: &Core) -> Vec<(u64, i64)> {
         // A new leader has no match index for a disconnected member.
         let is_unknown = !peer.connected && peer.matched == LogIndex(0);
         let held = if is_unknown { core.replica.claimed_by(peer.id) } else { peer.matched };
-        let lacked = (held < status.applied).then(|| position_behind(core, &status, held));
+        let lacked = (held < status.applied).then(|| position_after(core, &status, held));
         let stored_ms = lacked.and_then(|at| {
             core.view.stored_ms_from(at.max(status.first_position), TIME_SEARCH_BYTES)
         });
@@ -117,7 +117,7 @@ pub fn standbys_behind_ms(core: &Core) -> Vec<(u64, i64)> {
 fn connection(core: &Core, status: &ReplicaStatus, peer: &PeerStatus) -> HaConnectionInfo {
     let configured = core.config.dleger_peers.iter().find(|known| known.raft_id() == peer.id);
     let own = configured.map(ToString::to_string).unwrap_or_default();
-    let acknowledged = position_behind(core, status, peer.matched);
+    let acknowledged = position_after(core, status, peer.matched);
     let in_sync =
         status.reaches(peer) && peer.matched.0 >= status.commit.0.min(status.last_index.0);
     HaConnectionInfo {
@@ -131,7 +131,7 @@ fn connection(core: &Core, status: &ReplicaStatus, peer: &PeerStatus) -> HaConne
 }
 
 /// Returns the log position just after an entry.
-fn position_behind(core: &Core, status: &ReplicaStatus, index: LogIndex) -> Position {
+fn position_after(core: &Core, status: &ReplicaStatus, index: LogIndex) -> Position {
     if index >= status.last_index {
         return status.last_position;
     }

@@ -17,7 +17,7 @@ use raftmq_protocol::topic::permission;
 use crate::broker::answer::{Failure, Outcome, success, success_json};
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
-use crate::broker::lead::inventory::Holding;
+use crate::broker::lead::inventory::LiveDataKind;
 
 /// A send that has passed its checks is stored or refused within this time.
 const SEND_LIMIT_MS: i64 = 3_000;
@@ -99,6 +99,6 @@ pub async fn remains(core: &Core) -> Outcome {
 
 fn count(core: &Core) -> Result<Remains, Failure> {
     let mut remains = Remains::default();
-    Holding::ALL.iter().try_for_each(|holding| holding.count(core, &mut remains))?;
+    LiveDataKind::ALL.iter().try_for_each(|holding| holding.count(core, &mut remains))?;
     Ok(remains)
 }

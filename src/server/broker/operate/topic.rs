@@ -40,14 +40,17 @@ const PERMISSION_MAX: i32 =
 
 /// Creates a topic or changes its settings.
 pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Principal) -> Outcome {
-    let turn =
-        turn_for(core, [&*wanted.topic], wanted.attributes.as_deref().is_some_and(names_rule))
-            .await;
+    let turn = lock_rules_for(
+        core,
+        [&*wanted.topic],
+        wanted.attributes.as_deref().is_some_and(names_rule),
+    )
+    .await;
     let (config, rules) = changed(core, wanted)?;
     check(core, &config, &rules, asker)?;
     store(core, &config, rules).await?;
     drop(turn);
-    core.registrar.tell_topics_now(&[config.topic_name.as_str().into()]).await;
+    core.registrar.register_topics_now(&[config.topic_name.as_str().into()]).await;
     Ok(success())
 }
 
@@ -62,7 +65,8 @@ pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Principal) -
     let wanted = &list.topic_config_list;
     let may_get_rules =
         wanted.iter().flat_map(|config| config.attributes.keys()).any(|key| names_rule(key));
-    let turn = turn_for(core, wanted.iter().map(|config| &*config.topic_name), may_get_rules).await;
+    let turn =
+        lock_rules_for(core, wanted.iter().map(|config| &*config.topic_name), may_get_rules).await;
     let mut configs = Vec::with_capacity(count);
     for mut config in list.topic_config_list {
         let changes = std::mem::take(&mut config.attributes);
@@ -79,7 +83,7 @@ pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Principal) -
     drop(turn);
     let topics: Vec<Arc<str>> =
         configs.iter().map(|(topic, _)| topic.topic_name.as_str().into()).collect();
-    core.registrar.tell_topics_now(&topics).await;
+    core.registrar.register_topics_now(&topics).await;
     Ok(success())
 }
 
@@ -88,7 +92,7 @@ fn names_rule(changes: &str) -> bool {
 }
 
 /// Acquires the retention rule lock, if any of these topics has rules or may gain some.
-fn turn_for<'a>(
+fn lock_rules_for<'a>(
     core: &Core,
     topics: impl IntoIterator<Item = &'a str>,
     may_get_rules: bool,
@@ -300,7 +304,7 @@ pub async fn delete(core: &Core, topic: &str) -> Outcome {
             .await?;
     topics.push(topic.into());
     tracing::info!(topic, "topic removed");
-    core.registrar.tell_topics_now(&topics).await;
+    core.registrar.register_topics_now(&topics).await;
     Ok(success())
 }
 

@@ -94,7 +94,7 @@ impl Core {
         for rule in Rule::ALL.into_iter().filter(|rule| rule.binds(origin, retention_waits)) {
             match rule {
                 Rule::Permission => self.check_writable(topic),
-                Rule::RestoreFence => self.check_not_quiet(),
+                Rule::RestoreFence => self.check_restore_fence(),
                 Rule::DiskWatermark => self.check_disk_space(),
                 Rule::Retirement => self.check_not_retired(topic.map_or("", |it| &it.topic_name)),
             }?;

@@ -19,14 +19,14 @@ use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
 /// A topic and queue: a message's destination, or the system queue that holds it until delivery.
-pub struct Place {
+pub struct TopicQueue {
     /// Topic.
     pub topic: Arc<str>,
     /// Queue.
     pub queue_id: i32,
 }
 
-impl Place {
+impl TopicQueue {
     /// The write that stores a message here.
     pub fn write(self, message: NewMessage, create_topics: Vec<Arc<TopicConfig>>) -> Write {
         let records =
@@ -50,11 +50,11 @@ pub fn level_of_queue(queue_id: i32) -> i32 {
 /// takes precedence. If the schedule topic does not exist yet, it is added to `create_topics`.
 pub fn park(
     core: &Core,
-    destination: &Place,
+    destination: &TopicQueue,
     level: i32,
     message: &mut NewMessage,
     create_topics: &mut Vec<Arc<TopicConfig>>,
-) -> Place {
+) -> TopicQueue {
     let topic = match core.view.topic(names::SCHEDULE_TOPIC) {
         Some(known) => known.name.clone(),
         None => {
@@ -69,7 +69,7 @@ pub fn park(
     properties::append(&mut properties, DELAY, &level.to_string());
     properties::append_destination(&mut properties, &destination.topic, destination.queue_id);
     message.properties = properties.freeze();
-    Place { topic, queue_id: queue_of_level(level) }
+    TopicQueue { topic, queue_id: queue_of_level(level) }
 }
 
 /// Picks one of `queues` queues, round-robin.

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::send;
 use crate::broker::answer::{refuse, respond};
 use crate::broker::core::Core;
-use crate::broker::forward::{self, POLL_PERIOD, TOTAL, is_forwarded, no_leader};
+use crate::broker::forward::{self, FORWARD_TIMEOUT, POLL_PERIOD, is_forwarded, no_leader};
 use crate::broker::static_topics;
 
 /// The sends that wait for a leader.
@@ -133,7 +133,7 @@ fn forward_to(core: &Arc<Core>, leader: &str, send: Pending) {
     core.stats.forwarded.count(1, 0);
     // A one-way send needs a response too, so that it is tried again if the leader has changed.
     let forwarded = forward::marked(command, connection.peer_addr()).with_answer();
-    let left = TOTAL.saturating_sub(send.began.elapsed());
+    let left = FORWARD_TIMEOUT.saturating_sub(send.began.elapsed());
     let (own, asked) = (Arc::clone(core), leader.to_owned());
     core.client.invoke_with(leader, forwarded, left, move |answer| {
         match forward::outcome_of(&asked, answer) {

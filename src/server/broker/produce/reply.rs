@@ -45,7 +45,7 @@ pub fn note_requester(
     }
     let Some(client_id) = properties::get(text, REPLY_TO_CLIENT) else { return Ok(()) };
     core.clients.signed_by(sent.connection.id(), caller);
-    if core.clients.answers_to(client_id, &sent.connection) {
+    if core.clients.bind_producer_channel(client_id, &sent.connection) {
         return Ok(());
     }
     let remark = format!(

@@ -30,7 +30,7 @@ use smallvec::{SmallVec, smallvec};
 use tokio::time::Instant;
 
 use super::admission::{Origin, WritePermit};
-use super::delayed::{self, Place};
+use super::delayed::{self, TopicQueue};
 use super::forwarding;
 use super::gateway_messages;
 use super::light_queues;
@@ -60,7 +60,7 @@ const ADDED_BYTES: usize = 80;
 const DESTINATION_BYTES: usize = 1_024;
 
 /// A send request after its header was parsed.
-pub struct Sending<'a> {
+pub struct SendRequest<'a> {
     /// The fields of the request.
     pub header: SendHeader<'a>,
     /// One message, or an encoded batch.
@@ -71,27 +71,27 @@ pub struct Sending<'a> {
     logical: Option<LogicalQueue>,
 }
 
-impl<'a> Sending<'a> {
+impl<'a> SendRequest<'a> {
     fn read(
         core: &Core,
         command: &'a RemotingCommand,
         peer: SocketAddr,
-    ) -> Result<Sending<'a>, Failure> {
+    ) -> Result<SendRequest<'a>, Failure> {
         let header = SendHeader::decode(command.code, &command.ext_fields)?;
         let born_host = forward::born_host(command, peer);
         let logical =
             core.view.has_rules().then(|| static_topics::logical_queue(command)).flatten();
-        Ok(Sending { header, body: &command.body, born_host, logical })
+        Ok(SendRequest { header, body: &command.body, born_host, logical })
     }
 }
 
 type Messages = SmallVec<[NewMessage; 1]>;
 
 /// A send that has passed all checks.
-pub struct Checked {
+pub struct CheckedSend {
     permit: WritePermit,
     write: Write,
-    told: Told,
+    told: SendResponseFields,
 }
 
 /// The text of a unique key. Those of official clients need no allocation.
@@ -99,7 +99,7 @@ type UniqueKey = SmallVec<[u8; 64]>;
 
 /// Send response fields that do not depend on where the message is stored.
 #[derive(Default)]
-struct Told {
+struct SendResponseFields {
     /// The queue to which a delayed message will go.
     real_queue_id: Option<i32>,
     /// The unique key of the message. For a half message it is the id of its transaction.
@@ -109,10 +109,14 @@ struct Told {
     logical: Option<LogicalQueue>,
 }
 
-impl Told {
-    fn of(properties: &[u8], logical: Option<LogicalQueue>) -> Told {
+impl SendResponseFields {
+    fn of(properties: &[u8], logical: Option<LogicalQueue>) -> SendResponseFields {
         let key = properties::get(properties, properties::UNIQ_KEY);
-        Told { transaction_id: key.map(|key| key.as_bytes().into()), logical, ..Told::default() }
+        SendResponseFields {
+            transaction_id: key.map(|key| key.as_bytes().into()),
+            logical,
+            ..SendResponseFields::default()
+        }
     }
 }
 
@@ -145,7 +149,7 @@ impl Features {
 
 /// Handles a send request.
 pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
-    let read = Sending::read(core, &request.command, request.connection.peer_addr());
+    let read = SendRequest::read(core, &request.command, request.connection.peer_addr());
     if let Ok(sending) = &read
         && let Err(failure) =
             reply::note_requester(core, &sending.header, &request, &admitted.caller)
@@ -167,7 +171,7 @@ pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
 
 /// Stores a send that has waited since `began` for this member to lead.
 pub(super) fn store_late(core: &Arc<Core>, request: Request, asker: Principal, began: Instant) {
-    let read = Sending::read(core, &request.command, request.connection.peer_addr());
+    let read = SendRequest::read(core, &request.command, request.connection.peer_addr());
     let checked = read.and_then(|sending| check(core, &sending, || asker.clone()));
     store(core, request, checked, || asker, Some(began));
 }
@@ -175,11 +179,11 @@ pub(super) fn store_late(core: &Arc<Core>, request: Request, asker: Principal, b
 fn store(
     core: &Arc<Core>,
     request: Request,
-    checked: Result<Checked, Failure>,
+    checked: Result<CheckedSend, Failure>,
     asker: impl FnOnce() -> Principal,
     began: Option<Instant>,
 ) {
-    let Checked { permit, mut write, told } = match checked {
+    let CheckedSend { permit, mut write, told } = match checked {
         Ok(checked) => checked,
         Err(failure) if failure.awaits_repair => return send_after_repair(core, request, asker()),
         Err(failure) => {
@@ -220,8 +224,8 @@ async fn send_and_wait(
     peer: SocketAddr,
     asker: Principal,
 ) -> Outcome {
-    let sending = Sending::read(&core, &command, peer)?;
-    let Checked { permit, write, told } =
+    let sending = SendRequest::read(&core, &command, peer)?;
+    let CheckedSend { permit, write, told } =
         repair_wait::carry_out(|| ready(check(&core, &sending, || asker.clone()))).await?;
     let stored = stored(core.write(permit, write).await)
         .map_err(|error| failure_of(&core, error, &command))?;
@@ -261,7 +265,12 @@ impl Fields for ExtFields {
     }
 }
 
-fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &mut impl Fields) {
+fn stored_fields(
+    store_host: SocketAddr,
+    stored: &Stored,
+    told: &SendResponseFields,
+    fields: &mut impl Fields,
+) {
     let id = |position: raft_log::Position| OffsetMessageId {
         store_host,
         offset: position.0.cast_signed(),
@@ -297,9 +306,9 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
 /// Validates a send and prepares its messages. `asker` is lazy, because few messages need the principal.
 pub fn check(
     core: &Core,
-    sending: &Sending<'_>,
+    sending: &SendRequest<'_>,
     asker: impl Fn() -> Principal,
-) -> Result<Checked, Failure> {
+) -> Result<CheckedSend, Failure> {
     let header = &sending.header;
     names::validate_topic(header.topic).map_err(|error| Failure::invalid(error.to_string()))?;
     if names::is_closed_to_clients(header.topic) {
@@ -357,23 +366,23 @@ pub fn check(
     let mut write =
         Write { guard, commands: Vec::new(), records, create_topics, dedup, reply: Box::new(drop) };
     let told = route(core, sending, &config, &features, &mut write)?;
-    Ok(Checked { permit, write, told })
+    Ok(CheckedSend { permit, write, told })
 }
 
 /// Routes a send to its light queues, its priority queue, or the system topic in which it waits.
 fn route(
     core: &Core,
-    sending: &Sending<'_>,
+    sending: &SendRequest<'_>,
     config: &TopicConfig,
     features: &Features,
     write: &mut Write,
-) -> Result<Told, Failure> {
+) -> Result<SendResponseFields, Failure> {
     let (header, Records { topic, queue_id, messages }) = (&sending.header, &mut write.records[0]);
     if header.batch {
         for message in messages {
             light_queues::prepare(core, topic, config, &mut message.properties)?;
         }
-        return Ok(Told::of(header.properties.as_bytes(), sending.logical));
+        return Ok(SendResponseFields::of(header.properties.as_bytes(), sending.logical));
     }
     let message = &mut messages[0];
     if let Some(group) = names::group_of_retry_topic(topic).filter(|_| !names::is_shortened(topic))
@@ -381,7 +390,7 @@ fn route(
     {
         retry_owner::mark(&mut message.properties, topic, group);
     }
-    let mut told = Told::of(&message.properties, sending.logical);
+    let mut told = SendResponseFields::of(&message.properties, sending.logical);
     if !features.waits() {
         light_queues::prepare(core, topic, config, &mut message.properties)?;
         *queue_id = priority::queue(config, &message.properties).unwrap_or(*queue_id);
@@ -390,10 +399,10 @@ fn route(
     if *queue_id < 0 {
         *queue_id = delayed::any_queue(core, config.write_queue_nums);
     }
-    let destination = Place { topic: topic.clone(), queue_id: *queue_id };
+    let destination = TopicQueue { topic: topic.clone(), queue_id: *queue_id };
     let create = &mut write.create_topics;
     told.real_queue_id = Some(*queue_id);
-    Place { topic: *topic, queue_id: *queue_id } = if features.half {
+    TopicQueue { topic: *topic, queue_id: *queue_id } = if features.half {
         let group = header.producer_group;
         let (opens, place) = transactions::park(core, &destination, group, message, create)?;
         write.guard = Guard::Transaction(opens);
@@ -489,7 +498,7 @@ fn out_of_retries(core: &Core, header: &SendHeader<'_>) -> Result<Option<String>
 /// A single message, and the special treatment that it asks for.
 fn single_message(
     core: &Core,
-    sending: &Sending<'_>,
+    sending: &SendRequest<'_>,
     dead_letter: bool,
 ) -> Result<(Messages, Features), Failure> {
     let header = &sending.header;
@@ -522,7 +531,7 @@ fn single_message(
 /// A message from the common fields of its request, and its own flag, body and properties.
 fn new_message(
     core: &Core,
-    Sending { header, born_host, .. }: &Sending<'_>,
+    SendRequest { header, born_host, .. }: &SendRequest<'_>,
     (flag, body, properties): (i32, Bytes, Bytes),
 ) -> NewMessage {
     NewMessage {
@@ -538,7 +547,7 @@ fn new_message(
     }
 }
 
-fn batch_messages(core: &Core, sending: &Sending<'_>) -> Result<(Messages, Features), Failure> {
+fn batch_messages(core: &Core, sending: &SendRequest<'_>) -> Result<(Messages, Features), Failure> {
     check_body(core, sending.body.len())?;
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
     let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)

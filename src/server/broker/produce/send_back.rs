@@ -27,7 +27,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
 
 use super::admission::{Origin, WritePermit};
-use super::delayed::{self, Place};
+use super::delayed::{self, TopicQueue};
 use super::held_message;
 use crate::broker::answer::Failure;
 use crate::broker::consume::retry_owner;
@@ -130,7 +130,7 @@ fn destination(
     core: &Core,
     topic: &str,
     queues: i32,
-) -> Result<(WritePermit, Place, Vec<Arc<TopicConfig>>), Failure> {
+) -> Result<(WritePermit, TopicQueue, Vec<Arc<TopicConfig>>), Failure> {
     let (name, config, create) = match core.view.topic(topic) {
         Some(known) => (known.name.clone(), known.config.clone(), false),
         None => {
@@ -141,7 +141,7 @@ fn destination(
     let permit = core.admit(Origin::Retry, Some(&config))?;
     let queue_id = delayed::any_queue(core, queues.min(config.write_queue_nums));
     let create_topics = if create { vec![config] } else { Vec::new() };
-    Ok((permit, Place { topic: name, queue_id }, create_topics))
+    Ok((permit, TopicQueue { topic: name, queue_id }, create_topics))
 }
 
 /// The copy of the message for the next attempt, without its delay. `stored` holds the record.
@@ -197,7 +197,7 @@ pub fn again(
 async fn store(
     core: &Core,
     permit: WritePermit,
-    place: Place,
+    place: TopicQueue,
     create_topics: Vec<Arc<TopicConfig>>,
     message: NewMessage,
 ) -> Result<(), Failure> {

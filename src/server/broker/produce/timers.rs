@@ -16,7 +16,7 @@ use raftmq_protocol::properties::{
 use raftmq_protocol::timer;
 use raftmq_protocol::topic::{TopicConfig, permission};
 
-use super::delayed::Place;
+use super::delayed::TopicQueue;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
@@ -70,11 +70,11 @@ pub fn waits_until(core: &Core, properties: &[u8], now_ms: i64) -> Result<Option
 /// not exist yet, it is added to `create_topics`.
 pub fn park(
     core: &Core,
-    destination: &Place,
+    destination: &TopicQueue,
     due_ms: i64,
     message: &mut NewMessage,
     create_topics: &mut Vec<Arc<TopicConfig>>,
-) -> Place {
+) -> TopicQueue {
     let topic = match core.view.topic(TIMER_TOPIC) {
         Some(known) => known.name.clone(),
         None => {
@@ -87,7 +87,7 @@ pub fn park(
     properties::append(&mut waiting, TIMER_OUT_MS, &due_ms.to_string());
     properties::append_destination(&mut waiting, &destination.topic, destination.queue_id);
     message.properties = waiting.freeze();
-    Place { topic, queue_id: timer::queue_of(due_ms) }
+    TopicQueue { topic, queue_id: timer::queue_of(due_ms) }
 }
 
 fn illegal(remark: String) -> Failure {

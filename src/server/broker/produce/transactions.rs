@@ -30,7 +30,7 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use tokio::time::{Duration, sleep};
 
 use super::admission::{Origin, WritePermit};
-use super::delayed::{self, Place};
+use super::delayed::{self, TopicQueue};
 use super::send::dedup_keys;
 use super::timers;
 use crate::broker::answer::Failure;
@@ -64,11 +64,11 @@ pub struct Half {
 /// When the group cannot open a transaction now.
 pub fn park(
     core: &Core,
-    destination: &Place,
+    destination: &TopicQueue,
     sender_group: &str,
     message: &mut NewMessage,
     create_topics: &mut Vec<Arc<TopicConfig>>,
-) -> Result<(TransactionChange, Place), Failure> {
+) -> Result<(TransactionChange, TopicQueue), Failure> {
     if core.config.reject_transaction_message {
         let address = &core.identity.told_address;
         let remark = format!("the broker[{address}] sending transaction message is forbidden");
@@ -313,7 +313,7 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write,
         ..NewMessage::like(record, &half.record, core.identity.address)
     };
     let mut create_topics = Vec::new();
-    let mut place = Place { topic, queue_id };
+    let mut place = TopicQueue { topic, queue_id };
     let now_ms = core.replica.wall_clock_ms();
     let delay_level = record.property(DELAY).map_or(Ok(0), delayed::level)?;
     if delay_level > 0 {
@@ -365,7 +365,7 @@ fn placed(core: &Core, topic: &str, message: NewMessage) -> Write {
 }
 
 /// Returns the queue of the half topic or the abandoned-transaction topic, which may have to be created first.
-fn system_place(core: &Core, topic: &str, create_topics: &mut Vec<Arc<TopicConfig>>) -> Place {
+fn system_place(core: &Core, topic: &str, create_topics: &mut Vec<Arc<TopicConfig>>) -> TopicQueue {
     let topic = match core.view.topic(topic) {
         Some(known) => known.name.clone(),
         None => {
@@ -373,7 +373,7 @@ fn system_place(core: &Core, topic: &str, create_topics: &mut Vec<Arc<TopicConfi
             Arc::from(topic)
         }
     };
-    Place { topic, queue_id: QUEUE_ID }
+    TopicQueue { topic, queue_id: QUEUE_ID }
 }
 
 fn not_open(transaction: i64) -> Failure {

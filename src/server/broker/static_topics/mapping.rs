@@ -81,7 +81,7 @@ pub async fn update(
     store(core, &config, rules, &mapping).await?;
     drop(turn);
     tracing::info!(topic = name, epoch = mapping.epoch, "the mapping of a static topic is stored");
-    core.registrar.tell_topics_now(&[name.as_str().into()]).await;
+    core.registrar.register_topics_now(&[name.as_str().into()]).await;
     Ok(success())
 }
 

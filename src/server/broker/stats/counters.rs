@@ -22,7 +22,7 @@ struct Days {
 
 /// The counts of stored and pulled messages at the last two midnights, since this process started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Mornings {
+pub struct MidnightTotals {
     /// The counts when yesterday began.
     pub yesterday: (u64, u64),
     /// The counts when today began.
@@ -95,9 +95,9 @@ impl BrokerStats {
     }
 
     /// The totals at the last two midnights.
-    pub fn mornings(&self) -> Mornings {
+    pub fn mornings(&self) -> MidnightTotals {
         let days = self.days.lock();
-        Mornings { yesterday: days.yesterday_morning, today: days.today_morning }
+        MidnightTotals { yesterday: days.yesterday_morning, today: days.today_morning }
     }
 
     /// Pulls per second, with or without messages, over ten seconds, a minute and ten minutes.
@@ -145,12 +145,12 @@ mod tests {
         let stats = BrokerStats::new(0);
         let noon_ms = 20_000 * DAY_MS + DAY_MS / 2;
         stats.observe_day(noon_ms, (5, 3));
-        assert_eq!(stats.mornings(), Mornings::default(), "it began before this process");
+        assert_eq!(stats.mornings(), MidnightTotals::default(), "it began before this process");
         stats.observe_day(noon_ms + DAY_MS, (10, 6));
         stats.observe_day(noon_ms + DAY_MS + 1, (11, 7));
-        assert_eq!(stats.mornings(), Mornings { yesterday: (0, 0), today: (10, 6) });
+        assert_eq!(stats.mornings(), MidnightTotals { yesterday: (0, 0), today: (10, 6) });
         stats.observe_day(noon_ms + 2 * DAY_MS, (20, 9));
-        assert_eq!(stats.mornings(), Mornings { yesterday: (10, 6), today: (20, 9) });
+        assert_eq!(stats.mornings(), MidnightTotals { yesterday: (10, 6), today: (20, 9) });
     }
 
     #[test]

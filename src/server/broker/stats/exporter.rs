@@ -69,7 +69,7 @@ impl Exporter {
     }
 
     /// Attaches the broker whose metrics are exported.
-    pub fn speaks_for(&self, core: &Arc<Core>) {
+    pub fn attach_broker(&self, core: &Arc<Core>) {
         let set = self.pages.core.set(Arc::clone(core));
         assert!(set.is_ok(), "an exporter serves one broker");
     }
@@ -123,7 +123,7 @@ fn unready(status: &ReplicaStatus, core: &Core) -> Option<&'static str> {
         (Role::Recovering, _) => {
             Some("this member may have lost votes or entries and is recovering")
         }
-        _ if core.sits_out_election() => None,
+        _ if core.stays_ready_during_election() => None,
         (_, None) => Some("no leader is known"),
         (Role::Leader, _) if !status.serving => {
             Some("this member was elected and does not serve yet")

@@ -16,8 +16,8 @@ const CHECK_LIMIT: Duration = Duration::from_millis(50);
 /// Maximum number of a topic's queues that are sampled, evenly spaced.
 const QUEUES_MAX: usize = 256;
 /// Number of index ranges sampled to estimate a queue's size, followed by the messages per range.
-const STRETCHES: i64 = 8;
-const STRETCH_MESSAGES: i64 = 32;
+const SAMPLE_RANGES: i64 = 8;
+const SAMPLE_RANGE_MESSAGES: i64 = 32;
 
 /// Returns a sample of a topic's queues that have had messages, and how many queues each one represents.
 fn queues_of(core: &Core, topic: &str) -> (Vec<i32>, usize) {
@@ -90,11 +90,11 @@ pub(super) fn size_bytes(core: &Core, topic: &str) -> Result<u64, Failure> {
     for id in queues {
         let kept = core.view.bounds(topic, id)?;
         let messages = kept.max - kept.min;
-        let distance = (messages / STRETCHES + 1).max(STRETCH_MESSAGES);
+        let distance = (messages / SAMPLE_RANGES + 1).max(SAMPLE_RANGE_MESSAGES);
         let (mut bytes, mut seen) = (0_u128, 0_u128);
-        for stretch in 0..STRETCHES {
+        for stretch in 0..SAMPLE_RANGES {
             let (_, units) =
-                core.view.units(topic, id, kept.min + stretch * distance, STRETCH_MESSAGES)?;
+                core.view.units(topic, id, kept.min + stretch * distance, SAMPLE_RANGE_MESSAGES)?;
             bytes += units.iter().map(|unit| u128::from(unit.size)).sum::<u128>();
             seen += units.len() as u128;
         }

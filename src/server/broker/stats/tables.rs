@@ -16,7 +16,7 @@ use crate::broker::answer::{Outcome, success_json};
 use crate::broker::clients::heartbeat::client_connection;
 use crate::broker::consume::stuck;
 use crate::broker::core::Core;
-use crate::broker::lead::inventory::Holding;
+use crate::broker::lead::inventory::LiveDataKind;
 
 /// Maximum number of stuck queues that are listed.
 const STUCK_MAX: usize = 100;
@@ -46,7 +46,7 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
 /// Lists each kind of live data, its size, and whether it blocks retention. Popped messages count as backlog.
 fn inventory(core: &Core) -> Outcome {
     let mut rows = Vec::new();
-    for holding in Holding::ALL {
+    for holding in LiveDataKind::ALL {
         let pins = core.disk.held_by() == Some(holding.remedy());
         rows.push((format!("{holding:?}"), holding.size(core)?, pins));
     }

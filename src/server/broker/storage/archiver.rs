@@ -14,7 +14,7 @@ use raftmq_engine::store_timestamp_ms;
 use raftmq_replication::ReplicaStatus;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{Failure, Written, identity, note};
+use super::{Failure, UploadProgress, identity, note};
 use crate::broker::core::Core;
 use crate::broker::lead::retention::{has_tiers, reserved_ms};
 use crate::store::state_facts;
@@ -230,7 +230,7 @@ impl<D: Disk> Archiver<'_, D> {
         let segments = Position(manifest.first_position)
             ..self.log.segment_start(Position(manifest.blocks_end));
         let mut status = self.core.storage.status.lock();
-        status.written = Some(Written {
+        status.written = Some(UploadProgress {
             run: writer.run().name().to_owned(),
             segments,
             end,

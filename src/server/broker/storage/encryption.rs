@@ -10,7 +10,7 @@ use raftmq_encryption::{KeyError, Keys, Seal};
 use raftmq_engine::state::{Command, level};
 use tokio::time::{Duration, sleep};
 
-use super::members::who_lists;
+use super::members::query_peer_lists;
 use super::note;
 use super::report::KNOWN_KEYS;
 use crate::broker::core::Core;
@@ -65,7 +65,7 @@ async fn switch(core: &Core, seal: Seal) -> Result<(), String> {
     if is_retired {
         return Err(format!("key {} is retired, and is never used again", seal.key));
     }
-    let answers = who_lists(core, KNOWN_KEYS, &seal.key.to_string()).await;
+    let answers = query_peer_lists(core, KNOWN_KEYS, &seal.key.to_string()).await;
     mistake!(EncryptsUnasked => let answers = answers.into_iter().take(0).collect());
     match answers.iter().find(|(_, knows)| *knows != Some(true)) {
         Some((member, Some(_))) => return Err(format!("{member} lacks key {}", seal.key)),

@@ -12,10 +12,10 @@ use tokio::time::Duration;
 use super::report::SEEN_RUNS;
 use crate::broker::core::Core;
 
-const ASKED_FOR: Duration = Duration::from_secs(2);
+const PEER_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks each other member whether `list` in its runtime info contains `item`; `None` for one that does not respond.
-pub(super) async fn who_lists(
+pub(super) async fn query_peer_lists(
     core: &Core,
     list: &str,
     item: &str,
@@ -23,7 +23,7 @@ pub(super) async fn who_lists(
     let peers = core.status.borrow().peers.clone();
     let ask = async |address: Option<String>| {
         let question = RemotingCommand::request(request::GET_BROKER_RUNTIME_INFO);
-        let answer = core.client.invoke(&address?, question, ASKED_FOR).await.ok()?;
+        let answer = core.client.invoke(&address?, question, PEER_REQUEST_TIMEOUT).await.ok()?;
         let answer = Some(answer).filter(|answer| answer.code == response::SUCCESS)?;
         let table = KvTable::decode(&answer.body).ok()?.table;
         Some(table.get(list).is_some_and(|list| list.split(',').any(|listed| listed == item)))
@@ -35,8 +35,8 @@ pub(super) async fn who_lists(
 
 /// Returns why segments must not be offloaded to an archive run, or `None` if a quorum sees the run and no member
 /// denies it. A directory visible only to this machine would be the only copy.
-pub async fn doubt_of_members(core: &Core, run: &str) -> Option<String> {
-    let mut answers = who_lists(core, SEEN_RUNS, run).await;
+pub async fn archive_visibility_problem(core: &Core, run: &str) -> Option<String> {
+    let mut answers = query_peer_lists(core, SEEN_RUNS, run).await;
     if let Some((member, _)) = answers.iter().find(|(_, sees)| *sees == Some(false)) {
         return Some(format!("{member} does not see the leader's archive"));
     }

@@ -27,7 +27,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 pub use self::encryption::check_key;
-pub use self::members::doubt_of_members;
+pub use self::members::archive_visibility_problem;
 pub use self::read_back::read_back;
 use super::core::Core;
 use crate::store::KeyFile;
@@ -50,7 +50,7 @@ pub struct Storage {
 #[derive(Default)]
 pub struct Status {
     /// The archive run that this leader is writing.
-    pub written: Option<Written>,
+    pub written: Option<UploadProgress>,
     /// On the leader: the archive contains everything that was applied as of this time.
     complete_at: Option<Instant>,
     /// The newest runs that this member has seen in the archive.
@@ -79,7 +79,7 @@ pub struct Status {
 
 /// Upload progress of an archive run.
 #[derive(Debug, Clone)]
-pub struct Written {
+pub struct UploadProgress {
     pub run: String,
     /// The position range of the fully archived segments.
     pub segments: std::ops::Range<Position>,

@@ -12,7 +12,7 @@ use raftmq_archive::{
 };
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::{Failure, Written, identity, note};
+use super::{Failure, UploadProgress, identity, note};
 use crate::broker::core::Core;
 use crate::store::state_facts;
 
@@ -27,7 +27,7 @@ pub(super) struct Checker<'a, D: Disk> {
     pub log: &'a LogReader<D>,
     pub archive: &'a Archive,
     /// The archive run that this leader is writing. Only this run is repaired.
-    pub written: &'a Written,
+    pub written: &'a UploadProgress,
     pub run: Run,
     /// Read rate limit; `None` for unlimited.
     pub bytes_per_second: Option<u64>,
@@ -47,7 +47,7 @@ pub(super) struct Pass {
 pub async fn read_back<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
-    written: &Written,
+    written: &UploadProgress,
     wanted: Position,
 ) -> Position {
     mistake!(RemovesUnread => return wanted);

@@ -11,7 +11,7 @@ use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
 /// How long after a restore an offset past a queue's end is assumed to predate the restore.
-const SUSPECTED_MS: i64 = 86_400_000;
+const STALE_OFFSET_WINDOW_MS: i64 = 86_400_000;
 
 impl Core {
     /// Returns whether the group comes from `raftmq restore --rehearse`. It only reads the archive, which is the real
@@ -33,7 +33,7 @@ impl Core {
     }
 
     /// Rejects a message while the write fence after a restore is active.
-    pub fn check_not_quiet(&self) -> Result<(), Failure> {
+    pub fn check_restore_fence(&self) -> Result<(), Failure> {
         let Some(restore) = self.view.with_state(|state| state.last_restore()) else {
             return Ok(());
         };
@@ -51,7 +51,10 @@ impl Core {
     /// Returns the resume offset for a consumer that is past the end of a queue, if a recent restore explains that.
     pub fn offset_after_restore(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         let restore = self.view.with_state(|state| state.last_restore())?;
-        if restore.resumed_ms.is_some_and(|at_ms| self.replica.now_ms() - at_ms > SUSPECTED_MS) {
+        if restore
+            .resumed_ms
+            .is_some_and(|at_ms| self.replica.now_ms() - at_ms > STALE_OFFSET_WINDOW_MS)
+        {
             return None;
         }
         let offset = self.view.offset_behind(topic, queue_id, Position(restore.position)).ok()?;

@@ -8,7 +8,7 @@ use raftmq_archive::{Archive, ArchiveError, checked};
 use tokio::time::{Duration, sleep};
 
 use super::read_back::Checker;
-use super::{Failure, Written, identity, note};
+use super::{Failure, UploadProgress, identity, note};
 use crate::broker::core::Core;
 use crate::store::tier_ranges;
 
@@ -72,7 +72,7 @@ impl<D: Disk> Scrubber<D> {
         }
     }
 
-    async fn segments(&self, written: &Written) -> Result<Vec<Segment>, ArchiveError> {
+    async fn segments(&self, written: &UploadProgress) -> Result<Vec<Segment>, ArchiveError> {
         let (core, manifest) = (&self.core, &written.manifest);
         let mut parts =
             core.view.with_state(|state| tier_ranges(state.min_position().0, state.tiers()));
@@ -107,7 +107,11 @@ impl<D: Disk> Scrubber<D> {
         Ok(checked(self.archive.run(run).pruned_below().await)?.unwrap_or(0))
     }
 
-    async fn check(&self, (name, positions): &Segment, written: &Written) -> Result<(), Failure> {
+    async fn check(
+        &self,
+        (name, positions): &Segment,
+        written: &UploadProgress,
+    ) -> Result<(), Failure> {
         let (core, log, archive) = (&*self.core, &self.log, &self.archive);
         let bytes_per_second = Some(core.config.archive_scrub_bytes_per_second);
         let checker =

@@ -33,12 +33,12 @@ struct Queue {
     /// The number of pops whose entries are proposed, and not known to be applied.
     proposed_pops: usize,
     /// The expected state once the proposed entries are applied.
-    forecast: Option<Forecast>,
+    forecast: Option<SpeculativeState>,
 }
 
 /// A queue's expected state once the proposed entries are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Forecast {
+pub struct SpeculativeState {
     /// The group's expected consumer offset.
     pub offset: i64,
     /// Number of messages that the proposed entries deliver.
@@ -67,7 +67,7 @@ impl Claims {
     }
 
     /// Claims a queue, unless another pop has it. Also returns what other pops have proposed for it.
-    pub fn claim(&self, key: OffsetKey) -> Option<(Claim<'_>, Option<Forecast>)> {
+    pub fn claim(&self, key: OffsetKey) -> Option<(Claim<'_>, Option<SpeculativeState>)> {
         let mut queues = self.queues.lock();
         let queue = queues.entry(key.clone()).or_default();
         if std::mem::replace(&mut queue.is_claimed, true) {
@@ -86,7 +86,7 @@ impl Claim<'_> {
             let mut queues = self.claims.queues.lock();
             let Some(queue) = queues.get_mut(&self.key) else { return };
             let before = queue.forecast.map_or(0, |forecast| forecast.messages);
-            queue.forecast = Some(Forecast { offset, messages: before + messages });
+            queue.forecast = Some(SpeculativeState { offset, messages: before + messages });
             queue.proposed_pops += 1;
             queue.is_claimed = false;
             std::mem::take(&mut queue.was_refused)
@@ -174,7 +174,7 @@ mod tests {
         let target = Target { group: "g", topic: "t", queue_id: -1, in_order: false };
         let refused = waiting.enter(target.interest()).unwrap();
         let claim = || claims.claim(key()).unwrap();
-        let forecast = |offset, messages| Some(Forecast { offset, messages });
+        let forecast = |offset, messages| Some(SpeculativeState { offset, messages });
 
         let (mut first, none) = claim();
         assert_eq!(none, None);

@@ -74,7 +74,7 @@ pub(super) enum Next {
 }
 
 /// A claimed queue and the messages selected from it.
-struct Taken<'a> {
+struct ClaimedQueue<'a> {
     claim: Claim<'a>,
     pop: PopMessages,
     offsets: PoppedOffsets,
@@ -253,7 +253,7 @@ async fn take<'a>(
     key: OffsetKey,
     limits: FetchLimits,
     reader: Reader,
-) -> Result<Result<Option<Taken<'a>>, Instant>, Failure> {
+) -> Result<Result<Option<ClaimedQueue<'a>>, Instant>, Failure> {
     let claimed = core.consuming.popping.claims.claim(key);
     let Some((claim, forecast)) = claimed else { return Ok(Ok(None)) };
     let OffsetKey { group, topic, queue_id } = &claim.key;
@@ -300,7 +300,7 @@ async fn take<'a>(
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
         _ => (Bytes::new(), begin),
     };
-    if is_leaving(core, &records) {
+    if is_about_to_be_deleted(core, &records) {
         return Ok(Ok(None));
     }
     let offsets = offsets(&records, topic);
@@ -328,7 +328,7 @@ async fn take<'a>(
         PoppedTopic::Normal => records,
         PoppedTopic::Retry => renamed(core, &records, &checked.asked.topic, &pop),
     };
-    Ok(Ok(Some(Taken { claim, pop, offsets, records, has_more: until < bounds.max })))
+    Ok(Ok(Some(ClaimedQueue { claim, pop, offsets, records, has_more: until < bounds.max })))
 }
 
 /// Drops messages whose tag matches a subscribed one only by hash collision. gRPC clients do not re-check tags.
@@ -358,7 +358,7 @@ fn only(stored: Bytes, is_kept: impl Fn(&RecordView<'_>) -> bool) -> Bytes {
 
 /// Returns whether retention is about to delete the first of these records. Retention waits for unacked messages, so a
 /// consumer lagging this far could block it until the disk is full.
-fn is_leaving(core: &Core, stored: &[u8]) -> bool {
+fn is_about_to_be_deleted(core: &Core, stored: &[u8]) -> bool {
     let below = core.disk.leaving_below().0;
     let first = || records(stored).next().and_then(Result::ok);
     below > 0 && first().is_some_and(|record| record.physical_offset.cast_unsigned() < below)
@@ -409,12 +409,12 @@ fn renamed(core: &Core, stored: &Bytes, topic: &str, pop: &PopMessages) -> Bytes
 /// Records the deliveries in the log. Returns the messages that are now in flight.
 async fn hand_out(
     core: &Core,
-    mut taken: Vec<Taken<'_>>,
+    mut taken: Vec<ClaimedQueue<'_>>,
 ) -> Result<Vec<(PoppedOffsets, Bytes)>, Failure> {
     // All commands are proposed together, so that they share one entry.
     let proposed: Vec<_> = taken
         .iter_mut()
-        .map(|Taken { claim, pop, has_more, .. }| {
+        .map(|ClaimedQueue { claim, pop, has_more, .. }| {
             let outcome = core.propose(Kind::PopMessages(pop.clone()).into());
             // An ordered POP keeps its claim: whether the next one may proceed is known only once the entry is applied.
             if pop.attempt_id.is_none() {
@@ -430,7 +430,7 @@ async fn hand_out(
         .collect();
     let mut refused = None;
     let mut out = Vec::new();
-    for (outcome, Taken { claim, pop, mut offsets, records, .. }) in
+    for (outcome, ClaimedQueue { claim, pop, mut offsets, records, .. }) in
         join_all(proposed).await.into_iter().zip(taken)
     {
         if let Err(refusal) = outcome {

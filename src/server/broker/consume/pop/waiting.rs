@@ -42,7 +42,7 @@ pub struct Interest {
 }
 
 /// A consumer group and the topic that it polls.
-type Place = (String, String);
+type GroupTopic = (String, String);
 
 /// The queue id of requests that accept any queue.
 const ANY_QUEUE: i32 = -1;
@@ -64,7 +64,7 @@ struct Table {
     /// The groups that wait for each topic.
     topics: HashMap<String, BTreeMap<String, Waiters>>,
     /// Maps each retry topic's name to its group and original topic.
-    retry_topics: HashMap<String, Place>,
+    retry_topics: HashMap<String, GroupTopic>,
     next: u64,
 }
 

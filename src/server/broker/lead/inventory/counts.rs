@@ -11,7 +11,7 @@ use raftmq_protocol::remains::{LISTED_MAX, Remains};
 use crate::broker::answer::Failure;
 use crate::broker::consume::backlog::{self, Progress};
 use crate::broker::core::Core;
-use crate::broker::lead::kept_topics::outliving;
+use crate::broker::lead::kept_topics::long_lived_topics;
 
 fn queue_ids(core: &Core, topic: &str) -> Range<i32> {
     0..core.view.topic(topic).map_or(0, |it| it.config.queue_nums())
@@ -86,7 +86,7 @@ pub fn amqp_queues(core: &Core, remains: &mut Remains) {
 }
 
 pub fn kept_topics(core: &Core, remains: &mut Remains) -> Result<(), Failure> {
-    for (topic, rules) in outliving(core) {
+    for (topic, rules) in long_lived_topics(core) {
         let why = if rules.is_compacted { "is compacted" } else { "has a long reserve.time" };
         add_kept(
             remains,

@@ -1,4 +1,4 @@
-//! Removes a prefix of the log, as far as every kind of live data ([`Holding`]) allows.
+//! Removes a prefix of the log, as far as every kind of live data ([`LiveDataKind`]) allows.
 
 use raft_log::{Disk, LogReader, Position};
 use raftmq_engine::state::{Command, Kind, Tier};
@@ -6,8 +6,8 @@ use tokio::sync::MutexGuard;
 use tokio::time::{Duration, sleep};
 
 use crate::broker::core::Core;
-use crate::broker::lead::inventory::{Holding, Needs};
-use crate::broker::storage::{Written, read_back};
+use crate::broker::lead::inventory::{LiveDataKind, RequiredTier};
+use crate::broker::storage::{UploadProgress, read_back};
 
 /// How long deletion on a too-full disk waits for segments to be verified in the archive.
 const FULL_WAIT_SECONDS: u32 = 5;
@@ -17,17 +17,17 @@ pub(super) enum Removal {
     /// Delete the segments permanently. If a full disk forces this, POPs stop delivering from them.
     Delete { is_forced: bool },
     /// Delete the local segments, but keep them in this archive run.
-    Offload { written: Box<Written> },
+    Offload { written: Box<UploadProgress> },
     /// Expire segments that exist only in the archive.
     Expire,
 }
 
 impl Removal {
-    fn threatens(&self, holding: Holding) -> bool {
+    fn threatens(&self, holding: LiveDataKind) -> bool {
         match holding.needs() {
-            Needs::LocalLog => !matches!(self, Removal::Expire),
-            Needs::AnyTier => !matches!(self, Removal::Offload { .. }),
-            Needs::Nothing => false,
+            RequiredTier::LocalLog => !matches!(self, Removal::Expire),
+            RequiredTier::AnyTier => !matches!(self, Removal::Offload { .. }),
+            RequiredTier::Nothing => false,
         }
     }
 
@@ -40,16 +40,18 @@ impl Removal {
         wanted: Position,
     ) -> Option<Position> {
         let threatened =
-            Vec::from_iter(Holding::ALL.iter().copied().filter(|it| self.threatens(*it)));
-        let pin =
-            |holding: &Holding| Some((log.segment_start(holding.pinned_from(core)?), *holding));
+            Vec::from_iter(LiveDataKind::ALL.iter().copied().filter(|it| self.threatens(*it)));
+        let pin = |holding: &LiveDataKind| {
+            Some((log.segment_start(holding.pinned_from(core)?), *holding))
+        };
         let mut pins =
             Vec::from_iter(threatened.iter().filter_map(pin).filter(|(at, _)| *at < wanted));
         pins.sort_by_key(|(at, _)| *at);
         let closed_below = match self {
-            Removal::Delete { is_forced: true } => {
-                pins.iter().find(|(_, by)| *by != Holding::Popped).map_or(wanted, |(at, _)| *at)
-            }
+            Removal::Delete { is_forced: true } => pins
+                .iter()
+                .find(|(_, by)| *by != LiveDataKind::Popped)
+                .map_or(wanted, |(at, _)| *at),
             _ => Position(0),
         };
         core.disk.note_leaving_below(closed_below);
@@ -59,13 +61,15 @@ impl Removal {
         };
         let obstacle = outcome.err();
         // If something other than unacked POPs keeps the segments, let POPs read from them again.
-        let stays = obstacle.is_some_and(|holding| holding != Holding::Popped);
+        let stays = obstacle.is_some_and(|holding| holding != LiveDataKind::Popped);
         core.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
         if !matches!(self, Removal::Expire) {
             let waits = !pins.is_empty()
-                || matches!(obstacle, Some(Holding::AmqpQueues | Holding::Delayed));
-            core.disk
-                .note_retention(waits, obstacle.filter(|_| core.serving()).map(Holding::remedy));
+                || matches!(obstacle, Some(LiveDataKind::AmqpQueues | LiveDataKind::Delayed));
+            core.disk.note_retention(
+                waits,
+                obstacle.filter(|_| core.serving()).map(LiveDataKind::remedy),
+            );
         }
         outcome.ok()?
     }
@@ -82,9 +86,9 @@ impl Removal {
         &self,
         core: &Core,
         log: &LogReader<D>,
-        threatened: &[Holding],
+        threatened: &[LiveDataKind],
         mut position: Position,
-    ) -> Result<Option<Position>, Holding> {
+    ) -> Result<Option<Position>, LiveDataKind> {
         let is_archived = match self {
             Removal::Offload { .. } => true,
             Removal::Delete { .. } => core.settings().has_archive && !core.is_rehearsal(),
@@ -159,9 +163,9 @@ async fn disk_cannot_wait(core: &Core) {
 /// are held.
 async fn release<'a>(
     core: &'a Core,
-    threatened: &[Holding],
+    threatened: &[LiveDataKind],
     mut position: Position,
-) -> Result<(Position, Vec<MutexGuard<'a, ()>>), Holding> {
+) -> Result<(Position, Vec<MutexGuard<'a, ()>>), LiveDataKind> {
     let mut guards = Vec::new();
     for holding in threatened {
         let reached = holding.release_below(core, position, &mut guards).await.ok_or(*holding)?;

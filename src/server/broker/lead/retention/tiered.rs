@@ -9,9 +9,9 @@ use raftmq_engine::state::level;
 use raftmq_engine::{DiskUse, RetentionSettings, retain_position};
 
 use super::removal::Removal;
-use super::{Fullest, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, reserved_ms};
+use super::{FullestDisk, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, reserved_ms};
 use crate::broker::core::Core;
-use crate::broker::storage::doubt_of_members;
+use crate::broker::storage::archive_visibility_problem;
 
 /// Returns whether this member, as leader, keeps messages in the archive.
 pub fn is_on(core: &Core) -> bool {
@@ -26,7 +26,7 @@ pub fn is_on(core: &Core) -> bool {
 pub(super) async fn poll<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
-    fullest: Fullest,
+    fullest: FullestDisk,
     is_time: bool,
 ) -> bool {
     core.disk.note_leaving_below(Position(0));
@@ -45,7 +45,7 @@ pub(super) async fn poll<D: Disk>(
 }
 
 /// Where the local log should begin.
-fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool) -> Position {
+fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: FullestDisk, is_time: bool) -> Position {
     // Offloading loses no messages, so a filling disk offloads segments regardless of age.
     let percent = core.config.disk_max_used_space_ratio;
     let settings = RetentionSettings {
@@ -85,7 +85,7 @@ async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Res
     if until <= core.view.local_position() {
         return Ok(false);
     }
-    if let Some(doubt) = doubt_of_members(core, &written.run).await {
+    if let Some(doubt) = archive_visibility_problem(core, &written.run).await {
         return Err(doubt);
     }
     let removal = Removal::Offload { written: Box::new(written) };

@@ -13,7 +13,7 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::light_queue::QUEUE_ID;
 use raftmq_protocol::{lite_topic, names};
 
-use super::subscriptions::{Evicted, Full, Who};
+use super::subscriptions::{Evicted, Full, SubscriberRef};
 use crate::broker::answer::Failure;
 use crate::broker::clients::manager::ClientChannel;
 use crate::broker::core::Core;
@@ -80,10 +80,10 @@ async fn one(
         return Err(Failure::new(response::LITE_SUBSCRIPTION_QUOTA_EXCEEDED, remark));
     }
     if let Some(option) = change.offset_option.filter(|_| is_addition && core.serving()) {
-        go_on_at(core, group, &queues, option).await?;
+        seek_lite_topics(core, group, &queues, option).await?;
     }
     let is_exclusive = settings.shares_no_lite_topic();
-    let who = Who { client_id, group, channel, is_exclusive };
+    let who = SubscriberRef { client_id, group, channel, is_exclusive };
     let evicted = match is_addition {
         true => subscriptions.add(&who, queues),
         false => subscriptions.set(&who, queues),
@@ -131,7 +131,7 @@ pub(super) fn check(
 }
 
 /// Resets a group's offsets in lite topics to the start position that the client requested.
-async fn go_on_at(
+async fn seek_lite_topics(
     core: &Core,
     group: &str,
     queues: &[String],

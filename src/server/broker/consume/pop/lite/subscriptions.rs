@@ -48,7 +48,7 @@ struct Subscriber {
 }
 
 /// The client that makes a subscription request, and its subscription mode.
-pub struct Who<'a> {
+pub struct SubscriberRef<'a> {
     /// The client.
     pub client_id: &'a str,
     /// The client's consumer group.
@@ -78,7 +78,7 @@ impl LiteSubscriptions {
     ///
     /// # Errors
     /// If the limit on subscriptions or clients would be exceeded. Nothing is changed then.
-    pub fn add(&self, who: &Who<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
+    pub fn add(&self, who: &SubscriberRef<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
         table.check_capacity(who.client_id, queues.len())?;
         table.heard(who);
@@ -103,7 +103,7 @@ impl LiteSubscriptions {
     ///
     /// # Errors
     /// If the limit on subscriptions or clients would be exceeded. Nothing is changed then.
-    pub fn set(&self, who: &Who<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
+    pub fn set(&self, who: &SubscriberRef<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
         table.check_capacity(who.client_id, queues.len())?;
         table.heard(who);
@@ -214,7 +214,7 @@ impl Table {
         })
     }
 
-    fn heard(&mut self, who: &Who<'_>) {
+    fn heard(&mut self, who: &SubscriberRef<'_>) {
         let client = self.client(who.client_id, who.group);
         client.heard_at = Instant::now();
         client.channel = Some(Arc::clone(who.channel));
@@ -232,7 +232,7 @@ impl Table {
     }
 
     /// The other subscribers of a queue in the same group.
-    fn others(&self, who: &Who<'_>, queue: &str) -> Vec<Arc<str>> {
+    fn others(&self, who: &SubscriberRef<'_>, queue: &str) -> Vec<Arc<str>> {
         let subscribers = self.queues.get(queue).into_iter().flatten();
         let others = subscribers.filter(|id| {
             ***id != *who.client_id
@@ -323,7 +323,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn subscribers_hear_of_their_queues_until_they_are_silent() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
-        let who = |client_id| Who { client_id, group: "g", channel: &channel, is_exclusive: false };
+        let who = |client_id| SubscriberRef {
+            client_id,
+            group: "g",
+            channel: &channel,
+            is_exclusive: false,
+        };
         let wakeup = subscriptions.asks("a", "g").unwrap();
         let mut woken = Box::pin(wakeup.notified());
         woken.as_mut().enable();
@@ -357,8 +362,12 @@ mod tests {
     #[tokio::test]
     async fn the_last_who_asks_has_an_exclusive_topic() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
-        let who =
-            |client_id, group| Who { client_id, group, channel: &channel, is_exclusive: true };
+        let who = |client_id, group| SubscriberRef {
+            client_id,
+            group,
+            channel: &channel,
+            is_exclusive: true,
+        };
         subscriptions.add(&who("a", "g"), names(&["x", "y"])).unwrap();
         subscriptions.add(&who("c", "other"), names(&["x"])).unwrap();
         let lost = subscriptions.add(&who("b", "g"), names(&["x"])).unwrap();
@@ -378,7 +387,8 @@ mod tests {
     #[tokio::test]
     async fn the_bounds_hold() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
-        let who = Who { client_id: "a", group: "g", channel: &channel, is_exclusive: false };
+        let who =
+            SubscriberRef { client_id: "a", group: "g", channel: &channel, is_exclusive: false };
         let many = (0..=SUBSCRIPTIONS_MAX).map(|number| number.to_string()).collect();
         assert_eq!(subscriptions.add(&who, many).err(), Some(Full));
         assert_eq!(shown(&subscriptions, "a"), "");
