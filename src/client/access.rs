@@ -41,7 +41,7 @@ impl Admin {
     /// Returns a user, if it exists. The password is included only if the caller is a super user.
     pub async fn user(&self, address: &str, name: &str) -> Result<Option<UserInfo>, ClientError> {
         let ask = Ask::new(request::AUTH_GET_USER).with("username", name);
-        if_any(&self.broker(address, &ask).await?)
+        decode_optional(&self.broker(address, &ask).await?)
     }
 
     /// Returns the users whose name contains `filter`.
@@ -75,7 +75,7 @@ impl Admin {
     /// Returns a user's ACL, if any.
     pub async fn acl(&self, address: &str, subject: &str) -> Result<Option<AclInfo>, ClientError> {
         let ask = Ask::new(request::AUTH_GET_ACL).with("subject", subject);
-        if_any(&self.broker(address, &ask).await?)
+        decode_optional(&self.broker(address, &ask).await?)
     }
 
     /// Returns the ACLs whose subject and resource contain the given substrings.
@@ -100,6 +100,6 @@ impl Admin {
 }
 
 /// Decodes the response body, if any. Brokers send an empty body when nothing was found.
-fn if_any<B: JsonBody>(answer: &Answer) -> Result<Option<B>, ClientError> {
+fn decode_optional<B: JsonBody>(answer: &Answer) -> Result<Option<B>, ClientError> {
     if answer.body().is_empty() { Ok(None) } else { answer.decode(B::decode).map(Some) }
 }

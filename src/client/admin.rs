@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::error::ClientError;
 use super::instance::Client;
 use super::message::ReceivedMessage;
-use super::patience::Patience;
+use super::patience::TimeoutBudget;
 use super::remote::{Answer, Ask};
 
 /// A broker as the NameServer reports it.
@@ -55,7 +55,7 @@ pub struct StoredMessage {
 pub struct Admin {
     client: Client,
     /// Time budget shared by all requests that time out. With `None`, only the per-request timeout applies.
-    patience: Option<Patience>,
+    patience: Option<TimeoutBudget>,
 }
 
 impl Admin {
@@ -66,7 +66,7 @@ impl Admin {
 
     /// Creates an admin handle for one CLI command. `patience` bounds the total wait for unresponsive brokers.
     pub fn for_a_command(client: &Client, patience: Duration) -> Admin {
-        Admin { client: client.clone(), patience: Some(Patience::new(patience)) }
+        Admin { client: client.clone(), patience: Some(TimeoutBudget::new(patience)) }
     }
 
     /// Resets the timeout budget for a new command.
@@ -98,7 +98,7 @@ impl Admin {
         let answer = remote.ask_within(address, ask, limit).await;
         let waited = asked_at.elapsed();
         if answer.is_err() && waited >= limit {
-            patience.in_vain(address, waited);
+            patience.record_timeout(address, waited);
         }
         answer
     }

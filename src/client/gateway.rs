@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 use super::admin::{Admin, BrokerAddress};
 use super::error::ClientError;
 use super::instance::{Client, LiteLoss, Shared};
-use super::leader::{Attempts, Limits, PAUSE_MAX, RETRIES};
+use super::leader::{Attempts, PAUSE_MAX, RETRIES, Timeouts};
 use super::options::ClientOptions;
 use super::remote::{Answer, Ask};
 use super::route::TopicRoute;
@@ -46,7 +46,7 @@ const POLL_MARGIN: Duration = Duration::from_secs(60);
 /// Maximum wait for a freshly started name server to learn all topics. Clients wait at most 3 s.
 const READY_WITHIN: Duration = Duration::from_millis(2_500);
 /// Cache TTL of topic and group settings.
-const SETTINGS_FRESH: Duration = Duration::from_secs(5);
+const SETTINGS_TTL: Duration = Duration::from_secs(5);
 /// Maximum number of entries in each of the topic and group settings caches.
 const SETTINGS_MAX: usize = 10_000;
 
@@ -55,12 +55,12 @@ const SETTINGS_MAX: usize = 10_000;
 pub struct Gateway {
     client: Client,
     selector: Arc<RoundRobin>,
-    topics: Arc<Recent<TopicConfig>>,
-    groups: Arc<Recent<SubscriptionGroupConfig>>,
+    topics: Arc<SettingsCache<TopicConfig>>,
+    groups: Arc<SettingsCache<SubscriptionGroupConfig>>,
 }
 
 /// A short-lived cache of settings, by name.
-struct Recent<T>(Mutex<HashMap<String, (Instant, Arc<T>)>>);
+struct SettingsCache<T>(Mutex<HashMap<String, (Instant, Arc<T>)>>);
 
 impl Gateway {
     /// Starts without opening a connection. `instance` is part of the name by which brokers know this front end.
@@ -204,7 +204,7 @@ impl Gateway {
         ask: &Ask,
     ) -> Result<Answer, ClientError> {
         let whole = deadline.saturating_duration_since(Instant::now());
-        let limits = Limits { attempt: ATTEMPT_TIMEOUT, whole };
+        let limits = Timeouts { attempt: ATTEMPT_TIMEOUT, whole };
         self.client.ask_leader(topic, broker_name, ask, limits).await
     }
 
@@ -306,13 +306,13 @@ impl Gateway {
     }
 }
 
-impl<T> Default for Recent<T> {
-    fn default() -> Recent<T> {
-        Recent(Mutex::default())
+impl<T> Default for SettingsCache<T> {
+    fn default() -> SettingsCache<T> {
+        SettingsCache(Mutex::default())
     }
 }
 
-impl<T> Recent<T> {
+impl<T> SettingsCache<T> {
     /// Returns the cached value if it is fresh, and otherwise fetches a new one. Falls back to the stale value if the
     /// fetch gets no response.
     async fn get_or(
@@ -322,7 +322,7 @@ impl<T> Recent<T> {
     ) -> Result<Arc<T>, ClientError> {
         let known = self.0.lock().get(name).cloned();
         if let Some((at, value)) = &known
-            && at.elapsed() < SETTINGS_FRESH
+            && at.elapsed() < SETTINGS_TTL
         {
             return Ok(Arc::clone(value));
         }

@@ -30,7 +30,7 @@ use tokio::time::sleep;
 use super::error::ClientError;
 use super::options::ClientOptions;
 use super::remote::{Ask, Remote};
-use super::replies::{Expected, Replies};
+use super::replies::{PendingReply, Replies};
 use super::route::Routes;
 use super::security::ClientSecurity;
 use super::transaction::Question;
@@ -38,7 +38,7 @@ use super::transaction::Question;
 /// Retry delay after a heartbeat that did not reach every broker.
 const HEARTBEAT_RETRY: Duration = Duration::from_secs(1);
 /// Maximum number of queued admin status requests per consumer.
-const QUESTIONS_MAX: usize = 16;
+const STATUS_REQUESTS_MAX: usize = 16;
 /// Maximum number of queued transaction status checks per producer. Brokers resend dropped checks later.
 const CHECKS_MAX: usize = 1_000;
 
@@ -71,7 +71,7 @@ struct Signals {
     /// Counts brokers' notices that a consumer group changed.
     rebalance: watch::Sender<u64>,
     /// Channels for admin status requests to consumers, by group.
-    questions: Mutex<BTreeMap<String, mpsc::Sender<Inquiry>>>,
+    questions: Mutex<BTreeMap<String, mpsc::Sender<StatusRequest>>>,
     replies: Arc<Replies>,
     /// Channels for brokers' transaction status checks, by producer group.
     checks: Mutex<BTreeMap<String, mpsc::Sender<Question>>>,
@@ -88,7 +88,7 @@ pub struct LiteLoss {
 }
 
 /// An admin request for a consumer's status.
-pub(super) struct Inquiry {
+pub(super) struct StatusRequest {
     /// The topic whose consumer offsets are requested. `None` requests the consumer's full status.
     pub offsets_in: Option<String>,
     /// Sends the response.
@@ -97,14 +97,19 @@ pub(super) struct Inquiry {
 
 impl Signals {
     /// Forwards an admin status request to a group's consumer.
-    fn ask_consumer(&self, request: Request, group_field: &str, offsets_in: Option<String>) {
+    fn forward_status_request(
+        &self,
+        request: Request,
+        group_field: &str,
+        offsets_in: Option<String>,
+    ) {
         let group = request.command.ext_fields.get(group_field).unwrap_or_default();
         let asked = self.questions.lock().get(group).cloned();
         let Some(asked) = asked else {
             let remark = format!("The Consumer Group <{group}> not exist in this consumer");
             return request.responder.respond_error(response::SYSTEM_ERROR, remark);
         };
-        let inquiry = Inquiry { offsets_in, responder: request.responder };
+        let inquiry = StatusRequest { offsets_in, responder: request.responder };
         if let Err(TrySendError::Full(unasked) | TrySendError::Closed(unasked)) =
             asked.try_send(inquiry)
         {
@@ -116,7 +121,7 @@ impl Signals {
 
 impl Signals {
     /// Forwards a broker's transaction status check to the group's producer.
-    fn ask_producer(&self, request: &Request) {
+    fn forward_transaction_check(&self, request: &Request) {
         let record = RecordView::parse(&request.command.body);
         let group = record.ok().and_then(|record| record.property(PGROUP)).unwrap_or_default();
         let asked = self.checks.lock().get(group).cloned();
@@ -150,14 +155,14 @@ impl RequestHandler for Signals {
             return self.lost_lite_topic(&request.command);
         }
         if request.command.code == request::CHECK_TRANSACTION_STATE {
-            return self.ask_producer(&request);
+            return self.forward_transaction_check(&request);
         }
         if request.command.code == request::GET_CONSUMER_RUNNING_INFO {
-            return self.ask_consumer(request, "consumerGroup", None);
+            return self.forward_status_request(request, "consumerGroup", None);
         }
         if request.command.code == request::GET_CONSUMER_STATUS_FROM_CLIENT {
             let topic = request.command.ext_fields.get("topic").unwrap_or_default().to_owned();
-            return self.ask_consumer(request, "group", Some(topic));
+            return self.forward_status_request(request, "group", Some(topic));
         }
         if request.command.code == request::PUSH_REPLY_MESSAGE_TO_CLIENT {
             return self.replies.take(request);
@@ -276,14 +281,14 @@ impl Client {
     pub(super) fn add_consumer(
         &self,
         consumer: ConsumerData,
-    ) -> Result<mpsc::Receiver<Inquiry>, ClientError> {
+    ) -> Result<mpsc::Receiver<StatusRequest>, ClientError> {
         let mut groups = self.shared.groups.lock();
         let group = consumer.group_name.clone();
         if groups.consumers.contains_key(&group) {
             let what = format!("this client already consumes in group {group}");
             return Err(ClientError::IllegalArgument(what));
         }
-        let (ask, questions) = mpsc::channel(QUESTIONS_MAX);
+        let (ask, questions) = mpsc::channel(STATUS_REQUESTS_MAX);
         self.shared.signals.questions.lock().insert(group.clone(), ask);
         groups.consumers.insert(group, consumer);
         Ok(questions)
@@ -294,7 +299,7 @@ impl Client {
         self.shared.signals.questions.lock().remove(group);
     }
 
-    pub(super) fn expect_reply(&self, correlation_id: &str) -> Expected {
+    pub(super) fn expect_reply(&self, correlation_id: &str) -> PendingReply {
         self.shared.signals.replies.expect(correlation_id)
     }
 

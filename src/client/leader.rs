@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::error::ClientError;
 use super::instance::Client;
-use super::producer::{Next, Producer, classify};
+use super::producer::{Producer, RetryAction, classify};
 use super::remote::{Answer, Ask};
 use super::route::Routes;
 
@@ -22,7 +22,7 @@ pub(super) const RETRIES: u32 = 1;
 
 /// Timeouts of a request.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(super) struct Timeouts {
     /// Timeout of one attempt.
     pub attempt: Duration,
     /// Total timeout across all attempts.
@@ -65,8 +65,8 @@ impl<'a> Attempts<'a> {
         generation: u64,
     ) -> Result<(), ClientError> {
         let next = classify(&error);
-        self.refusals += u32::from(matches!(next, Next::Retry));
-        if matches!(next, Next::GiveUp) || self.refusals > self.retries {
+        self.refusals += u32::from(matches!(next, RetryAction::Retry));
+        if matches!(next, RetryAction::GiveUp) || self.refusals > self.retries {
             return Err(error);
         }
         tracing::debug!(topic, %error, attempts = self.count, "an attempt has failed");
@@ -97,7 +97,7 @@ impl Producer {
         ask: &Ask,
     ) -> Result<Answer, ClientError> {
         let options = self.options();
-        let limits = Limits { attempt: options.attempt_timeout, whole: options.send_timeout };
+        let limits = Timeouts { attempt: options.attempt_timeout, whole: options.send_timeout };
         self.client().ask_leader(topic, broker_name, ask, limits).await
     }
 }
@@ -109,7 +109,7 @@ impl Client {
         topic: &str,
         broker_name: &str,
         ask: &Ask,
-        limits: Limits,
+        limits: Timeouts,
     ) -> Result<Answer, ClientError> {
         let deadline = Instant::now() + limits.whole;
         let mut attempts = Attempts::until(deadline, RETRIES, &self.shared.routes);
@@ -155,7 +155,7 @@ impl Client {
         ask: &Ask,
         limit: Duration,
     ) -> (Result<Answer, ClientError>, u64) {
-        let route = match self.shared.routes.for_asking(topic).await {
+        let route = match self.shared.routes.for_leader_request(topic).await {
             Ok(route) => route,
             Err(error) => return (Err(error), 0),
         };

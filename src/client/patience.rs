@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use super::error::ClientError;
 
 /// Minimum request timeout, even when the budget is exhausted.
-const MOMENT: Duration = Duration::from_millis(300);
+const TIMEOUT_MIN: Duration = Duration::from_millis(300);
 
 /// The timeout budget of one admin command.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct TimeoutBudget {
     total: Duration,
     state: Mutex<State>,
 }
@@ -27,9 +27,9 @@ struct State {
     silent: BTreeSet<String>,
 }
 
-impl Patience {
-    pub(super) fn new(total: Duration) -> Patience {
-        Patience { total, state: Mutex::new(State { left: total, silent: BTreeSet::new() }) }
+impl TimeoutBudget {
+    pub(super) fn new(total: Duration) -> TimeoutBudget {
+        TimeoutBudget { total, state: Mutex::new(State { left: total, silent: BTreeSet::new() }) }
     }
 
     /// Returns the timeout for a request to `address`. Fails if that server has already timed out.
@@ -40,11 +40,11 @@ impl Patience {
                 (address.to_owned(), "it did not answer an earlier request".to_owned());
             return Err(ClientError::Unreachable { address, reason });
         }
-        Ok(usual.min(state.left.max(MOMENT)))
+        Ok(usual.min(state.left.max(TIMEOUT_MIN)))
     }
 
     /// Marks `address` as unresponsive and charges `waited` to the budget.
-    pub(super) fn in_vain(&self, address: &str, waited: Duration) {
+    pub(super) fn record_timeout(&self, address: &str, waited: Duration) {
         let mut state = self.state.lock();
         state.left = state.left.saturating_sub(waited);
         state.silent.insert(address.to_owned());
@@ -65,20 +65,24 @@ mod tests {
 
     #[test]
     fn who_is_silent_is_asked_once_and_costs_the_others_nothing_but_patience() {
-        let patience = Patience::new(TOTAL);
+        let patience = TimeoutBudget::new(TOTAL);
         assert_eq!(patience.with("a", USUAL).unwrap(), TOTAL);
-        assert_eq!(patience.with("a", MOMENT / 2).unwrap(), MOMENT / 2, "never longer than usual");
-        patience.in_vain("a", TOTAL);
+        assert_eq!(
+            patience.with("a", TIMEOUT_MIN / 2).unwrap(),
+            TIMEOUT_MIN / 2,
+            "never longer than usual"
+        );
+        patience.record_timeout("a", TOTAL);
         assert!(patience.with("a", USUAL).unwrap_err().is_transport());
-        assert_eq!(patience.with("b", USUAL).unwrap(), MOMENT);
-        patience.in_vain("b", MOMENT);
-        assert_eq!(patience.with("c", USUAL).unwrap(), MOMENT);
+        assert_eq!(patience.with("b", USUAL).unwrap(), TIMEOUT_MIN);
+        patience.record_timeout("b", TIMEOUT_MIN);
+        assert_eq!(patience.with("c", USUAL).unwrap(), TIMEOUT_MIN);
     }
 
     #[test]
     fn the_next_round_asks_all_again() {
-        let patience = Patience::new(TOTAL);
-        patience.in_vain("a", TOTAL);
+        let patience = TimeoutBudget::new(TOTAL);
+        patience.record_timeout("a", TOTAL);
         patience.renew();
         assert_eq!(patience.with("a", USUAL).unwrap(), TOTAL);
     }

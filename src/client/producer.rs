@@ -28,7 +28,7 @@ use super::message::{Message, ReceivedMessage, SendResult, SendStatus};
 use super::remote::{Answer, Ask};
 use super::selector::RoundRobin;
 use super::trace::Tracer;
-use super::transaction::Running;
+use super::transaction::RunningTransaction;
 
 /// Settings of a producer.
 #[derive(Debug, Clone)]
@@ -87,12 +87,12 @@ struct Payload<'a> {
     /// The request code.
     code: i32,
     /// The transaction that the message opens. The unique id identifies the transaction.
-    opens: Option<&'a Running>,
+    opens: Option<&'a RunningTransaction>,
     unique_id: String,
 }
 
 /// A broker's acknowledgement of a stored message.
-pub(super) struct Sent {
+pub(super) struct SendAck {
     /// Where the message is stored.
     pub result: SendResult,
     /// Handle for recalling a message that has a delivery time.
@@ -104,13 +104,13 @@ pub(super) struct Sent {
 /// Route generation and broker of the last attempt. Sends that failed on the same route share one refresh, because
 /// thousands may be in flight when a leader dies.
 #[derive(Default)]
-struct Tried {
+struct LastAttempt {
     generation: u64,
     broker_name: Option<String>,
 }
 
 /// How to handle a failed attempt.
-pub(super) enum Next {
+pub(super) enum RetryAction {
     /// Refresh the route and retry until the deadline.
     AwaitLeader,
     /// Retry a limited number of times.
@@ -154,7 +154,7 @@ impl Producer {
         &self,
         message: &Message,
         queue: Option<MessageQueue>,
-    ) -> Result<Sent, ClientError> {
+    ) -> Result<SendAck, ClientError> {
         self.deliver(self.inner.payload(message)?, queue, from_ref(message)).await
     }
 
@@ -164,7 +164,7 @@ impl Producer {
         payload: Payload<'_>,
         queue: Option<MessageQueue>,
         messages: &[Message],
-    ) -> Result<Sent, ClientError> {
+    ) -> Result<SendAck, ClientError> {
         let (began_ms, began) = (clock::now_ms(), Instant::now());
         let sent = self.inner.send(payload, queue).await?;
         if let Some(tracer) = self.tracer.as_ref().filter(|_| sent.is_traced) {
@@ -284,13 +284,13 @@ impl Producer {
     pub(super) async fn send_half(
         &self,
         message: &Message,
-        transaction: &Running,
+        transaction: &RunningTransaction,
     ) -> Result<SendResult, ClientError> {
         let half = message.clone().with_property(properties::TRAN_MSG, "true");
         let half = half.with_property(properties::PGROUP, &self.inner.options.group);
         let half = half.without_unique_id();
         let mut payload = self.inner.payload(&half)?;
-        transaction.is_known_by(&payload.unique_id);
+        transaction.set_message_id(&payload.unique_id);
         (payload.opens, payload.sys_flag) = (Some(transaction), sysflag::TRANSACTION_PREPARED);
         self.deliver(payload, None, from_ref(&half)).await.map(|sent| sent.result)
     }
@@ -454,11 +454,11 @@ impl Inner {
         &self,
         mut payload: Payload<'_>,
         fixed: Option<MessageQueue>,
-    ) -> Result<Sent, ClientError> {
+    ) -> Result<SendAck, ClientError> {
         let deadline = Instant::now() + self.options.send_timeout;
         let routes = &self.client.shared.routes;
         let mut attempts = Attempts::until(deadline, self.options.retries, routes);
-        let mut tried = Tried::default();
+        let mut tried = LastAttempt::default();
         loop {
             let error = match self.attempt(&payload, fixed.as_ref(), &mut tried, deadline).await {
                 Ok(mut sent) => {
@@ -472,7 +472,7 @@ impl Inner {
                 // Use a new id: the previous attempt's half message may have been stored, and must not be confused with
                 // the retry's.
                 payload.rename(self.client.unique_id());
-                transaction.is_known_by(&payload.unique_id);
+                transaction.set_message_id(&payload.unique_id);
             }
         }
     }
@@ -482,9 +482,9 @@ impl Inner {
         &self,
         payload: &Payload<'_>,
         fixed: Option<&MessageQueue>,
-        tried: &mut Tried,
+        tried: &mut LastAttempt,
         deadline: Instant,
-    ) -> Result<Sent, ClientError> {
+    ) -> Result<SendAck, ClientError> {
         let shared = &self.client.shared;
         let route = shared.routes.for_sending(payload.topic).await?;
         tried.generation = route.generation;
@@ -524,7 +524,7 @@ fn read_result(
     answer: &Answer,
     payload: &Payload<'_>,
     queue: &MessageQueue,
-) -> Result<Sent, ClientError> {
+) -> Result<SendAck, ClientError> {
     let status = match answer.code() {
         response::SUCCESS => SendStatus::SendOk,
         response::FLUSH_DISK_TIMEOUT => SendStatus::FlushDiskTimeout,
@@ -543,30 +543,30 @@ fn read_result(
     };
     let recall_handle = answer.text("recallHandle").map(str::to_owned);
     let is_traced = answer.text(properties::TRACE_ON) != Some("false");
-    Ok(Sent { result, recall_handle, is_traced })
+    Ok(SendAck { result, recall_handle, is_traced })
 }
 
-pub(super) fn classify(error: &ClientError) -> Next {
+pub(super) fn classify(error: &ClientError) -> RetryAction {
     match error {
         ClientError::Unreachable { .. }
         | ClientError::Transport { .. }
         | ClientError::NoLeader(_)
-        | ClientError::NotReady(_) => Next::AwaitLeader,
+        | ClientError::NotReady(_) => RetryAction::AwaitLeader,
         ClientError::Refused { code, .. } => match *code {
             response::SERVICE_NOT_AVAILABLE
             | response::NOT_LEADER_FOR_QUEUE
             | response::SYSTEM_BUSY
             | response::FLOW_CONTROL
-            | response::GO_AWAY => Next::AwaitLeader,
+            | response::GO_AWAY => RetryAction::AwaitLeader,
             response::SYSTEM_ERROR
             | response::NO_PERMISSION
             | response::TOPIC_NOT_EXIST
             | response::NO_BUYER_ID
-            | response::NOT_IN_CURRENT_UNIT => Next::Retry,
-            _ => Next::GiveUp,
+            | response::NOT_IN_CURRENT_UNIT => RetryAction::Retry,
+            _ => RetryAction::GiveUp,
         },
-        ClientError::NoRoute(_) => Next::Retry,
-        _ => Next::GiveUp,
+        ClientError::NoRoute(_) => RetryAction::Retry,
+        _ => RetryAction::GiveUp,
     }
 }
 
@@ -578,11 +578,11 @@ mod tests {
     fn an_election_is_waited_for_and_an_illegal_message_is_not() {
         let refused = |code| ClientError::Refused { address: "a".into(), code, remark: "".into() };
         let transport = ClientError::Transport { address: "a".into(), reason: "reset".into() };
-        assert!(matches!(classify(&transport), Next::AwaitLeader));
-        assert!(matches!(classify(&refused(14)), Next::AwaitLeader));
-        assert!(matches!(classify(&ClientError::NoLeader("b".into())), Next::AwaitLeader));
-        assert!(matches!(classify(&refused(1)), Next::Retry));
-        assert!(matches!(classify(&refused(13)), Next::GiveUp));
-        assert!(matches!(classify(&ClientError::IllegalMessage("x".into())), Next::GiveUp));
+        assert!(matches!(classify(&transport), RetryAction::AwaitLeader));
+        assert!(matches!(classify(&refused(14)), RetryAction::AwaitLeader));
+        assert!(matches!(classify(&ClientError::NoLeader("b".into())), RetryAction::AwaitLeader));
+        assert!(matches!(classify(&refused(1)), RetryAction::Retry));
+        assert!(matches!(classify(&refused(13)), RetryAction::GiveUp));
+        assert!(matches!(classify(&ClientError::IllegalMessage("x".into())), RetryAction::GiveUp));
     }
 }

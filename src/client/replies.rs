@@ -20,17 +20,17 @@ use super::message::ReceivedMessage;
 pub(super) struct Replies(Mutex<HashMap<String, oneshot::Sender<ReceivedMessage>>>);
 
 /// A request awaiting its reply. Dropping this value unregisters the request.
-pub(super) struct Expected {
+pub(super) struct PendingReply {
     replies: Arc<Replies>,
     correlation_id: String,
     pub(super) reply: oneshot::Receiver<ReceivedMessage>,
 }
 
 impl Replies {
-    pub(super) fn expect(self: &Arc<Replies>, correlation_id: &str) -> Expected {
+    pub(super) fn expect(self: &Arc<Replies>, correlation_id: &str) -> PendingReply {
         let (tell, reply) = oneshot::channel();
         self.0.lock().insert(correlation_id.to_owned(), tell);
-        Expected { replies: self.clone(), correlation_id: correlation_id.to_owned(), reply }
+        PendingReply { replies: self.clone(), correlation_id: correlation_id.to_owned(), reply }
     }
 
     /// Handles a reply that a broker delivers (326). A reply for which no request waits any more is accepted and
@@ -51,7 +51,7 @@ impl Replies {
     }
 }
 
-impl Drop for Expected {
+impl Drop for PendingReply {
     fn drop(&mut self) {
         self.replies.0.lock().remove(&self.correlation_id);
     }

@@ -242,7 +242,10 @@ impl Routes {
 
     /// Returns the cached route for requests to leaders. The provisional route of a topic about to be auto-created is
     /// acceptable.
-    pub(super) async fn for_asking(&self, topic: &str) -> Result<Arc<TopicRoute>, ClientError> {
+    pub(super) async fn for_leader_request(
+        &self,
+        topic: &str,
+    ) -> Result<Arc<TopicRoute>, ClientError> {
         match self.cached(topic) {
             Some(route) => Ok(route),
             None => self.look_up(topic, 0, false).await,
@@ -278,7 +281,7 @@ impl Routes {
         tokio::select! {
             biased;
             route = replaced => Ok(route),
-            route = self.look_up_in_turn(topic, seen, may_create) => route,
+            route = self.look_up_serialized(topic, seen, may_create) => route,
         }
     }
 
@@ -286,7 +289,7 @@ impl Routes {
         self.cached(topic).filter(|route| route.generation > seen)
     }
 
-    async fn look_up_in_turn(
+    async fn look_up_serialized(
         &self,
         topic: &str,
         seen: u64,

@@ -33,7 +33,7 @@ use super::remote::Ask;
 use super::trace::Tracer;
 
 /// Maximum number of concurrent transaction status checks.
-const CHECKS_AT_ONCE: usize = 16;
+const CONCURRENT_CHECKS_MAX: usize = 16;
 
 /// The outcome of a local transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,20 +68,20 @@ type Check =
 
 /// The ids of this producer's running transactions.
 #[derive(Debug, Default)]
-struct Ids(Mutex<BTreeMap<u64, String>>);
+struct RunningIds(Mutex<BTreeMap<u64, String>>);
 
 /// Guard that marks a transaction as running until it is dropped.
-pub(super) struct Running {
-    all: Arc<Ids>,
+pub(super) struct RunningTransaction {
+    all: Arc<RunningIds>,
     number: u64,
 }
 
-impl Ids {
-    fn begin(self: &Arc<Ids>) -> Running {
+impl RunningIds {
+    fn begin(self: &Arc<RunningIds>) -> RunningTransaction {
         let mut ids = self.0.lock();
         let number = ids.last_key_value().map_or(0, |(last, _)| last + 1);
         ids.insert(number, String::new());
-        Running { all: Arc::clone(self), number }
+        RunningTransaction { all: Arc::clone(self), number }
     }
 
     fn has(&self, id: &str) -> bool {
@@ -89,14 +89,14 @@ impl Ids {
     }
 }
 
-impl Running {
+impl RunningTransaction {
     /// Sets the id of the transaction's half message, which changes with every attempt.
-    pub(super) fn is_known_by(&self, id: &str) {
+    pub(super) fn set_message_id(&self, id: &str) {
         self.all.0.lock().insert(self.number, id.to_owned());
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningTransaction {
     fn drop(&mut self) {
         self.all.0.lock().remove(&self.number);
     }
@@ -140,7 +140,7 @@ pub struct TransactionProducer {
     producer: Producer,
     client: Client,
     group: Arc<str>,
-    running: Arc<Ids>,
+    running: Arc<RunningIds>,
 }
 
 impl TransactionProducer {
@@ -173,7 +173,7 @@ impl TransactionProducer {
             }
         };
         let check: Arc<Check> = Arc::new(move |message| Box::pin(check(message)));
-        let (running, client) = (Arc::new(Ids::default()), client.clone());
+        let (running, client) = (Arc::new(RunningIds::default()), client.clone());
         let user = client.shared.credentials.clone();
         tokio::spawn(answer(questions, Arc::clone(&group), Arc::clone(&running), check, user));
         Ok(TransactionProducer { producer, client, group, running })
@@ -264,18 +264,18 @@ fn flag(state: TransactionState) -> i32 {
 async fn answer(
     mut questions: mpsc::Receiver<Question>,
     group: Arc<str>,
-    running: Arc<Ids>,
+    running: Arc<RunningIds>,
     check: Arc<Check>,
     user: Option<Arc<Credentials>>,
 ) {
-    let permits = Arc::new(Semaphore::new(CHECKS_AT_ONCE));
+    let permits = Arc::new(Semaphore::new(CONCURRENT_CHECKS_MAX));
     while let Some(question) = questions.recv().await {
         let permit = Arc::clone(&permits).acquire_owned().await;
         let permit = permit.expect("the semaphore is never closed");
         let (group, running) = (Arc::clone(&group), Arc::clone(&running));
         let (check, user) = (Arc::clone(&check), user.clone());
         tokio::spawn(async move {
-            if let Err(reason) = answer_one(&question, &group, &running, &*check, user).await {
+            if let Err(reason) = handle_check(&question, &group, &running, &*check, user).await {
                 tracing::warn!(
                     %group, reason,
                     "malformed transaction status check from a broker"
@@ -286,10 +286,10 @@ async fn answer(
     }
 }
 
-async fn answer_one(
+async fn handle_check(
     question: &Question,
     group: &str,
-    running: &Ids,
+    running: &RunningIds,
     check: &Check,
     user: Option<Arc<Credentials>>,
 ) -> Result<(), String> {
@@ -329,11 +329,11 @@ mod tests {
 
     #[test]
     fn a_transaction_runs_under_its_last_id_until_it_ends() {
-        let ids = Arc::new(Ids::default());
+        let ids = Arc::new(RunningIds::default());
         let (one, other) = (ids.begin(), ids.begin());
-        one.is_known_by("a");
-        other.is_known_by("b");
-        one.is_known_by("c");
+        one.set_message_id("a");
+        other.set_message_id("b");
+        one.set_message_id("c");
         assert_eq!(["a", "b", "c"].map(|id| ids.has(id)), [false, true, true]);
         drop(one);
         assert_eq!(["b", "c"].map(|id| ids.has(id)), [true, false]);

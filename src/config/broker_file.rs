@@ -49,7 +49,7 @@ impl BrokerConfig {
         }
         broker_rules::complete(&mut config, properties, environment);
         broker_rules::one_log_directory(&mut config, &mut remarks);
-        super::ignored::weigh(&config, properties, &mut remarks);
+        super::ignored::flag_relevant_keys(&config, properties, &mut remarks);
         access::complete(
             config.authentication_enabled,
             &config.init_authentication_user,
@@ -138,12 +138,13 @@ impl Configuration for BrokerConfig {
             return Err(Problem::Missing { key: "groupAddress", fix });
         }
         config.segment_paths = storage::segment_paths(&config, properties, &mut remarks);
-        config.costly_keys = remarks.iter().filter_map(costly_key).map(str::to_owned).collect();
+        config.costly_keys =
+            remarks.iter().filter_map(dangerous_ignored_key).map(str::to_owned).collect();
         Ok((config, remarks))
     }
 }
 
-fn costly_key(remark: &Remark) -> Option<&str> {
+fn dangerous_ignored_key(remark: &Remark) -> Option<&str> {
     match remark {
         Remark::Finding(Finding::NoEffect { key, missed: true, .. }) => {
             (KeyTrait::Costly.applies_to(key) || key == "messageStorePlugIn").then_some(key)

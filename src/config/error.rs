@@ -26,7 +26,7 @@ pub enum Problem {
     #[error(transparent)]
     Syntax(#[from] PropertiesError),
     /// The key does not take this value.
-    #[error("{key}={value} is not valid: expected {expected}{advice}", advice = more_than_the_value(.value))]
+    #[error("{key}={value} is not valid: expected {expected}{advice}", advice = quote_or_comment_hint(.value))]
     Value {
         /// The key.
         key: String,
@@ -58,7 +58,7 @@ pub enum Problem {
 }
 
 /// Returns a hint for a value with quotes or a trailing comment: Java properties support neither.
-pub(super) fn more_than_the_value(value: &str) -> &'static str {
+pub(super) fn quote_or_comment_hint(value: &str) -> &'static str {
     if value.len() > 1 && value.starts_with(['"', '\'']) && value.ends_with(['"', '\'']) {
         "; write it without quotes"
     } else if value.contains(" #") || value.contains("\t#") {

@@ -42,7 +42,7 @@ macro_rules! group_settings {
 
             /// Merges two sets of settings, taking for each retention key the value that keeps more messages. Other
             /// keys keep the value of `self`.
-            pub fn keeping_more(self, other: GroupSettings) -> GroupSettings {
+            pub fn merge_max_retention(self, other: GroupSettings) -> GroupSettings {
                 GroupSettings { $($field: $safer(self.$field, other.$field),)* }
             }
 

@@ -17,7 +17,7 @@ pub struct IgnoredKeys {
     pub keys: &'static [&'static str],
 }
 
-const TLS_ALWAYS_SO: IgnoredKeys = IgnoredKeys {
+const TLS_FIXED_KEYS: IgnoredKeys = IgnoredKeys {
     reason: "a certificate is generated if none is configured, and client certificates are always verified",
     missed: false,
     keys: &["tls.test.mode.enable", "tls.server.authClient"],
@@ -30,7 +30,7 @@ const TLS_FILE: IgnoredKeys = IgnoredKeys {
 };
 
 /// Ignored keys in proxy configuration files.
-pub const PROXY_KEYS: &[IgnoredKeys] = &[TLS_ALWAYS_SO, TLS_FILE];
+pub const PROXY_KEYS: &[IgnoredKeys] = &[TLS_FIXED_KEYS, TLS_FILE];
 
 /// RocketMQ feature flags that are always enabled in raftmq.
 const ALWAYS_ON: &[&str] = &[
@@ -47,7 +47,11 @@ const ALWAYS_ON: &[&str] = &[
 ];
 
 /// Decides from their values whether certain ignored broker keys warrant a warning.
-pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mut [Remark]) {
+pub(super) fn flag_relevant_keys(
+    config: &BrokerConfig,
+    properties: &Properties,
+    remarks: &mut [Remark],
+) {
     for remark in remarks {
         let Remark::Finding(Finding::NoEffect { key, missed, .. }) = remark else { continue };
         let value = properties.get(key).unwrap_or_default();
@@ -74,7 +78,7 @@ pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mu
 
 /// Ignored keys in broker configuration files.
 pub const BROKER_KEYS: &[IgnoredKeys] = &[
-    TLS_ALWAYS_SO,
+    TLS_FIXED_KEYS,
     TLS_FILE,
     IgnoredKeys {
         reason: "no plug-in is loaded; tieredStorageLevel=NOT_IN_DISK turns tiered storage on",
@@ -363,7 +367,7 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
 
 /// Ignored keys in name server configuration files.
 pub const NAMESRV_KEYS: &[IgnoredKeys] = &[
-    TLS_ALWAYS_SO,
+    TLS_FIXED_KEYS,
     TLS_FILE,
     IgnoredKeys {
         reason: "work is spread over the runtime's own threads",

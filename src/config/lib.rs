@@ -148,7 +148,7 @@ fn interpret<C: Configuration>(
     for (key, value) in overrides {
         properties.set(key, value);
     }
-    let mut remarks = tolerated::as_rocketmq_takes_them(&mut properties, C::keys());
+    let mut remarks = tolerated::coerce_like_rocketmq(&mut properties, C::keys());
     let (config, others) = C::with_remarks(&properties, environment)?;
     remarks.extend(others);
     let is_secret = |key: &str| {
@@ -156,7 +156,7 @@ fn interpret<C: Configuration>(
     };
     let whole = properties
         .iter()
-        .filter(|(key, value)| !error::more_than_the_value(value).is_empty() && !is_secret(key));
+        .filter(|(key, value)| !error::quote_or_comment_hint(value).is_empty() && !is_secret(key));
     let taken = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
     remarks.extend(whole.map(taken).map(|(key, value)| Remark::TakenWhole { key, value }));
     Ok((config, remarks))

@@ -3,7 +3,7 @@
 use tracing::warn;
 
 use super::Finding;
-use super::error::more_than_the_value;
+use super::error::quote_or_comment_hint;
 
 /// A configuration warning.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl Remark {
                 warn!(origin, key, value, counts_as, "invalid value replaced, as in RocketMQ");
             }
             Remark::TakenWhole { key, value } => {
-                let advice = more_than_the_value(value).trim_start_matches("; ");
+                let advice = quote_or_comment_hint(value).trim_start_matches("; ");
                 warn!(
                     origin,
                     key, value, advice, "quotes and comments are part of the value, as in RocketMQ"

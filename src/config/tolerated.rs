@@ -7,7 +7,7 @@ use super::table::Allowed;
 use super::{KeySpec, Properties, Remark};
 
 /// Keys whose out-of-range numbers are clamped.
-const BOUNDED: &[&str] = &[
+const CLAMPED_KEYS: &[&str] = &[
     "diskMaxUsedSpaceRatio",
     "diskSpaceCleanForciblyRatio",
     "diskSpaceWarningLevelRatio",
@@ -15,7 +15,7 @@ const BOUNDED: &[&str] = &[
 ];
 
 /// Coerces tolerated invalid values as RocketMQ does.
-pub(super) fn as_rocketmq_takes_them(
+pub(super) fn coerce_like_rocketmq(
     properties: &mut Properties,
     known: &'static [KeySpec],
 ) -> Vec<Remark> {
@@ -41,7 +41,7 @@ fn counts_as(spec: &KeySpec, value: &str) -> Option<String> {
         return (!is_plain).then(|| "false".to_owned());
     }
     let Allowed::Between(least, most) = spec.allowed else { return None };
-    let number = value.parse::<i64>().ok().filter(|_| BOUNDED.contains(&spec.key))?;
+    let number = value.parse::<i64>().ok().filter(|_| CLAMPED_KEYS.contains(&spec.key))?;
     let nearest = number.clamp(least, most);
     (nearest != number).then(|| nearest.to_string())
 }

@@ -17,10 +17,10 @@ use super::route_table::{Group, RouteTable};
 const ALIASES_MAX: usize = 32;
 
 /// Returns the topics of a registration that must not get aliases, or `None` if the registration lists no topics.
-pub(super) fn unsuited(listed: &TopicConfigSerializeWrapper) -> Option<BTreeSet<String>> {
+pub(super) fn ineligible_topics(listed: &TopicConfigSerializeWrapper) -> Option<BTreeSet<String>> {
     let topics = &listed.topic_config_table;
-    let unsuited = topics.iter().filter(|(_, topic)| !alias::suits(topic));
-    (!topics.is_empty()).then(|| unsuited.map(|(name, _)| name.clone()).collect())
+    let ineligible_topics = topics.iter().filter(|(_, topic)| !alias::suits(topic));
+    (!topics.is_empty()).then(|| ineligible_topics.map(|(name, _)| name.clone()).collect())
 }
 
 /// Returns a group's aliases, spread over its followers in `addresses`. If no such follower is left, the aliases point
@@ -42,17 +42,17 @@ fn aliases(name: &str, group: &Group, addresses: &BTreeMap<i64, String>) -> Vec<
 }
 
 impl RouteTable {
-    /// Stores the alias addresses and the [`unsuited`] topics from a leader's registration.
+    /// Stores the alias addresses and the [`ineligible_topics`] topics from a leader's registration.
     pub(super) fn set_aliases(
         &mut self,
         broker_name: &str,
         addresses: &str,
-        unsuited: Option<BTreeSet<String>>,
+        ineligible_topics: Option<BTreeSet<String>>,
     ) {
         let Some(group) = self.groups.get_mut(broker_name) else { return };
         group.alias_addresses =
             addresses.split_terminator(',').take(ALIASES_MAX).map(str::to_owned).collect();
-        if let Some(topics) = unsuited {
+        if let Some(topics) = ineligible_topics {
             group.unaliased_topics = topics;
         }
     }
@@ -164,9 +164,9 @@ mod tests {
             (of_type("TRANSACTION"), 1),
         ] {
             let mut listed = TopicConfigSerializeWrapper::default();
-            let without_topics = unsuited(&listed);
+            let without_topics = ineligible_topics(&listed);
             listed.topic_config_table.insert("T".to_owned(), topic);
-            table.set_aliases("a", "h:2,h:3", unsuited(&listed));
+            table.set_aliases("a", "h:2,h:3", ineligible_topics(&listed));
             table.set_aliases("a", "h:2,h:3", without_topics);
             assert_eq!(route(&table, "T").len(), names, "{listed:?}");
         }

@@ -17,21 +17,21 @@ use raftmq_net::access_question::{self, Questions};
 use raftmq_net::remoting::{Connection, RemotingClient, RemotingCommand, Request, RequestHandler};
 use raftmq_net::request_limits;
 use raftmq_protocol::code::{request, response};
-use raftmq_protocol::ended::NO_JUDGE;
+use raftmq_protocol::ended::NO_AUTHORIZING_BROKER;
 use raftmq_protocol::front_end::IS_OPEN;
 use raftmq_protocol::route::MASTER_ID;
 
 use super::route_table::RouteTable;
 
 /// Timeout of an access check at one broker.
-const BROKER_LIMIT: Duration = Duration::from_millis(800);
+const BROKER_TIMEOUT: Duration = Duration::from_millis(800);
 /// Number of brokers that may fail an access check request before the client gets a retryable error.
 const FAILURES_MAX: usize = 3;
 
 /// Supplies the brokers to which access checks are delegated.
 pub(super) trait Brokers: Send + Sync + 'static {
-    /// Returns the addresses of the brokers that can authorize a request: see [`judges`].
-    fn judges(&self, command: &RemotingCommand) -> Vec<String>;
+    /// Returns the addresses of the brokers that can authorize a request: see [`authorizing_brokers`].
+    fn authorizing_brokers(&self, command: &RemotingCommand) -> Vec<String>;
 }
 
 /// A request handler that forwards only authorized requests to the inner handler.
@@ -66,7 +66,7 @@ impl<H: RequestHandler + Brokers> Authorizer<H> {
             Ok(room) => room,
             Err(busy) => return request.responder.respond_error(response::SYSTEM_BUSY, busy),
         };
-        let leaders = self.inner.judges(&request.command);
+        let leaders = self.inner.authorizing_brokers(&request.command);
         let (inner, client) = (Arc::clone(&self.inner), self.client.clone());
         tokio::spawn(async move {
             let from = request.connection.peer_addr().ip();
@@ -109,7 +109,7 @@ async fn refusal(
     let question = access_question::about(command, from);
     let (mut open, mut failed) = (0, 0);
     for leader in leaders {
-        match client.invoke(leader, question.clone(), BROKER_LIMIT).await {
+        match client.invoke(leader, question.clone(), BROKER_TIMEOUT).await {
             Ok(answer) if answer.ext_fields.get(IS_OPEN).is_some() => open += 1,
             Ok(answer) if answer.code == response::SUCCESS => return None,
             Ok(answer)
@@ -135,7 +135,7 @@ async fn refusal(
         }
     }
     if open == 0 || failed > 0 {
-        return Some(RemotingCommand::error(response::SYSTEM_ERROR, NO_JUDGE));
+        return Some(RemotingCommand::error(response::SYSTEM_ERROR, NO_AUTHORIZING_BROKER));
     }
     // All these brokers have authentication disabled, so anyone may use them and may also look up their addresses.
     let is_lookup =
@@ -148,7 +148,7 @@ async fn refusal(
 /// Returns the brokers to consult for an access check, in order: each group's leader, or another member if it has none.
 /// The groups that the request refers to come first, because clusters that share a name server may have different
 /// users.
-pub(super) fn judges(table: &RouteTable, command: &RemotingCommand) -> Vec<String> {
+pub(super) fn authorizing_brokers(table: &RouteTable, command: &RemotingCommand) -> Vec<String> {
     let field = |name| command.ext_fields.get(name).map(str::trim);
     let of_topic = field("topic").and_then(|topic| table.topics.get(topic));
     let is_concerned = |name: &str| {
@@ -160,13 +160,13 @@ pub(super) fn judges(table: &RouteTable, command: &RemotingCommand) -> Vec<Strin
         Some((name, address, *id != MASTER_ID))
     }));
     all.sort_by_key(|(_, _, is_unled)| *is_unled);
-    let (mut judges, others): (Vec<_>, Vec<_>) =
+    let (mut authorizing_brokers, others): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|(name, ..)| is_concerned(name));
     // A route is public if all of its groups have authentication disabled, so other groups are not consulted.
     let is_whole_route = command.code == request::GET_ROUTEINFO_BY_TOPIC
-        && of_topic.is_some_and(|queues| queues.len() == judges.len());
+        && of_topic.is_some_and(|queues| queues.len() == authorizing_brokers.len());
     if !is_whole_route {
-        judges.extend(others);
+        authorizing_brokers.extend(others);
     }
-    judges.into_iter().map(|(_, address, _)| address.clone()).collect()
+    authorizing_brokers.into_iter().map(|(_, address, _)| address.clone()).collect()
 }

@@ -23,18 +23,18 @@ use raftmq_protocol::route::{BrokerData, MASTER_ID};
 use raftmq_replication::MemberName;
 use tokio::time::Instant;
 
-use super::service::{Refusal, Service, named};
+use super::service::{RequestError, Service, required_field};
 
 /// Total timeout of the broker requests needed for one response. mqadmin times out after 5 s.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout of one broker's Raft status request. An unresponsive broker is skipped.
-const STATUS_LIMIT: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The name of the controllers' group, which tools display.
 const GROUP: &str = "raftmq";
 
 /// A controller request that must be relayed to brokers.
 #[derive(Debug)]
-pub(super) enum Question {
+pub(super) enum ControllerRequest {
     /// Which members of these groups are in sync.
     SyncState(Vec<BrokerData>),
     /// Transfer a group's leadership to `member`, or to the most up-to-date member if none is given.
@@ -43,7 +43,10 @@ pub(super) enum Question {
 
 impl Service {
     /// Parses a controller command into the request to relay to brokers.
-    pub(super) fn question(&self, command: &RemotingCommand) -> Result<Question, Refusal> {
+    pub(super) fn question(
+        &self,
+        command: &RemotingCommand,
+    ) -> Result<ControllerRequest, RequestError> {
         match command.code {
             request::CONTROLLER_ELECT_MASTER => self.elect(command),
             _ => self.sync_state(command),
@@ -51,23 +54,23 @@ impl Service {
     }
 
     /// Parses a sync state request. Unknown groups are skipped, as in RocketMQ's controller.
-    fn sync_state(&self, command: &RemotingCommand) -> Result<Question, Refusal> {
+    fn sync_state(&self, command: &RemotingCommand) -> Result<ControllerRequest, RequestError> {
         let names: BTreeSet<String> = decode(&command.body, "list of broker names")?;
         let groups = names.iter().filter_map(|name| self.table.broker_data(name));
-        Ok(Question::SyncState(groups.collect()))
+        Ok(ControllerRequest::SyncState(groups.collect()))
     }
 
-    fn elect(&self, command: &RemotingCommand) -> Result<Question, Refusal> {
-        let broker_name = named(command, "brokerName")?;
+    fn elect(&self, command: &RemotingCommand) -> Result<ControllerRequest, RequestError> {
+        let broker_name = required_field(command, "brokerName")?;
         let group = self.table.broker_data(&broker_name).ok_or_else(|| {
             let remark = format!("no broker of group {broker_name} is registered here");
-            Refusal::new(response::CONTROLLER_BROKER_METADATA_NOT_EXIST, remark)
+            RequestError::new(response::CONTROLLER_BROKER_METADATA_NOT_EXIST, remark)
         })?;
         let fields = &command.ext_fields;
         let wanted = fields.get_i64("brokerId")?.filter(|id| *id >= 0);
         let designated = fields.get_bool("designateElect")?.unwrap_or(false);
         let member = wanted.filter(|_| designated).map(i64::unsigned_abs);
-        Ok(Question::Elect { group, member })
+        Ok(ControllerRequest::Elect { group, member })
     }
 }
 
@@ -88,23 +91,23 @@ pub(super) fn metadata(reached_at: SocketAddr) -> RemotingCommand {
 }
 
 /// Relays a request to the brokers and combines their responses.
-pub(super) async fn ask(client: &RemotingClient, question: Question) -> RemotingCommand {
-    let asked = Asked { client, deadline: Instant::now() + PATIENCE };
+pub(super) async fn ask(client: &RemotingClient, question: ControllerRequest) -> RemotingCommand {
+    let asked = BrokerRelay { client, deadline: Instant::now() + TOTAL_TIMEOUT };
     match question {
-        Question::SyncState(groups) => asked.sync_state(groups).await,
-        Question::Elect { group, member } => {
-            asked.elect(&group, member).await.unwrap_or_else(Refusal::into_response)
+        ControllerRequest::SyncState(groups) => asked.sync_state(groups).await,
+        ControllerRequest::Elect { group, member } => {
+            asked.elect(&group, member).await.unwrap_or_else(RequestError::into_response)
         }
     }
 }
 
 /// Sends requests to brokers until a deadline.
-struct Asked<'c> {
+struct BrokerRelay<'c> {
     client: &'c RemotingClient,
     deadline: Instant,
 }
 
-impl Asked<'_> {
+impl BrokerRelay<'_> {
     async fn sync_state(&self, groups: Vec<BrokerData>) -> RemotingCommand {
         let each = groups.into_iter().map(|group| async move {
             let info = match self.leader(&group).await {
@@ -122,11 +125,11 @@ impl Asked<'_> {
         &self,
         group: &BrokerData,
         member: Option<u64>,
-    ) -> Result<RemotingCommand, Refusal> {
+    ) -> Result<RemotingCommand, RequestError> {
         let name = &group.broker_name;
         let (leader, status) = self.leader(group).await.ok_or_else(|| {
             let remark = format!("group {name} has no leader that could hand over");
-            Refusal::new(response::CONTROLLER_MASTER_NOT_AVAILABLE, remark)
+            RequestError::new(response::CONTROLLER_MASTER_NOT_AVAILABLE, remark)
         })?;
         let before = replicas(group, &leader, &status);
         let members = before.in_sync_replicas.iter().chain(&before.not_in_sync_replicas);
@@ -139,28 +142,28 @@ impl Asked<'_> {
                     known.keys().map(|id| format!("{id} ({})", MemberName(id.cast_unsigned())));
                 let ids = ids.collect::<Vec<_>>().join(", ");
                 let remark = format!("group {name} has the broker ids {ids}, no {wanted}");
-                return Err(Refusal::new(response::CONTROLLER_BROKER_ID_INVALID, remark));
+                return Err(RequestError::new(response::CONTROLLER_BROKER_ID_INVALID, remark));
             }
             if wanted == status.member {
                 let member = MemberName(wanted);
                 let remark = format!("broker id {wanted} ({member}) leads group {name} already");
-                return Err(Refusal::new(response::CONTROLLER_MASTER_STILL_EXIST, remark));
+                return Err(RequestError::new(response::CONTROLLER_MASTER_STILL_EXIST, remark));
             }
             hand_over.ext_fields.insert("target", wanted);
         }
-        let taken = self.broker(&leader, hand_over, PATIENCE).await?;
+        let taken = self.broker(&leader, hand_over, TOTAL_TIMEOUT).await?;
         let leads = taken.ext_fields.get_i64("target")?.unwrap_or_default();
         let Some(next) = known.get(&leads) else {
             let leads = MemberName(leads.cast_unsigned());
             let remark = format!(
                 "{leader} says that member {leads} leads, but no such member is registered"
             );
-            return Err(Refusal::new(response::CONTROLLER_ELECT_MASTER_FAILED, remark));
+            return Err(RequestError::new(response::CONTROLLER_ELECT_MASTER_FAILED, remark));
         };
         let after = self.status(&next.broker_address).await.map_err(|silent| {
             let leads = MemberName(leads.cast_unsigned());
             let remark = format!("member {leads} of group {name} leads now, but {silent}");
-            Refusal::new(response::SYSTEM_ERROR, remark)
+            RequestError::new(response::SYSTEM_ERROR, remark)
         })?;
         Ok(elected(group, &known, next, &after))
     }
@@ -188,9 +191,9 @@ impl Asked<'_> {
         None
     }
 
-    async fn status(&self, address: &str) -> Result<RaftStatus, Refusal> {
+    async fn status(&self, address: &str) -> Result<RaftStatus, RequestError> {
         let command = RemotingCommand::request(request::RAFT_STATUS);
-        let answer = self.broker(address, command, STATUS_LIMIT).await?;
+        let answer = self.broker(address, command, STATUS_TIMEOUT).await?;
         Ok(RaftStatus::decode(&answer.body)?)
     }
 
@@ -200,10 +203,10 @@ impl Asked<'_> {
         address: &str,
         command: RemotingCommand,
         limit: Duration,
-    ) -> Result<RemotingCommand, Refusal> {
+    ) -> Result<RemotingCommand, RequestError> {
         let failed = |what: String| {
             let remark = format!("broker {address}: {what}");
-            Refusal::new(response::CONTROLLER_ELECT_MASTER_FAILED, remark)
+            RequestError::new(response::CONTROLLER_ELECT_MASTER_FAILED, remark)
         };
         let limit = limit.min(self.deadline.saturating_duration_since(Instant::now()));
         let answer = self.client.invoke(address, command, limit).await;

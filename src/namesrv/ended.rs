@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use raftmq_protocol::ended::{EndedBroker, LastWords};
+use raftmq_protocol::ended::{EndedBroker, ExitReport};
 
 use super::route_table::Departure;
 
@@ -13,13 +13,13 @@ use super::route_table::Departure;
 const BROKERS_MAX: usize = 256;
 const REASON_BYTES_MAX: usize = 512;
 /// How long an exit is remembered: long enough to diagnose an overnight failure.
-const MEMORY_MS: i64 = 24 * 3_600_000;
+const RETENTION_MS: i64 = 24 * 3_600_000;
 
 /// Exit time and exit report, if any, by broker name and address.
 #[derive(Debug, Default)]
-pub(super) struct Ended(BTreeMap<(String, String), (i64, Option<LastWords>)>);
+pub(super) struct ExitedBrokers(BTreeMap<(String, String), (i64, Option<ExitReport>)>);
 
-impl Ended {
+impl ExitedBrokers {
     /// Records brokers that disappeared, keeping any exit report that they already sent.
     pub fn note_departures(&mut self, now_ms: i64, departures: &[Departure]) {
         for Departure { broker_name, broker_addr, .. } in departures {
@@ -28,7 +28,12 @@ impl Ended {
         self.expire(now_ms);
     }
 
-    pub fn note_last_words(&mut self, now_ms: i64, broker: (String, String), mut words: LastWords) {
+    pub fn record_exit_report(
+        &mut self,
+        now_ms: i64,
+        broker: (String, String),
+        mut words: ExitReport,
+    ) {
         words.reason.truncate(words.reason.floor_char_boundary(REASON_BYTES_MAX));
         self.0.insert(broker, (now_ms, Some(words)));
         self.expire(now_ms);
@@ -46,7 +51,7 @@ impl Ended {
     }
 
     fn expire(&mut self, now_ms: i64) {
-        self.0.retain(|_, (at_ms, _)| now_ms - *at_ms < MEMORY_MS);
+        self.0.retain(|_, (at_ms, _)| now_ms - *at_ms < RETENTION_MS);
         while self.0.len() > BROKERS_MAX
             && let Some(oldest) =
                 self.0.iter().min_by_key(|(_, (at_ms, _))| *at_ms).map(|it| it.0.clone())
@@ -75,15 +80,15 @@ mod tests {
 
     #[test]
     fn last_words_outlast_the_connection_but_not_a_day_or_a_crowd() {
-        let (mut ended, reason) = (Ended::default(), "é".repeat(REASON_BYTES_MAX));
-        let words = LastWords { member: 1, exit_code: 3, reason };
-        ended.note_last_words(0, ("a".into(), "h:0".into()), words);
+        let (mut ended, reason) = (ExitedBrokers::default(), "é".repeat(REASON_BYTES_MAX));
+        let words = ExitReport { member: 1, exit_code: 3, reason };
+        ended.record_exit_report(0, ("a".into(), "h:0".into()), words);
         ended.note_departures(1, &[departure(0)]);
         let kept = ended.list().remove(0).last_words.map(|it| (it.exit_code, it.reason.len()));
         assert_eq!(kept, Some((3, REASON_BYTES_MAX)));
         ended.note_departures(2, &Vec::from_iter((1..=BROKERS_MAX).map(departure)));
         assert!(ended.list().iter().all(|broker| broker.last_words.is_none()));
-        ended.note_departures(2 + MEMORY_MS, &[]);
+        ended.note_departures(2 + RETENTION_MS, &[]);
         assert_eq!(ended.list(), []);
     }
 }

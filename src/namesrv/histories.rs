@@ -13,13 +13,13 @@ use super::registration::Registration;
 use super::route_table::{ConnectionId, Departure, RouteTable};
 
 /// After a forced recovery, members of the old history are refused for this long even if no new member is registered.
-const SUCCESSOR_MEMORY_MS: i64 = 24 * 60 * 60 * 1000;
+const SUCCESSOR_RETENTION_MS: i64 = 24 * 60 * 60 * 1000;
 /// Maximum number of fenced brokers that are tracked.
 const FENCED_MAX: usize = 256;
 
 /// The history information in a broker's registration.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Claimed {
+pub(super) struct HistoryClaim {
     /// The sender's history. `None` if its group has no history id, it has not learned the id yet, or it is not raftmq.
     pub history: Option<History>,
     /// Proof that the whole group was rolled back to backups: the sender learned that this is the name server's highest
@@ -28,7 +28,7 @@ pub(super) struct Claimed {
 }
 
 #[derive(Debug)]
-struct Listed {
+struct RegisteredHistory {
     history: History,
     /// The addresses that have registered with this history.
     addresses: BTreeSet<String>,
@@ -38,7 +38,7 @@ struct Listed {
 /// The registered history of each broker name, and the brokers fenced for having a different one.
 #[derive(Debug, Default)]
 pub(super) struct Histories {
-    listed: BTreeMap<String, Listed>,
+    listed: BTreeMap<String, RegisteredHistory>,
     /// Brokers with a conflicting history, by broker name and address, with their connection and last-seen time.
     fenced: BTreeMap<(String, String), (ConnectionId, i64)>,
 }
@@ -53,10 +53,12 @@ impl Histories {
         now_ms: i64,
         table: &mut RouteTable,
         registration: &Registration,
-        claimed: &Claimed,
+        claimed: &HistoryClaim,
     ) -> Result<Vec<Departure>, History> {
         let (name, address) = (&registration.broker_name, &registration.broker_addr);
-        if let Some(listed) = self.rival(table, registration, claimed.history.as_ref()) {
+        if let Some(listed) =
+            self.conflicting_history(table, registration, claimed.history.as_ref())
+        {
             let listed = listed.clone();
             self.note_fenced(now_ms, name, address, registration.connection);
             return Err(listed);
@@ -87,7 +89,7 @@ impl Histories {
         if known != Some(history.id) {
             self.listed.remove(name);
         }
-        let listed = self.listed.entry(name.clone()).or_insert_with(|| Listed {
+        let listed = self.listed.entry(name.clone()).or_insert_with(|| RegisteredHistory {
             history: history.clone(),
             addresses: BTreeSet::new(),
             confirmed_ms: now_ms,
@@ -98,7 +100,7 @@ impl Histories {
     }
 
     /// Returns the registered history if it conflicts with the registration.
-    fn rival(
+    fn conflicting_history(
         &self,
         table: &RouteTable,
         registration: &Registration,
@@ -158,7 +160,7 @@ impl Histories {
         self.listed.retain(|name, listed| {
             listed.addresses.retain(|address| is_registered(table, name, address));
             let memory_ms = match listed.history.origin {
-                Origin::Recovered => SUCCESSOR_MEMORY_MS,
+                Origin::Recovered => SUCCESSOR_RETENTION_MS,
                 _ => table.expired_timeout_ms,
             };
             !listed.addresses.is_empty() || now_ms - listed.confirmed_ms <= memory_ms
@@ -182,7 +184,7 @@ mod tests {
         }
 
         /// Registers a leader. Returns the conflicting history if the registration is rejected.
-        fn lead(&mut self, address: &str, term: i64, claimed: Claimed) -> Option<History> {
+        fn lead(&mut self, address: &str, term: i64, claimed: HistoryClaim) -> Option<History> {
             let registration = registration(address, term);
             let refusal = self.0.admit(0, &mut self.1, &registration, &claimed).err();
             if refusal.is_none() {
@@ -202,8 +204,8 @@ mod tests {
         Registration { broker_name, broker_addr, raft_term: Some(term), ..Registration::default() }
     }
 
-    fn of(history: &History) -> Claimed {
-        Claimed { history: Some(history.clone()), set_back_from: None }
+    fn of(history: &History) -> HistoryClaim {
+        HistoryClaim { history: Some(history.clone()), set_back_from: None }
     }
 
     #[test]
@@ -221,7 +223,7 @@ mod tests {
     fn a_successor_is_listed_at_once_and_keeps_its_ancestor_out() {
         for old in [Some(History::founded(1)), None] {
             let (new, mut server) = (History::successor_of(old.as_ref(), 2), Server::new());
-            let of_old = Claimed { history: old, set_back_from: None };
+            let of_old = HistoryClaim { history: old, set_back_from: None };
             assert_eq!(server.lead("old:1", 5_000, of_old.clone()), None);
             assert_eq!(server.lead("new:1", 3, of(&new)), None);
             assert_eq!(server.leader(), Some("new:1"));
@@ -234,7 +236,7 @@ mod tests {
     #[test]
     fn a_lower_term_leads_only_with_the_proof_that_the_group_was_set_back() {
         let (history, mut server) = (History::founded(1), Server::new());
-        let set_back = |term| Claimed { set_back_from: Some(term), ..of(&history) };
+        let set_back = |term| HistoryClaim { set_back_from: Some(term), ..of(&history) };
         server.lead("one:1", 7, of(&history));
         for claimed in [of(&history), set_back(6)] {
             server.lead("two:1", 3, claimed);
@@ -247,9 +249,9 @@ mod tests {
     #[test]
     fn only_another_member_that_has_taken_part_shows_that_the_group_exists() {
         let mut server = Server::new();
-        server.lead("one:1", 0, Claimed::default());
+        server.lead("one:1", 0, HistoryClaim::default());
         assert!(!server.0.group_exists(&server.1, &registration("two:1", 0)));
-        server.lead("one:1", 1, Claimed::default());
+        server.lead("one:1", 1, HistoryClaim::default());
         assert!(server.0.group_exists(&server.1, &registration("two:1", 0)));
         assert!(!server.0.group_exists(&server.1, &registration("one:1", 0)));
     }

@@ -13,7 +13,9 @@ use serde::Serialize;
 
 use super::queries::UnitTopics;
 use super::record::Change;
-use super::service::{Answer, Keep, Refusal, Result, Service, named, success};
+use super::service::{
+    Answer, PendingWrite, RequestError, Result, Service, required_field, success,
+};
 
 /// Response body of `GET_BROKER_MEMBER_GROUP` (901).
 #[derive(Serialize)]
@@ -40,7 +42,7 @@ impl Service {
                 listed(self.config.enable_all_topic_list, topics)
             }
             request::GET_TOPICS_BY_CLUSTER => {
-                let topics = self.table.topics_of_cluster(&named(command, "cluster")?);
+                let topics = self.table.topics_of_cluster(&required_field(command, "cluster")?);
                 listed(self.config.enable_topic_list, topics)
             }
             request::GET_SYSTEM_TOPIC_LIST_FROM_NS => {
@@ -57,7 +59,7 @@ impl Service {
             request::DELETE_KV_CONFIG => self.delete_kv(command),
             request::GET_KVLIST_BY_NAMESPACE => self.kv_namespace(command),
             request::WIPE_WRITE_PERM_OF_BROKER => {
-                let name = named(command, "brokerName")?;
+                let name = required_field(command, "brokerName")?;
                 let count = self.table.wipe_write_permission(&name);
                 let after = format!("{count} topics without write permission");
                 Ok(counted("wipeTopicCount", count).with_change(
@@ -67,13 +69,13 @@ impl Service {
                 ))
             }
             request::ADD_WRITE_PERM_OF_BROKER => {
-                let name = named(command, "brokerName")?;
+                let name = required_field(command, "brokerName")?;
                 let count = self.table.add_write_permission(&name);
                 let after = format!("{count} topics with write permission");
                 Ok(counted("addTopicCount", count).with_change(format!("Broker:{name}"), "", after))
             }
             request::DELETE_TOPIC_IN_NAMESRV => {
-                let topic = named(command, "topic")?;
+                let topic = required_field(command, "topic")?;
                 let cluster = command.ext_fields.get("clusterName").filter(|name| !name.is_empty());
                 let before = self.brokers_of(&topic);
                 self.table.delete_topic(&topic, cluster);
@@ -81,7 +83,7 @@ impl Service {
                 Ok(success().with_change(format!("Route:{topic}"), before, after))
             }
             request::REGISTER_TOPIC_IN_NAMESRV => {
-                let topic = named(command, "topic")?;
+                let topic = required_field(command, "topic")?;
                 let route = TopicRouteData::decode(&command.body)?;
                 self.table.register_topic(&topic, route.queue_datas);
                 Ok(success())
@@ -92,7 +94,7 @@ impl Service {
             request::GET_NAMESRV_CONFIG | request::GET_CONTROLLER_CONFIG => {
                 Ok(with_body(effective(&self.config.effective(), false).into_bytes()))
             }
-            code => Err(Refusal::new(
+            code => Err(RequestError::new(
                 response::REQUEST_CODE_NOT_SUPPORTED,
                 format!(" request type {code} not supported"),
             )),
@@ -122,8 +124,8 @@ impl Service {
     }
 
     fn member_group(&self, command: &RemotingCommand) -> Result {
-        let broker_name = named(command, "brokerName")?;
-        let cluster = named(command, "clusterName")?;
+        let broker_name = required_field(command, "brokerName")?;
+        let cluster = required_field(command, "clusterName")?;
         let known: BrokerData = self.table.broker_data(&broker_name).unwrap_or_default();
         let broker_member_group =
             MemberGroup { broker_addrs: known.broker_addrs, broker_name, cluster };
@@ -132,45 +134,46 @@ impl Service {
     }
 
     fn put_kv(&mut self, command: &RemotingCommand) -> Result {
-        let namespace = named(command, "namespace")?;
-        let key = named(command, "key")?;
-        let value = named(command, "value")?;
+        let namespace = required_field(command, "namespace")?;
+        let key = required_field(command, "key")?;
+        let value = required_field(command, "value")?;
         let before = self.kv.get(&namespace, &key).unwrap_or_default().to_owned();
         self.kv.put(&namespace, &key, &value);
-        let answer = Answer { keep: Some(Keep::Kv(self.kv.clone())), ..success() };
+        let answer = Answer { keep: Some(PendingWrite::Kv(self.kv.clone())), ..success() };
         Ok(answer.with_change(format!("KV:{namespace}/{key}"), before, value))
     }
 
     fn get_kv(&self, command: &RemotingCommand) -> Result {
-        let namespace = named(command, "namespace")?;
-        let key = named(command, "key")?;
+        let namespace = required_field(command, "namespace")?;
+        let key = required_field(command, "key")?;
         let value = self.kv.get(&namespace, &key).ok_or_else(|| {
             let remark = format!("No config item, Namespace: {namespace} Key: {key}");
-            Refusal::new(response::QUERY_NOT_FOUND, remark)
+            RequestError::new(response::QUERY_NOT_FOUND, remark)
         })?;
         Ok(RemotingCommand::response(response::SUCCESS).with_ext("value", value).into())
     }
 
     fn delete_kv(&mut self, command: &RemotingCommand) -> Result {
-        let (namespace, key) = (named(command, "namespace")?, named(command, "key")?);
+        let (namespace, key) =
+            (required_field(command, "namespace")?, required_field(command, "key")?);
         let before = self.kv.get(&namespace, &key).unwrap_or_default().to_owned();
         self.kv.delete(&namespace, &key);
-        let answer = Answer { keep: Some(Keep::Kv(self.kv.clone())), ..success() };
+        let answer = Answer { keep: Some(PendingWrite::Kv(self.kv.clone())), ..success() };
         Ok(answer.with_change(format!("KV:{namespace}/{key}"), before, ""))
     }
 
     fn kv_namespace(&self, command: &RemotingCommand) -> Result {
-        let namespace = named(command, "namespace")?;
+        let namespace = required_field(command, "namespace")?;
         let table = self.kv.namespace(&namespace).ok_or_else(|| {
             let remark = format!("No config item, Namespace: {namespace}");
-            Refusal::new(response::QUERY_NOT_FOUND, remark)
+            RequestError::new(response::QUERY_NOT_FOUND, remark)
         })?;
         Ok(with_body(KvTable { table: table.clone() }.encode()))
     }
 
     /// Applies property changes to the running configuration atomically.
     fn update_config(&mut self, command: &RemotingCommand) -> Result {
-        let refuse = |remark: String| Refusal::new(response::SYSTEM_ERROR, remark);
+        let refuse = |remark: String| RequestError::new(response::SYSTEM_ERROR, remark);
         let text = std::str::from_utf8(&command.body);
         let text = text.map_err(|_| refuse("the body is not UTF-8".to_owned()))?;
         let changes = Properties::parse(text).map_err(|problem| refuse(problem.to_string()))?;
@@ -184,7 +187,7 @@ impl Service {
         for (key, value) in changes.iter() {
             if LOCKED_KEYS.contains(&key) {
                 let remark = "Can not update config in black list.";
-                return Err(Refusal::new(response::NO_PERMISSION, remark));
+                return Err(RequestError::new(response::NO_PERMISSION, remark));
             }
             let Some((_, old)) = current.iter().find(|(spec, _)| spec.key == key) else {
                 return Err(refuse(format!("{key} is not a key of this name server")));
@@ -202,7 +205,7 @@ impl Service {
         }
         let checked = NamesrvConfig::from_properties(&merged, &Environment::fixed());
         self.config = checked.map_err(|problem| refuse(problem.to_string()))?.0;
-        let answer = Answer { keep: Some(Keep::ConfigLines(lines)), ..success() };
+        let answer = Answer { keep: Some(PendingWrite::ConfigLines(lines)), ..success() };
         Ok(answer.with_change("settings".to_owned(), before.join(" "), after.join(" ")))
     }
 
@@ -240,7 +243,7 @@ fn listed(enabled: bool, topics: TopicList) -> Result {
     if enabled {
         Ok(with_body(topics.encode()))
     } else {
-        Err(Refusal::new(response::SYSTEM_ERROR, "disable"))
+        Err(RequestError::new(response::SYSTEM_ERROR, "disable"))
     }
 }
 

@@ -36,14 +36,14 @@ impl Readiness {
     }
 
     /// Returns how much longer to wait for already running brokers to re-register after this name server's start.
-    pub fn unsure_ms(&self, now_ms: i64, config: &NamesrvConfig) -> i64 {
+    pub fn settle_remaining_ms(&self, now_ms: i64, config: &NamesrvConfig) -> i64 {
         let wait_ms = signed(config.route_settle_ms.min(config.route_grace_ms));
         (wait_ms - (now_ms - self.started_ms)).clamp(0, wait_ms)
     }
 
     /// Returns whether the startup grace period is over, so that an unknown topic can be reported as nonexistent. Until
     /// then, its broker may not have registered yet.
-    pub fn knows_all(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
+    pub fn is_grace_over(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
         let settled = self
             .last_new_member_ms
             .is_some_and(|joined_ms| now_ms - joined_ms >= signed(config.route_settle_ms));
@@ -65,20 +65,24 @@ mod tests {
         let config = NamesrvConfig::from_text("").unwrap();
         let mut readiness = Readiness::new(0);
         assert!(readiness.serves(0, &config));
-        assert!(!readiness.knows_all(29_999, &config));
-        assert!(readiness.knows_all(30_000, &config));
+        assert!(!readiness.is_grace_over(29_999, &config));
+        assert!(readiness.is_grace_over(30_000, &config));
         readiness.member_joined(1_000);
-        assert!(!readiness.knows_all(2_999, &config));
+        assert!(!readiness.is_grace_over(2_999, &config));
         readiness.member_joined(2_000);
-        assert!(!readiness.knows_all(3_999, &config), "another broker prolongs it");
-        assert!(readiness.knows_all(4_000, &config));
+        assert!(!readiness.is_grace_over(3_999, &config), "another broker prolongs it");
+        assert!(readiness.is_grace_over(4_000, &config));
     }
 
     #[test]
     fn a_name_server_is_unsure_of_groups_until_brokers_have_had_time_to_return() {
         let config = NamesrvConfig::from_text("").unwrap();
-        let unsure_ms = |now_ms| Readiness::new(1_000).unsure_ms(now_ms, &config);
-        assert_eq!([0, 1_000, 2_500, 3_000, 9_000].map(unsure_ms), [2_000, 2_000, 500, 0, 0]);
+        let settle_remaining_ms =
+            |now_ms| Readiness::new(1_000).settle_remaining_ms(now_ms, &config);
+        assert_eq!(
+            [0, 1_000, 2_500, 3_000, 9_000].map(settle_remaining_ms),
+            [2_000, 2_000, 500, 0, 0]
+        );
     }
 
     #[test]

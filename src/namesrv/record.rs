@@ -9,7 +9,7 @@ use raftmq_net::remoting::{RemotingClient, RemotingCommand, Request, signature};
 use raftmq_protocol::code::{request, response};
 
 /// Timeout of an audit request to one broker.
-const BROKER_LIMIT: Duration = Duration::from_secs(3);
+const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of brokers tried for one audit record.
 const BROKERS_MAX: usize = 3;
 
@@ -55,7 +55,7 @@ pub async fn record(client: RemotingClient, leaders: Vec<String>, note: Remoting
     let (resource, before, after) = (field("resource"), field("before"), field("after"));
     tracing::info!(user, address, request, resource, before, after, "an operator's change");
     for leader in leaders.iter().take(BROKERS_MAX) {
-        let problem = match client.invoke(leader, note.clone(), BROKER_LIMIT).await {
+        let problem = match client.invoke(leader, note.clone(), BROKER_TIMEOUT).await {
             Ok(answer) if answer.code == response::SUCCESS => return,
             Ok(answer) => answer.remark.unwrap_or_default(),
             Err(error) => error.to_string(),

@@ -29,7 +29,7 @@ use super::auth::{self, Authorizer, Brokers};
 use super::controller;
 use super::kv::{KvConfig, KvError, replace_file};
 use super::record;
-use super::service::{Answer, Keep, Service};
+use super::service::{Answer, PendingWrite, Service};
 
 /// Why a name server does not start.
 #[derive(Debug, Error)]
@@ -189,12 +189,14 @@ impl<D: Disk> Shared<D> {
     fn keep(
         &self,
         kv_path: PathBuf,
-        keep: Keep,
+        keep: PendingWrite,
     ) -> Option<impl Future<Output = Result<(), String>> + Send + 'static> {
         let disk = self.disk.clone();
         let work: Box<dyn FnOnce() -> Result<(), String> + Send> = match keep {
-            Keep::Kv(kv) => Box::new(move || kv.save(&disk, &kv_path).map_err(|e| e.to_string())),
-            Keep::ConfigLines(lines) => {
+            PendingWrite::Kv(kv) => {
+                Box::new(move || kv.save(&disk, &kv_path).map_err(|e| e.to_string()))
+            }
+            PendingWrite::ConfigLines(lines) => {
                 let path = self.config_file.clone()?;
                 Box::new(move || {
                     rewrite(&disk, &path, &lines).map_err(|e| format!("{}: {e}", path.display()))
@@ -217,8 +219,8 @@ fn rewrite<D: Disk>(disk: &D, path: &Path, lines: &[(String, String)]) -> std::i
 }
 
 impl<D: Disk> Brokers for Shared<D> {
-    fn judges(&self, command: &RemotingCommand) -> Vec<String> {
-        auth::judges(&self.service.lock().table, command)
+    fn authorizing_brokers(&self, command: &RemotingCommand) -> Vec<String> {
+        auth::authorizing_brokers(&self.service.lock().table, command)
     }
 }
 

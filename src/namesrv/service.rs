@@ -12,7 +12,7 @@ use raftmq_protocol::alias;
 use raftmq_protocol::body::{KvTable, RegisterBrokerBody};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
-use raftmq_protocol::ended::LastWords;
+use raftmq_protocol::ended::ExitReport;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
 use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM, UNSURE_MS};
@@ -20,8 +20,8 @@ use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::route::MASTER_ID;
 use tracing::{info, warn};
 
-use super::ended::Ended;
-use super::histories::{Claimed, Histories};
+use super::ended::ExitedBrokers;
+use super::histories::{Histories, HistoryClaim};
 use super::kv::{KvConfig, ORDER_TOPIC_CONFIG};
 use super::readiness::Readiness;
 use super::record::Change;
@@ -34,7 +34,7 @@ pub const RAFT_TERM: &str = "raftTerm";
 
 /// Why a request is refused.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Refusal {
+pub(super) enum RequestError {
     #[error(transparent)]
     Field(#[from] FieldError),
     #[error(transparent)]
@@ -43,14 +43,14 @@ pub(super) enum Refusal {
     Coded { code: i32, remark: String },
 }
 
-impl Refusal {
-    pub(super) fn new(code: i32, remark: impl Into<String>) -> Refusal {
-        Refusal::Coded { code, remark: remark.into() }
+impl RequestError {
+    pub(super) fn new(code: i32, remark: impl Into<String>) -> RequestError {
+        RequestError::Coded { code, remark: remark.into() }
     }
 
     pub(super) fn into_response(self) -> RemotingCommand {
         let code = match &self {
-            Refusal::Coded { code, .. } => *code,
+            RequestError::Coded { code, .. } => *code,
             _ => response::SYSTEM_ERROR,
         };
         RemotingCommand::error(code, self.to_string())
@@ -59,7 +59,7 @@ impl Refusal {
 
 /// Changes that must be on disk before the response is sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Keep {
+pub enum PendingWrite {
     /// The key-value settings.
     Kv(KvConfig),
     /// Changed lines of the configuration file.
@@ -72,7 +72,7 @@ pub struct Answer {
     /// The response.
     pub response: RemotingCommand,
     /// The changes to store first.
-    pub keep: Option<Keep>,
+    pub keep: Option<PendingWrite>,
     /// The admin change to record in the audit log.
     pub changed: Option<Change>,
 }
@@ -83,7 +83,7 @@ impl From<RemotingCommand> for Answer {
     }
 }
 
-pub(super) type Result = std::result::Result<Answer, Refusal>;
+pub(super) type Result = std::result::Result<Answer, RequestError>;
 
 /// The whole state of a name server.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ pub struct Service {
     pub(super) config: NamesrvConfig,
     pub(super) table: RouteTable,
     pub(super) histories: Histories,
-    pub(super) ended: Ended,
+    pub(super) ended: ExitedBrokers,
     /// The time of the last request or scan.
     now_ms: i64,
     was_cut_off: bool,
@@ -108,7 +108,7 @@ impl Service {
             config,
             table,
             histories: Histories::default(),
-            ended: Ended::default(),
+            ended: ExitedBrokers::default(),
             now_ms,
             was_cut_off: false,
             readiness: Readiness::new(now_ms),
@@ -185,12 +185,12 @@ impl Service {
         let crc32 = fields.get_i32("bodyCrc32")?.unwrap_or(0);
         let actual = (crc32fast::hash(&command.body) & 0x7fff_ffff).cast_signed();
         if crc32 != 0 && crc32 != actual {
-            return Err(Refusal::new(response::SYSTEM_ERROR, "crc32 not match"));
+            return Err(RequestError::new(response::SYSTEM_ERROR, "crc32 not match"));
         }
         let mut registration = Registration {
-            cluster_name: named(command, "clusterName")?,
-            broker_name: named(command, "brokerName")?,
-            broker_addr: named(command, "brokerAddr")?,
+            cluster_name: required_field(command, "clusterName")?,
+            broker_name: required_field(command, "brokerName")?,
+            broker_addr: required_field(command, "brokerAddr")?,
             broker_id: fields
                 .get_i64("brokerId")?
                 .ok_or(FieldError::Missing { field: "brokerId" })?,
@@ -205,7 +205,7 @@ impl Service {
         };
         if raftmq_config::split_host_port(&registration.broker_addr).is_none() {
             let remark = format!("brokerAddr `{}` is not host:port", registration.broker_addr);
-            return Err(Refusal::new(response::SYSTEM_ERROR, remark));
+            return Err(RequestError::new(response::SYSTEM_ERROR, remark));
         }
         let name_servers = fields.get_i64(NAME_SERVERS)?.unwrap_or(0);
         let (mut mappings, mut unaliased) = (ListedMappings::default(), None);
@@ -214,7 +214,7 @@ impl Service {
             let mut listed = RegisterBrokerBody::decode_any(&command.body, compressed)?
                 .topic_config_serialize_wrapper;
             mappings = self.table.listed_mappings(&registration.broker_name, &mut listed);
-            unaliased = super::aliases::unsuited(&listed);
+            unaliased = super::aliases::ineligible_topics(&listed);
             registration = registration.with_topics(listed);
         }
         let name = registration.broker_name.clone();
@@ -235,7 +235,7 @@ impl Service {
         let outcome = self.table.register(now_ms, registration);
         let mut answer = RemotingCommand::response(response::SUCCESS)
             .with_ext(GROUP_EXISTS, exists)
-            .with_ext(UNSURE_MS, self.readiness.unsure_ms(now_ms, &self.config));
+            .with_ext(UNSURE_MS, self.readiness.settle_remaining_ms(now_ms, &self.config));
         if name_servers > 0 {
             self.table.expect_heartbeats(&name, &address, name_servers);
             answer = answer.with_ext(TAKES_HEARTBEATS, true);
@@ -288,8 +288,8 @@ impl Service {
     }
 
     fn unregister_broker(&mut self, command: &RemotingCommand) -> Result {
-        let name = named(command, "brokerName")?;
-        let address = named(command, "brokerAddr")?;
+        let name = required_field(command, "brokerName")?;
+        let address = required_field(command, "brokerAddr")?;
         let departure = self.table.unregister(&name, &address);
         log_departures("unregistered", departure.as_slice());
         self.ended.forget(&name, &address);
@@ -305,28 +305,29 @@ impl Service {
         connection: ConnectionId,
         command: &RemotingCommand,
     ) -> Result {
-        let name = named(command, "brokerName")?;
-        let address = named(command, "brokerAddr")?;
+        let name = required_field(command, "brokerName")?;
+        let address = required_field(command, "brokerAddr")?;
         self.histories.note_fenced(now_ms, &name, &address, connection);
         Ok(success())
     }
 
     fn note_ended(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
-        let broker = (named(command, "brokerName")?, named(command, "brokerAddr")?);
+        let broker =
+            (required_field(command, "brokerName")?, required_field(command, "brokerAddr")?);
         let fields = &command.ext_fields;
-        let words = LastWords {
+        let words = ExitReport {
             member: fields.get_i64("raftId")?.unwrap_or(0).unsigned_abs(),
             exit_code: fields.get_i32("exitCode")?.unwrap_or(1),
-            reason: named(command, "reason")?,
+            reason: required_field(command, "reason")?,
         };
         warn!(broker_name = broker.0, address = broker.1, words.exit_code, "a broker is exiting");
-        self.ended.note_last_words(now_ms, broker, words);
+        self.ended.record_exit_report(now_ms, broker, words);
         Ok(success())
     }
 
     fn query_data_version(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
-        let name = named(command, "brokerName")?;
-        let address = named(command, "brokerAddr")?;
+        let name = required_field(command, "brokerName")?;
+        let address = required_field(command, "brokerAddr")?;
         let theirs = DataVersion::decode(&command.body)?;
         self.table.heard(now_ms, &name, &address);
         let known = self.table.data_version(&name, &address);
@@ -339,8 +340,8 @@ impl Service {
     }
 
     fn heartbeat(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
-        let name = named(command, "brokerName")?;
-        let address = named(command, "brokerAddr")?;
+        let name = required_field(command, "brokerName")?;
+        let address = required_field(command, "brokerAddr")?;
         Ok(match self.table.heard(now_ms, &name, &address) {
             true => success(),
             false => RemotingCommand::response(response::SUCCESS).with_ext(IS_UNKNOWN, true).into(),
@@ -348,17 +349,17 @@ impl Service {
     }
 
     fn route(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
-        let topic = named(command, "topic")?;
-        let not_ready = || Refusal::new(response::SYSTEM_ERROR, "name server not ready");
+        let topic = required_field(command, "topic")?;
+        let not_ready = || RequestError::new(response::SYSTEM_ERROR, "name server not ready");
         if !self.readiness.serves(now_ms, &self.config) {
             return Err(not_ready());
         }
         let Some(mut route) = self.table.route(&topic) else {
-            if !self.readiness.knows_all(now_ms, &self.config) {
+            if !self.readiness.is_grace_over(now_ms, &self.config) {
                 return Err(not_ready());
             }
             let remark = format!("No topic route info in name server for the topic: {topic}");
-            return Err(Refusal::new(response::TOPIC_NOT_EXIST, remark));
+            return Err(RequestError::new(response::TOPIC_NOT_EXIST, remark));
         };
         self.table.omit_silent(now_ms, &mut route);
         self.table.use_group_addresses(&command.ext_fields, &mut route);
@@ -380,17 +381,18 @@ impl Service {
 }
 
 /// Parses the history fields of a registration.
-fn claimed(command: &RemotingCommand) -> std::result::Result<Claimed, Refusal> {
-    let unreadable = || Refusal::new(response::SYSTEM_ERROR, format!("{HISTORY} cannot be read"));
+fn claimed(command: &RemotingCommand) -> std::result::Result<HistoryClaim, RequestError> {
+    let unreadable =
+        || RequestError::new(response::SYSTEM_ERROR, format!("{HISTORY} cannot be read"));
     let history = command.ext_fields.get(HISTORY).map(History::decode);
-    Ok(Claimed {
+    Ok(HistoryClaim {
         history: history.map(|history| history.ok_or_else(unreadable)).transpose()?,
         set_back_from: command.ext_fields.get_i64(SET_BACK_FROM)?,
     })
 }
 
 /// The value of a field that must be present and not blank.
-pub(super) fn named(
+pub(super) fn required_field(
     command: &RemotingCommand,
     field: &'static str,
 ) -> std::result::Result<String, FieldError> {

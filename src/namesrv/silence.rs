@@ -27,7 +27,7 @@ impl RouteTable {
         }
     }
 
-    fn hears(&self, now_ms: i64, name: &str, address: &str) -> bool {
+    fn is_responsive(&self, now_ms: i64, name: &str, address: &str) -> bool {
         let member = self.members.get(&(name.to_owned(), address.to_owned()));
         member.is_some_and(|member| !member.is_silent(now_ms))
     }
@@ -36,8 +36,9 @@ impl RouteTable {
     /// heartbeats.
     pub(super) fn omit_silent(&self, now_ms: i64, route: &mut TopicRouteData) {
         for broker in &mut route.broker_datas {
-            let stays =
-                |id: i64, at: &str| id == MASTER_ID || self.hears(now_ms, &broker.broker_name, at);
+            let stays = |id: i64, at: &str| {
+                id == MASTER_ID || self.is_responsive(now_ms, &broker.broker_name, at)
+            };
             if broker.broker_addrs.iter().any(|(id, at)| stays(*id, at)) {
                 broker.broker_addrs.retain(|id, at| stays(*id, at));
             }
@@ -48,7 +49,7 @@ impl RouteTable {
     /// leader. `was_cut_off` is the previous result, which persists after those members' registrations expire.
     pub(super) fn is_cut_off(&self, now_ms: i64, was_cut_off: bool) -> bool {
         let hears_leader = self.groups.iter().any(|(name, group)| {
-            group.addresses.get(&MASTER_ID).is_some_and(|at| self.hears(now_ms, name, at))
+            group.addresses.get(&MASTER_ID).is_some_and(|at| self.is_responsive(now_ms, name, at))
         });
         let may_speak_elsewhere = |it: &Member| it.name_servers > 1 && it.is_silent(now_ms);
         !hears_leader && (was_cut_off || self.members.values().any(may_speak_elsewhere))

@@ -14,7 +14,7 @@ pub const OUTPUT_NUMBER: &str = "RAFTMQ_OUTPUT_NUMBER";
 /// Property of a message delivered over gRPC: its [`InputName`]. Needed because gRPC clients do not expose log
 /// positions.
 pub const INPUT: &str = "RAFTMQ_INPUT";
-/// Property of a retried message: its original location, as a [`FirstPlace`].
+/// Property of a retried message: its original location, as a [`OriginalLocation`].
 pub const FIRST_PLACE: &str = "RAFTMQ_FIRST_PLACE";
 /// Property that replaces the unique key as the deduplication key, in a topic with deduplication.
 pub const DEDUP_KEY: &str = "RAFTMQ_DEDUP_KEY";
@@ -52,7 +52,7 @@ impl fmt::Display for InputName<'_> {
 
 /// A message's location before its first retry: `topic:queueId:queueOffset:position:brokerName`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FirstPlace<'a> {
+pub struct OriginalLocation<'a> {
     /// The topic.
     pub topic: &'a str,
     /// The queue.
@@ -65,10 +65,13 @@ pub struct FirstPlace<'a> {
     pub broker_name: &'a str,
 }
 
-impl<'a> FirstPlace<'a> {
+impl<'a> OriginalLocation<'a> {
     /// Returns the location of a record stored in `broker_name`.
-    pub fn of(record: &super::record::RecordView<'a>, broker_name: &'a str) -> FirstPlace<'a> {
-        FirstPlace {
+    pub fn of(
+        record: &super::record::RecordView<'a>,
+        broker_name: &'a str,
+    ) -> OriginalLocation<'a> {
+        OriginalLocation {
             topic: record.topic,
             queue_id: record.queue_id,
             queue_offset: record.queue_offset,
@@ -78,9 +81,9 @@ impl<'a> FirstPlace<'a> {
     }
 
     /// Parses a location. Returns `None` if it is malformed.
-    pub fn parse(text: &'a str) -> Option<FirstPlace<'a>> {
+    pub fn parse(text: &'a str) -> Option<OriginalLocation<'a>> {
         let mut parts = text.splitn(5, ':');
-        Some(FirstPlace {
+        Some(OriginalLocation {
             topic: parts.next()?,
             queue_id: parts.next()?.parse().ok()?,
             queue_offset: parts.next()?.parse().ok()?,
@@ -90,9 +93,9 @@ impl<'a> FirstPlace<'a> {
     }
 }
 
-impl fmt::Display for FirstPlace<'_> {
+impl fmt::Display for OriginalLocation<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let FirstPlace { topic, queue_id, queue_offset, position, broker_name } = self;
+        let OriginalLocation { topic, queue_id, queue_offset, position, broker_name } = self;
         write!(f, "{topic}:{queue_id}:{queue_offset}:{position}:{broker_name}")
     }
 }

@@ -43,7 +43,7 @@ const DIGEST_DIGITS: usize = 32;
 /// Separates the retained prefix from the hash in a shortened name.
 const DIGEST_MARK: u8 = b'|';
 /// Number of bytes of the original name that a shortened name retains.
-const BEGINNING_BYTES: usize = TOPIC_BYTES_MAX - DIGEST_DIGITS - 1;
+const RETAINED_PREFIX_BYTES: usize = TOPIC_BYTES_MAX - DIGEST_DIGITS - 1;
 
 const SYSTEM_TOPICS: [&str; 10] = [
     AUTO_CREATE_TOPIC,
@@ -157,7 +157,7 @@ pub fn is_closed_to_clients(name: &str) -> bool {
 
 /// Returns whether a topic is a staging topic, whose messages await delivery to the topic in their `REAL_TOPIC`
 /// property.
-pub fn is_for_waiting(name: &str) -> bool {
+pub fn is_staging_topic(name: &str) -> bool {
     matches!(
         name,
         SCHEDULE_TOPIC | TIMER_TOPIC | TRANSACTION_HALF_TOPIC | TRANSACTION_GIVEN_UP_TOPIC
@@ -201,13 +201,13 @@ pub fn shortened(topic: &str) -> Option<String> {
     if topic.len() <= TOPIC_BYTES_MAX || !topic.is_ascii() || !is_of_group() {
         return None;
     }
-    let (beginning, mark) = (&topic[..BEGINNING_BYTES], char::from(DIGEST_MARK));
+    let (beginning, mark) = (&topic[..RETAINED_PREFIX_BYTES], char::from(DIGEST_MARK));
     Some(format!("{beginning}{mark}{:032x}", digest(topic.as_bytes())))
 }
 
 /// Whether this is the shortened name of a topic.
 pub fn is_shortened(kept: &str) -> bool {
-    let Some([DIGEST_MARK, digest @ ..]) = kept.as_bytes().get(BEGINNING_BYTES..) else {
+    let Some([DIGEST_MARK, digest @ ..]) = kept.as_bytes().get(RETAINED_PREFIX_BYTES..) else {
         return false;
     };
     let is_digest = digest.len() == DIGEST_DIGITS && digest.iter().all(u8::is_ascii_hexdigit);

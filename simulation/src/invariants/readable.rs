@@ -10,7 +10,7 @@ use bytes::Bytes;
 use raftmq_engine::state::{Kind, payload};
 use raftmq_engine::store::StoreError;
 use raftmq_engine::store::log::LogEntry;
-use raftmq_protocol::names::{SCHEDULE_TOPIC, is_for_waiting};
+use raftmq_protocol::names::{SCHEDULE_TOPIC, is_staging_topic};
 use raftmq_protocol::record::records;
 use raftmq_protocol::{gateway, light_queue, lite_topic};
 use raftmq_server::broker::group::{FetchLimits, FetchStatus, GroupView};
@@ -117,7 +117,7 @@ pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), Unread> {
     for (topic, queues) in &all {
         // Pending messages are always in the local log, never only in the archive.
         let kept_from =
-            if is_for_waiting(topic) { view.local_position() } else { view.min_position() }.0;
+            if is_staging_topic(topic) { view.local_position() } else { view.min_position() }.0;
         for (queue_id, queue) in queues {
             let first =
                 carried.get(queue_id).copied().filter(|_| topic == SCHEDULE_TOPIC).unwrap_or(0);

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use raftmq_protocol::queue::MessageQueue;
 
 /// The manually assigned queues, with their pending pauses and seeks.
-pub(super) struct Assigned(Mutex<Content>);
+pub(super) struct ManualAssignment(Mutex<Content>);
 
 struct Content {
     queues: BTreeSet<MessageQueue>,
@@ -18,10 +18,10 @@ struct Content {
     offsets: BTreeMap<MessageQueue, i64>,
 }
 
-impl Assigned {
-    pub(super) fn new(queues: BTreeSet<MessageQueue>) -> Assigned {
+impl ManualAssignment {
+    pub(super) fn new(queues: BTreeSet<MessageQueue>) -> ManualAssignment {
         let (paused, offsets) = (BTreeSet::new(), BTreeMap::new());
-        Assigned(Mutex::new(Content { queues, paused, offsets }))
+        ManualAssignment(Mutex::new(Content { queues, paused, offsets }))
     }
 
     pub(super) fn queues(&self) -> BTreeSet<MessageQueue> {

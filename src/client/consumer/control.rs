@@ -26,7 +26,7 @@ pub(super) enum Control {
 }
 
 /// Executes a request. If a rebalance is needed, returns the reply sender, to be used after the rebalance.
-pub(super) async fn obey(
+pub(super) async fn handle_control(
     shared: &Arc<Shared>,
     pullers: &mut Pullers,
     control: Control,

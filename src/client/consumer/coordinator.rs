@@ -20,11 +20,11 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::allocate::averagely;
 use super::control::{self, Control};
 use super::describe::{describe, offsets_in};
-use super::in_order::Line;
+use super::in_order::OrderedQueue;
 use super::locks;
 use super::puller::Puller;
 use super::{ClientError, Shared};
-use crate::instance::Inquiry;
+use crate::instance::StatusRequest;
 use crate::remote::Ask;
 
 /// Retry delay after an incomplete rebalance.
@@ -35,7 +35,7 @@ pub(super) async fn run(
     shared: Arc<Shared>,
     mut stop: oneshot::Receiver<()>,
     mut controls: mpsc::Receiver<Control>,
-    mut questions: mpsc::Receiver<Inquiry>,
+    mut questions: mpsc::Receiver<StatusRequest>,
 ) {
     let mut notices = shared.client.rebalance_notices();
     let mut routes = shared.client.shared.routes.changes();
@@ -53,7 +53,7 @@ pub(super) async fn run(
             biased;
             stopped = &mut stop => break stopped.is_ok(),
             Some(control) = controls.recv() => {
-                if let Some(done) = control::obey(&shared, &mut pullers, control).await {
+                if let Some(done) = control::handle_control(&shared, &mut pullers, control).await {
                     let settled = rebalance(&shared, &mut pullers).await;
                     next_round = Instant::now() + round_pause(&shared, settled);
                     let _ = done.send(());
@@ -106,7 +106,7 @@ pub(super) async fn run(
         if shared.locks() {
             let given_back = std::mem::take(&mut pullers)
                 .into_iter()
-                .map(|(queue, puller)| locks::give_back(shared.clone(), queue, puller));
+                .map(|(queue, puller)| locks::release(shared.clone(), queue, puller));
             // A listener that is still busy keeps its lock until the lease ends.
             let _ = timeout(shared.options.shutdown_timeout, join_all(given_back)).await;
         }
@@ -161,8 +161,8 @@ async fn rebalance_topic(
         }
         averagely(&route.subscribe, &members, client.client_id())
     };
-    for queue in shared.unused_locks.take_others(topic, &mine) {
-        tokio::spawn(locks::give_back_unused(shared.clone(), queue));
+    for queue in shared.unused_locks.take_unassigned(topic, &mine) {
+        tokio::spawn(locks::release_unused(shared.clone(), queue));
     }
     let lost: Vec<MessageQueue> = pullers
         .iter()
@@ -176,7 +176,7 @@ async fn rebalance_topic(
         puller.stop_pulling();
         tracing::debug!(?queue, "queue revoked");
         if shared.locks() {
-            tokio::spawn(locks::give_back(shared.clone(), queue, puller));
+            tokio::spawn(locks::release(shared.clone(), queue, puller));
             continue;
         }
         if shared.auto_commit {
@@ -219,7 +219,7 @@ async fn take(
             complete = false;
             continue;
         }
-        let line = turn.map(|turn| Line::new(turn, locked_at));
+        let line = turn.map(|turn| OrderedQueue::new(turn, locked_at));
         match Puller::start(shared, &queue, line).await {
             Ok(puller) => {
                 tracing::debug!(?queue, "queue assigned");

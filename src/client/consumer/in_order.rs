@@ -20,18 +20,23 @@ use crate::message::ReceivedMessage;
 /// Client-side lease on a queue lock. After this long without a renewal, another consumer may hold the lock.
 const LOCK_VALIDITY: Duration = Duration::from_secs(30);
 /// The delay level that sends messages to the dead letter topic.
-const GIVE_UP_LEVEL: i32 = -1;
+const DEAD_LETTER_LEVEL: i32 = -1;
 
-type Turn = Arc<tokio::sync::Mutex<()>>;
+type ListenerMutex = Arc<tokio::sync::Mutex<()>>;
 
 /// Per-queue mutexes that serialize listener calls. Kept outside the pullers, because a dropped puller's listener call
 /// may still be running when the next puller starts.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<BTreeMap<raftmq_protocol::queue::MessageQueue, Turn>>);
+pub(super) struct ListenerMutexes(
+    Mutex<BTreeMap<raftmq_protocol::queue::MessageQueue, ListenerMutex>>,
+);
 
-impl Turns {
+impl ListenerMutexes {
     /// Returns the queue's listener mutex, or `None` while a listener call or an unlock request holds it.
-    pub(super) fn free(&self, queue: &raftmq_protocol::queue::MessageQueue) -> Option<Turn> {
+    pub(super) fn free(
+        &self,
+        queue: &raftmq_protocol::queue::MessageQueue,
+    ) -> Option<ListenerMutex> {
         let turn = self.0.lock().entry(queue.clone()).or_default().clone();
         let is_free = turn.try_lock().is_ok();
         is_free.then_some(turn)
@@ -39,18 +44,18 @@ impl Turns {
 }
 
 /// State for consuming one queue in order: pending messages, queue lock lease and listener mutex.
-pub(super) struct Line {
+pub(super) struct OrderedQueue {
     waiting: Mutex<VecDeque<ReceivedMessage>>,
     /// When the current queue lock was requested. `None` for a broadcast consumer, which needs no lock.
     locked_at: Option<Mutex<Instant>>,
     /// Notified when messages arrived, the lock was renewed, or the puller was stopped.
     wakeup: Notify,
-    turn: Turn,
+    turn: ListenerMutex,
 }
 
-impl Line {
-    pub(super) fn new(turn: Turn, locked_at: Option<Instant>) -> Line {
-        Line {
+impl OrderedQueue {
+    pub(super) fn new(turn: ListenerMutex, locked_at: Option<Instant>) -> OrderedQueue {
+        OrderedQueue {
             waiting: Mutex::default(),
             locked_at: locked_at.map(Mutex::new),
             wakeup: Notify::new(),
@@ -122,7 +127,7 @@ pub(super) async fn consume(shared: Arc<Shared>, puller: Arc<Puller>) {
 async fn offer(
     shared: &Arc<Shared>,
     puller: &Arc<Puller>,
-    line: &Line,
+    line: &OrderedQueue,
     mut batch: Vec<ReceivedMessage>,
 ) {
     loop {
@@ -183,7 +188,7 @@ async fn left(
         // A broadcast consumer has no dead letter topic.
         puller.consumed(&given_up);
     } else if shared.options.send_back {
-        let refused = deliver::send_back(shared, puller, &given_up, GIVE_UP_LEVEL).await;
+        let refused = deliver::send_back(shared, puller, &given_up, DEAD_LETTER_LEVEL).await;
         left.extend_from_slice(&refused);
     } else {
         left.extend(given_up);

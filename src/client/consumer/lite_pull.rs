@@ -12,7 +12,7 @@ use raftmq_protocol::queue::MessageQueue;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::assigned::Assigned;
+use super::assigned::ManualAssignment;
 use super::buffer::Buffer;
 use super::control::Control;
 use super::subscriptions::check_with_brokers;
@@ -115,7 +115,7 @@ impl LitePullConsumer {
             Shared::join(client, consumer, ConsumeType::Actively, nobody)?;
         shared.buffer = Some(buffer.clone());
         shared.auto_commit = options.auto_commit;
-        shared.assigned = assigned.map(Assigned::new);
+        shared.assigned = assigned.map(ManualAssignment::new);
         let shared = Arc::new(shared);
         let (control, controls) = mpsc::channel(CONTROLS_MAX);
         let (stop, stopped) = oneshot::channel();

@@ -29,7 +29,7 @@ const RENEWAL_RETRY: Duration = Duration::from_secs(1);
 const LEASE: Duration = Duration::from_secs(60);
 
 /// The result of a lock request.
-pub(super) struct Locked {
+pub(super) struct LockResult {
     /// The time at which the request was sent.
     pub asked_at: Instant,
     /// The queues that are locked.
@@ -42,9 +42,9 @@ pub(super) struct Locked {
 pub(super) async fn lock(
     shared: &Shared,
     queues: impl IntoIterator<Item = &MessageQueue>,
-) -> Locked {
+) -> LockResult {
     let asked_at = Instant::now();
-    let mut locked = Locked { asked_at, held: BTreeSet::new(), refused: BTreeSet::new() };
+    let mut locked = LockResult { asked_at, held: BTreeSet::new(), refused: BTreeSet::new() };
     let asked = by_broker(queues).into_iter().map(async |(broker_name, wanted)| {
         let answer = ask(shared, request::LOCK_BATCH_MQ, &broker_name, &wanted).await;
         (wanted, answer)
@@ -84,7 +84,7 @@ pub(super) async fn renew(shared: &Shared, pullers: &mut Pullers) -> (Duration, 
 }
 
 /// Unlocks a queue after its last listener call. The puller must have been stopped.
-pub(super) async fn give_back(shared: Arc<Shared>, queue: MessageQueue, puller: Arc<Puller>) {
+pub(super) async fn release(shared: Arc<Shared>, queue: MessageQueue, puller: Arc<Puller>) {
     let Some(line) = &puller.line else { return };
     let turn = line.turn().await;
     commit_one(&shared, &queue, &puller).await;
@@ -93,7 +93,7 @@ pub(super) async fn give_back(shared: Arc<Shared>, queue: MessageQueue, puller: 
 }
 
 /// Releases the lock of a queue that was never consumed.
-pub(super) async fn give_back_unused(shared: Arc<Shared>, queue: MessageQueue) {
+pub(super) async fn release_unused(shared: Arc<Shared>, queue: MessageQueue) {
     // If another task holds the queue's listener mutex, that task releases the queue lock.
     let turn = shared.turns.free(&queue).and_then(|turn| turn.try_lock_owned().ok());
     if let Some(turn) = turn {
@@ -107,7 +107,7 @@ async fn unlock(shared: &Shared, queue: &MessageQueue, turn: OwnedMutexGuard<()>
     while let Err(unheard) =
         ask(shared, request::UNLOCK_BATCH_MQ, &queue.broker_name, &queues).await
     {
-        let Unheard { sent, error } = unheard;
+        let LockRequestError { sent, error } = unheard;
         if sent {
             tracing::debug!(?queue, %error, "unlock outcome unknown: waiting for the lease to expire");
             // The request may arrive late, and would then release a lock that was granted in the meantime.
@@ -134,16 +134,16 @@ fn by_broker<'a>(
 }
 
 /// A failed lock or unlock request.
-struct Unheard {
+struct LockRequestError {
     /// The request was sent, so the broker may have carried it out, or may still do so.
     sent: bool,
     error: ClientError,
 }
 
-impl From<ClientError> for Unheard {
+impl From<ClientError> for LockRequestError {
     /// For errors before the request is sent to the broker.
     fn from(error: ClientError) -> Self {
-        Unheard { sent: false, error }
+        LockRequestError { sent: false, error }
     }
 }
 
@@ -153,7 +153,7 @@ async fn ask(
     code: i32,
     broker_name: &str,
     queues: &BTreeSet<MessageQueue>,
-) -> Result<Answer, Unheard> {
+) -> Result<Answer, LockRequestError> {
     let Some(first) = queues.first() else {
         return Err(ClientError::NoLeader(broker_name.to_owned()).into());
     };
@@ -170,7 +170,7 @@ async fn ask(
         let answer = client.remote.ask(address, &Ask::new(code).with_body(body.encode())).await;
         answer
             .and_then(Answer::success)
-            .map_err(|error| Unheard { sent: !error.is_unsent(), error })
+            .map_err(|error| LockRequestError { sent: !error.is_unsent(), error })
     };
     let answer = asked.await;
     if answer.is_err() {

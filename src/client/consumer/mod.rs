@@ -51,17 +51,17 @@ pub use self::lite_pull::{LitePullConsumer, LitePullOptions};
 pub use self::pop::{PopConsumer, PopOptions, PoppedMessage};
 pub use allocate::averagely as allocate_averagely;
 
-use self::assigned::Assigned;
+use self::assigned::ManualAssignment;
 use self::buffer::Buffer;
 use self::control::Control;
-use self::in_order::Turns;
+use self::in_order::ListenerMutexes;
 use self::local_offsets::LocalOffsets;
 use self::puller::Puller;
 use self::rates::Rates;
 use self::subscriptions::{SQL92_MARK, check_with_brokers, subscriptions};
 use self::unused_locks::UnusedLocks;
 use super::error::ClientError;
-use super::instance::{Client, Inquiry};
+use super::instance::{Client, StatusRequest};
 use super::message::ReceivedMessage;
 
 /// The listener's result for its messages.
@@ -200,7 +200,7 @@ impl ConsumerOptions {
 }
 
 /// Returns a closed control channel, for push consumers, which get no control requests.
-fn nobody_asks() -> mpsc::Receiver<Control> {
+fn closed_control_channel() -> mpsc::Receiver<Control> {
     mpsc::channel(1).1
 }
 
@@ -210,8 +210,8 @@ fn default_offsets_directory() -> PathBuf {
 }
 
 /// A running call of a listener.
-pub(super) type Listening = Pin<Box<dyn Future<Output = ConsumeResult> + Send>>;
-type Listener = dyn Fn(Arc<[ReceivedMessage]>) -> Listening + Send + Sync;
+pub(super) type ListenerFuture = Pin<Box<dyn Future<Output = ConsumeResult> + Send>>;
+type Listener = dyn Fn(Arc<[ReceivedMessage]>) -> ListenerFuture + Send + Sync;
 
 /// Data that the coordinator and the pullers share.
 struct Shared {
@@ -226,7 +226,7 @@ struct Shared {
     /// Permits for concurrent listener calls.
     permits: Arc<Semaphore>,
     /// Per-queue mutexes that serialize listener calls in an orderly consumer.
-    turns: Turns,
+    turns: ListenerMutexes,
     unused_locks: UnusedLocks,
     /// Locally stored offsets; only in a broadcast consumer.
     local_offsets: Option<LocalOffsets>,
@@ -235,7 +235,7 @@ struct Shared {
     /// Whether the consumer commits offsets by itself.
     auto_commit: bool,
     /// The manually assigned queues, if any.
-    assigned: Option<Assigned>,
+    assigned: Option<ManualAssignment>,
     started_ms: i64,
 }
 
@@ -247,7 +247,7 @@ impl Shared {
         options: ConsumerOptions,
         consume_type: ConsumeType,
         listener: L,
-    ) -> Result<(Shared, mpsc::Receiver<Inquiry>), ClientError>
+    ) -> Result<(Shared, mpsc::Receiver<StatusRequest>), ClientError>
     where
         L: Fn(Arc<[ReceivedMessage]>) -> F + Send + Sync + 'static,
         F: Future<Output = ConsumeResult> + Send + 'static,
@@ -285,7 +285,7 @@ impl Shared {
                 .map(|topic| (topic.clone(), Arc::new(Rates::new())))
                 .collect(),
             subscriptions,
-            turns: Turns::default(),
+            turns: ListenerMutexes::default(),
             unused_locks: UnusedLocks::default(),
             local_offsets,
             buffer: None,
@@ -336,8 +336,12 @@ impl PushConsumer {
         check_with_brokers(client, &options).await?;
         let (shared, questions) = Shared::join(client, options, ConsumeType::Passively, listener)?;
         let (stop, stopped) = oneshot::channel();
-        let coordinator =
-            tokio::spawn(coordinator::run(Arc::new(shared), stopped, nobody_asks(), questions));
+        let coordinator = tokio::spawn(coordinator::run(
+            Arc::new(shared),
+            stopped,
+            closed_control_channel(),
+            questions,
+        ));
         Ok(PushConsumer { stop: Some(stop), coordinator })
     }
 

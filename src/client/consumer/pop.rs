@@ -26,23 +26,24 @@ use super::describe::{describe, offsets_in};
 use super::subscriptions::check_with_brokers;
 use super::{ConsumeFrom, ConsumeResult, ConsumerOptions, Shared};
 use crate::error::ClientError;
-use crate::instance::{Client, Inquiry};
-use crate::leader::{Limits, PAUSE_MAX};
+use crate::instance::{Client, StatusRequest};
+use crate::leader::{PAUSE_MAX, Timeouts};
 use crate::message::ReceivedMessage;
 use crate::remote::{Answer, Ask};
 
 /// Brokers hand out at most this many messages at a time.
 const MESSAGES_MAX: u32 = 32;
 /// Long-polling time per broker group when other broker groups may also have messages.
-const SHARED_HOLD: Duration = Duration::from_millis(200);
+const SHARED_POLL_TIME: Duration = Duration::from_millis(200);
 /// Maximum long-polling time of a request.
-const HOLD_MAX: Duration = Duration::from_secs(15);
+const POLL_TIME_MAX: Duration = Duration::from_secs(15);
 /// Grace period for a response beyond the long-polling time. A broker may delay a badly lagging group by 5 s.
-const ANSWER_GRACE: Duration = Duration::from_secs(8);
+const RESPONSE_GRACE: Duration = Duration::from_secs(8);
 /// Extra time beyond the long-polling time for finding a new leader.
-const NEXT_LEADER: Duration = Duration::from_millis(100);
+const LEADER_LOOKUP_MARGIN: Duration = Duration::from_millis(100);
 /// Timeouts of an ack, long enough to cover a leader election.
-const LIMITS: Limits = Limits { attempt: Duration::from_secs(3), whole: Duration::from_secs(10) };
+const LIMITS: Timeouts =
+    Timeouts { attempt: Duration::from_secs(3), whole: Duration::from_secs(10) };
 
 /// Settings of a [`PopConsumer`].
 #[derive(Debug, Clone)]
@@ -126,7 +127,7 @@ pub struct PopConsumer {
 }
 
 /// A topic on one broker group.
-type Place = (String, String);
+type PopTarget = (String, String);
 
 impl PopConsumer {
     /// Joins the group.
@@ -139,7 +140,7 @@ impl PopConsumer {
         let (shared, questions) =
             Shared::join(client, options.consumer.clone(), ConsumeType::Pop, nobody)?;
         let shared = Arc::new(shared);
-        tokio::spawn(answer_operators(Arc::clone(&shared), questions));
+        tokio::spawn(serve_status_requests(Arc::clone(&shared), questions));
         Ok(PopConsumer { shared, options, turn: AtomicUsize::new(0) })
     }
 
@@ -158,7 +159,7 @@ impl PopConsumer {
             for _ in 0..places.len() {
                 let place = &places[self.turn.fetch_add(1, Ordering::Relaxed) % places.len()];
                 let left = deadline.saturating_duration_since(Instant::now());
-                let hold = if places.len() == 1 { HOLD_MAX } else { SHARED_HOLD };
+                let hold = if places.len() == 1 { POLL_TIME_MAX } else { SHARED_POLL_TIME };
                 match self.pop_from(place, left.min(hold)).await {
                     Ok(messages) if messages.is_empty() => {}
                     Ok(messages) => return Ok(messages),
@@ -224,7 +225,7 @@ impl PopConsumer {
     }
 
     /// Returns the (topic, broker name) pairs to poll: each subscribed topic on each broker group in its read route.
-    async fn places(&self) -> Result<Vec<Place>, ClientError> {
+    async fn places(&self) -> Result<Vec<PopTarget>, ClientError> {
         let mut places = BTreeSet::new();
         for topic in self.shared.subscriptions.keys() {
             let route = self.shared.client.shared.routes.for_reading(topic).await?;
@@ -236,7 +237,7 @@ impl PopConsumer {
 
     async fn pop_from(
         &self,
-        (topic, broker_name): &Place,
+        (topic, broker_name): &PopTarget,
         hold: Duration,
     ) -> Result<Vec<PoppedMessage>, ClientError> {
         let subscription = &self.shared.subscriptions[topic];
@@ -248,14 +249,14 @@ impl PopConsumer {
                 .with("queueId", -1)
                 .with("maxMsgNums", self.options.messages_max.clamp(1, MESSAGES_MAX))
                 .with("invisibleTime", self.options.invisible_time.as_millis())
-                .with("pollTime", left.saturating_sub(NEXT_LEADER).as_millis())
+                .with("pollTime", left.saturating_sub(LEADER_LOOKUP_MARGIN).as_millis())
                 .with("bornTime", clock::now_ms())
                 .with("initMode", i32::from(begins_at_end))
                 .with("expType", &subscription.expression_type)
                 .with("exp", &subscription.sub_string)
         };
-        let (client, until) = (&self.shared.client, Instant::now() + hold + NEXT_LEADER);
-        let answer = client.poll_leader(topic, broker_name, until, ANSWER_GRACE, ask).await?;
+        let (client, until) = (&self.shared.client, Instant::now() + hold + LEADER_LOOKUP_MARGIN);
+        let answer = client.poll_leader(topic, broker_name, until, RESPONSE_GRACE, ask).await?;
         match answer.code() {
             response::SUCCESS => read(&answer, broker_name),
             _ => Ok(Vec::new()),
@@ -299,7 +300,7 @@ fn unreadable(answer: &Answer, field: &'static str) -> ClientError {
 }
 
 /// Serves admin status requests until the consumer is dropped, then unregisters it from the brokers.
-async fn answer_operators(shared: Arc<Shared>, mut questions: mpsc::Receiver<Inquiry>) {
+async fn serve_status_requests(shared: Arc<Shared>, mut questions: mpsc::Receiver<StatusRequest>) {
     while let Some(question) = questions.recv().await {
         let nothing = Pullers::new();
         let told = match &question.offsets_in {

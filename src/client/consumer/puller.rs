@@ -18,7 +18,7 @@ use raftmq_protocol::sysflag::pull;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use super::in_order::{self, Line};
+use super::in_order::{self, OrderedQueue};
 use super::process_queue::ProcessQueue;
 use super::rates::Rates;
 use super::{ClientError, ConsumeFrom, Shared, deliver};
@@ -32,14 +32,14 @@ const PAUSE_ERROR: Duration = Duration::from_secs(1);
 /// The pause after the broker asked to slow down.
 const PAUSE_FLOW_CONTROL: Duration = Duration::from_millis(20);
 /// Grace period for a pull response beyond the long-polling time.
-const ANSWER_GRACE: Duration = Duration::from_secs(10);
+const RESPONSE_GRACE: Duration = Duration::from_secs(10);
 
 /// Pulls one of the queues that this member consumes.
 pub(super) struct Puller {
     pub(super) queue: MessageQueue,
     state: Mutex<ProcessQueue>,
     /// The queue's pending messages and lease; only in an orderly consumer.
-    pub(super) line: Option<Line>,
+    pub(super) line: Option<OrderedQueue>,
     /// Pull and consume statistics of the queue's topic.
     pub(super) rates: Arc<Rates>,
     /// Notified when messages were consumed, or the puller was paused or stopped.
@@ -58,7 +58,7 @@ impl Puller {
     pub(super) async fn start(
         shared: &Arc<Shared>,
         queue: &MessageQueue,
-        line: Option<Line>,
+        line: Option<OrderedQueue>,
     ) -> Result<Arc<Puller>, ClientError> {
         let wanted = shared.assigned.as_ref().and_then(|assigned| assigned.offset(queue));
         let state = match wanted {
@@ -85,7 +85,7 @@ impl Puller {
     fn new(
         queue: &MessageQueue,
         state: ProcessQueue,
-        line: Option<Line>,
+        line: Option<OrderedQueue>,
         rates: Arc<Rates>,
     ) -> Puller {
         Puller {
@@ -127,7 +127,7 @@ impl Puller {
         // `notify_one` stores a permit for the pull loop if it is not waiting now.
         self.progress.notify_one();
         self.progress.notify_waiters();
-        self.line.iter().for_each(Line::wake);
+        self.line.iter().for_each(OrderedQueue::wake);
     }
 
     /// Abandons the queue: this consumer stops delivering its in-flight messages.
@@ -163,7 +163,7 @@ impl Puller {
 
     /// An offset to commit, if the broker does not know it yet. None while another member may hold the queue.
     pub(super) fn to_commit(&self) -> Option<i64> {
-        let is_ours = self.line.as_ref().is_none_or(Line::holds);
+        let is_ours = self.line.as_ref().is_none_or(OrderedQueue::holds);
         self.state.lock().to_commit().filter(|_| is_ours)
     }
 
@@ -177,8 +177,8 @@ impl Puller {
             cached_msg_max_offset: last,
             cached_msg_count: i64::try_from(state.len()).unwrap_or(i64::MAX),
             cached_msg_mib: i64::try_from(state.bytes() >> 20).unwrap_or(i64::MAX),
-            locked: self.line.as_ref().is_some_and(Line::holds),
-            last_lock_timestamp: self.line.as_ref().and_then(Line::locked_ms).unwrap_or(0),
+            locked: self.line.as_ref().is_some_and(OrderedQueue::holds),
+            last_lock_timestamp: self.line.as_ref().and_then(OrderedQueue::locked_ms).unwrap_or(0),
             droped: self.is_stopped(),
             last_pull_timestamp: self.pulled_ms.load(Ordering::Relaxed),
             last_consume_timestamp: self.consumed_ms.load(Ordering::Relaxed),
@@ -205,7 +205,7 @@ impl Puller {
     }
 
     /// Waits while the limits of messages in flight are reached or the queue is paused.
-    async fn wait_for_room(&self, shared: &Shared) {
+    async fn wait_for_capacity(&self, shared: &Shared) {
         let options = &shared.options;
         loop {
             let progress = self.progress.notified();
@@ -244,7 +244,7 @@ impl Puller {
 
 async fn pull_loop(shared: Arc<Shared>, puller: Arc<Puller>) {
     loop {
-        puller.wait_for_room(&shared).await;
+        puller.wait_for_capacity(&shared).await;
         let pulled = tokio::select! {
             biased;
             () = puller.until_stopped() => return,
@@ -313,13 +313,13 @@ async fn pull_once(shared: &Arc<Shared>, puller: &Arc<Puller>) -> Result<(), Cli
     let client = &shared.client.shared;
     let route = client.routes.for_reading(&queue.topic).await?;
     let address = route.leader(&queue.broker_name)?;
-    let timeout = shared.options.suspend + ANSWER_GRACE;
+    let timeout = shared.options.suspend + RESPONSE_GRACE;
     let asked_at = Instant::now();
     let answer = client.remote.ask_within(address, &ask, timeout).await?;
-    take_answer(shared, puller, (offset, asked_at), &answer)
+    handle_pull_response(shared, puller, (offset, asked_at), &answer)
 }
 
-fn take_answer(
+fn handle_pull_response(
     shared: &Arc<Shared>,
     puller: &Arc<Puller>,
     (asked, asked_at): (i64, Instant),
@@ -335,7 +335,7 @@ fn take_answer(
     if answer.code() == response::PULL_OFFSET_MOVED {
         tracing::warn!(queue = ?puller.queue, asked, next, "the broker moved the offset");
         puller.state.lock().moved(next);
-        puller.line.iter().for_each(Line::clear);
+        puller.line.iter().for_each(OrderedQueue::clear);
         puller.progress.notify_waiters();
         return Ok(());
     }
@@ -408,12 +408,12 @@ async fn first_offset(shared: &Shared, queue: &MessageQueue) -> Result<i64, Clie
 
 /// The offset of the oldest message.
 pub(super) async fn min_offset(shared: &Shared, queue: &MessageQueue) -> Result<i64, ClientError> {
-    an_offset(shared, queue, queue_ask(request::GET_MIN_OFFSET, queue)).await
+    query_offset(shared, queue, queue_ask(request::GET_MIN_OFFSET, queue)).await
 }
 
 /// The offset that the next message gets.
 pub(super) async fn max_offset(shared: &Shared, queue: &MessageQueue) -> Result<i64, ClientError> {
-    an_offset(shared, queue, queue_ask(request::GET_MAX_OFFSET, queue)).await
+    query_offset(shared, queue, queue_ask(request::GET_MAX_OFFSET, queue)).await
 }
 
 /// The offset of the first message that was stored at or after a time.
@@ -423,10 +423,10 @@ pub(super) async fn offset_at(
     time_ms: i64,
 ) -> Result<i64, ClientError> {
     let ask = queue_ask(request::SEARCH_OFFSET_BY_TIMESTAMP, queue).with("timestamp", time_ms);
-    an_offset(shared, queue, ask).await
+    query_offset(shared, queue, ask).await
 }
 
-async fn an_offset(shared: &Shared, queue: &MessageQueue, ask: Ask) -> Result<i64, ClientError> {
+async fn query_offset(shared: &Shared, queue: &MessageQueue, ask: Ask) -> Result<i64, ClientError> {
     ask_leader(shared, queue, &ask).await?.success()?.number("offset")
 }
 

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use parking_lot::Mutex;
 use raftmq_protocol::queue::MessageQueue;
 
-use super::locks::Locked;
+use super::locks::LockResult;
 
 #[derive(Default)]
 pub(super) struct UnusedLocks(Mutex<BTreeSet<MessageQueue>>);
@@ -21,7 +21,7 @@ impl UnusedLocks {
     pub(super) fn asked<'a>(
         &self,
         queues: impl IntoIterator<Item = &'a MessageQueue>,
-        locked: &Locked,
+        locked: &LockResult,
     ) {
         let mut unused = self.0.lock();
         for queue in queues {
@@ -38,7 +38,7 @@ impl UnusedLocks {
     }
 
     /// Removes and returns the topic's queues that no longer belong to this consumer.
-    pub(super) fn take_others(&self, topic: &str, own: &[MessageQueue]) -> Vec<MessageQueue> {
+    pub(super) fn take_unassigned(&self, topic: &str, own: &[MessageQueue]) -> Vec<MessageQueue> {
         let is_others = |queue: &MessageQueue| queue.topic == topic && !own.contains(queue);
         self.0.lock().extract_if(.., is_others).collect()
     }
@@ -58,7 +58,7 @@ mod tests {
             queue_id,
         };
         let all: Vec<MessageQueue> = (0..4).map(|id| queue("T", id)).collect();
-        let locked = Locked {
+        let locked = LockResult {
             asked_at: Instant::now(),
             held: BTreeSet::from([all[0].clone(), all[1].clone()]),
             refused: BTreeSet::from([all[2].clone()]),
@@ -66,9 +66,9 @@ mod tests {
         let unused = UnusedLocks::default();
         unused.asked(&all, &locked);
         unused.used(&all[0]);
-        assert!(unused.take_others("T", &all).is_empty(), "it may still begin to consume them");
-        assert!(unused.take_others("other", &[]).is_empty());
-        assert_eq!(unused.take_others("T", &all[..1]), [all[1].clone(), all[3].clone()]);
-        assert!(unused.take_others("T", &[]).is_empty(), "they are given back once");
+        assert!(unused.take_unassigned("T", &all).is_empty(), "it may still begin to consume them");
+        assert!(unused.take_unassigned("other", &[]).is_empty());
+        assert_eq!(unused.take_unassigned("T", &all[..1]), [all[1].clone(), all[3].clone()]);
+        assert!(unused.take_unassigned("T", &[]).is_empty(), "they are given back once");
     }
 }

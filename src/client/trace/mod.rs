@@ -17,8 +17,8 @@ use raftmq_protocol::properties;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-use self::record::{Begun, Record};
-use super::consumer::{ConsumeResult, Listening};
+use self::record::{Record, TraceContext};
+use super::consumer::{ConsumeResult, ListenerFuture};
 use super::error::ClientError;
 use super::instance::Client;
 use super::message::{Message, ReceivedMessage, SendResult};
@@ -101,7 +101,7 @@ impl Tracer {
         &self,
         group: &str,
         listener: L,
-    ) -> impl Fn(Arc<[ReceivedMessage]>) -> Listening + Send + Sync + use<L, F>
+    ) -> impl Fn(Arc<[ReceivedMessage]>) -> ListenerFuture + Send + Sync + use<L, F>
     where
         L: Fn(Arc<[ReceivedMessage]>) -> F + Send + Sync + 'static,
         F: Future<Output = ConsumeResult> + Send + 'static,
@@ -113,7 +113,7 @@ impl Tracer {
                 let traced = || messages.iter().filter(|message| is_traced(message));
                 let call = tracer.client.unique_id();
                 let (at_ms, began) = (clock::now_ms(), Instant::now());
-                let mut begun = Begun { group: &group, at_ms, took: Duration::ZERO };
+                let mut begun = TraceContext { group: &group, at_ms, took: Duration::ZERO };
                 traced().for_each(|message| tracer.add(record::offered(message, &call, &begun)));
                 let result = listener(messages.clone()).await;
                 begun.took = began.elapsed();
@@ -145,7 +145,7 @@ impl Tracer {
         result: &SendResult,
         (at_ms, took): (i64, Duration),
     ) {
-        let begun = Begun { group, at_ms, took };
+        let begun = TraceContext { group, at_ms, took };
         let ids = result.message_id.split(',').zip(result.offset_message_id.split(','));
         for (message, ids) in messages.iter().zip(ids) {
             self.add(record::sent(message, ids, result, &begun));
@@ -166,7 +166,7 @@ fn is_traced(message: &ReceivedMessage) -> bool {
 
 /// The batch of records for the next trace message.
 #[derive(Default)]
-struct Next {
+struct TraceBatch {
     records: usize,
     text: String,
     /// Deduplicated keys, because a query returns a message once per occurrence of the key.
@@ -174,7 +174,7 @@ struct Next {
     keys_bytes: usize,
 }
 
-impl Next {
+impl TraceBatch {
     fn has_room_for(&self, record: &Record) -> bool {
         self.records < RECORDS_MAX
             && self.text.len() + record.text.len() <= BODY_BYTES_MAX
@@ -193,7 +193,7 @@ impl Next {
         if self.records == 0 {
             return Ok(());
         }
-        let Next { text, keys, records, .. } = std::mem::take(self);
+        let TraceBatch { text, keys, records, .. } = std::mem::take(self);
         let keys = Vec::from_iter(keys).join(" ");
         let sent = producer.send(&Message::new(topic, text).with_key(&keys)).await;
         if let Err(error) = &sent {
@@ -205,7 +205,7 @@ impl Next {
 
 /// Sends records until all tracers are dropped.
 async fn send_all(producer: Producer, topic: String, mut events: mpsc::Receiver<Event>) {
-    let mut next = Next::default();
+    let mut next = TraceBatch::default();
     let mut due = Instant::now();
     let mut all_sent = Ok(());
     loop {

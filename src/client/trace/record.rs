@@ -43,7 +43,7 @@ impl Record {
 }
 
 /// The group, timestamp and duration of a traced send or listener call.
-pub(super) struct Begun<'a> {
+pub(super) struct TraceContext<'a> {
     pub group: &'a str,
     pub at_ms: i64,
     pub took: Duration,
@@ -71,7 +71,7 @@ pub(super) fn sent(
     message: &Message,
     (id, offset_id): (&str, &str),
     sent: &SendResult,
-    begun: &Begun<'_>,
+    begun: &TraceContext<'_>,
 ) -> Record {
     let keys = message.property(properties::KEYS);
     let store_host = OffsetMessageId::decode(offset_id).map(|id| id.store_host.to_string());
@@ -95,7 +95,7 @@ pub(super) fn sent(
 }
 
 /// Builds the trace record written before a listener call. `call` is an id shared by all records of that call.
-pub(super) fn offered(message: &ReceivedMessage, call: &str, begun: &Begun<'_>) -> Record {
+pub(super) fn offered(message: &ReceivedMessage, call: &str, begun: &TraceContext<'_>) -> Record {
     let (id, keys) = (message.message_id(), message.property(properties::KEYS));
     let fields = [
         "SubBefore",
@@ -115,7 +115,7 @@ pub(super) fn consumed(
     message: &ReceivedMessage,
     call: &str,
     result: ConsumeResult,
-    begun: &Begun<'_>,
+    begun: &TraceContext<'_>,
 ) -> Record {
     let (id, keys) = (message.message_id(), message.property(properties::KEYS));
     let (success, outcome) = match result {

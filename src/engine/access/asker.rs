@@ -45,7 +45,7 @@ pub enum Reading {
 fn holds_copies(topic: &str) -> bool {
     names::is_retry_topic(topic)
         || names::is_dead_letter_topic(topic)
-        || names::is_for_waiting(topic)
+        || names::is_staging_topic(topic)
 }
 
 impl Principal {
@@ -193,7 +193,7 @@ impl Principal {
         let actions = if reading == Reading::Consumes { SUB } else { SUB_OR_GET };
         let property = |name| properties::get(message, name);
         let is_opened = |topic| user.rule(&whole(topic), actions).is_ok_and(targets_holding_topic);
-        if names::is_for_waiting(topic) {
+        if names::is_staging_topic(topic) {
             if is_opened(topic) {
                 return Ok(());
             }

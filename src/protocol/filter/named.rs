@@ -48,13 +48,13 @@ impl PartialEq for Name {
 }
 
 /// Cached result of a property lookup.
-type Searched<'a> = Cell<Option<Option<&'a [u8]>>>;
+type CachedLookup<'a> = Cell<Option<Option<&'a [u8]>>>;
 
 /// One message's values of the named properties.
 pub struct Values<'a> {
     names: &'a [Name],
     properties: &'a [u8],
-    known: SmallVec<[Searched<'a>; 4]>,
+    known: SmallVec<[CachedLookup<'a>; 4]>,
 }
 
 impl<'a> Values<'a> {

@@ -4,7 +4,7 @@
 //! a = 1` means `(NOT a) = 1`, which is never true. `NOT (a = 1)` negates the comparison.
 
 use super::expression::{Comparison, Expression, TextMatch};
-use super::token::{Keyword, Placed, Token, error_at, tokens};
+use super::token::{Keyword, PositionedToken, Token, error_at, tokens};
 use super::{DEPTH_MAX, FilterError, NAMES_MAX, OPERATORS_MAX};
 
 /// Parses a text. Returns the expression and the properties that it names.
@@ -30,7 +30,7 @@ pub fn parse(text: &str) -> Result<(Expression, Vec<Box<str>>), FilterError> {
 struct Parser<'a> {
     text: &'a str,
     /// The tokens of the text. The last one is [`Token::End`].
-    tokens: Vec<Placed>,
+    tokens: Vec<PositionedToken>,
     at: usize,
     names: Vec<Box<str>>,
     operators: usize,
@@ -320,7 +320,7 @@ impl Parser<'_> {
             Token::Keyword(Keyword::True) => Expression::Boolean(true),
             Token::Keyword(Keyword::False) => Expression::Boolean(false),
             Token::Keyword(Keyword::Null) => Expression::Null,
-            Token::Name(name) => Expression::Property(self.place_of(name)?),
+            Token::Name(name) => Expression::Property(self.property_index(name)?),
             Token::Symbol("(") => {
                 self.at += 1;
                 let inner = self.any()?;
@@ -335,7 +335,7 @@ impl Parser<'_> {
         Ok(found)
     }
 
-    fn place_of(&mut self, name: String) -> Result<usize, FilterError> {
+    fn property_index(&mut self, name: String) -> Result<usize, FilterError> {
         if let Some(at) = self.names.iter().position(|known| **known == *name) {
             return Ok(at);
         }

@@ -73,10 +73,10 @@ impl std::fmt::Display for Token {
 }
 
 /// A token and the byte offset at which it begins.
-pub type Placed = (Token, usize);
+pub type PositionedToken = (Token, usize);
 
 /// The tokens of a text, with `End` as the last one.
-pub fn tokens(text: &str) -> Result<Vec<Placed>, FilterError> {
+pub fn tokens(text: &str) -> Result<Vec<PositionedToken>, FilterError> {
     if text.len() > EXPRESSION_BYTES_MAX {
         let message = format!("it has {} bytes, at most {EXPRESSION_BYTES_MAX}", text.len());
         return Err(FilterError { character: 1, message });

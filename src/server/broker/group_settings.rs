@@ -118,7 +118,7 @@ pub fn effective(
     let of_group = own.with(|key| Some(&stored.get(key)?.value));
     let pending = pending(own, stored);
     let wanted = of_group.with(|key| pending.get(key).map(String::as_str));
-    if is_only_voter { wanted } else { of_group.keeping_more(wanted) }
+    if is_only_voter { wanted } else { of_group.merge_max_retention(wanted) }
 }
 
 /// Returns the config file values that the group has not adopted.
@@ -134,7 +134,7 @@ fn adopted(
     others: &[GroupSettings],
     stored: &StoredSettings,
 ) -> StoredSettings {
-    let chosen = others.iter().copied().fold(own, GroupSettings::keeping_more);
+    let chosen = others.iter().copied().fold(own, GroupSettings::merge_max_retention);
     let files = Vec::from_iter(others.iter().chain([&own]).map(GroupSettings::texts));
     let mut changes = pending(chosen, stored);
     changes.retain(|key, text| {

@@ -38,7 +38,7 @@ pub async fn update(
 ) -> Outcome {
     let in_effect = core.settings();
     let change = changed(in_effect, &command.body)?;
-    if change.settings.keeping_more(in_effect) != change.settings {
+    if change.settings.merge_max_retention(in_effect) != change.settings {
         asker.may_delete_everywhere()?;
     }
     if core.view.level() >= level::GROUP_SETTINGS || change.name_servers.is_some() {

@@ -16,7 +16,7 @@ use raftmq_engine::state::{InputState, Pipeline, level};
 use raftmq_engine::{Input, KeyQuery, NewMessage, deduplicates};
 use raftmq_protocol::code::response;
 use raftmq_protocol::exactly_once::{
-    DEDUP_KEY, FIRST_PLACE, FirstPlace, INPUT, InputName, OUTPUT_NUMBER, OUTPUT_OF,
+    DEDUP_KEY, FIRST_PLACE, INPUT, InputName, OUTPUT_NUMBER, OUTPUT_OF, OriginalLocation,
 };
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::mirror::MIRRORED_FROM;
@@ -167,7 +167,7 @@ fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
             .property(UNIQ_KEY)
             .map_or_else(|| own_id().as_str() == name.message_id, |id| id == name.message_id);
         has_id
-            && (!names::is_for_waiting(record.topic)
+            && (!names::is_staging_topic(record.topic)
                 || record.topic == names::TRANSACTION_GIVEN_UP_TOPIC)
     };
     let held =
@@ -206,14 +206,14 @@ fn first_message(core: &Core, stored: Bytes) -> Result<Bytes, Failure> {
     })
 }
 
-fn first_place<'a>(core: &'a Core, stored: &'a Bytes) -> Result<FirstPlace<'a>, Failure> {
+fn first_place<'a>(core: &'a Core, stored: &'a Bytes) -> Result<OriginalLocation<'a>, Failure> {
     let record = RecordView::parse(stored).map_err(refused)?;
     let here = &core.config.broker_name;
     let Some(text) = record.property(FIRST_PLACE).filter(|_| names::is_retry_topic(record.topic))
     else {
-        return Ok(FirstPlace::of(&record, here));
+        return Ok(OriginalLocation::of(&record, here));
     };
-    match FirstPlace::parse(text) {
+    match OriginalLocation::parse(text) {
         Some(first) if first.broker_name == here => Ok(first),
         Some(first) => Err(elsewhere(core, first.broker_name)),
         None => Err(refused(format!("the input's {FIRST_PLACE} cannot be read"))),

@@ -15,7 +15,7 @@ use raftmq_engine::NewMessage;
 use raftmq_engine::access::{Principal, Reading};
 use raftmq_net::remoting::header::SendBackHeader;
 use raftmq_protocol::code::response;
-use raftmq_protocol::exactly_once::{FIRST_PLACE, FirstPlace};
+use raftmq_protocol::exactly_once::{FIRST_PLACE, OriginalLocation};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names;
@@ -62,7 +62,7 @@ pub async fn take(
     if !record.body_is_intact() {
         return Err(not_there(header.offset));
     }
-    if names::is_for_waiting(record.topic) && record.topic != names::TRANSACTION_GIVEN_UP_TOPIC {
+    if names::is_staging_topic(record.topic) && record.topic != names::TRANSACTION_GIVEN_UP_TOPIC {
         // The message was never delivered. Its retry copy would arrive before it is due, or without its transaction's
         // commit.
         return Err(not_there(header.offset));
@@ -183,7 +183,7 @@ pub fn again(
     }
     if !names::is_retry_topic(record.topic) && text.len() + ROOM_BYTES <= PROPERTIES_BYTES_MAX {
         // Record the original's location: it may be deleted by the time an exactly-once output refers to this copy.
-        let first = FirstPlace::of(record, &core.config.broker_name);
+        let first = OriginalLocation::of(record, &core.config.broker_name);
         text = properties::with(&text, FIRST_PLACE, &first.to_string());
     }
     NewMessage {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use raftmq_net::remoting::InvokeError;
 use raftmq_protocol::code::response;
-use raftmq_protocol::ended::{EndedBroker, LastWords, NO_JUDGE};
+use raftmq_protocol::ended::{EndedBroker, ExitReport, NO_AUTHORIZING_BROKER};
 use rustix::io::Errno;
 
 use super::Facts;
@@ -38,7 +38,7 @@ impl Cause {
         // The TCP reset may arrive before the connection is first used.
         let reset = std::io::Error::from(Errno::CONNRESET).to_string();
         match why {
-            _ if why.ends_with(NO_JUDGE) => Cause::HasNoJudge,
+            _ if why.ends_with(NO_AUTHORIZING_BROKER) => Cause::HasNoJudge,
             _ if why.contains(&format!("answered code {}:", response::NO_PERMISSION)) => {
                 Cause::RefusesUser
             }
@@ -105,7 +105,7 @@ pub(super) fn vanished_groups(facts: &Facts) -> Vec<Finding> {
     groups.into_values().map(finding).collect()
 }
 
-fn after_last_words(LastWords { exit_code, reason, .. }: &LastWords) -> String {
+fn after_last_words(ExitReport { exit_code, reason, .. }: &ExitReport) -> String {
     let cause = match exit_code {
         2 => "a sync of its disk failed",
         3 => "its log is damaged",
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn a_name_server_that_runs_is_not_to_be_started() {
         for (why, advice) in [
-            (format!("ns:1 answered code 1: {NO_JUDGE}"), "start the brokers"),
+            (format!("ns:1 answered code 1: {NO_AUTHORIZING_BROKER}"), "start the brokers"),
             ("ns:1 answered code 16: no signature".to_owned(), SIGN),
             ("ns:1: cannot connect to ns:1: the TLS handshake failed: expired".to_owned(), TRUST),
             (format!("ns:1: {}", InvokeError::Closed), ROOM_OR_TLS),
@@ -219,7 +219,7 @@ mod tests {
         for fatal in all {
             let mut facts = healthy();
             facts.brokers.remove("h:3");
-            let words = LastWords {
+            let words = ExitReport {
                 member: 3,
                 exit_code: fatal.exit_code(),
                 reason: fatal.advice().to_owned(),

@@ -4,7 +4,7 @@
 //! that a retry need not resend acknowledged messages.
 
 use raftmq_client::{Admin, ClientError, Producer, StoredMessage, StretchStatus};
-use raftmq_protocol::exactly_once::{FIRST_PLACE, FirstPlace};
+use raftmq_protocol::exactly_once::{FIRST_PLACE, OriginalLocation};
 use raftmq_protocol::heartbeat::ConsumeType;
 use raftmq_protocol::{names, properties};
 use serde::Serialize;
@@ -125,7 +125,7 @@ impl Sender<'_> {
                 .message
                 .remove_properties(&[resend::DEDUP_KEYS, &[properties::RETRY_TOPIC]].concat());
         }
-        let first = letter.message.property(FIRST_PLACE).and_then(FirstPlace::parse);
+        let first = letter.message.property(FIRST_PLACE).and_then(OriginalLocation::parse);
         let former =
             first.filter(|it| it.topic == letter.topic).map(|it| (it.broker_name, it.queue_id));
         let sent = resend::to_former_queue(&self.producer, &letter, former).await?;
