@@ -269,7 +269,7 @@ fn arguments(given: impl Iterator<Item = OsString>) -> Vec<OsString> {
 }
 
 /// Redirects diagnostic logging to the configured directory, if any.
-fn write_log(
+fn redirect_logging(
     logging: &Logging,
     directory: &Path,
     name: &str,
@@ -303,7 +303,7 @@ fn namesrv(arguments: &NamesrvArgs, logging: &Logging) -> ExitCode {
         return print(config::effective(&settings.effective(), false));
     }
     let name = format!("namesrv-{:05}", settings.listen_port);
-    if let Err(code) = write_log(logging, &settings.log_dir, &name, settings.log_files_max) {
+    if let Err(code) = redirect_logging(logging, &settings.log_dir, &name, settings.log_files_max) {
         return code;
     }
     open_files::raise_limit();
@@ -342,7 +342,7 @@ fn proxy(arguments: &ProxyArgs, logging: &Logging) -> ExitCode {
         return print(config::effective(&settings.effective(), false));
     }
     let name = format!("proxy-{:05}", settings.grpc_server_port);
-    if let Err(code) = write_log(logging, &settings.log_dir, &name, settings.log_files_max) {
+    if let Err(code) = redirect_logging(logging, &settings.log_dir, &name, settings.log_files_max) {
         return code;
     }
     open_files::raise_limit();
@@ -384,12 +384,12 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     let configs = Vec::from_iter(brokers.into_iter().map(|(_, config)| config));
     if let Some(first) = configs.iter().find(|config| !config.log_dir.as_os_str().is_empty()) {
         let name = format!("broker-{:05}", first.listen_port);
-        if let Err(code) = write_log(logging, &first.log_dir, &name, first.log_files_max) {
+        if let Err(code) = redirect_logging(logging, &first.log_dir, &name, first.log_files_max) {
             return code;
         }
     }
     open_files::raise_limit();
-    watch_over(&configs);
+    start_watchdog(&configs);
     let owned = arguments.owner.owned;
     let brokers = async move {
         let stop = StopRequest::listen(owned);
@@ -399,7 +399,7 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
 }
 
 /// Starts a watchdog that kills this process if it hangs, provided that any of its brokers sets `watchdogTimeoutMs`.
-fn watch_over(settings: &[BrokerConfig]) {
+fn start_watchdog(settings: &[BrokerConfig]) {
     let limits = settings.iter().map(|settings| settings.watchdog_timeout_ms);
     let Some(limit_ms) = limits.filter(|limit_ms| *limit_ms > 0).min() else { return };
     if let Err(error) = watchdog::start(Duration::from_millis(limit_ms)) {

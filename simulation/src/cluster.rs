@@ -22,7 +22,7 @@ use madsim::task::NodeId;
 use raft_log::fault::BusError;
 use raft_log::{Fatal, GroupMembers, LogOptions};
 use raftmq_replication::ReplicaStatus;
-use raftmq_scenario::Chronicle;
+use raftmq_scenario::RunRecord;
 use raftmq_server::broker::BrokerError;
 use raftmq_server::broker::group::GroupView;
 use raftmq_server::config::{BrokerConfig, MemoryShares};
@@ -214,7 +214,7 @@ pub struct Cluster {
     /// The object store that holds the groups' archives.
     pub object_store: Arc<SimStore>,
     /// The timeline of the first group's leaders and of the faults, for the HTML report.
-    pub chronicle: parking_lot::Mutex<Chronicle>,
+    pub chronicle: parking_lot::Mutex<RunRecord>,
     /// Coverage counters of the features.
     pub work: Work,
     /// The run's parameters.
@@ -259,7 +259,7 @@ impl Cluster {
             findings,
             flips: Flips::default(),
             object_store: SimStore::attach(parameters.seed),
-            chronicle: Chronicle::new(parameters.members).into(),
+            chronicle: RunRecord::new(parameters.members).into(),
             work: Work::default(),
             parameters,
             name_server_up,

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId;
-use raftmq_scenario::Chronicle;
+use raftmq_scenario::RunRecord;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -85,7 +85,7 @@ pub struct Report {
     /// The timeline of main events, and the last events in full.
     pub record: Record,
     /// Leaders, faults and sends over time.
-    pub chronicle: Chronicle,
+    pub chronicle: RunRecord,
 }
 
 /// What happens in the first phase.

@@ -7,7 +7,7 @@ use amq_protocol::types::{AMQPValue, FieldTable};
 use raftmq_gateway::Host;
 
 use crate::error::{Error, PRECONDITION_FAILED};
-use crate::rows::Rules;
+use crate::rows::QueueArguments;
 
 /// Maximum duration in an argument: ten years, as in RabbitMQ.
 pub const TIME_MS_MAX: i64 = 315_360_000_000;
@@ -61,14 +61,14 @@ fn name(value: &AMQPValue) -> Option<String> {
 }
 
 /// Parses the arguments of a queue declaration.
-pub fn of_queue(table: &FieldTable, host: &dyn Host) -> Result<Rules, Error> {
+pub fn of_queue(table: &FieldTable, host: &dyn Host) -> Result<QueueArguments, Error> {
     if let Some(name) =
         EXTENSIONS.iter().find(|it| table.contains_key(it)).filter(|_| !host.has_extensions())
     {
         return Err(PRECONDITION_FAILED
             .because(format!("invalid arg '{name}': raise the feature level to 13")));
     }
-    let mut rules = Rules::default();
+    let mut rules = QueueArguments::default();
     each(table, |argument, value| {
         let time_ms = |least| integer(value).filter(|it| (least..=TIME_MS_MAX).contains(it));
         let one_of = |choices: &[&str]| choices.iter().position(|it| Some(*it) == text(value));

@@ -9,19 +9,19 @@ use amq_protocol::protocol::{AMQPClass, basic, channel, confirm, exchange, queue
 use amq_protocol::types::ShortString;
 use raftmq_gateway::Context;
 
-use crate::consume::{Settling, Unacked};
+use crate::consume::{Disposition, Unacked};
 use crate::error::{
     CHANNEL_ERROR, COMMAND_INVALID, Error, NOT_ALLOWED, NOT_FOUND, NOT_IMPLEMENTED,
     PRECONDITION_FAILED, UNEXPECTED_FRAME,
 };
 use crate::frames::{self, Frame, short};
-use crate::prefetch::Resize;
-use crate::publish::{Incoming, Transaction};
-use crate::{Amqp, Place};
+use crate::prefetch::PrefetchUpdate;
+use crate::publish::{PartialPublish, Transaction};
+use crate::{Amqp, ChannelId};
 
 /// Whether an AMQP method was executed or deferred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Done {
+pub enum MethodOutcome {
     Now,
     /// Deferred until a step (a batch of gateway writes) is applied. The connection is paused until then.
     Later,
@@ -35,12 +35,12 @@ pub struct Channel {
     pub confirmed: Option<u64>,
     pub transaction: Option<Transaction>,
     /// The message whose frames are arriving.
-    pub incoming: Option<Incoming>,
+    pub incoming: Option<PartialPublish>,
     /// Maximum unacked messages per consumer, for consumers started from now on; zero for no limit.
     pub consumer_prefetch: usize,
     /// Maximum unacked messages on the whole channel; zero for no limit.
     pub prefetch: usize,
-    pub resize: Resize,
+    pub resize: PrefetchUpdate,
     /// Consumer ids by consumer tag.
     pub consumers: BTreeMap<String, u64>,
     pub unacked: BTreeMap<u64, Unacked>,
@@ -52,7 +52,7 @@ pub struct Channel {
 }
 
 impl Amqp {
-    pub(crate) fn channel(&mut self, place: Place) -> &mut Channel {
+    pub(crate) fn channel(&mut self, place: ChannelId) -> &mut Channel {
         self.connection(place.connection)
             .channels
             .get_mut(&place.channel)
@@ -62,28 +62,30 @@ impl Amqp {
     pub(crate) fn handle_on_channel(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         frame: &Frame,
-    ) -> Result<Done, Error> {
+    ) -> Result<MethodOutcome, Error> {
         if let Frame::Method(method) = frame
             && !self.prepare_queues(context, place, method)
         {
-            return Ok(Done::Later);
+            return Ok(MethodOutcome::Later);
         }
         let state = self.connection(place.connection).channels.get(&place.channel);
         let method = match (frame, state) {
             (Frame::Method(method), _) if let AMQPClass::Channel(method) = &**method => {
-                return self.handle_channel(context, place, method).map(|()| Done::Now);
+                return self.handle_channel(context, place, method).map(|()| MethodOutcome::Now);
             }
             (_, None) => return Err(CHANNEL_ERROR.because("expected 'channel.open'")),
             (_, Some(Channel { is_closing: true, .. })) | (Frame::Heartbeat, _) => {
-                return Ok(Done::Now);
+                return Ok(MethodOutcome::Now);
             }
             (Frame::Header(bytes, header), _) => {
-                return self.take_header(context, place, *bytes, header).map(|()| Done::Now);
+                return self
+                    .handle_header(context, place, *bytes, header)
+                    .map(|()| MethodOutcome::Now);
             }
             (Frame::Body(part), _) => {
-                return self.take_body(context, place, part).map(|()| Done::Now);
+                return self.handle_body(context, place, part).map(|()| MethodOutcome::Now);
             }
             (_, Some(Channel { incoming: Some(_), .. })) => {
                 return Err(UNEXPECTED_FRAME.because("content was expected"));
@@ -96,7 +98,7 @@ impl Amqp {
             && self.update_blocked(context, place.connection)
             && self.channel(place).confirmed.is_none()
         {
-            return Ok(Done::Later);
+            return Ok(MethodOutcome::Later);
         }
         let answer = match method {
             AMQPClass::Basic(basic::AMQPMethod::Get(get)) => return self.get(context, place, get),
@@ -128,11 +130,11 @@ impl Amqp {
             _ => return Err(unexpected()),
         };
         answer.into_iter().for_each(|answer| frames::send(context, place, answer));
-        Ok(Done::Now)
+        Ok(MethodOutcome::Now)
     }
 
     /// Returns the queues whose earlier publishes must be applied before this method runs.
-    fn queues_seen_by(&self, place: Place, method: &AMQPClass) -> Option<BTreeSet<u64>> {
+    fn queues_seen_by(&self, place: ChannelId, method: &AMQPClass) -> Option<BTreeSet<u64>> {
         use basic::AMQPMethod as Method;
         let connection = &self.connections[&place.connection];
         let channel = connection.channels.get(&place.channel)?;
@@ -184,7 +186,12 @@ impl Amqp {
 
     /// Brings the queues that a method reads up to date. Returns false if the method must wait for a step to be
     /// applied.
-    fn prepare_queues(&mut self, context: &mut Context, place: Place, method: &AMQPClass) -> bool {
+    fn prepare_queues(
+        &mut self,
+        context: &mut Context,
+        place: ChannelId,
+        method: &AMQPClass,
+    ) -> bool {
         self.queues_seen_by(place, method).into_iter().flatten().all(|id| {
             let Some(queue) = self.queues.get(&id).filter(|it| it.row.tombstone.is_none()) else {
                 return true;
@@ -202,7 +209,7 @@ impl Amqp {
     fn handle_channel(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         method: &channel::AMQPMethod,
     ) -> Result<(), Error> {
         use channel::AMQPMethod as Method;
@@ -248,18 +255,18 @@ impl Amqp {
     fn handle_basic(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         method: &basic::AMQPMethod,
     ) -> Result<Option<basic::AMQPMethod>, Error> {
         use basic::AMQPMethod as Method;
-        let refusing = |requeue| if requeue { Settling::Requeue } else { Settling::Reject };
+        let refusing = |requeue| if requeue { Disposition::Requeue } else { Disposition::Reject };
         match method {
             Method::Publish(publish) => self.begin_publish(place, publish)?,
             Method::Ack(ack) => self.acknowledge(
                 context,
                 place,
                 (ack.delivery_tag, ack.multiple),
-                Settling::Accept,
+                Disposition::Accept,
             )?,
             Method::Nack(it) => self.acknowledge(
                 context,
@@ -284,7 +291,7 @@ impl Amqp {
                     return Err(NOT_IMPLEMENTED.because("requeue=false"));
                 }
                 for unacked in std::mem::take(&mut self.channel(place).unacked).into_values() {
-                    self.settle(context, place, unacked, Settling::Requeue);
+                    self.settle(context, place, unacked, Disposition::Requeue);
                 }
                 return Ok(matches!(method, Method::Recover(_))
                     .then_some(Method::RecoverOk(basic::RecoverOk {})));
@@ -297,7 +304,7 @@ impl Amqp {
     fn handle_exchange(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         method: &exchange::AMQPMethod,
     ) -> Result<Option<exchange::AMQPMethod>, Error> {
         use exchange::AMQPMethod as Method;
@@ -338,7 +345,7 @@ impl Amqp {
     fn handle_queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         method: &queue::AMQPMethod,
     ) -> Result<Option<queue::AMQPMethod>, Error> {
         use queue::AMQPMethod as Method;
@@ -381,7 +388,7 @@ impl Amqp {
     fn handle_tx(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         method: &tx::AMQPMethod,
     ) -> Result<tx::AMQPMethod, Error> {
         use tx::AMQPMethod as Method;
@@ -413,7 +420,7 @@ impl Amqp {
     pub(crate) fn close_channel(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         error: &Error,
         cause: (u16, u16),
     ) {
@@ -426,18 +433,18 @@ impl Amqp {
     }
 
     /// Removes a channel's consumers, and requeues its unacked deliveries.
-    pub(crate) fn release_channel(&mut self, context: &mut Context, place: Place) {
+    pub(crate) fn release_channel(&mut self, context: &mut Context, place: ChannelId) {
         self.roll_back(place);
         self.take_incoming(place);
         let Channel { consumers, unacked, .. } = std::mem::take(self.channel(place));
         unacked
             .into_values()
-            .for_each(|unacked| self.settle(context, place, unacked, Settling::Requeue));
+            .for_each(|unacked| self.settle(context, place, unacked, Disposition::Requeue));
         consumers.into_values().for_each(|consumer| self.remove_consumer(context, consumer));
     }
 
     /// Schedules delivery for all queues that a channel consumes from.
-    pub(crate) fn wake_channel(&mut self, place: Place) {
+    pub(crate) fn wake_channel(&mut self, place: ChannelId) {
         for consumer in Vec::from_iter(self.channel(place).consumers.values().copied()) {
             self.wake(self.consumers[&consumer].queue);
         }

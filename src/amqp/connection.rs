@@ -11,22 +11,22 @@ use amq_protocol::protocol::connection::{
 };
 use amq_protocol::types::{AMQPValue, FieldTable};
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Reading, Right, User};
+use raftmq_gateway::{ConnectionId, Context, Permission, ReadOutcome, User};
 
-use crate::channel::{Channel, Done};
+use crate::channel::{Channel, MethodOutcome};
 use crate::error::{
     ACCESS_REFUSED, CHANNEL_ERROR, COMMAND_INVALID, CONNECTION_FORCED, Error, NOT_ALLOWED,
     NOT_IMPLEMENTED, UNEXPECTED_FRAME, require,
 };
 use crate::frames::{self, FRAME_BYTES_MAX, FRAME_BYTES_MIN, Frame, HEARTBEAT, short};
-use crate::{Amqp, Place, arguments};
+use crate::{Amqp, ChannelId, arguments};
 
 const PROTOCOL_HEADER: &[u8; 8] = b"AMQP\x00\x00\x09\x01";
 const CHANNELS_MAX: u16 = 2_047;
 /// The heartbeat interval proposed to clients.
 const HEARTBEAT_S: u16 = 60;
 /// Timeout for the handshake, and for the reply to `connection.close`.
-const PATIENCE_MS: i64 = 10_000;
+const HANDSHAKE_TIMEOUT_MS: i64 = 10_000;
 const CAPABILITIES: [&str; 7] = [
     "publisher_confirms",
     "basic.nack",
@@ -84,7 +84,7 @@ impl Connection {
         Connection {
             stage: Stage::ProtocolHeader,
             since_ms: context.connections.elapsed_ms(),
-            user: User::vouched("", &address),
+            user: User::trusted("", &address),
             name: String::new(),
             virtual_host: String::new(),
             frame_bytes_max: FRAME_BYTES_MAX,
@@ -124,7 +124,7 @@ impl Connection {
         if context.host.has_accounts() {
             (self.user.name, self.user.password) = (name, password);
         }
-        if let Err(reason) = context.host.check(&self.user, Right::SignIn) {
+        if let Err(reason) = context.host.check(&self.user, Permission::SignIn) {
             context.host.note_denied(&self.user, &reason);
             // The error text must not reveal which users exist.
             return Err(ACCESS_REFUSED.because("the user name or the password is wrong"));
@@ -181,7 +181,7 @@ fn credentials(start: &StartOk, identity: Option<&str>) -> Option<(String, Optio
 }
 
 fn send(context: &mut Context, connection: ConnectionId, method: Method) {
-    frames::send(context, Place { connection, channel: 0 }, AMQPClass::Connection(method));
+    frames::send(context, ChannelId { connection, channel: 0 }, AMQPClass::Connection(method));
 }
 
 fn close(error: &Error, (class_id, method_id): (u16, u16)) -> Method {
@@ -220,37 +220,39 @@ impl Amqp {
         self.connections.get_mut(&id).expect("only open connections are named")
     }
 
-    pub(crate) fn read_frame(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+    pub(crate) fn read_frame(&mut self, context: &mut Context, id: ConnectionId) -> ReadOutcome {
         let Some((connection, input)) =
             self.connections.get_mut(&id).zip(context.connections.input(id))
         else {
-            return Reading::Incomplete(0);
+            return ReadOutcome::Incomplete(0);
         };
         let decoded = match connection.waiting.take() {
             Some((channel, method)) => Ok(Some((channel, Frame::Method(method)))),
-            None if connection.stage == Stage::ProtocolHeader => return self.greet(context, id),
+            None if connection.stage == Stage::ProtocolHeader => {
+                return self.read_protocol_header(context, id);
+            }
             None => frames::decode(input, connection.frame_bytes_max),
         };
         let (channel, frame) = match decoded {
             Ok(Some(decoded)) => decoded,
-            Ok(None) => return Reading::Incomplete(connection.held_bytes),
+            Ok(None) => return ReadOutcome::Incomplete(connection.held_bytes),
             Err(error) => {
                 // Framing is lost, so do not wait for the client's `close-ok`.
                 self.close_connection(context, id, &error, (0, 0));
                 self.end_connection(context, id);
-                return Reading::Handled;
+                return ReadOutcome::Handled;
             }
         };
-        let place = Place { connection: id, channel };
+        let place = ChannelId { connection: id, channel };
         let cause = match &frame {
             Frame::Method(method) => (method.get_amqp_class_id(), method.get_amqp_method_id()),
             // Errors in content frames are attributed to `basic.publish`.
             _ => (60, 40),
         };
         match (self.handle(context, place, &frame), frame) {
-            (Ok(Done::Later), Frame::Method(method)) => {
+            (Ok(MethodOutcome::Later), Frame::Method(method)) => {
                 self.connection(id).waiting = Some((channel, method));
-                return Reading::Waits;
+                return ReadOutcome::Waits;
             }
             (Ok(_), _) => {}
             (Err(error), _) if error.is_hard() || channel == 0 => {
@@ -258,14 +260,14 @@ impl Amqp {
             }
             (Err(error), _) => self.close_channel(context, place, &error, cause),
         }
-        Reading::Handled
+        ReadOutcome::Handled
     }
 
-    fn greet(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+    fn read_protocol_header(&mut self, context: &mut Context, id: ConnectionId) -> ReadOutcome {
         let input =
             context.connections.input(id).filter(|input| input.len() >= PROTOCOL_HEADER.len());
         let Some(header) = input.map(|input| input.split_to(PROTOCOL_HEADER.len())) else {
-            return Reading::Incomplete(0);
+            return ReadOutcome::Incomplete(0);
         };
         if header[..] == *PROTOCOL_HEADER {
             self.connection(id).stage = Stage::StartOk;
@@ -274,26 +276,26 @@ impl Amqp {
             context.connections.write(id, |output| output.extend_from_slice(PROTOCOL_HEADER));
             self.end_connection(context, id);
         }
-        Reading::Handled
+        ReadOutcome::Handled
     }
 
     fn handle(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         frame: &Frame,
-    ) -> Result<Done, Error> {
+    ) -> Result<MethodOutcome, Error> {
         let (id, stage) = (place.connection, self.connection(place.connection).stage);
         let method = match frame {
-            Frame::Heartbeat => return Ok(Done::Now),
+            Frame::Heartbeat => return Ok(MethodOutcome::Now),
             Frame::Method(method) if place.channel == 0 => match &**method {
                 AMQPClass::Connection(method) => method,
-                _ if stage == Stage::CloseOk => return Ok(Done::Now),
+                _ if stage == Stage::CloseOk => return Ok(MethodOutcome::Now),
                 _ => {
                     return Err(CHANNEL_ERROR.because("channel 0 accepts only connection methods"));
                 }
             },
-            _ if stage == Stage::CloseOk => return Ok(Done::Now),
+            _ if stage == Stage::CloseOk => return Ok(MethodOutcome::Now),
             _ if stage == Stage::Anything && place.channel > 0 => {
                 return self.handle_on_channel(context, place, frame);
             }
@@ -320,7 +322,7 @@ impl Amqp {
             }
             _ => return Err(COMMAND_INVALID.because("this method was not expected now")),
         }
-        Ok(Done::Now)
+        Ok(MethodOutcome::Now)
     }
 
     pub(crate) fn open_host(
@@ -334,7 +336,7 @@ impl Amqp {
                 NOT_ALLOWED.because(format!("vhost {name} not found: add it to amqpVirtualHosts"))
             );
         }
-        require(context, &self.connections[&id].user, Right::Open(name))
+        require(context, &self.connections[&id].user, Permission::Open(name))
             .map_err(|_| NOT_ALLOWED.because(format!("access to vhost '{name}' refused")))?;
         self.host_mut(name);
         let connection = self.connection(id);
@@ -390,7 +392,7 @@ impl Amqp {
             (Vec::from_iter(connection.channels.keys().copied()), connection.queues.clone());
         (connection.waiting, connection.is_blocked) = (None, false);
         for channel in channels {
-            self.release_channel(context, Place { connection: id, channel });
+            self.release_channel(context, ChannelId { connection: id, channel });
         }
         self.connection(id).channels.clear();
         queues.into_iter().for_each(|queue| self.remove_queue(context, queue));
@@ -405,20 +407,20 @@ impl Amqp {
                 self.update_blocked(context, id);
             }
             if self.connections[&id].due_ms <= context.connections.elapsed_ms() {
-                self.meet_deadlines(context, id);
+                self.handle_deadlines(context, id);
             }
             let connection = &self.connections[&id];
             let ((unheard_ms, untold_ms), beat_ms) =
                 (context.connections.silence_ms(id), i64::from(connection.heartbeat_s) * 1_000);
             let is_late = match connection.stage {
                 Stage::Anything => beat_ms > 0 && unheard_ms > 2 * beat_ms,
-                _ => context.connections.elapsed_ms() - connection.since_ms > PATIENCE_MS,
+                _ => context.connections.elapsed_ms() - connection.since_ms > HANDSHAKE_TIMEOUT_MS,
             };
             let is_checked = have_changed && connection.stage == Stage::Anything;
             if is_late {
                 self.end_connection(context, id);
             } else if let Some(Err(reason)) =
-                is_checked.then(|| context.host.check(&connection.user, Right::SignIn))
+                is_checked.then(|| context.host.check(&connection.user, Permission::SignIn))
             {
                 self.close_connection(context, id, &CONNECTION_FORCED.because(reason), (0, 0));
             } else if beat_ms > 0 && untold_ms >= beat_ms / 2 {

@@ -6,20 +6,20 @@ use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
 use raftmq_gateway::{ConnectionId, Context};
 
-use crate::dead_letters::Obstacle;
+use crate::dead_letters::DeadLetterBlocker;
 use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, PRECONDITION_FAILED};
 use crate::frames::{self, short};
 use crate::lane::MessageId;
-use crate::prefetch::Resize;
+use crate::prefetch::PrefetchUpdate;
 use crate::replies::REPLY_TO;
 use crate::rows::Death;
-use crate::{Amqp, Place, arguments};
+use crate::{Amqp, ChannelId, arguments};
 
 /// Maximum number of consumers per channel.
 const CONSUMERS_MAX: usize = 1_000;
 
 pub struct Consumer {
-    pub place: Place,
+    pub place: ChannelId,
     pub tag: String,
     pub queue: u64,
     pub no_ack: bool,
@@ -43,7 +43,7 @@ pub struct Unacked {
 
 /// How a client settles a delivery: ack, requeue or reject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Settling {
+pub enum Disposition {
     Accept,
     Requeue,
     Reject,
@@ -53,7 +53,7 @@ impl Amqp {
     pub(crate) fn consume(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         consume: &basic::Consume,
     ) -> Result<Option<Method>, Error> {
         // `no_local` is ignored, as in RabbitMQ, because some clients set it.
@@ -89,7 +89,7 @@ impl Amqp {
             );
         }
         channel.consumers.insert(tag.clone(), number);
-        channel.resize = Resize::None;
+        channel.resize = PrefetchUpdate::None;
         let (consumer_tag, prefetch) = (short(&tag), channel.consumer_prefetch);
         let (no_ack, is_exclusive) = (consume.no_ack, consume.exclusive);
         self.consumers.insert(
@@ -106,7 +106,7 @@ impl Amqp {
             },
         );
         self.last_consumer = number;
-        self.line_up(id, number);
+        self.insert_by_priority(id, number);
         let queue = self.queues.get_mut(&id).expect("it was found");
         if queue.row.is_auto_delete && !std::mem::replace(&mut queue.row.was_consumed, true) {
             queue.save(context, id);
@@ -117,7 +117,7 @@ impl Amqp {
 
     /// Inserts a consumer into its queue's rotation, after all consumers of equal or higher priority. A single active
     /// consumer stays first.
-    pub(crate) fn line_up(&mut self, id: u64, consumer: u64) {
+    pub(crate) fn insert_by_priority(&mut self, id: u64, consumer: u64) {
         let (queue, priority) = (
             self.queues.get_mut(&id).expect("a consumer has its queue"),
             self.consumers[&consumer].priority,
@@ -131,7 +131,7 @@ impl Amqp {
     pub(crate) fn cancel(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         cancel: &basic::Cancel,
     ) -> Option<Method> {
         if let Some(consumer) = self.channel(place).consumers.remove(cancel.consumer_tag.as_str()) {
@@ -168,9 +168,9 @@ impl Amqp {
     pub(crate) fn acknowledge(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         (tag, is_multiple): (u64, bool),
-        how: Settling,
+        how: Disposition,
     ) -> Result<(), Error> {
         let channel = self.channel(place);
         let tags = match (tag, is_multiple) {
@@ -196,9 +196,9 @@ impl Amqp {
     pub(crate) fn settle(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         unacked: Unacked,
-        how: Settling,
+        how: Disposition,
     ) {
         if let Some(consumer) = self.consumers.get_mut(&unacked.consumer) {
             consumer.unacked -= 1;
@@ -206,40 +206,40 @@ impl Amqp {
         if self.channel(place).prefetch > 0 {
             self.wake_channel(place);
         }
-        let Some(queue) = self.changing(context, unacked.queue) else { return };
+        let Some(queue) = self.dirty_queue(context, unacked.queue) else { return };
         if queue.row.tombstone.is_some() {
             return;
         }
         let (message, rules) = (unacked.message, &queue.row.rules);
         let (limit, has_dead_letters) =
             (rules.delivery_limit, rules.dead_letter_exchange.is_some());
-        let lane = queue.changing_lane(message.lane);
+        let lane = queue.dirty_lane(message.lane);
         let death = match how {
-            Settling::Accept => None,
-            Settling::Reject => Some(Death::Rejected),
-            Settling::Requeue
+            Disposition::Accept => None,
+            Disposition::Reject => Some(Death::Rejected),
+            Disposition::Requeue
                 if limit.is_some_and(|limit| lane.redeliveries(message.offset) >= limit) =>
             {
                 Some(Death::DeliveryLimit)
             }
-            Settling::Requeue => return lane.requeue(message.offset),
+            Disposition::Requeue => return lane.requeue(message.offset),
         };
         match death.filter(|_| has_dead_letters) {
-            Some(death) => queue.owe(Obstacle::Broker, message, death),
+            Some(death) => queue.defer_dead_letter(DeadLetterBlocker::Broker, message, death),
             None => lane.settle(message.offset),
         }
     }
 
     /// Handles one connection's expired deadlines: applies pending prefetch changes, and closes channels whose
     /// deliveries have timed out. Then sets the next deadline.
-    pub(crate) fn meet_deadlines(&mut self, context: &mut Context, connection: ConnectionId) {
+    pub(crate) fn handle_deadlines(&mut self, context: &mut Context, connection: ConnectionId) {
         let (now_ms, mut next_ms) = (context.connections.elapsed_ms(), i64::MAX);
         for channel in Vec::from_iter(self.connection(connection).channels.keys().copied()) {
-            let place = Place { connection, channel };
+            let place = ChannelId { connection, channel };
             match self.channel(place).resize {
-                Resize::Due(due_ms) if due_ms <= now_ms => self.resize_consumers(place),
-                Resize::Due(due_ms) => next_ms = next_ms.min(due_ms),
-                Resize::None | Resize::Direct => {}
+                PrefetchUpdate::Due(due_ms) if due_ms <= now_ms => self.apply_prefetch(place),
+                PrefetchUpdate::Due(due_ms) => next_ms = next_ms.min(due_ms),
+                PrefetchUpdate::None | PrefetchUpdate::Direct => {}
             }
             match self.channel(place).unacked.values().map(|it| it.due_ms).min() {
                 Some(due_ms) if due_ms <= now_ms => {

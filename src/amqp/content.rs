@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use raftmq_gateway::properties::{complete, spread};
-use raftmq_gateway::{Publication, Stored};
+use raftmq_gateway::{Publication, StoredMessage};
 use raftmq_protocol::gateway::{
     self, AMQP_EXCHANGE, AMQP_HEADER, AMQP_ROUTING_KEY, COPIES_TOPIC, FIRST_AMQP_NAME,
     FIRST_MQTT_TOPIC, ORIGIN_TOPIC, QUEUES_MAX, SHARED_EXCHANGE, Target,
@@ -47,7 +47,7 @@ pub struct Content {
 impl Content {
     /// Decodes a stored record. A message from another protocol appears as published to `amq.topic`, with its
     /// properties as headers.
-    pub fn of_record(stored: &Stored) -> Content {
+    pub fn of_record(stored: &StoredMessage) -> Content {
         let text = |name| stored.property(name).unwrap_or_default().to_owned();
         if let Some((header, body)) = header_and_body(stored)
             && let Some(properties) = frames::properties(&header)
@@ -154,12 +154,12 @@ pub fn stored_header_bytes_max(first: &Target<'_>) -> usize {
 }
 
 /// The size of the body that a consumer gets.
-pub fn body_bytes(stored: &Stored) -> u64 {
+pub fn body_bytes(stored: &StoredMessage) -> u64 {
     header_and_body(stored).map_or_else(|| stored.payload(), |(_, body)| body).len() as u64
 }
 
 /// Returns a record's AMQP content header and body; `None` if it was published through another protocol.
-fn header_and_body(stored: &Stored) -> Option<(Bytes, Bytes)> {
+fn header_and_body(stored: &StoredMessage) -> Option<(Bytes, Bytes)> {
     let text = stored.property(AMQP_HEADER)?;
     let Some(digits) = text.strip_prefix(IN_BODY) else {
         return Some((STANDARD.decode(text).ok()?.into(), stored.payload()));

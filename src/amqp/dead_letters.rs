@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use amq_protocol::types::{AMQPValue, FieldArray, FieldTable, ShortString};
-use raftmq_gateway::{Context, Stored, User};
+use raftmq_gateway::{Context, StoredMessage, User};
 
 use crate::content::{self, Content, Route};
-use crate::deliver::Stuck;
+use crate::deliver::QueueStalled;
 use crate::frames::{self, short};
 use crate::lane::MessageId;
 use crate::rows::Death;
@@ -32,7 +32,7 @@ impl Death {
 /// Why a dead letter is still pending. Retries follow the order of the variants, so dead letters that waited for a full
 /// queue go first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Obstacle {
+pub enum DeadLetterBlocker {
     /// This target queue is at its length limit and rejects publishes.
     Full(u64),
     /// Not attempted yet, or the message is unreadable, or the group is not accepting messages.
@@ -125,59 +125,65 @@ fn mark(
 
 impl Amqp {
     /// Dead-letters the message at the head of a queue. The message stays unacked until its dead letter can be stored.
-    pub(crate) fn bury_first(
+    pub(crate) fn dead_letter_head(
         &mut self,
         context: &mut Context,
         (id, lane): (u64, u64),
-        stored: &Stored,
+        stored: &StoredMessage,
         death: Death,
     ) {
         let outcome = self.store_dead_letter(context, id, stored, death);
-        let queue = self.changing(context, id).expect("it is being served");
-        queue.changing_lane(lane).take(stored, false);
+        let queue = self.dirty_queue(context, id).expect("it is being served");
+        queue.dirty_lane(lane).take(stored, false);
         match outcome {
             Ok(()) => queue.lane(lane).settle(stored.offset),
-            Err(obstacle) => queue.owe(obstacle, MessageId { lane, offset: stored.offset }, death),
+            Err(obstacle) => {
+                queue.defer_dead_letter(obstacle, MessageId { lane, offset: stored.offset }, death)
+            }
         }
     }
 
     /// Stores a queue's pending dead letters. Fails if some remain.
-    pub(crate) fn store_owed(&mut self, context: &mut Context, id: u64) -> Result<(), Stuck> {
+    pub(crate) fn flush_dead_letters(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+    ) -> Result<(), QueueStalled> {
         for obstacle in Vec::from_iter(self.queues[&id].owed.keys().copied()) {
             while !context.is_full()
                 && !self.is_still_full(context, obstacle)
                 && let Some(&(message, death)) = self.queues[&id].owed[&obstacle].front()
             {
-                let outcome = self.store_owed_at(context, id, message, death);
+                let outcome = self.dead_letter_at(context, id, message, death);
                 if outcome == Err(obstacle) {
                     break;
                 }
-                let queue = self.changing(context, id).expect("it is being served");
+                let queue = self.dirty_queue(context, id).expect("it is being served");
                 queue.owed.entry(obstacle).or_default().pop_front();
                 match outcome {
-                    Ok(()) => queue.changing_lane(message.lane).settle(message.offset),
-                    Err(other) => queue.owe(other, message, death),
+                    Ok(()) => queue.dirty_lane(message.lane).settle(message.offset),
+                    Err(other) => queue.defer_dead_letter(other, message, death),
                 }
             }
         }
         let owed = &mut self.queues.get_mut(&id).expect("it is being served").owed;
         owed.retain(|_, letters| !letters.is_empty());
-        if owed.is_empty() { Ok(()) } else { Err(Stuck) }
+        if owed.is_empty() { Ok(()) } else { Err(QueueStalled) }
     }
 
-    fn is_still_full(&self, context: &Context, obstacle: Obstacle) -> bool {
+    fn is_still_full(&self, context: &Context, obstacle: DeadLetterBlocker) -> bool {
         let exists = |id| self.queues.get(&id).is_some_and(|queue| queue.row.tombstone.is_none());
-        matches!(obstacle, Obstacle::Full(id) if exists(id) && !self.has_room_in(context, id, 0))
+        matches!(obstacle, DeadLetterBlocker::Full(id) if exists(id) && !self.queue_has_capacity(context, id, 0))
     }
 
-    fn store_owed_at(
+    fn dead_letter_at(
         &mut self,
         context: &mut Context,
         id: u64,
         MessageId { lane, offset }: MessageId,
         death: Death,
-    ) -> Result<(), Obstacle> {
-        let (_, found) = context.read(lane, offset, 1).ok_or(Obstacle::Broker)?;
+    ) -> Result<(), DeadLetterBlocker> {
+        let (_, found) = context.read(lane, offset, 1).ok_or(DeadLetterBlocker::Broker)?;
         match found.first().filter(|stored| stored.offset == offset) {
             Some(stored) => self.store_dead_letter(context, id, stored, death)?,
             None => context.note_removed(1, &self.queues[&id].row.name),
@@ -189,9 +195,9 @@ impl Amqp {
         &mut self,
         context: &mut Context,
         id: u64,
-        stored: &Stored,
+        stored: &StoredMessage,
         death: Death,
-    ) -> Result<(), Obstacle> {
+    ) -> Result<(), DeadLetterBlocker> {
         let row = &self.queues[&id].row;
         let Some(exchange) = &row.rules.dead_letter_exchange else { return Ok(()) };
         let mut content = Content::of_record(stored);
@@ -201,7 +207,7 @@ impl Amqp {
             context.warn(&format!(
                 "a dead letter of the AMQP queue {name} is too large, so the message stays queued"
             ));
-            Obstacle::Size
+            DeadLetterBlocker::Size
         };
         mark(
             &mut content,
@@ -223,7 +229,7 @@ impl Amqp {
         {
             let user = &declarer.user;
             context.warn(&format!("dead-lettering from AMQP queue {name} is blocked: give {user} Pub on its target, or run purgeQueue"));
-            return Err(Obstacle::Denied);
+            return Err(DeadLetterBlocker::Denied);
         }
         let mut queues = self.route(host, exchange, &keys, content.properties.headers().as_ref());
         // Break dead-letter cycles: a cycle that involves no rejection by a consumer would repeat forever.
@@ -238,18 +244,19 @@ impl Amqp {
             ));
             return Ok(());
         }
-        if !context.host.takes_copies() {
-            return Err(Obstacle::Broker);
+        if !context.host.accepts_dead_letters() {
+            return Err(DeadLetterBlocker::Broker);
         }
-        if let Some(full) =
-            queues.iter().find(|queue| !self.has_room_in(context, **queue, content.body.len()))
+        if let Some(full) = queues
+            .iter()
+            .find(|queue| !self.queue_has_capacity(context, **queue, content.body.len()))
         {
-            return Err(Obstacle::Full(*full));
+            return Err(DeadLetterBlocker::Full(*full));
         }
         let route = Route {
             first: stored.target(),
             is_copy: true,
-            born_host: User::vouched("", "").address,
+            born_host: User::trusted("", "").address,
         };
         let fits = |records: &Vec<_>| publish::weight(records) <= context.limits.work_bytes_max;
         let records = content

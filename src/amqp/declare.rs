@@ -6,7 +6,7 @@ use amq_protocol::protocol::{AMQPClass, exchange, queue};
 use amq_protocol::types::{FieldTable, ShortString};
 use bytes::Bytes;
 use prost::Message as _;
-use raftmq_gateway::{Context, Right};
+use raftmq_gateway::{Context, Permission};
 use raftmq_protocol::gateway::{self, QUEUES_MAX};
 
 use crate::error::{
@@ -16,9 +16,9 @@ use crate::error::{
 use crate::frames::{self, short};
 use crate::lane::Lane;
 use crate::queue::Queue;
-use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueRow, Rules};
+use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueArguments, QueueRow};
 use crate::topology::Exchange;
-use crate::{Amqp, Place, arguments};
+use crate::{Amqp, ChannelId, arguments};
 
 /// Maximum number of bindings per group, so that one write batch can remove them all.
 const BINDINGS_MAX: usize = 100_000;
@@ -26,8 +26,8 @@ const BINDINGS_MAX: usize = 100_000;
 const ARGUMENTS_BYTES_MAX: usize = 8 << 10;
 const RESERVED_PREFIX: &str = "amq.";
 
-fn may_grow(context: &Context) -> Result<(), Error> {
-    context.host.may_grow().map_err(|reason| PRECONDITION_FAILED.because(reason))
+fn check_state_quota(context: &Context) -> Result<(), Error> {
+    context.host.check_state_quota().map_err(|reason| PRECONDITION_FAILED.because(reason))
 }
 
 /// Validates the name of a new exchange or queue.
@@ -61,7 +61,7 @@ pub fn counted(count: u64) -> u32 {
 }
 
 impl Amqp {
-    pub(crate) fn exchange(&self, place: Place, name: &str) -> Result<&Exchange, Error> {
+    pub(crate) fn exchange(&self, place: ChannelId, name: &str) -> Result<&Exchange, Error> {
         let virtual_host = &self.connections[&place.connection].virtual_host;
         let found = self.hosts[virtual_host].exchanges.get(name);
         found.ok_or_else(|| {
@@ -73,7 +73,7 @@ impl Amqp {
     pub(crate) fn queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         name: &str,
     ) -> Result<u64, Error> {
         let connection = &self.connections[&place.connection];
@@ -94,9 +94,11 @@ impl Amqp {
                 let reason = format!("cannot obtain exclusive access to locked queue '{name}'");
                 return Err(RESOURCE_LOCKED.because(reason));
             }
-            None => {
-                require(context, &connection.user, Right::Queue(&connection.virtual_host, name))?
-            }
+            None => require(
+                context,
+                &connection.user,
+                Permission::Queue(&connection.virtual_host, name),
+            )?,
         }
         Ok(id)
     }
@@ -104,7 +106,7 @@ impl Amqp {
     pub(crate) fn declare_exchange(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         declare: &exchange::Declare,
     ) -> Result<(), Error> {
         let (name, connection) = (declare.exchange.as_str(), &self.connections[&place.connection]);
@@ -117,7 +119,7 @@ impl Amqp {
         // Either permission suffices, because both publishers and consumers declare the exchanges that they use.
         if context
             .host
-            .check(&connection.user, Right::Consume(&connection.target(context, name, "")))
+            .check(&connection.user, Permission::Consume(&connection.target(context, name, "")))
             .is_err()
         {
             connection.require_send(context, name, "")?;
@@ -162,7 +164,7 @@ impl Amqp {
         }
         check_new_name("exchange", name)?;
         row.declarer = declarer(context)?;
-        may_grow(context)?;
+        check_state_quota(context)?;
         let exchange = Exchange::new(context.new_id(), row);
         exchange.save(context);
         self.host_mut(&exchange.row.virtual_host).exchanges.insert(name.to_owned(), exchange);
@@ -172,7 +174,7 @@ impl Amqp {
     pub(crate) fn delete_exchange(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         delete: &exchange::Delete,
     ) -> Result<(), Error> {
         let (name, connection) = (delete.exchange.as_str(), &self.connections[&place.connection]);
@@ -193,7 +195,7 @@ impl Amqp {
     pub(crate) fn declare_queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         declare: &queue::Declare,
     ) -> Result<queue::DeclareOk, Error> {
         let name = declare.queue.as_str();
@@ -245,8 +247,8 @@ impl Amqp {
     fn require_dead_letters(
         &self,
         context: &Context,
-        place: Place,
-        rules: &Rules,
+        place: ChannelId,
+        rules: &QueueArguments,
     ) -> Result<Option<Declarer>, Error> {
         let Some(exchange) = &rules.dead_letter_exchange else { return Ok(None) };
         self.connections[&place.connection].require_forward(
@@ -257,7 +259,13 @@ impl Amqp {
     }
 
     /// Updates a redeclared queue's stored definition: delivery counting and the declaring user.
-    fn update_queue(&mut self, context: &mut Context, place: Place, id: u64, table: &FieldTable) {
+    fn update_queue(
+        &mut self,
+        context: &mut Context,
+        place: ChannelId,
+        id: u64,
+        table: &FieldTable,
+    ) {
         let mut row = self.queues[&id].row.clone();
         row.counts_deliveries |= arguments::counts_deliveries(table, &*context.host);
         if row.rules.dead_letter_key.is_none()
@@ -276,7 +284,7 @@ impl Amqp {
     pub(crate) fn create_queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         declare: &queue::Declare,
         prefix: &str,
     ) -> Result<u64, Error> {
@@ -287,9 +295,9 @@ impl Amqp {
         // A server-named exclusive queue needs no permission, because nobody else can use it.
         if !given.is_empty() || !declare.exclusive {
             let name = if given.is_empty() { prefix } else { given };
-            require(context, &connection.user, Right::Queue(&connection.virtual_host, name))?;
+            require(context, &connection.user, Permission::Queue(&connection.virtual_host, name))?;
         }
-        may_grow(context)?;
+        check_state_quota(context)?;
         let id = context.new_ids(1 + u64::from(rules.priority_max));
         let row = QueueRow {
             virtual_host: connection.virtual_host.clone(),
@@ -311,26 +319,26 @@ impl Amqp {
         }
         queue.save(context, id);
         self.add_queue(id, queue);
-        self.changing(context, id);
+        self.dirty_queue(context, id);
         Ok(id)
     }
 
     pub(crate) fn purge_queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         purge: &queue::Purge,
     ) -> Result<queue::PurgeOk, Error> {
         let id = self.queue(context, place, purge.queue.as_str())?;
         let message_count =
-            counted(self.changing(context, id).expect("it was found").purge(&*context.host));
+            counted(self.dirty_queue(context, id).expect("it was found").purge(&*context.host));
         Ok(queue::PurgeOk { message_count })
     }
 
     pub(crate) fn delete_queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         delete: &queue::Delete,
     ) -> Result<(), Error> {
         let answer = |context: &mut Context, waiting| {
@@ -367,7 +375,7 @@ impl Amqp {
     pub(crate) fn binding_to_queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         (source, name): (&ShortString, &ShortString),
         key: &ShortString,
     ) -> Result<BindingRow, Error> {
@@ -386,7 +394,7 @@ impl Amqp {
     pub(crate) fn binding_to_exchange(
         &self,
         context: &Context,
-        place: Place,
+        place: ChannelId,
         (source, exchange): (&ShortString, &ShortString),
         key: &ShortString,
     ) -> Result<BindingRow, Error> {
@@ -404,7 +412,7 @@ impl Amqp {
     pub(crate) fn bind(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         mut row: BindingRow,
         table: &FieldTable,
     ) -> Result<(), Error> {
@@ -412,7 +420,7 @@ impl Amqp {
         require(
             context,
             &connection.user,
-            Right::Consume(&connection.target(context, &row.source, &row.key)),
+            Permission::Consume(&connection.target(context, &row.source, &row.key)),
         )?;
         arguments::check_binding(table, &self.exchange(place, &row.source)?.row.kind)?;
         if row.queue == 0 {
@@ -442,7 +450,7 @@ impl Amqp {
             );
             return Err(PRECONDITION_FAILED.because(reason));
         }
-        may_grow(context)?;
+        check_state_quota(context)?;
         let id = context.new_id();
         context.put(format!("{}{id}", rows::BINDINGS), row.encode_to_vec());
         if row.is_shared() {

@@ -9,18 +9,18 @@ use std::collections::BTreeSet;
 use raftmq_gateway::Context;
 
 use crate::Amqp;
-use crate::dead_letters::Obstacle;
+use crate::dead_letters::DeadLetterBlocker;
 use crate::deliver::RETRY_MS;
 use crate::lane::MessageId;
 use crate::queue::Queue;
-use crate::rows::{self, Death, Owed, Tombstone};
+use crate::rows::{self, Death, PendingDeadLetter, Tombstone};
 
 /// A tombstoned queue is renamed to this prefix followed by its id.
 pub const DELETED_PREFIX: &str = "amq.deleted-";
 
 impl Queue {
     fn tombstone(&self, now_ms: i64) -> Tombstone {
-        let owed = |&(MessageId { lane, offset }, death): &(_, Death)| Owed {
+        let owed = |&(MessageId { lane, offset }, death): &(_, Death)| PendingDeadLetter {
             lane,
             offset,
             death: death.into(),
@@ -31,11 +31,15 @@ impl Queue {
 
     /// Restores a deleted queue's pending dead letters from its tombstone after a failover. The queue has no consumers
     /// that could reject those messages again.
-    pub fn load_owed(&mut self) {
+    pub fn load_pending_dead_letters(&mut self) {
         for owed in self.row.tombstone.clone().into_iter().flat_map(|it| it.owed) {
-            let Owed { lane, offset, .. } = owed;
+            let PendingDeadLetter { lane, offset, .. } = owed;
             if self.lane(lane).keep(offset) {
-                self.owe(Obstacle::Broker, MessageId { lane, offset }, owed.death());
+                self.defer_dead_letter(
+                    DeadLetterBlocker::Broker,
+                    MessageId { lane, offset },
+                    owed.death(),
+                );
             }
         }
     }
@@ -66,7 +70,7 @@ impl Amqp {
         consumers.into_iter().for_each(|consumer| self.cancel_by_server(context, consumer));
         self.remove_bindings(context, bindings.into_iter().collect());
         self.finish_deletion(context, id, now_ms);
-        if let Some(queue) = self.changing(context, id) {
+        if let Some(queue) = self.dirty_queue(context, id) {
             queue.save(context, id);
         }
     }

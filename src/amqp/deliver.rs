@@ -6,9 +6,9 @@
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
-use raftmq_gateway::{ConnectionId, Context, Right, Stored};
+use raftmq_gateway::{ConnectionId, Context, Permission, StoredMessage};
 
-use crate::channel::Done;
+use crate::channel::MethodOutcome;
 use crate::consume::Unacked;
 use crate::content::Content;
 use crate::declare::counted;
@@ -16,10 +16,10 @@ use crate::error::{Error, require};
 use crate::frames::{self, short};
 use crate::lane::{Lane, MessageId};
 use crate::rows::Death;
-use crate::{Amqp, Place};
+use crate::{Amqp, ChannelId};
 
 /// Maximum number of messages dispatched from one queue per scheduling turn.
-pub const TURN_MAX: usize = 64;
+pub const TURN_MESSAGES_MAX: usize = 64;
 /// Maximum number of delivery turns run before a method reads the queue, so that a backlog cannot starve the method.
 const CATCH_UP_TURNS: usize = 16;
 /// The credit of a consumer without a prefetch count: enough messages for two full write batches.
@@ -30,14 +30,14 @@ pub const RETRY_MS: i64 = 200;
 const CONSUME: (u16, u16) = (60, 20);
 
 /// The queue cannot make progress right now.
-pub struct Stuck;
+pub struct QueueStalled;
 
 impl Amqp {
     /// Runs one scheduling turn for a queue: expiry, dead letters and deliveries.
     pub(crate) fn serve(&mut self, context: &mut Context, id: u64) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         queue.is_on_agenda = false;
-        context.weigh(0);
+        context.charge(0);
         if let Some(deleted_ms) = queue.row.tombstone.as_ref().map(|it| it.deleted_ms) {
             return self.finish_deletion(context, id, deleted_ms);
         }
@@ -47,7 +47,7 @@ impl Amqp {
             return self.remove_queue(context, id);
         }
         // A dead letter that cannot be stored does not hold up the other messages.
-        let turn = self.store_owed(context, id).and(self.hand_out(context, id, now_ms));
+        let turn = self.flush_dead_letters(context, id).and(self.dispatch(context, id, now_ms));
         let Some(queue) = self.queues.get(&id) else { return };
         let next_ms = if turn.is_ok() {
             queue.front(&*context.host).and_then(Lane::head_expires_ms)
@@ -64,9 +64,9 @@ impl Amqp {
         context: &mut Context,
         id: u64,
         now_ms: i64,
-    ) -> Result<(), Stuck> {
+    ) -> Result<(), QueueStalled> {
         // Pending dead letters are older, so they go first. Those that are still blocked do not delay eviction.
-        let _ = self.store_owed(context, id);
+        let _ = self.flush_dead_letters(context, id);
         for turn in 0.. {
             let Some(queue) = self.queues.get(&id) else { break };
             let has_consumer = self.next_consumer(context, id, 0).is_some();
@@ -76,15 +76,20 @@ impl Amqp {
                 || queue.overflows(host)
                 || queue.lanes.iter().any(|lane| lane.has_uncounted(host));
             let goes_on = is_due || (has_consumer && turn < CATCH_UP_TURNS);
-            if !goes_on || context.is_full() || !self.hand_out(context, id, now_ms)? {
-                return if is_due { Err(Stuck) } else { Ok(()) };
+            if !goes_on || context.is_full() || !self.dispatch(context, id, now_ms)? {
+                return if is_due { Err(QueueStalled) } else { Ok(()) };
             }
         }
         Ok(())
     }
 
     /// Delivers, expires or evicts the next messages of a queue. Returns whether any message was read.
-    fn hand_out(&mut self, context: &mut Context, id: u64, now_ms: i64) -> Result<bool, Stuck> {
+    fn dispatch(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        now_ms: i64,
+    ) -> Result<bool, QueueStalled> {
         if context.is_full() {
             self.wake(id);
             return Ok(false);
@@ -98,17 +103,17 @@ impl Amqp {
             self.queues
                 .get_mut(&id)
                 .expect("it is being served")
-                .changing_lane(lane)
+                .dirty_lane(lane)
                 .count_sizes(context)?;
-            self.changing(context, id);
+            self.dirty_queue(context, id);
         }
         let queue = &self.queues[&id];
         let Some(front) = queue.front(&*context.host) else { return Ok(false) };
         let (lane, room) =
             (front.id, self.next_consumer(context, id, 0).map_or(0, |(_, room)| room));
         let count = match front.head_expires_ms() {
-            Some(expires_ms) if expires_ms <= now_ms => TURN_MAX,
-            _ if queue.overflows(&*context.host) => TURN_MAX,
+            Some(expires_ms) if expires_ms <= now_ms => TURN_MESSAGES_MAX,
+            _ if queue.overflows(&*context.host) => TURN_MESSAGES_MAX,
             Some(_) if room == 0 => return Ok(uncounted.is_some()),
             _ => room,
         };
@@ -126,7 +131,7 @@ impl Amqp {
             let is_at_once = expires_ms == stored.stored_ms && consumer.is_some();
             match consumer {
                 _ if expires_ms <= now_ms && !is_at_once => {
-                    self.bury_first(context, (id, lane), stored, Death::Expired)
+                    self.dead_letter_head(context, (id, lane), stored, Death::Expired)
                 }
                 Some((turn, _)) => {
                     if !self.deliver_to(context, (id, lane), turn, (stored, content)) {
@@ -134,7 +139,7 @@ impl Amqp {
                     }
                 }
                 None if self.queues[&id].overflows(&*context.host) => {
-                    self.bury_first(context, (id, lane), stored, Death::Overflow)
+                    self.dead_letter_head(context, (id, lane), stored, Death::Overflow)
                 }
                 None => {
                     self.queues
@@ -155,18 +160,18 @@ impl Amqp {
         context: &mut Context,
         (id, lane): (u64, u64),
         count: usize,
-    ) -> Result<Vec<Stored>, Stuck> {
+    ) -> Result<Vec<StoredMessage>, QueueStalled> {
         let queue = self.queues.get_mut(&id).expect("it is being served");
         let lane =
             queue.lanes.iter_mut().find(|it| it.id == lane).expect("only known lanes are named");
         let (messages, has_moved) = lane.look(context, &queue.row.name, count);
         if has_moved {
-            self.changing(context, id);
+            self.dirty_queue(context, id);
         }
         messages
     }
 
-    fn expires_ms(&self, id: u64, stored: &Stored, content: &Content) -> i64 {
+    fn expires_ms(&self, id: u64, stored: &StoredMessage, content: &Content) -> i64 {
         let lives_ms = [
             self.queues[&id].row.rules.message_ttl_ms,
             content.expiration_ms().unwrap_or_default(),
@@ -213,7 +218,7 @@ impl Amqp {
         context: &mut Context,
         (id, lane): (u64, u64),
         turn: usize,
-        (stored, mut content): (&Stored, Content),
+        (stored, mut content): (&StoredMessage, Content),
     ) -> bool {
         let (queue, number) = (&self.queues[&id], self.queues[&id].consumers[turn]);
         let consumer = &self.consumers[&number];
@@ -222,20 +227,25 @@ impl Amqp {
         let rights = queue
             .owner
             .is_none()
-            .then_some(Right::Queue(&queue.row.virtual_host, &queue.row.name))
+            .then_some(Permission::Queue(&queue.row.virtual_host, &queue.row.name))
             .into_iter()
-            .chain([Right::Read(stored, Some(queue.resource()))]);
+            .chain([Permission::Read(stored, Some(queue.resource()))]);
         let refusal = rights.filter_map(|right| require(context, user, right).err()).next();
         if let Some(error) = refusal {
             self.close_channel(context, place, &error, CONSUME);
             return false;
         }
-        let (delivery_tag, redelivered) =
-            self.hand_over(context, (place, number), (id, lane), (stored, &mut content), no_ack);
+        let (delivery_tag, redelivered) = self.record_delivery(
+            context,
+            (place, number),
+            (id, lane),
+            (stored, &mut content),
+            no_ack,
+        );
         if let Some(queue) = self.queues.get_mut(&id).filter(|it| !it.row.rules.has_single_consumer)
         {
             queue.consumers.remove(turn);
-            self.line_up(id, number);
+            self.insert_by_priority(id, number);
         }
         let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));
         let deliver =
@@ -245,17 +255,17 @@ impl Amqp {
     }
 
     /// Records the delivery of a queue's head message on a channel. Returns the delivery tag and the redelivered flag.
-    fn hand_over(
+    fn record_delivery(
         &mut self,
         context: &mut Context,
-        (place, consumer): (Place, u64),
+        (place, consumer): (ChannelId, u64),
         (id, lane): (u64, u64),
-        (stored, content): (&Stored, &mut Content),
+        (stored, content): (&StoredMessage, &mut Content),
         no_ack: bool,
     ) -> (u64, bool) {
-        let queue = self.changing(context, id).expect("it is being served");
+        let queue = self.dirty_queue(context, id).expect("it is being served");
         let is_counted = queue.row.counts_deliveries;
-        let earlier = queue.changing_lane(lane).take(stored, is_counted);
+        let earlier = queue.dirty_lane(lane).take(stored, is_counted);
         if is_counted && earlier > 0 {
             content.set_delivery_count(earlier);
         }
@@ -283,7 +293,13 @@ impl Amqp {
         (channel.last_delivery_tag, earlier > 0)
     }
 
-    fn send_message(&self, context: &mut Context, place: Place, method: Method, content: &Content) {
+    fn send_message(
+        &self,
+        context: &mut Context,
+        place: ChannelId,
+        method: Method,
+        content: &Content,
+    ) {
         let frame_bytes_max = self.connections[&place.connection].frame_bytes_max;
         frames::send(context, place, AMQPClass::Basic(method));
         frames::send_content(context, place, frame_bytes_max, &content.header, &content.body);
@@ -292,9 +308,9 @@ impl Amqp {
     pub(crate) fn get(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         get: &basic::Get,
-    ) -> Result<Done, Error> {
+    ) -> Result<MethodOutcome, Error> {
         let (id, now_ms) = (self.queue(context, place, get.queue.as_str())?, context.host.now_ms());
         self.queues.get_mut(&id).expect("it was found").touch(now_ms);
         while !context.is_full() && context.connections.has_room(place.connection) {
@@ -306,27 +322,32 @@ impl Amqp {
                     place,
                     AMQPClass::Basic(Method::GetEmpty(basic::GetEmpty {})),
                 );
-                return Ok(Done::Now);
+                return Ok(MethodOutcome::Now);
             };
             let mut content = Content::of_record(stored);
             if self.expires_ms(id, stored, &content) <= now_ms {
-                self.bury_first(context, (id, lane), stored, Death::Expired);
+                self.dead_letter_head(context, (id, lane), stored, Death::Expired);
                 continue;
             }
             if !context.connections.has_room_for(place.connection, stored.bytes()) {
                 break;
             }
-            let right = Right::Read(stored, Some(self.queues[&id].resource()));
+            let right = Permission::Read(stored, Some(self.queues[&id].resource()));
             require(context, &self.connections[&place.connection].user, right)?;
-            let (delivery_tag, redelivered) =
-                self.hand_over(context, (place, 0), (id, lane), (stored, &mut content), get.no_ack);
+            let (delivery_tag, redelivered) = self.record_delivery(
+                context,
+                (place, 0),
+                (id, lane),
+                (stored, &mut content),
+                get.no_ack,
+            );
             let message_count = counted(self.queues[&id].waiting(&*context.host));
             let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));
             let answer =
                 basic::GetOk { delivery_tag, redelivered, exchange, routing_key, message_count };
             self.send_message(context, place, Method::GetOk(answer), &content);
-            return Ok(Done::Now);
+            return Ok(MethodOutcome::Now);
         }
-        Ok(Done::Later)
+        Ok(MethodOutcome::Later)
     }
 }

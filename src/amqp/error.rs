@@ -1,6 +1,6 @@
 //! Errors that close a channel or connection. Their texts start like RabbitMQ's, because some clients parse them.
 
-use raftmq_gateway::{Context, Refusal, Right, User};
+use raftmq_gateway::{Context, Permission, Refusal, User};
 
 /// A reply code with its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl From<Refusal> for Error {
 }
 
 /// Checks a permission. A denial is reported to the broker and returned as `ACCESS_REFUSED`.
-pub fn require(context: &Context, user: &User, right: Right<'_>) -> Result<(), Error> {
+pub fn require(context: &Context, user: &User, right: Permission<'_>) -> Result<(), Error> {
     context.host.check(user, right).map_err(|reason| {
         context.host.note_denied(user, &reason);
         ACCESS_REFUSED.because(reason)

@@ -14,7 +14,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use raftmq_base::contained::contained;
 use raftmq_gateway::Context;
 
-use crate::Place;
+use crate::ChannelId;
 use crate::error::{Error, FRAME_ERROR, NOT_IMPLEMENTED};
 
 /// The `frame_max` proposed to clients, the same as RabbitMQ's.
@@ -85,7 +85,7 @@ pub fn short(text: &str) -> ShortString {
 }
 
 /// Sends a method.
-pub fn send(context: &mut Context, place: Place, method: AMQPClass) {
+pub fn send(context: &mut Context, place: ChannelId, method: AMQPClass) {
     let bytes = encode(place.channel, method);
     context.connections.write(place.connection, |output| output.extend_from_slice(&bytes));
 }
@@ -100,7 +100,7 @@ pub fn encode(channel: u16, method: AMQPClass) -> Vec<u8> {
 /// Sends the header and the body that follow a method.
 pub fn send_content(
     context: &mut Context,
-    place: Place,
+    place: ChannelId,
     frame_bytes_max: usize,
     header: &[u8],
     body: &[u8],

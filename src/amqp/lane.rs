@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
-use raftmq_gateway::{Context, Deliveries, Host, Stored};
+use raftmq_gateway::{Context, Deliveries, Host, StoredMessage};
 use raftmq_protocol::gateway;
 
 use crate::content;
-use crate::deliver::{Stuck, TURN_MAX};
+use crate::deliver::{QueueStalled, TURN_MESSAGES_MAX};
 use crate::rows::{self, CountersRow, QueueRow};
 
 /// An upper bound for the bytes that a delivery count takes in a row.
@@ -52,7 +52,7 @@ struct Sizes {
 }
 
 impl Sizes {
-    fn count(&mut self, stored: &Stored) {
+    fn count(&mut self, stored: &StoredMessage) {
         let bytes = content::body_bytes(stored);
         self.counted_until = stored.offset + 1;
         self.waiting_bytes += bytes;
@@ -137,12 +137,12 @@ impl Lane {
 
     /// Reads the next uncounted messages, and adds up their sizes. Counting AMQP publishes is not enough, because other
     /// protocols enqueue messages too.
-    pub fn count_sizes(&mut self, context: &mut Context) -> Result<(), Stuck> {
+    pub fn count_sizes(&mut self, context: &mut Context) -> Result<(), QueueStalled> {
         let Some(sizes) = &mut self.sizes else { return Ok(()) };
         let (first, messages) =
-            context.read(self.id, sizes.counted_until, TURN_MAX).ok_or(Stuck)?;
+            context.read(self.id, sizes.counted_until, TURN_MESSAGES_MAX).ok_or(QueueStalled)?;
         if std::mem::replace(&mut sizes.counted_until, first) == first && messages.is_empty() {
-            return Err(Stuck);
+            return Err(QueueStalled);
         }
         messages.iter().for_each(|stored| sizes.count(stored));
         if sizes.counted_until >= self.expected_end {
@@ -168,7 +168,7 @@ impl Lane {
         context: &mut Context,
         name: &str,
         count: usize,
-    ) -> (Result<Vec<Stored>, Stuck>, bool) {
+    ) -> (Result<Vec<StoredMessage>, QueueStalled>, bool) {
         let head = self.deliveries.head();
         let messages = self.deliveries.look(context, (self.id, name), count);
         let has_moved = self.deliveries.head() != head;
@@ -176,11 +176,11 @@ impl Lane {
             self.is_changed = true;
             self.forget_settled();
         }
-        (messages.ok_or(Stuck), has_moved)
+        (messages.ok_or(QueueStalled), has_moved)
     }
 
     /// Marks the head message as in flight. Returns its number of earlier deliveries, capped at 1 unless `is_counted`.
-    pub fn take(&mut self, stored: &Stored, is_counted: bool) -> u32 {
+    pub fn take(&mut self, stored: &StoredMessage, is_counted: bool) -> u32 {
         let is_again = self.deliveries.take(stored.offset);
         if let Some(sizes) = &mut self.sizes {
             if stored.offset >= sizes.counted_until {
@@ -206,7 +206,7 @@ impl Lane {
     }
 
     pub fn requeue(&mut self, offset: i64) {
-        self.deliveries.give_back(offset);
+        self.deliveries.requeue_unacked(offset);
         if let Some(sizes) = &mut self.sizes {
             sizes.waiting_bytes += sizes.in_flight.remove(&offset).unwrap_or(0);
         }

@@ -42,7 +42,7 @@ mod topology;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Order, Protocol, Reading};
+use raftmq_gateway::{AdminTask, ConnectionId, Context, Protocol, ReadOutcome};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
 
@@ -66,7 +66,7 @@ pub struct Settings {
 
 /// Identifies a channel by its connection and channel number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Place {
+struct ChannelId {
     connection: ConnectionId,
     channel: u16,
 }
@@ -99,11 +99,11 @@ impl Protocol for Amqp {
         self.connections.insert(id, Connection::new(context, id));
     }
 
-    fn read(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+    fn read(&mut self, context: &mut Context, id: ConnectionId) -> ReadOutcome {
         self.read_frame(context, id)
     }
 
-    fn lose(&mut self, context: &mut Context, id: ConnectionId) {
+    fn on_disconnect(&mut self, context: &mut Context, id: ConnectionId) {
         self.end_connection(context, id);
     }
 
@@ -111,10 +111,10 @@ impl Protocol for Amqp {
         self.connections.get(&id).and_then(Connection::shutdown_notice).unwrap_or_default()
     }
 
-    fn relieve(&mut self, id: ConnectionId) {
+    fn on_writable(&mut self, id: ConnectionId) {
         let channels = self.connections.get(&id).into_iter().flat_map(|it| it.channels.keys());
         for channel in Vec::from_iter(channels.copied()) {
-            self.wake_channel(Place { connection: id, channel });
+            self.wake_channel(ChannelId { connection: id, channel });
         }
     }
 
@@ -148,8 +148,8 @@ impl Protocol for Amqp {
         }
     }
 
-    fn operate(&mut self, context: &mut Context, order: &mut Order) -> bool {
-        self.carry_out(context, order)
+    fn operate(&mut self, context: &mut Context, order: &mut AdminTask) -> bool {
+        self.run_admin_task(context, order)
     }
 
     fn save(&mut self, context: &mut Context) {

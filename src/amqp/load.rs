@@ -15,7 +15,7 @@ use crate::topology::Exchange;
 use crate::{Amqp, Settings};
 
 /// Grace period after a failover for consumers to reconnect before their auto-delete queue is deleted.
-const GRACE_MS: i64 = 30_000;
+const FAILOVER_GRACE_MS: i64 = 30_000;
 
 /// Builds the AMQP gateway from its persisted rows.
 ///
@@ -57,12 +57,12 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
             .collect();
         let (now_ms, was_consumed) = (host.now_ms(), row.was_consumed);
         let mut queue = Queue::new(row, lanes, now_ms);
-        queue.load_owed();
+        queue.load_pending_dead_letters();
         if queue.row.is_exclusive {
             // The owning connection ended with the previous leader, so the queue expires immediately.
             queue.ends_ms = Some(i64::MIN);
         } else if was_consumed {
-            queue.ends_ms = Some(queue.ends_ms.unwrap_or(i64::MAX).min(now_ms + GRACE_MS));
+            queue.ends_ms = Some(queue.ends_ms.unwrap_or(i64::MAX).min(now_ms + FAILOVER_GRACE_MS));
         }
         amqp.add_queue(id, queue);
     }

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 use amq_protocol::protocol::{exchange, queue};
 use amq_protocol::types::{AMQPValue, FieldTable, ShortString};
-use raftmq_gateway::{ConnectionId, Context, Order};
+use raftmq_gateway::{AdminTask, ConnectionId, Context};
 use raftmq_protocol::gateway::operation::{Argument, Arguments, Definition, Operation, QueueName};
 
 use crate::channel::Channel;
 use crate::connection::Connection;
 use crate::deletion::DELETED_PREFIX;
 use crate::error::{Error, PRECONDITION_FAILED};
-use crate::{Amqp, Place};
+use crate::{Amqp, ChannelId};
 
 fn short(text: &str) -> Result<ShortString, Error> {
     ShortString::try_new(text)
@@ -34,7 +34,7 @@ fn table(arguments: &Arguments) -> Result<FieldTable, Error> {
 
 impl Amqp {
     /// See [`raftmq_gateway::Protocol::operate`].
-    pub(crate) fn carry_out(&mut self, context: &mut Context, order: &mut Order) -> bool {
+    pub(crate) fn run_admin_task(&mut self, context: &mut Context, order: &mut AdminTask) -> bool {
         let done = &mut order.done;
         let removed = match &order.operation {
             Operation::PurgeQueue(name) => {
@@ -82,10 +82,9 @@ impl Amqp {
     }
 
     fn purge_all(&mut self, context: &mut Context, id: u64) -> u64 {
-        let queue = self.changing(context, id).expect("it was found");
+        let queue = self.dirty_queue(context, id).expect("it was found");
         let owed = Vec::from_iter(std::mem::take(&mut queue.owed).into_values().flatten());
-        owed.iter()
-            .for_each(|(message, _)| queue.changing_lane(message.lane).settle(message.offset));
+        owed.iter().for_each(|(message, _)| queue.dirty_lane(message.lane).settle(message.offset));
         owed.len() as u64 + queue.purge(&*context.host)
     }
 
@@ -97,7 +96,7 @@ impl Amqp {
         definition: &Definition,
     ) -> Result<(), Error> {
         let (mut connection, place) =
-            (Connection::new(context, id), Place { connection: id, channel: 1 });
+            (Connection::new(context, id), ChannelId { connection: id, channel: 1 });
         connection.user.is_operator = true;
         connection.channels.insert(place.channel, Channel::default());
         self.connections.insert(id, connection);
@@ -109,7 +108,7 @@ impl Amqp {
     fn declare(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         definition: &Definition,
     ) -> Result<(), Error> {
         let (Definition::Exchange { vhost, arguments, .. }

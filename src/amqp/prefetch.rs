@@ -7,14 +7,14 @@
 use amq_protocol::protocol::basic;
 use raftmq_gateway::Context;
 
-use crate::{Amqp, Place};
+use crate::{Amqp, ChannelId};
 
 /// How long after `basic.qos` to wait for a `basic.consume` before updating existing consumers.
 const CONSUME_WAIT_MS: i64 = 1_000;
 
 /// The state of prefetch changes since a channel's last `basic.consume`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Resize {
+pub enum PrefetchUpdate {
     #[default]
     None,
     /// One `basic.qos` was received. Existing consumers get its count at this deadline.
@@ -24,25 +24,25 @@ pub enum Resize {
 }
 
 impl Amqp {
-    pub(crate) fn set_prefetch(&mut self, context: &Context, place: Place, qos: &basic::Qos) {
+    pub(crate) fn set_prefetch(&mut self, context: &Context, place: ChannelId, qos: &basic::Qos) {
         let channel = self.channel(place);
         if qos.global {
             channel.prefetch = qos.prefetch_count.into();
             return self.wake_channel(place);
         }
         channel.consumer_prefetch = qos.prefetch_count.into();
-        if channel.resize != Resize::None {
-            return self.resize_consumers(place);
+        if channel.resize != PrefetchUpdate::None {
+            return self.apply_prefetch(place);
         }
         let due_ms = context.connections.elapsed_ms() + CONSUME_WAIT_MS;
-        channel.resize = Resize::Due(due_ms);
+        channel.resize = PrefetchUpdate::Due(due_ms);
         let connection = self.connection(place.connection);
         connection.due_ms = connection.due_ms.min(due_ms);
     }
 
-    pub(crate) fn resize_consumers(&mut self, place: Place) {
+    pub(crate) fn apply_prefetch(&mut self, place: ChannelId) {
         let channel = self.channel(place);
-        channel.resize = Resize::Direct;
+        channel.resize = PrefetchUpdate::Direct;
         let prefetch = channel.consumer_prefetch;
         for id in Vec::from_iter(channel.consumers.values().copied()) {
             self.consumers.get_mut(&id).expect("a channel lists only running consumers").prefetch =

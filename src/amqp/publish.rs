@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use raftmq_gateway::{Context, Publication, Refusal};
 use raftmq_protocol::gateway::{self, SHARED_EXCHANGE, Target};
 
-use crate::consume::{Settling, Unacked};
+use crate::consume::{Disposition, Unacked};
 use crate::content::{self, Content, HEADER_BYTES_MAX, Route};
 use crate::error::{
     ACCESS_REFUSED, CONTENT_TOO_LARGE, Error, FRAME_ERROR, NOT_IMPLEMENTED, PRECONDITION_FAILED,
@@ -20,14 +20,14 @@ use crate::error::{
 };
 use crate::frames::{self, short};
 use crate::topology::SHARED_HOST;
-use crate::{Amqp, Place, arguments};
+use crate::{Amqp, ChannelId, arguments};
 
 const NO_ROUTE: u16 = 312;
 /// Maximum number of messages per transaction.
 const TRANSACTION_MESSAGES_MAX: usize = 10_000;
 
 /// A message whose frames are arriving.
-pub struct Incoming {
+pub struct PartialPublish {
     publish: basic::Publish,
     /// The content header, once received: body size, decoded properties and encoded properties.
     header: Option<(usize, AMQPProperties, Bytes)>,
@@ -35,7 +35,7 @@ pub struct Incoming {
 }
 
 /// A published message that has passed validation.
-pub struct Checked {
+pub struct ValidatedPublish {
     content: Content,
     is_mandatory: bool,
     /// Additional routing keys from the CC and BCC headers.
@@ -47,14 +47,14 @@ pub struct Checked {
 /// The publishes and acks that a channel has buffered since its last commit.
 #[derive(Default)]
 pub struct Transaction {
-    messages: Vec<Checked>,
+    messages: Vec<ValidatedPublish>,
     /// Buffered acks, nacks and rejects, by delivery tag.
-    pub settled: BTreeMap<u64, (Unacked, Settling)>,
+    pub settled: BTreeMap<u64, (Unacked, Disposition)>,
     bytes: usize,
 }
 
 /// The result of routing a message.
-struct Routed {
+struct RoutingResult {
     records: Vec<Publication>,
     /// The message is mandatory and unroutable, so it is returned to the publisher.
     is_returned: bool,
@@ -76,21 +76,21 @@ pub fn keys_in(content: &Content, header: &str) -> Result<Vec<String>, Error> {
 impl Amqp {
     pub(crate) fn begin_publish(
         &mut self,
-        place: Place,
+        place: ChannelId,
         publish: &basic::Publish,
     ) -> Result<(), Error> {
         if publish.immediate {
             return Err(NOT_IMPLEMENTED.because("immediate=true"));
         }
         self.channel(place).incoming =
-            Some(Incoming { publish: publish.clone(), header: None, body: BytesMut::new() });
+            Some(PartialPublish { publish: publish.clone(), header: None, body: BytesMut::new() });
         Ok(())
     }
 
-    pub(crate) fn take_header(
+    pub(crate) fn handle_header(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         bytes: u64,
         header: &Bytes,
     ) -> Result<(), Error> {
@@ -116,13 +116,13 @@ impl Amqp {
         if bytes == 0 { self.finish(context, place, Bytes::new()) } else { Ok(()) }
     }
 
-    pub(crate) fn take_body(
+    pub(crate) fn handle_body(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         part: &Bytes,
     ) -> Result<(), Error> {
-        let Some(Incoming { header: Some((bytes, ..)), body, .. }) =
+        let Some(PartialPublish { header: Some((bytes, ..)), body, .. }) =
             &mut self.channel(place).incoming
         else {
             return Err(UNEXPECTED_FRAME.because("no content body was expected"));
@@ -139,7 +139,7 @@ impl Amqp {
         if is_complete { self.finish(context, place, Bytes::new()) } else { Ok(()) }
     }
 
-    pub(crate) fn take_incoming(&mut self, place: Place) -> Option<Incoming> {
+    pub(crate) fn take_incoming(&mut self, place: ChannelId) -> Option<PartialPublish> {
         let incoming = self.channel(place).incoming.take()?;
         let header_bytes = incoming.header.as_ref().map_or(0, |(_, _, header)| header.len());
         self.connection(place.connection).held_bytes -= header_bytes + incoming.body.len();
@@ -147,8 +147,13 @@ impl Amqp {
     }
 
     /// Publishes a message after its last frame has arrived. `whole` is the body if it arrived in a single frame.
-    fn finish(&mut self, context: &mut Context, place: Place, whole: Bytes) -> Result<(), Error> {
-        let Some(Incoming { publish, header: Some((_, properties, header)), body }) =
+    fn finish(
+        &mut self,
+        context: &mut Context,
+        place: ChannelId,
+        whole: Bytes,
+    ) -> Result<(), Error> {
+        let Some(PartialPublish { publish, header: Some((_, properties, header)), body }) =
             self.take_incoming(place)
         else {
             return Ok(());
@@ -199,10 +204,10 @@ impl Amqp {
     fn check(
         &self,
         context: &Context,
-        place: Place,
+        place: ChannelId,
         mut content: Content,
         is_mandatory: bool,
-    ) -> Result<Checked, Error> {
+    ) -> Result<ValidatedPublish, Error> {
         if self.exchange(place, &content.exchange)?.row.is_internal {
             return Err(ACCESS_REFUSED
                 .because(format!("cannot publish to internal exchange '{}'", content.exchange)));
@@ -253,17 +258,17 @@ impl Amqp {
                 content::rebuilt(&content.properties, FieldTable::from(headers), true);
             content.header = frames::header(&content.properties).unwrap_or(content.header);
         }
-        self.address_replies(place, &mut content)?;
-        Ok(Checked { content, is_mandatory, more_keys, topic })
+        self.rewrite_reply_to(place, &mut content)?;
+        Ok(ValidatedPublish { content, is_mandatory, more_keys, topic })
     }
 
     fn find_queues(
         &self,
         context: &Context,
-        place: Place,
-        checked: &Checked,
-    ) -> Result<Routed, Error> {
-        let (Checked { content, topic, .. }, connection) =
+        place: ChannelId,
+        checked: &ValidatedPublish,
+    ) -> Result<RoutingResult, Error> {
+        let (ValidatedPublish { content, topic, .. }, connection) =
             (checked, &self.connections[&place.connection]);
         let keys = Vec::from_iter(
             [&content.routing_key].into_iter().chain(&checked.more_keys).map(String::as_str),
@@ -272,7 +277,7 @@ impl Amqp {
         let mut queues =
             self.route(&*context.host, source, &keys, content.properties.headers().as_ref());
         let (is_returned, found) = (checked.is_mandatory && queues.is_empty(), queues.len());
-        queues.retain(|id| self.has_room_in(context, *id, content.body.len()));
+        queues.retain(|id| self.queue_has_capacity(context, *id, content.body.len()));
         let mqtt_topic = (source == (SHARED_HOST, SHARED_EXCHANGE))
             .then(|| gateway::translated(&content.routing_key));
         let mqtt_topic = mqtt_topic.filter(|topic| gateway::is_topic_name(topic));
@@ -292,7 +297,7 @@ impl Amqp {
             CONTENT_TOO_LARGE
                 .because(format!("the message is too large for {} queues", queues.len()))
         };
-        Ok(Routed {
+        Ok(RoutingResult {
             records: records.filter(fits).ok_or_else(too_large)?,
             is_returned,
             is_refused: queues.len() < found,
@@ -301,7 +306,7 @@ impl Amqp {
 
     /// Whether a queue can accept another message. Messages covered by consumer credit do not count towards the length
     /// limit.
-    pub(crate) fn has_room_in(&self, context: &Context, id: u64, body_bytes: usize) -> bool {
+    pub(crate) fn queue_has_capacity(&self, context: &Context, id: u64, body_bytes: usize) -> bool {
         let (lanes, rules) = (&self.queues[&id].lanes, &self.queues[&id].row.rules);
         if !rules.refuses_overflow {
             return true;
@@ -339,14 +344,20 @@ impl Amqp {
                 }
                 // Persist a new lane's row now, or retention would not keep the message.
                 if queue.lane(lane).is_changed {
-                    self.changing(context, id);
+                    self.dirty_queue(context, id);
                 }
             }
             context.publish(record);
         }
     }
 
-    fn store(&mut self, context: &mut Context, place: Place, content: &Content, routed: Routed) {
+    fn store(
+        &mut self,
+        context: &mut Context,
+        place: ChannelId,
+        content: &Content,
+        routed: RoutingResult,
+    ) {
         let connection = self.connection(place.connection);
         if !routed.records.is_empty() {
             connection.published_in = context.step_number();
@@ -374,13 +385,14 @@ impl Amqp {
     fn add_to_transaction(
         &mut self,
         context: &Context,
-        place: Place,
-        mut checked: Checked,
+        place: ChannelId,
+        mut checked: ValidatedPublish,
     ) -> Result<(), Error> {
         // Copy the body, so that a long-running transaction does not pin the connection's read buffers.
         checked.content.body = Bytes::copy_from_slice(&checked.content.body);
-        let bytes =
-            checked.content.body.len() + checked.content.header.len() + size_of::<Checked>();
+        let bytes = checked.content.body.len()
+            + checked.content.header.len()
+            + size_of::<ValidatedPublish>();
         let transaction = self.channel(place).transaction.get_or_insert_default();
         if transaction.messages.len() >= TRANSACTION_MESSAGES_MAX
             || transaction.bytes + bytes > context.limits.work_bytes_max
@@ -393,11 +405,11 @@ impl Amqp {
         Ok(())
     }
 
-    pub(crate) fn commit(&mut self, context: &mut Context, place: Place) -> Result<(), Error> {
+    pub(crate) fn commit(&mut self, context: &mut Context, place: ChannelId) -> Result<(), Error> {
         let transaction =
             self.connections[&place.connection].channels[&place.channel].transaction.iter();
         let messages = transaction.flat_map(|it| &it.messages);
-        let routed: Vec<Routed> =
+        let routed: Vec<RoutingResult> =
             messages.map(|it| self.find_queues(context, place, it)).collect::<Result<_, _>>()?;
         if routed.iter().any(|routed| routed.is_refused) {
             return Err(
@@ -419,12 +431,12 @@ impl Amqp {
 
     /// Rolls back a channel's transaction: drops its publishes, and marks the deliveries that it acked as unacked
     /// again.
-    pub(crate) fn roll_back(&mut self, place: Place) {
+    pub(crate) fn roll_back(&mut self, place: ChannelId) {
         let settled = self.take_transaction(place).settled.into_iter();
         self.channel(place).unacked.extend(settled.map(|(tag, (unacked, _))| (tag, unacked)));
     }
 
-    fn take_transaction(&mut self, place: Place) -> Transaction {
+    fn take_transaction(&mut self, place: ChannelId) -> Transaction {
         let transaction =
             self.channel(place).transaction.as_mut().map(std::mem::take).unwrap_or_default();
         self.connection(place.connection).held_bytes -= transaction.bytes;

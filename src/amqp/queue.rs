@@ -8,9 +8,9 @@ use prost::Message as _;
 use raftmq_gateway::{ConnectionId, Context, Host};
 use raftmq_protocol::gateway::AmqpResource;
 
-use crate::dead_letters::Obstacle;
+use crate::dead_letters::DeadLetterBlocker;
 use crate::lane::{Lane, MessageId};
-use crate::rows::{self, Death, QueueRow, Rules};
+use crate::rows::{self, Death, QueueArguments, QueueRow};
 
 pub struct Queue {
     pub row: QueueRow,
@@ -22,7 +22,7 @@ pub struct Queue {
     pub consumers: VecDeque<u64>,
     /// Unacked messages waiting to be dead-lettered, grouped by what blocks them, oldest first. A new leader requeues
     /// them.
-    pub owed: BTreeMap<Obstacle, VecDeque<(MessageId, Death)>>,
+    pub owed: BTreeMap<DeadLetterBlocker, VecDeque<(MessageId, Death)>>,
     /// When the queue expires, unless it has a consumer or is used again.
     pub ends_ms: Option<i64>,
     /// The last step (write batch) that added a message to this queue.
@@ -31,7 +31,7 @@ pub struct Queue {
     pub is_on_agenda: bool,
 }
 
-impl Rules {
+impl QueueArguments {
     pub fn has_length_limit(&self) -> bool {
         self.length_max.is_some() || self.bytes_max.is_some()
     }
@@ -90,7 +90,7 @@ impl Queue {
     }
 
     /// Returns a lane and marks it dirty, so that it is saved with the queue's next change.
-    pub fn changing_lane(&mut self, id: u64) -> &mut Lane {
+    pub fn dirty_lane(&mut self, id: u64) -> &mut Lane {
         let lane = self.lane(id);
         lane.is_changed = true;
         lane
@@ -124,7 +124,12 @@ impl Queue {
     }
 
     /// Queues an unacked message for dead-lettering.
-    pub fn owe(&mut self, obstacle: Obstacle, message: MessageId, death: Death) {
+    pub fn defer_dead_letter(
+        &mut self,
+        obstacle: DeadLetterBlocker,
+        message: MessageId,
+        death: Death,
+    ) {
         self.owed.entry(obstacle).or_default().push_back((message, death));
     }
 

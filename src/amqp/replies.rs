@@ -10,13 +10,13 @@ use crate::content::Content;
 use crate::error::{Error, PRECONDITION_FAILED};
 use crate::frames::{self, short};
 use crate::queue::Queue;
-use crate::{Amqp, Place};
+use crate::{Amqp, ChannelId};
 
 /// The name of the pseudo-queue.
 pub const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 impl Amqp {
-    fn reply_queue(&self, place: Place) -> Option<&Queue> {
+    fn reply_queue(&self, place: ChannelId) -> Option<&Queue> {
         let id = self.connections[&place.connection].channels[&place.channel].reply_queue?;
         self.queues.get(&id)
     }
@@ -25,7 +25,7 @@ impl Amqp {
     pub(crate) fn create_reply_queue(
         &mut self,
         context: &mut Context,
-        place: Place,
+        place: ChannelId,
         consume: &basic::Consume,
     ) -> Result<u64, Error> {
         if !consume.no_ack {
@@ -42,14 +42,18 @@ impl Amqp {
 
     /// Handles a `queue.declare` that only probes whether the pseudo-queue exists, or whether a requester is still
     /// waiting.
-    pub(crate) fn probe_replies(&self, place: Place, name: &str) -> Option<queue::DeclareOk> {
+    pub(crate) fn probe_replies(&self, place: ChannelId, name: &str) -> Option<queue::DeclareOk> {
         let host = &self.hosts[&self.connections[&place.connection].virtual_host];
         let exists = name.strip_prefix(REPLY_TO)?.is_empty() || host.queues.contains_key(name);
         exists.then(|| queue::DeclareOk { queue: short(name), message_count: 0, consumer_count: 1 })
     }
 
     /// Replaces the pseudo-queue in a request's `reply_to` by the channel's queue.
-    pub(crate) fn address_replies(&self, place: Place, content: &mut Content) -> Result<(), Error> {
+    pub(crate) fn rewrite_reply_to(
+        &self,
+        place: ChannelId,
+        content: &mut Content,
+    ) -> Result<(), Error> {
         if content.properties.reply_to().as_ref().is_none_or(|name| name.as_str() != REPLY_TO) {
             return Ok(());
         }

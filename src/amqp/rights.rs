@@ -4,7 +4,7 @@
 //! Invariant: a dead-letter exchange, alternate exchange or binding forwards a message only to targets that the
 //! declaring user may publish to. If that depends on the routing key, each message is authorized individually.
 
-use raftmq_gateway::{Context, Host, Right, User};
+use raftmq_gateway::{Context, Host, Permission, User};
 use raftmq_protocol::gateway::{
     self, AMQP_TOPIC, AmqpResource, MQTT_TOPIC, SHARED_EXCHANGE, Target,
 };
@@ -45,7 +45,7 @@ impl Connection {
     }
 
     pub fn require_send(&self, context: &Context, exchange: &str, key: &str) -> Result<(), Error> {
-        require(context, &self.user, Right::Send(&self.target(context, exchange, key)))
+        require(context, &self.user, Permission::Send(&self.target(context, exchange, key)))
     }
 
     /// Checks that the user may set up forwarding to an exchange, with `key` or else with each message's own keys.
@@ -82,10 +82,10 @@ impl Declarer {
     /// to the default topics is still allowed, so that rotating credentials does not break retry queues.
     pub fn may_forward(&self, host: &dyn Host, exchange: (&str, &str), keys: &[&str]) -> bool {
         let (user, is_deleted) =
-            (User::vouched(&self.user, &self.address), Declarer::is_replaced(Some(self), host));
+            (User::trusted(&self.user, &self.address), Declarer::is_replaced(Some(self), host));
         keys.iter().map(|key| target_of(host, exchange, key)).all(|target| match is_deleted {
             true => gateway::is_default_topic(target.topic),
-            false => host.check(&user, Right::Send(&target)).is_ok(),
+            false => host.check(&user, Permission::Send(&target)).is_ok(),
         })
     }
 }

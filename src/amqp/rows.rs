@@ -62,7 +62,7 @@ pub struct QueueRow {
     #[prost(bool, tag = "5")]
     pub is_auto_delete: bool,
     #[prost(message, required, tag = "6")]
-    pub rules: Rules,
+    pub rules: QueueArguments,
     /// Whether the queue has ever had a consumer. Recorded only for auto-delete queues.
     #[prost(bool, tag = "7")]
     pub was_consumed: bool,
@@ -87,12 +87,12 @@ pub struct Tombstone {
     pub deleted_ms: i64,
     /// The dead letters that were pending at deletion.
     #[prost(message, repeated, tag = "6")]
-    pub owed: Vec<Owed>,
+    pub owed: Vec<PendingDeadLetter>,
 }
 
 /// A message waiting to be dead-lettered.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Owed {
+pub struct PendingDeadLetter {
     #[prost(uint64, tag = "1")]
     pub lane: u64,
     #[prost(int64, tag = "2")]
@@ -125,7 +125,7 @@ pub struct CountersRow {
 
 /// The arguments with which a queue was declared.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Rules {
+pub struct QueueArguments {
     #[prost(string, optional, tag = "1")]
     pub dead_letter_exchange: Option<String>,
     #[prost(string, optional, tag = "2")]

@@ -9,7 +9,7 @@ use amq_protocol::protocol::basic::AMQPProperties;
 use amq_protocol::types::{AMQPValue, FieldTable};
 use bytes::Buf as _;
 use raftmq_gateway::ConnectionId;
-use raftmq_gateway::testing::Rig;
+use raftmq_gateway::testing::Harness;
 use raftmq_model::amqp::{self, AUTO_DELETE, Arguments, DURABLE, EXCLUSIVE, Event, PASSIVE};
 use raftmq_protocol::gateway;
 
@@ -18,11 +18,11 @@ use crate::{Settings, frames, load};
 const DEAD_LETTERS: [(&str, &str); 2] =
     [("x-dead-letter-exchange", ""), ("x-dead-letter-routing-key", "dead")];
 
-struct Broker(Rig);
+struct Broker(Harness);
 
 impl Broker {
     fn new() -> Broker {
-        Broker(Rig::new(|rows, host| {
+        Broker(Harness::new(|rows, host| {
             load(rows, host, Settings { virtual_hosts: vec!["/".to_owned()] })
         }))
     }

@@ -152,11 +152,11 @@ impl Amqp {
 
     /// Returns a queue for modification. Marks it dirty, so that it is saved in this step, and schedules it for
     /// delivery.
-    pub(crate) fn changing(&mut self, context: &mut Context, id: u64) -> Option<&mut Queue> {
+    pub(crate) fn dirty_queue(&mut self, context: &mut Context, id: u64) -> Option<&mut Queue> {
         self.wake(id);
         let queue = self.queues.get_mut(&id)?;
         if self.changed.insert(id) {
-            context.weigh(queue.lanes.iter().map(Lane::weight).sum());
+            context.charge(queue.lanes.iter().map(Lane::weight).sum());
         }
         Some(queue)
     }

@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 const UNSENT_BYTES: usize = 256 << 10;
 /// Limit on unsent bytes, on top of two maximum-size messages. A client that exceeds it by sending requests without
 /// reading the responses is disconnected.
-const UNREAD_ANSWERS_BYTES: usize = 16 << 20;
+const UNREAD_RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// Limit on unsent bytes across all connections. Above it, each connection may use only `RESERVED_BYTES`.
 const ALL_UNSENT_BYTES: usize = 256 << 20;
 /// Unsent bytes allowed per connection even when the global limit is exceeded.
@@ -22,11 +22,11 @@ const HELD_BYTES: usize = 16 << 20;
 /// Limit on buffered partial packets and transactions across all connections.
 const ALL_HELD_BYTES: usize = 256 << 20;
 /// Buffered input allowed per connection even when the global limit is exceeded.
-const SMALL_BYTES: usize = 128 << 10;
+const RESERVED_INPUT_BYTES: usize = 128 << 10;
 
 /// How long a disconnected client's remaining packets may wait to be processed. Its unacked deliveries are requeued
 /// only afterwards.
-const LAST_PACKETS_MS: i64 = 30_000;
+const DRAIN_TIMEOUT_MS: i64 = 30_000;
 
 /// Identifies a connection. Ids are never reused.
 pub type ConnectionId = u64;
@@ -211,7 +211,7 @@ impl Connections {
 
     /// Records that a connection needs more input, and that the protocol buffers `beside_bytes` for it in addition to
     /// the input. Returns false if the connection must close, because its input has ended or it uses too much memory.
-    pub(crate) fn may_go_on(&mut self, id: ConnectionId, beside_bytes: usize) -> bool {
+    pub(crate) fn check_input_limits(&mut self, id: ConnectionId, beside_bytes: usize) -> bool {
         let Some(connection) = self.open.get_mut(&id) else { return false };
         (connection.heard_ms, connection.is_unread) = (self.elapsed_ms, false);
         if connection.input.is_empty() {
@@ -222,8 +222,8 @@ impl Connections {
         connection.held_bytes = held_bytes;
         let largest = 2 * self.message_bytes_max;
         let is_greedy = held_bytes > HELD_BYTES + largest
-            || (held_bytes > SMALL_BYTES && self.held_bytes > ALL_HELD_BYTES + largest)
-            || connection.unsent_bytes > UNREAD_ANSWERS_BYTES + largest;
+            || (held_bytes > RESERVED_INPUT_BYTES && self.held_bytes > ALL_HELD_BYTES + largest)
+            || connection.unsent_bytes > UNREAD_RESPONSE_BYTES_MAX + largest;
         if is_greedy {
             let (peer, unsent_bytes) = (connection.peer.address, connection.unsent_bytes);
             tracing::warn!(%peer, held_bytes, unsent_bytes, "connection exceeds its memory limit");
@@ -235,7 +235,7 @@ impl Connections {
     pub(crate) fn may_wait(&self, id: ConnectionId) -> bool {
         self.open
             .get(&id)
-            .is_some_and(|it| !it.is_at_end || self.elapsed_ms - it.heard_ms < LAST_PACKETS_MS)
+            .is_some_and(|it| !it.is_at_end || self.elapsed_ms - it.heard_ms < DRAIN_TIMEOUT_MS)
     }
 
     /// Records that bytes were written to the socket. Returns whether the connection was congested.
@@ -249,7 +249,7 @@ impl Connections {
 
     /// Unblocks and returns the connections that were held back only by the global output limit, if usage is now below
     /// it.
-    pub(crate) fn relieved(&mut self) -> Vec<ConnectionId> {
+    pub(crate) fn take_unblocked(&mut self) -> Vec<ConnectionId> {
         let has_room = |id: &ConnectionId| {
             self.unsent_bytes < ALL_UNSENT_BYTES && self.open[id].unsent_bytes < UNSENT_BYTES
         };

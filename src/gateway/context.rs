@@ -13,7 +13,7 @@ use raftmq_base::log_throttle::LogThrottle;
 use raftmq_protocol::gateway::{QUEUE_BYTES_MAX, queue_key};
 
 use super::connections::{Connections, Output};
-use super::host::{Host, Stored};
+use super::host::{Host, StoredMessage};
 
 /// Key of the row that stores the last allocated id.
 pub(crate) const LAST_ID_KEY: &str = "id";
@@ -21,7 +21,7 @@ pub(crate) const LAST_ID_KEY: &str = "id";
 const MESSAGES_MAX: usize = 512;
 /// Maximum number of messages from one connection per step (write batch). All other clients, including RocketMQ
 /// clients, wait for that step.
-const SHARE_MESSAGES: usize = 128;
+const FAIR_SHARE_MESSAGES: usize = 128;
 /// Upper bound on a record's size excluding its body and properties.
 const RECORD_BYTES: usize = 400;
 /// Upper bound on a row's size excluding its key and value.
@@ -137,25 +137,25 @@ impl Context {
     /// Writes a row to the gateway's replicated key-value table.
     pub fn put(&mut self, key: String, value: impl Into<Bytes>) {
         let value = value.into();
-        self.weigh(key.len() + value.len());
+        self.charge(key.len() + value.len());
         self.step.rows.insert(key, Some(value));
     }
 
     /// Deletes a row from the gateway's replicated key-value table.
     pub fn remove(&mut self, key: String) {
-        self.weigh(key.len());
+        self.charge(key.len());
         self.step.rows.insert(key, None);
     }
 
     /// Deletes a queue's row, and frees all replicated state for the queue.
     pub fn end_queue(&mut self, id: u64) {
         self.remove(queue_key(id));
-        self.weigh(QUEUE_BYTES_MAX);
+        self.charge(QUEUE_BYTES_MAX);
         self.step.ended_queues.insert(id);
     }
 
     /// Charges bytes to the step's budget, for work done or for a row that is written when the step is finalized.
-    pub fn weigh(&mut self, bytes: usize) {
+    pub fn charge(&mut self, bytes: usize) {
         self.phase.0 += bytes + ROW_BYTES;
     }
 
@@ -171,8 +171,8 @@ impl Context {
     }
 
     /// Whether a connection that has added these bytes and messages has used up its fair share of the step.
-    pub(crate) fn is_share(&self, (bytes, messages): (usize, usize)) -> bool {
-        bytes >= self.limits.step_bytes_target / 2 || messages >= SHARE_MESSAGES
+    pub(crate) fn exceeds_fair_share(&self, (bytes, messages): (usize, usize)) -> bool {
+        bytes >= self.limits.step_bytes_target / 2 || messages >= FAIR_SHARE_MESSAGES
     }
 
     /// Returns the sequence number of the step being built.
@@ -187,13 +187,18 @@ impl Context {
 
     /// Reads up to `count` consecutive messages of a queue, and returns them with their start offset. Retention has
     /// removed any messages between `from` and that offset. Returns `None` if the queue is temporarily unreadable.
-    pub fn read(&mut self, queue: u64, from: i64, count: usize) -> Option<(i64, Vec<Stored>)> {
+    pub fn read(
+        &mut self,
+        queue: u64,
+        from: i64,
+        count: usize,
+    ) -> Option<(i64, Vec<StoredMessage>)> {
         let mut batch = self.host.read(queue, from, count)?;
         let first = batch.messages.first().map_or(batch.next.max(from), |first| first.offset);
         let adjacent = batch.messages.iter().zip(first..).take_while(|(it, at)| it.offset == *at);
         batch.messages.truncate(adjacent.count());
         // Charge reads to the budget too, even if every message is then skipped.
-        self.weigh(batch.messages.iter().map(|it| ROW_BYTES + it.bytes() / READ_PER_STORED).sum());
+        self.charge(batch.messages.iter().map(|it| ROW_BYTES + it.bytes() / READ_PER_STORED).sum());
         Some((first, batch.messages))
     }
 

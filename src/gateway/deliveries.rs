@@ -12,12 +12,12 @@ use std::ops::RangeInclusive;
 use prost::{DecodeError, Message as _};
 
 use super::context::Context;
-use super::host::Stored;
+use super::host::StoredMessage;
 
 /// Maximum number of messages per read.
 const READ_MAX: usize = 64;
 /// No new message is delivered while this many are unacked. This bounds the size of the persisted state.
-const OPEN_MAX: usize = 1 << 16;
+const UNACKED_MAX: usize = 1 << 16;
 
 /// A shared queue's delivery state: the next offset, and the unacked and requeued messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Deliveries {
         for (number, length) in Runs::decode(runs)?.lengths.into_iter().enumerate() {
             let end = next.saturating_add_unsigned(length);
             if number % 2 == 0 {
-                open.extend((next..end).take(OPEN_MAX + READ_MAX));
+                open.extend((next..end).take(UNACKED_MAX + READ_MAX));
             }
             next = end;
         }
@@ -107,12 +107,12 @@ impl Deliveries {
         context: &mut Context,
         (queue, receiver): (u64, &str),
         count: usize,
-    ) -> Option<Vec<Stored>> {
+    ) -> Option<Vec<StoredMessage>> {
         loop {
             let (head, count) = (self.head(), count.clamp(1, READ_MAX));
             let adjacent = self.returned.iter().zip(head..).take_while(|(it, at)| *it == at);
             let count = match adjacent.take(count).count() {
-                0 if self.open.len() >= OPEN_MAX => return Some(Vec::new()),
+                0 if self.open.len() >= UNACKED_MAX => return Some(Vec::new()),
                 0 => count,
                 returned => returned,
             };
@@ -145,7 +145,7 @@ impl Deliveries {
     }
 
     /// Requeues an unacked message.
-    pub fn give_back(&mut self, offset: i64) {
+    pub fn requeue_unacked(&mut self, offset: i64) {
         if self.open.contains(&offset) {
             self.returned.insert(offset);
         }

@@ -24,7 +24,7 @@ pub struct User {
 impl User {
     /// Creates a user that needs no password, because it authenticated earlier or is named in the configuration.
     /// `address` is a formatted [`SocketAddr`].
-    pub fn vouched(name: &str, address: &str) -> User {
+    pub fn trusted(name: &str, address: &str) -> User {
         let address = address.parse().unwrap_or(SocketAddr::new(IpAddr::from([0; 4]), 0));
         User {
             name: name.to_owned(),
@@ -38,7 +38,7 @@ impl User {
 
 /// A permission to check.
 #[derive(Clone, Copy)]
-pub enum Right<'a> {
+pub enum Permission<'a> {
     /// Authentication: the account is enabled and the password is still valid. Every other check includes this one.
     SignIn,
     /// Permission to connect to a virtual host.
@@ -52,7 +52,7 @@ pub enum Right<'a> {
     /// Permission to use a queue, given by virtual host and name.
     Queue(&'a str, &'a str),
     /// Permission to receive a particular message, over MQTT or from an AMQP queue.
-    Read(&'a Stored, Option<AmqpResource<'a>>),
+    Read(&'a StoredMessage, Option<AmqpResource<'a>>),
 }
 
 /// Why a publish is rejected. The text suggests a remedy.
@@ -71,7 +71,7 @@ pub enum Refusal {
 
 /// A message in one of the gateway's queues.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredMessage {
     /// The message's offset in the gateway queue.
     pub offset: i64,
     /// The record's position in the log, which orders messages across queues.
@@ -90,7 +90,7 @@ pub struct Stored {
 #[derive(Debug, Default)]
 pub struct Batch {
     /// The messages in offset order, without those that retention has removed.
-    pub messages: Vec<Stored>,
+    pub messages: Vec<StoredMessage>,
     /// The offset at which the next read starts.
     pub next: i64,
 }
@@ -117,7 +117,7 @@ pub trait Host: Send + Sync {
     ///
     /// # Errors
     /// The reason for the denial.
-    fn check(&self, user: &User, right: Right<'_>) -> Result<(), String>;
+    fn check(&self, user: &User, right: Permission<'_>) -> Result<(), String>;
 
     /// Counts and logs an access denial.
     fn note_denied(&self, user: &User, reason: &str);
@@ -135,7 +135,7 @@ pub trait Host: Send + Sync {
     fn is_disk_full(&self) -> bool;
 
     /// Whether the group currently accepts internal copies of messages, such as dead letters.
-    fn takes_copies(&self) -> bool;
+    fn accepts_dead_letters(&self) -> bool;
 
     /// Whether all members support the additions of feature level 13 to AMQP's records and rows.
     fn has_extensions(&self) -> bool;
@@ -144,7 +144,7 @@ pub trait Host: Send + Sync {
     ///
     /// # Errors
     /// The limit that the gateway's state has reached.
-    fn may_grow(&self) -> Result<(), String>;
+    fn check_state_quota(&self) -> Result<(), String>;
 
     /// Returns a queue's end offset, which its next message gets.
     fn end(&self, queue: u64) -> i64;

@@ -30,5 +30,5 @@ pub mod testing;
 pub use self::connections::{ConnectionId, Connections, Output, Peer};
 pub use self::context::{Context, Limits, Publication, Step};
 pub use self::deliveries::Deliveries;
-pub use self::host::{Batch, Host, Refusal, Right, Stored, User};
-pub use self::machine::{BadRow, Machine, Order, Protocol, Reading, Rows, TICK_MS};
+pub use self::host::{Batch, Host, Permission, Refusal, StoredMessage, User};
+pub use self::machine::{AdminTask, BadRow, Machine, Protocol, ReadOutcome, Rows, TICK_MS};

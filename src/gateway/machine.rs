@@ -51,7 +51,7 @@ pub struct BadRow(pub String);
 
 /// The result of trying to handle a connection's next packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reading {
+pub enum ReadOutcome {
     /// A packet was handled.
     Handled,
     /// The next packet is incomplete. The value is the bytes that the protocol buffers for the connection in addition
@@ -62,7 +62,7 @@ pub enum Reading {
 }
 
 /// An admin operation in progress.
-pub struct Order {
+pub struct AdminTask {
     /// Identifies the result in the outputs. Distinct from every real connection's id.
     pub id: ConnectionId,
     /// The requested operation.
@@ -79,16 +79,16 @@ pub trait Protocol: Send {
     fn open(&mut self, context: &mut Context, id: ConnectionId);
 
     /// Handles the next packet of a connection.
-    fn read(&mut self, context: &mut Context, id: ConnectionId) -> Reading;
+    fn read(&mut self, context: &mut Context, id: ConnectionId) -> ReadOutcome;
 
     /// Cleans up after a lost connection.
-    fn lose(&mut self, context: &mut Context, id: ConnectionId);
+    fn on_disconnect(&mut self, context: &mut Context, id: ConnectionId);
 
     /// Returns the packet that notifies a client of a server shutdown. Empty if the protocol has none.
     fn shutdown_notice(&self, context: &Context, id: ConnectionId) -> Bytes;
 
     /// Called when a congested connection may have output buffer space again.
-    fn relieve(&mut self, id: ConnectionId);
+    fn on_writable(&mut self, id: ConnectionId);
 
     /// Called when a queue receives messages. `end` is its new end offset.
     fn arrive(&mut self, queue: u64, end: i64);
@@ -103,7 +103,7 @@ pub trait Protocol: Send {
     fn deliver(&mut self, context: &mut Context);
 
     /// Advances an admin operation until the step's budget is used up. Returns whether it is finished.
-    fn operate(&mut self, context: &mut Context, order: &mut Order) -> bool;
+    fn operate(&mut self, context: &mut Context, order: &mut AdminTask) -> bool;
 
     /// Writes the rows of all dirty state to the current step.
     fn save(&mut self, context: &mut Context);
@@ -122,7 +122,7 @@ pub struct Machine {
     added: BTreeMap<ConnectionId, (usize, usize)>,
     /// The connections that have used up their share of the current step.
     throttled: Vec<ConnectionId>,
-    orders: VecDeque<Order>,
+    orders: VecDeque<AdminTask>,
 }
 
 impl Machine {
@@ -160,7 +160,7 @@ impl Machine {
 
     /// Queues an admin operation. Its result is emitted as the final output for `id`.
     pub fn order(&mut self, id: ConnectionId, operation: Operation) {
-        self.orders.push_back(Order {
+        self.orders.push_back(AdminTask {
             id,
             operation,
             done: Done::default(),
@@ -184,13 +184,13 @@ impl Machine {
     pub fn dismiss(&mut self, id: ConnectionId) {
         let notice = self.shutdown_notice(id);
         self.context.connections.write(id, |output| output.extend_from_slice(&notice));
-        self.protocol.lose(&mut self.context, id);
+        self.protocol.on_disconnect(&mut self.context, id);
     }
 
     /// Records that `bytes` of a connection's output were written to the socket.
     pub fn sent(&mut self, id: ConnectionId, bytes: usize) {
         if self.context.connections.sent(id, bytes) {
-            self.protocol.relieve(id);
+            self.protocol.on_writable(id);
         }
     }
 
@@ -202,8 +202,8 @@ impl Machine {
     /// Advances the clock by [`TICK_MS`], and runs timers.
     pub fn tick(&mut self) {
         self.context.connections.elapsed_ms += TICK_MS;
-        for id in self.context.connections.relieved() {
-            self.protocol.relieve(id);
+        for id in self.context.connections.take_unblocked() {
+            self.protocol.on_writable(id);
         }
         self.protocol.tick(&mut self.context);
         self.unread.extend(std::mem::take(&mut self.waiting));
@@ -215,26 +215,28 @@ impl Machine {
         while !context.is_full()
             && let Some(id) = unread.pop_front()
         {
-            let (mut reading, own) = (Reading::Handled, added.entry(id).or_default());
-            while reading == Reading::Handled
+            let (mut reading, own) = (ReadOutcome::Handled, added.entry(id).or_default());
+            while reading == ReadOutcome::Handled
                 && !context.is_full()
-                && !context.is_share(*own)
+                && !context.exceeds_fair_share(*own)
                 && context.connections.peer(id).is_some()
             {
                 let before = context.phase;
-                context.weigh(0);
+                context.charge(0);
                 reading = protocol.read(context, id);
                 *own = (own.0 + context.phase.0 - before.0, own.1 + context.phase.1 - before.1);
             }
             match reading {
                 _ if context.connections.peer(id).is_none() => {}
-                Reading::Handled => throttled.push(id),
-                Reading::Waits if context.connections.may_wait(id) => drop(waiting.insert(id)),
-                Reading::Incomplete(held) if context.connections.may_go_on(id, held) => {
+                ReadOutcome::Handled => throttled.push(id),
+                ReadOutcome::Waits if context.connections.may_wait(id) => drop(waiting.insert(id)),
+                ReadOutcome::Incomplete(held)
+                    if context.connections.check_input_limits(id, held) =>
+                {
                     is_hungry(id)
                 }
-                Reading::Incomplete(_) | Reading::Waits => {
-                    protocol.lose(context, id);
+                ReadOutcome::Incomplete(_) | ReadOutcome::Waits => {
+                    protocol.on_disconnect(context, id);
                     context.connections.close(id);
                 }
             }

@@ -7,7 +7,7 @@ use raftmq_protocol::gateway::{self, COPIES_TOPIC, PROPERTIES_BYTES_MAX, Target}
 use raftmq_protocol::properties::{self, CONSUMED_FROM, INNER_MULTI_DISPATCH, KEYS, RETRY_TOPIC};
 use raftmq_protocol::{exactly_once, reserved};
 
-use super::host::Stored;
+use super::host::StoredMessage;
 
 /// Property with the quality of service of the publish. The name matches Apache's RocketMQ MQTT bridge.
 pub const QOS: &str = "qosLevel";
@@ -39,7 +39,7 @@ const OWN: [&str; 13] = [
     CONSUMED_FROM,
 ];
 
-fn is_users(name: &str) -> bool {
+fn is_user_property(name: &str) -> bool {
     let is_taken = reserved::is_reserved(name)
         || reserved::is_internal(name)
         || name.starts_with(exactly_once::PREFIX)
@@ -59,7 +59,7 @@ pub fn complete<'a>(
         body = Bytes::from_static(&[0]);
     }
     let bytes_max = PROPERTIES_BYTES_MAX - ADDED_BYTES;
-    for (name, value) in users.filter(|(name, _)| is_users(name)) {
+    for (name, value) in users.filter(|(name, _)| is_user_property(name)) {
         if own.len() + name.len() + value.len() + 2 <= bytes_max {
             properties::append(&mut own, name, value);
         }
@@ -72,7 +72,7 @@ pub fn spread(name: &str) -> u32 {
     crc32fast::hash(name.as_bytes())
 }
 
-impl Stored {
+impl StoredMessage {
     /// The value of a property.
     pub fn property(&self, name: &str) -> Option<&str> {
         properties::get(&self.properties, name)
@@ -87,7 +87,9 @@ impl Stored {
     /// Returns the user properties set by the publisher.
     pub fn users_properties(&self) -> impl Iterator<Item = (&str, &str)> {
         let text = |(name, value)| Some((str::from_utf8(name).ok()?, str::from_utf8(value).ok()?));
-        properties::iter(&self.properties).filter_map(text).filter(|(name, _)| is_users(name))
+        properties::iter(&self.properties)
+            .filter_map(text)
+            .filter(|(name, _)| is_user_property(name))
     }
 
     /// Returns the approximate size of the message on delivery.
@@ -112,8 +114,14 @@ mod tests {
         let users = names.into_iter().chain(["colour", "a\u{2}DELAY", "KEYS"]).map(|it| (it, "1"));
         let (properties, body) = complete(BytesMut::new(), users, Bytes::new()).unwrap();
         assert_eq!(properties, "IS_EMPTY_MSG\u{1}true\u{2}colour\u{1}1\u{2}KEYS\u{1}1\u{2}");
-        let stored =
-            Stored { offset: 0, position: 0, topic: String::new(), stored_ms: 0, properties, body };
+        let stored = StoredMessage {
+            offset: 0,
+            position: 0,
+            topic: String::new(),
+            stored_ms: 0,
+            properties,
+            body,
+        };
         assert_eq!(Vec::from_iter(stored.users_properties()), [("colour", "1"), ("KEYS", "1")]);
         assert!(stored.payload().is_empty());
     }

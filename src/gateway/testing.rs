@@ -12,8 +12,8 @@ use raftmq_protocol::gateway::{self, Gateway, Routes, Target};
 use raftmq_protocol::properties;
 
 use super::{
-    BadRow, Batch, ConnectionId, Host, Limits, Machine, Peer, Protocol, Refusal, Right, Rows,
-    Stored, TICK_MS, User,
+    BadRow, Batch, ConnectionId, Host, Limits, Machine, Peer, Permission, Protocol, Refusal, Rows,
+    StoredMessage, TICK_MS, User,
 };
 
 /// Small limits, so that tests exercise full write batches.
@@ -28,7 +28,7 @@ pub struct World {
     /// The gateway's rows.
     pub rows: BTreeMap<String, Bytes>,
     /// The gateway's queues.
-    pub queues: BTreeMap<u64, Vec<Stored>>,
+    pub queues: BTreeMap<u64, Vec<StoredMessage>>,
     /// How many records were stored.
     pub records: usize,
     /// Retention has removed the messages below this offset of every queue.
@@ -70,12 +70,12 @@ impl Host for Mutex<World> {
         self.lock().denied.len() as u64
     }
 
-    fn check(&self, user: &User, right: Right<'_>) -> Result<(), String> {
+    fn check(&self, user: &User, right: Permission<'_>) -> Result<(), String> {
         let name = match right {
-            Right::SignIn => "",
-            Right::Open(name) | Right::Join(name) | Right::Queue(_, name) => name,
-            Right::Send(target) | Right::Consume(target) => target.name,
-            Right::Read(message, _) => message.target().name,
+            Permission::SignIn => "",
+            Permission::Open(name) | Permission::Join(name) | Permission::Queue(_, name) => name,
+            Permission::Send(target) | Permission::Consume(target) => target.name,
+            Permission::Read(message, _) => message.target().name,
         };
         let lacks = |name: &str| self.lock().denied.contains(&(user.name.clone(), name.to_owned()));
         if lacks("") || lacks(name) { Err(format!("no right to {name}")) } else { Ok(()) }
@@ -88,18 +88,18 @@ impl Host for Mutex<World> {
     }
 
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
-        self.check(user, Right::Send(target)).map_err(Refusal::Denied)?;
+        self.check(user, Permission::Send(target)).map_err(Refusal::Denied)?;
         if body_bytes > LIMITS.message_bytes_max {
             return Err(Refusal::Invalid("too large".to_owned()));
         }
-        if self.takes_copies() { Ok(()) } else { Err(Refusal::Busy("full".to_owned())) }
+        if self.accepts_dead_letters() { Ok(()) } else { Err(Refusal::Busy("full".to_owned())) }
     }
 
     fn is_disk_full(&self) -> bool {
         self.lock().is_full
     }
 
-    fn takes_copies(&self) -> bool {
+    fn accepts_dead_letters(&self) -> bool {
         !self.lock().is_full
     }
 
@@ -107,8 +107,8 @@ impl Host for Mutex<World> {
         !self.lock().has_old_members
     }
 
-    fn may_grow(&self) -> Result<(), String> {
-        if self.takes_copies() && !self.lock().is_state_full {
+    fn check_state_quota(&self) -> Result<(), String> {
+        if self.accepts_dead_letters() && !self.lock().is_state_full {
             Ok(())
         } else {
             Err("full".to_owned())
@@ -132,7 +132,7 @@ impl Host for Mutex<World> {
 pub type Load = fn(&Rows, &dyn Host) -> Result<Box<dyn Protocol>, BadRow>;
 
 /// A test harness that applies a machine's steps immediately.
-pub struct Rig {
+pub struct Harness {
     /// The mock broker.
     pub world: Arc<Mutex<World>>,
     load: Load,
@@ -151,12 +151,12 @@ fn loaded(world: &Arc<Mutex<World>>, load: Load) -> Machine {
     Machine::new(protocol, &rows, Arc::clone(world) as _, LIMITS).expect("the counter is valid")
 }
 
-impl Rig {
+impl Harness {
     /// An empty broker.
-    pub fn new(load: Load) -> Rig {
+    pub fn new(load: Load) -> Harness {
         let world = Arc::default();
         let (received, open, stalled) = Default::default();
-        Rig { machine: loaded(&world, load), world, load, received, open, stalled }
+        Harness { machine: loaded(&world, load), world, load, received, open, stalled }
     }
 
     /// Simulates a failover: all connections close, and only the persisted rows and messages survive.
@@ -285,7 +285,7 @@ impl Rig {
             let position = world.records as i64;
             for &id in ids.difference(&step.ended_queues) {
                 let (stored_ms, queue) = (world.now_ms, world.queues.entry(id).or_default());
-                queue.push(Stored {
+                queue.push(StoredMessage {
                     offset: queue.len() as i64,
                     position,
                     topic: message.topic.to_string(),
@@ -303,7 +303,7 @@ impl Rig {
 /// optional action: advance time, fail over, disconnect, or reconnect and send `opening`. The client then sends the
 /// rest of the chunk.
 pub fn play(load: Load, opening: fn(u8) -> Vec<u8>, mut input: &[u8]) {
-    let mut rig = Rig::new(load);
+    let mut rig = Harness::new(load);
     let mut clients = [(); 3].map(|()| rig.connect());
     while let Some((&choice, rest)) = input.split_first() {
         let end = rest.windows(2).position(|pair| pair == [0xfe, 0xfd]).unwrap_or(rest.len());

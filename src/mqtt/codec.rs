@@ -30,21 +30,21 @@ pub enum Version {
 
 /// An error that closes a connection.
 #[derive(Debug)]
-pub struct Fault {
+pub struct ConnectionError {
     pub reason: Reason,
     pub text: String,
     /// The CONNACK reason code, if the error is in a CONNECT and should be reported to the client.
     pub refusal: Option<v5::ConnectAckReason>,
 }
 
-impl Fault {
-    pub fn new(reason: Reason, text: impl Into<String>) -> Fault {
-        Fault { reason, text: text.into(), refusal: None }
+impl ConnectionError {
+    pub fn new(reason: Reason, text: impl Into<String>) -> ConnectionError {
+        ConnectionError { reason, text: text.into(), refusal: None }
     }
 }
 
 /// Returns the lengths of the first packet and of its fixed header; `None` if the header is incomplete.
-fn lengths(input: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
+fn lengths(input: &[u8]) -> Result<Option<(usize, usize)>, ConnectionError> {
     let mut remaining = 0;
     for (at, byte) in input.iter().skip(1).take(4).enumerate() {
         remaining |= usize::from(byte & 0x7f) << (7 * at);
@@ -54,7 +54,10 @@ fn lengths(input: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
     }
     match input.len() {
         0..5 => Ok(None),
-        _ => Err(Fault::new(Reason::MalformedPacket, "a packet's length has more than four bytes")),
+        _ => Err(ConnectionError::new(
+            Reason::MalformedPacket,
+            "a packet's length has more than four bytes",
+        )),
     }
 }
 
@@ -63,16 +66,16 @@ pub fn decode(
     input: &mut BytesMut,
     version: &mut Option<Version>,
     payload_bytes_max: usize,
-) -> Result<Option<Packet>, Fault> {
+) -> Result<Option<Packet>, ConnectionError> {
     let Some(&first) = input.first() else { return Ok(None) };
     if version.is_none() && first != CONNECT {
-        return Err(Fault::new(Reason::ProtocolError, "the first packet is not CONNECT"));
+        return Err(ConnectionError::new(Reason::ProtocolError, "the first packet is not CONNECT"));
     }
     let Some((bytes, header_bytes)) = lengths(input)? else { return Ok(None) };
     let bytes_max = CONTROL_BYTES_MAX + if first & 0xf0 == PUBLISH { payload_bytes_max } else { 0 };
     if bytes > bytes_max {
         let text = format!("a packet has {bytes} bytes, but at most {bytes_max} are allowed");
-        return Err(Fault::new(Reason::PacketTooLarge, text));
+        return Err(ConnectionError::new(Reason::PacketTooLarge, text));
     }
     if input.len() < bytes {
         return Ok(None);
@@ -92,7 +95,7 @@ pub fn decode(
         Version::Five => Ok(v5::Codec::new(0, 0).decode(&mut packet)?.map(|(it, _)| it)),
         Version::Three(level) => Ok(v3::Codec::new(0)
             .decode(&mut packet)?
-            .and_then(|(it, _)| raised(it, level & BRIDGE != 0))),
+            .and_then(|(it, _)| to_v5(it, level & BRIDGE != 0))),
     });
     let error = match decoded.unwrap_or(Err(DecodeError::MalformedPacket)) {
         Ok(Some(packet)) if has_surplus || has_null(&packet) => DecodeError::MalformedPacket,
@@ -107,7 +110,7 @@ pub fn decode(
         DecodeError::InvalidClientId => Some(v5::ConnectAckReason::ClientIdentifierNotValid),
         _ => (version == Version::Five).then_some(v5::ConnectAckReason::MalformedPacket),
     };
-    Err(Fault { reason: Reason::MalformedPacket, text: error.to_string(), refusal })
+    Err(ConnectionError { reason: Reason::MalformedPacket, text: error.to_string(), refusal })
 }
 
 /// Whether a name contains U+0000, which the standard forbids. C programs would truncate the name there.
@@ -135,7 +138,7 @@ pub fn encode(packet: Packet, version: Version, bytes_max: usize, output: &mut B
     let encoded = match version {
         Version::Five => v5::Codec::new(0, 0).encode(packet, output),
         Version::Three(_) => {
-            lowered(packet).map_or(Ok(()), |it| v3::Codec::new(0).encode(it, output))
+            to_v3(packet).map_or(Ok(()), |it| v3::Codec::new(0).encode(it, output))
         }
     };
     let fits = encoded.is_ok() && output.len() - before <= bytes_max;
@@ -155,11 +158,11 @@ pub fn qos(level: u32) -> QoS {
 }
 
 /// Converts a client's MQTT 3 packet to MQTT 5.
-fn raised(packet: v3::Packet, is_bridge: bool) -> Option<Packet> {
+fn to_v5(packet: v3::Packet, is_bridge: bool) -> Option<Packet> {
     let ack = |packet_id| v5::PublishAck { packet_id, ..v5::PublishAck::default() };
     let ack2 = |packet_id| v5::PublishAck2 { packet_id, ..v5::PublishAck2::default() };
     Some(match packet {
-        v3::Packet::Connect(connect) => Packet::Connect(Box::new(raised_connect(*connect))),
+        v3::Packet::Connect(connect) => Packet::Connect(Box::new(connect_to_v5(*connect))),
         v3::Packet::Publish(publish) => Packet::Publish(publish),
         v3::Packet::PublishAck { packet_id } => Packet::PublishAck(ack(packet_id)),
         v3::Packet::PublishReceived { packet_id } => Packet::PublishReceived(ack(packet_id)),
@@ -191,7 +194,7 @@ fn raised(packet: v3::Packet, is_bridge: bool) -> Option<Packet> {
     })
 }
 
-fn raised_connect(connect: v3::Connect) -> v5::Connect {
+fn connect_to_v5(connect: v3::Connect) -> v5::Connect {
     let will = |v3::LastWill { qos, retain, topic, message }| v5::LastWill {
         qos,
         retain,
@@ -218,7 +221,7 @@ fn raised_connect(connect: v3::Connect) -> v5::Connect {
 }
 
 /// Converts a server packet to MQTT 3.1.1. Returns `None` for DISCONNECT, which 3.1.1 servers do not send.
-fn lowered(packet: Packet) -> Option<v3::Packet> {
+fn to_v3(packet: Packet) -> Option<v3::Packet> {
     Some(match packet {
         Packet::ConnectAck(ack) => {
             use {v3::ConnectAckReason as Three, v5::ConnectAckReason as Five};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Right, User};
+use raftmq_gateway::{ConnectionId, Context, Permission, User};
 use raftmq_protocol::gateway;
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{
@@ -17,8 +17,8 @@ use rmqtt_codec::v5::{
 
 use crate::Mqtt;
 use crate::backlog::Backlog;
-use crate::codec::{self, CONTROL_BYTES_MAX, Fault, Version};
-use crate::publish::{RECEIVE_MAX, is_served, target_of};
+use crate::codec::{self, CONTROL_BYTES_MAX, ConnectionError, Version};
+use crate::publish::{RECEIVE_MAX, is_supported, target_of};
 use crate::rows::{Message, SessionRow};
 use crate::session::Session;
 
@@ -122,7 +122,7 @@ impl Mqtt {
             Ok(admitted) => admitted,
             Err((refusal, text)) => {
                 let (reason, refusal) = (Reason::UnspecifiedError, Some(refusal));
-                return self.fail(context, id, &Fault { reason, text, refusal });
+                return self.fail(context, id, &ConnectionError { reason, text, refusal });
             }
         };
         let resumed = self.take_over(context, &row.client_id, connect.clean_start);
@@ -213,7 +213,7 @@ impl Mqtt {
             .is_some_and(|it| it.is_retained && self.retained.get(&it.topic).is_none())
             && !known.is_some_and(had_will);
         if adds_retained || (needs_row && known.is_none_or(|session| !session.is_stored)) {
-            context.host.may_grow().map_err(|text| (Refused::QuotaExceeded, text))?;
+            context.host.check_state_quota().map_err(|text| (Refused::QuotaExceeded, text))?;
         }
         while client_id.is_empty()
             || (known.is_none() && self.by_client_id.contains_key(&client_id))
@@ -249,20 +249,20 @@ impl Mqtt {
     ) -> Result<User, Refusal> {
         let address = context.connections.peer(id).map(|it| it.to_string()).unwrap_or_default();
         let user = match &connect.username {
-            _ if !context.host.has_accounts() => User::vouched("", &address),
+            _ if !context.host.has_accounts() => User::trusted("", &address),
             _ if connect.password.is_none()
                 && let Some(name) = context.connections.identity(id) =>
             {
-                User::vouched(name, &address)
+                User::trusted(name, &address)
             }
             Some(name) => {
                 let password =
                     Bytes::copy_from_slice(connect.password.as_deref().unwrap_or_default());
-                User { password: Some(password), ..User::vouched(name, &address) }
+                User { password: Some(password), ..User::trusted(name, &address) }
             }
-            None => User::vouched(&self.settings.anonymous_user, &address),
+            None => User::trusted(&self.settings.anonymous_user, &address),
         };
-        let Err(reason) = context.host.check(&user, Right::SignIn) else { return Ok(user) };
+        let Err(reason) = context.host.check(&user, Permission::SignIn) else { return Ok(user) };
         context.host.note_denied(&user, &reason);
         // The error text must not reveal which users exist.
         Err((Refused::BadUserNameOrPassword, "the user name or the password is wrong".to_owned()))
@@ -273,14 +273,14 @@ impl Mqtt {
         let id = *self.by_client_id.get(client_id)?;
         if let Some(connection) = self.sessions[&id].connection {
             let text = "another connection has this client id";
-            self.fail(context, connection, &Fault::new(Reason::SessionTakenOver, text));
+            self.fail(context, connection, &ConnectionError::new(Reason::SessionTakenOver, text));
         }
         let (session, now_ms) = (&self.sessions[&id], context.host.now_ms());
         let (row, away_ms) = (&session.row, now_ms - session.row.left_ms.unwrap_or(now_ms));
         let is_over = |seconds: u32| seconds != u32::MAX && away_ms >= i64::from(seconds) * 1_000;
         // A client that was disconnected only by a failover does not trigger its will or session expiry.
         let is_spared = session.spared_until_ms.is_some();
-        let ends = is_clean || !session.is_lasting() || (is_over(row.expiry_s) && !is_spared);
+        let ends = is_clean || !session.is_persistent() || (is_over(row.expiry_s) && !is_spared);
         if !is_spared && (ends || is_over(row.will_delay_s)) && !self.publish_will(context, id) {
             context.warn("dropped an MQTT will: its client reconnected while the broker was rejecting publishes");
         }
@@ -295,12 +295,12 @@ impl Mqtt {
         context: &mut Context,
         (id, session): (ConnectionId, u64),
         disconnect: &Disconnect,
-    ) -> Result<(), Fault> {
-        let row = &mut self.changing(context, session).row;
+    ) -> Result<(), ConnectionError> {
+        let row = &mut self.dirty_session(context, session).row;
         match disconnect.session_expiry_interval_secs {
             Some(1..) if row.expiry_s == 0 => {
                 let text = "cannot set a session expiry interval if it was zero in CONNECT";
-                return Err(Fault::new(Reason::ProtocolError, text));
+                return Err(ConnectionError::new(Reason::ProtocolError, text));
             }
             asked_s => row.expiry_s = asked_s.unwrap_or(row.expiry_s),
         }
@@ -312,7 +312,12 @@ impl Mqtt {
     }
 
     /// Closes a connection, sending the reason if the client's protocol version supports that.
-    pub(crate) fn fail(&mut self, context: &mut Context, id: ConnectionId, fault: &Fault) {
+    pub(crate) fn fail(
+        &mut self,
+        context: &mut Context,
+        id: ConnectionId,
+        fault: &ConnectionError,
+    ) {
         let Some(connection) = self.connections.get(&id) else { return };
         tracing::debug!(peer = ?context.connections.peer(id), ?fault, "closing an MQTT connection");
         let reason_string = connection.reason(&fault.text).map(Into::into);
@@ -336,7 +341,7 @@ impl Mqtt {
         context.connections.close(id);
         let Some(id) = self.connections.remove(&id).and_then(|it| it.session) else { return };
         let now_ms = context.host.now_ms();
-        let session = self.changing(context, id);
+        let session = self.dirty_session(context, id);
         (session.connection, session.row.left_ms, session.unsent) = (None, Some(now_ms), 0);
         session.user.password = None;
         session.save(context, id);
@@ -348,8 +353,8 @@ impl Mqtt {
             flights.partition(|flight| flight.share > 0 && flight.qos == 1);
         for flight in returned {
             self.end_flight(context, &flight);
-            if let Some(share) = self.changing_share(context, flight.share) {
-                share.deliveries.give_back(flight.offset);
+            if let Some(share) = self.dirty_share(context, flight.share) {
+                share.deliveries.requeue_unacked(flight.offset);
             }
         }
         self.schedule(id, 0);
@@ -357,7 +362,7 @@ impl Mqtt {
 }
 
 fn check_will(context: &Context, user: &User, will: &Message) -> Result<(), Refusal> {
-    if !gateway::is_topic_name(&will.topic) || !is_served(&will.topic) {
+    if !gateway::is_topic_name(&will.topic) || !is_supported(&will.topic) {
         return Err((
             Refused::TopicNameInvalid,
             "the will topic is invalid or unsupported".to_owned(),
@@ -370,7 +375,7 @@ fn check_will(context: &Context, user: &User, will: &Message) -> Result<(), Refu
             "the will or its properties are too long".to_owned(),
         ));
     }
-    context.host.check(user, Right::Send(&target_of(&*context.host, &will.topic))).map_err(
+    context.host.check(user, Permission::Send(&target_of(&*context.host, &will.topic))).map_err(
         |reason| {
             context.host.note_denied(user, &reason);
             (Refused::NotAuthorized, reason)

@@ -7,15 +7,15 @@
 use std::num::NonZeroU16;
 
 use prost::Message as _;
-use raftmq_gateway::{ConnectionId, Context, Right, Stored};
+use raftmq_gateway::{ConnectionId, Context, Permission, StoredMessage};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason};
 
-use crate::rows::{Flight, Message, SubscriptionRow};
-use crate::session::PIECE_BYTES;
+use crate::rows::{InFlight, Message, SubscriptionRow};
+use crate::session::STATE_ITEM_BYTES;
 use crate::{Mqtt, Work};
 
 /// Maximum number of messages delivered to a subscription per scheduling turn.
-const TURN_MAX: usize = 64;
+const TURN_MESSAGES_MAX: usize = 64;
 /// The smaller per-turn limit used while the session's other subscriptions have messages, which may be earlier in the
 /// log.
 const MERGED_TURN_MAX: usize = 4;
@@ -24,14 +24,14 @@ const FAILURE: u8 = 0x80;
 
 /// The end offset up to which subscription queues are read.
 #[derive(Clone, Copy)]
-pub enum Horizon {
+pub enum ReadLimit {
     /// See [`crate::session::Feed::announced_end`].
     Announced,
     Applied,
 }
 
 /// What remains to deliver after a subscription's turn.
-enum Left {
+enum Remaining {
     Nothing,
     More,
     /// Messages from this log position on, which must wait for earlier messages of other subscriptions.
@@ -59,11 +59,11 @@ impl Mqtt {
 
     /// Whether a session is authorized to receive a message. Returns `None` if its credentials are no longer valid: the
     /// connection is about to close, and the message is kept.
-    fn may_get(&self, context: &Context, id: u64, right: Right<'_>) -> Option<bool> {
+    fn may_receive(&self, context: &Context, id: u64, right: Permission<'_>) -> Option<bool> {
         let user = &self.sessions[&id].user;
         match context.host.check(user, right) {
             Ok(()) => Some(true),
-            Err(_) => context.host.check(user, Right::SignIn).ok().map(|()| false),
+            Err(_) => context.host.check(user, Permission::SignIn).ok().map(|()| false),
         }
     }
 
@@ -83,10 +83,10 @@ impl Mqtt {
             let behind =
                 session.subscriptions.iter().filter(|(_, it)| it.next < context.host.end(it.feed));
             behind.for_each(|(subscription, _)| session.backlog.add(*subscription));
-            context.weigh(session.subscriptions.len() * PIECE_BYTES);
+            context.charge(session.subscriptions.len() * STATE_ITEM_BYTES);
         }
-        self.place_joined(context);
-        while !context.is_full() && self.serve_session(context, id, Horizon::Applied) {}
+        self.seek_new_subscriptions(context);
+        while !context.is_full() && self.serve_session(context, id, ReadLimit::Applied) {}
         true
     }
 
@@ -96,64 +96,66 @@ impl Mqtt {
         &mut self,
         context: &mut Context,
         id: u64,
-        horizon: Horizon,
+        horizon: ReadLimit,
     ) -> bool {
         if !self.sessions.contains_key(&id) || self.room(context, id) == 0 {
             return false;
         }
         let session = self.sessions.get_mut(&id).expect("it was found");
         let left = if session.unsent > 0 {
-            self.send_again(context, id)
+            self.resend(context, id)
         } else if let Some(subscription) = session.backlog.take() {
             let left = match session.subscriptions.get(&subscription) {
                 Some(row) if row.retained_after.is_some() => {
                     self.send_retained(context, id, subscription)
                 }
                 Some(row) if row.share == 0 => self.send_new(context, id, subscription, horizon),
-                _ => Left::Nothing,
+                _ => Remaining::Nothing,
             };
             let backlog = &mut self.sessions.get_mut(&id).expect("it was found").backlog;
             match left {
-                Left::Nothing => {}
-                Left::More | Left::Later => backlog.add(subscription),
-                Left::From(position) => backlog.add_at(position, subscription),
+                Remaining::Nothing => {}
+                Remaining::More | Remaining::Later => backlog.add(subscription),
+                Remaining::From(position) => backlog.add_at(position, subscription),
             }
             left
         } else {
             return false;
         };
         match left {
-            Left::Later => _ = self.agenda.later.insert(Work::Session(id)),
+            Remaining::Later => _ = self.agenda.later.insert(Work::Session(id)),
             _ => self.agenda.add(Work::Session(id)),
         }
-        !matches!(left, Left::Later)
+        !matches!(left, Remaining::Later)
     }
 
     /// Resends the oldest packet left unacked by an earlier connection.
-    fn send_again(&mut self, context: &mut Context, id: u64) -> Left {
+    fn resend(&mut self, context: &mut Context, id: u64) -> Remaining {
         let session = &self.sessions[&id];
         let flight = session.flights[session.flights.len() - session.unsent].clone();
         let (Some(connection), Some(packet_id)) = (session.connection, flight.id()) else {
-            return Left::Later;
+            return Remaining::Later;
         };
         let packet = if flight.is_released {
             Some(Packet::PublishRelease(PublishAck2 { packet_id, ..PublishAck2::default() }))
         } else {
-            let Some(message) = self.message_of(context, id, &flight) else { return Left::Later };
+            let Some(message) = self.message_of(context, id, &flight) else {
+                return Remaining::Later;
+            };
             if message.as_ref().is_some_and(|it| !self.has_room_for(context, id, it.encoded_len()))
             {
-                return Left::More;
+                return Remaining::More;
             }
             let now_ms = context.host.now_ms();
             message.map(|message| Packet::Publish(Box::new(message.packet(&flight, true, now_ms))))
         };
         let is_sent =
             packet.is_some_and(|it| self.connections[&connection].send(context, connection, it));
-        self.changing(context, id).unsent -= 1;
+        self.dirty_session(context, id).unsent -= 1;
         if !is_sent && flight.qos == 2 {
             // Send PUBREL anyway: the client may have the message, and would treat the next one with this packet id as
             // a duplicate.
-            self.take_receipt(
+            self.handle_pubrec(
                 context,
                 (connection, id),
                 &PublishAck { packet_id, ..Default::default() },
@@ -164,7 +166,7 @@ impl Mqtt {
         if self.sessions[&id].unsent == 0 {
             self.wake(id);
         }
-        Left::More
+        Remaining::More
     }
 
     /// Loads an in-flight message for resending. Returns `None` if it is temporarily unavailable, and `Some(None)` if
@@ -173,7 +175,7 @@ impl Mqtt {
         &self,
         context: &mut Context,
         id: u64,
-        flight: &Flight,
+        flight: &InFlight,
     ) -> Option<Option<Message>> {
         if flight.feed == 0 {
             let row = self.retained.get(&flight.retained_topic).cloned();
@@ -181,7 +183,8 @@ impl Mqtt {
                 return Some(None);
             };
             return Some(
-                self.may_get(context, id, Right::Consume(&message.target()))?.then_some(message),
+                self.may_receive(context, id, Permission::Consume(&message.target()))?
+                    .then_some(message),
             );
         }
         let (_, found) = context.read(flight.feed, flight.offset, 1)?;
@@ -190,39 +193,41 @@ impl Mqtt {
             return Some(None);
         };
         Some(
-            self.may_get(context, id, Right::Read(stored, None))?
+            self.may_receive(context, id, Permission::Read(stored, None))?
                 .then(|| Message::of_record(stored)),
         )
     }
 
-    fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
+    fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Remaining {
         let row = &self.sessions[&id].subscriptions[&subscription];
         let after = row.retained_after.as_deref().unwrap_or_default();
         // Send only messages retained before the SUBSCRIBE. Later ones are delivered in order as normal messages.
         let step = self.sessions[&id].subscribed_in.get(&subscription).copied().unwrap_or(1);
         let found = self.retained.find(&self.feeds[&row.feed].filter, after, step);
-        context.weigh((1 + found.searched) * PIECE_BYTES);
+        context.charge((1 + found.searched) * STATE_ITEM_BYTES);
         for (number, retained) in found.rows.into_iter().enumerate() {
             let Ok(message) = Message::decode(retained) else { continue };
             if !self.has_room_for(context, id, message.encoded_len())
                 || (number > 0 && context.is_full())
             {
-                return Left::More;
+                return Remaining::More;
             }
-            let Some(may) = self.may_get(context, id, Right::Consume(&message.target())) else {
-                return Left::Later;
+            let Some(may) = self.may_receive(context, id, Permission::Consume(&message.target()))
+            else {
+                return Remaining::Later;
             };
             if may {
-                let flight = Flight { retained_topic: message.topic.clone(), ..Flight::default() };
+                let flight =
+                    InFlight { retained_topic: message.topic.clone(), ..InFlight::default() };
                 self.send_message(context, (id, subscription), &message, flight);
             }
-            self.move_on(context, id, subscription).retained_after = Some(message.topic);
+            self.dirty_subscription(context, id, subscription).retained_after = Some(message.topic);
         }
         if found.reached.is_none() {
-            self.changing(context, id).subscribed_in.remove(&subscription);
+            self.dirty_session(context, id).subscribed_in.remove(&subscription);
         }
-        self.move_on(context, id, subscription).retained_after = found.reached;
-        Left::More
+        self.dirty_subscription(context, id, subscription).retained_after = found.reached;
+        Remaining::More
     }
 
     fn send_new(
@@ -230,56 +235,58 @@ impl Mqtt {
         context: &mut Context,
         id: u64,
         subscription: u64,
-        horizon: Horizon,
-    ) -> Left {
+        horizon: ReadLimit,
+    ) -> Remaining {
         let row = &self.sessions[&id].subscriptions[&subscription];
         let (feed, next, no_local) = (row.feed, row.next, row.no_local);
         let until = match horizon {
-            Horizon::Announced => self.feeds[&feed].announced_end,
-            Horizon::Applied => context.host.end(feed),
+            ReadLimit::Announced => self.feeds[&feed].announced_end,
+            ReadLimit::Applied => context.host.end(feed),
         };
         if next >= until {
-            return Left::Nothing;
+            return Remaining::Nothing;
         }
         let rival = self.sessions[&id].backlog.first_position();
         let count = self
             .room(context, id)
-            .min(rival.map_or(TURN_MAX, |_| MERGED_TURN_MAX))
+            .min(rival.map_or(TURN_MESSAGES_MAX, |_| MERGED_TURN_MAX))
             .min((until - next) as usize);
-        let Some((first, messages)) = context.read(feed, next, count) else { return Left::Later };
+        let Some((first, messages)) = context.read(feed, next, count) else {
+            return Remaining::Later;
+        };
         if first > next {
             context.note_removed(first.abs_diff(next), &self.sessions[&id].row.client_id);
-            self.move_on(context, id, subscription).next = first;
+            self.dirty_subscription(context, id, subscription).next = first;
         }
         let end = first + messages.len() as i64;
         for stored in messages {
             if rival.is_some_and(|position| position < stored.position) {
-                return Left::From(stored.position);
+                return Remaining::From(stored.position);
             }
             if !self.has_room_for(context, id, stored.bytes()) {
-                return Left::More;
+                return Remaining::More;
             }
-            let Some(may) = self.may_get(context, id, Right::Read(&stored, None)) else {
-                return Left::Later;
+            let Some(may) = self.may_receive(context, id, Permission::Read(&stored, None)) else {
+                return Remaining::Later;
             };
             let message = Message::of_record(&stored);
             if may && !(no_local && message.client_id == self.sessions[&id].row.client_id) {
-                let flight = Flight { feed, offset: stored.offset, ..Flight::default() };
+                let flight = InFlight { feed, offset: stored.offset, ..InFlight::default() };
                 self.send_message(context, (id, subscription), &message, flight);
             }
-            self.move_on(context, id, subscription).next = stored.offset + 1;
+            self.dirty_subscription(context, id, subscription).next = stored.offset + 1;
         }
-        if end > next && end < until { Left::More } else { Left::Nothing }
+        if end > next && end < until { Remaining::More } else { Remaining::Nothing }
     }
 
     /// Returns a subscription for modification, and marks it to be saved in this step.
-    fn move_on(
+    fn dirty_subscription(
         &mut self,
         context: &mut Context,
         id: u64,
         subscription: u64,
     ) -> &mut SubscriptionRow {
-        let session = self.changing(context, id);
+        let session = self.dirty_session(context, id);
         session.moved.insert(subscription);
         session.subscriptions.get_mut(&subscription).expect("it is being served")
     }
@@ -290,7 +297,7 @@ impl Mqtt {
         context: &mut Context,
         (id, subscription): (u64, u64),
         message: &Message,
-        mut flight: Flight,
+        mut flight: InFlight,
     ) -> bool {
         let (session, now_ms) = (&self.sessions[&id], context.host.now_ms());
         let Some(connection) = session.connection.filter(|_| !message.has_expired(now_ms)) else {
@@ -310,9 +317,9 @@ impl Mqtt {
         // The standard requires discarding a message that exceeds the client's maximum packet size.
         let is_in_flight = client.deliver(context, connection, packet) && flight.qos > 0;
         if is_in_flight {
-            context.weigh(PIECE_BYTES + flight.retained_topic.len());
+            context.charge(STATE_ITEM_BYTES + flight.retained_topic.len());
             *self.flights_by_feed.entry(flight.feed).or_default() += 1;
-            let session = self.changing(context, id);
+            let session = self.dirty_session(context, id);
             session.last_packet_id = flight.packet_id;
             session.flights.push_back(flight);
         }
@@ -322,40 +329,40 @@ impl Mqtt {
     /// Delivers the next messages of a shared subscription to its subscribers, round-robin.
     pub(crate) fn serve_share(&mut self, context: &mut Context, id: u64) {
         let Some(share) = self.shares.get(&id) else { return };
-        let rooms = share.members.iter().map(|(session, _)| self.free_room(context, *session));
-        let count: usize = rooms.filter(|room| *room > 0).take(TURN_MAX).sum();
+        let rooms = share.members.iter().map(|(session, _)| self.credit_for_new(context, *session));
+        let count: usize = rooms.filter(|room| *room > 0).take(TURN_MESSAGES_MAX).sum();
         let Some(share) = self.shares.get_mut(&id).filter(|_| count > 0) else { return };
         let head = share.deliveries.head();
         let looked = share.deliveries.look(context, (share.feed, &share.group), count);
         if share.deliveries.head() != head {
-            self.changing_share(context, id);
+            self.dirty_share(context, id);
         }
         let Some(messages) = looked else {
             self.agenda.later.insert(Work::Share(id));
             return;
         };
         for stored in messages {
-            if !self.hand_out(context, id, &stored) {
+            if !self.dispatch(context, id, &stored) {
                 return;
             }
         }
     }
 
     /// Returns how many new messages a session may receive: none until its resends are done.
-    fn free_room(&self, context: &mut Context, id: u64) -> usize {
+    fn credit_for_new(&self, context: &mut Context, id: u64) -> usize {
         if self.sessions[&id].unsent == 0 { self.room(context, id) } else { 0 }
     }
 
     /// Delivers a message to the shared subscription's next subscriber with capacity and permission. Skips the message
     /// if no subscriber has permission. Returns false if it must wait.
-    fn hand_out(&mut self, context: &mut Context, id: u64, stored: &Stored) -> bool {
+    fn dispatch(&mut self, context: &mut Context, id: u64, stored: &StoredMessage) -> bool {
         let share = &self.shares[&id];
         let may = |context: &Context, session: u64| {
-            let is_member = self.may_get(context, session, Right::Join(&share.group))?;
-            is_member.then(|| self.may_get(context, session, Right::Read(stored, None)))?
+            let is_member = self.may_receive(context, session, Permission::Join(&share.group))?;
+            is_member.then(|| self.may_receive(context, session, Permission::Read(stored, None)))?
         };
         let turn = share.members.iter().position(|(session, _)| {
-            self.free_room(context, *session) > 0
+            self.credit_for_new(context, *session) > 0
                 && self.has_room_for(context, *session, stored.bytes())
                 && may(context, *session) == Some(true)
         });
@@ -364,11 +371,11 @@ impl Mqtt {
             return false;
         }
         let flight =
-            Flight { feed: share.feed, offset: stored.offset, share: id, ..Flight::default() };
+            InFlight { feed: share.feed, offset: stored.offset, share: id, ..InFlight::default() };
         let member = turn.map(|turn| share.members[turn]);
         let is_in_flight = member
             .is_some_and(|it| self.send_message(context, it, &Message::of_record(stored), flight));
-        let share = self.changing_share(context, id).expect("it is being served");
+        let share = self.dirty_share(context, id).expect("it is being served");
         share.members.rotate_left(turn.map_or(0, |turn| turn + 1));
         share.deliveries.take(stored.offset);
         if !is_in_flight {
@@ -398,12 +405,12 @@ impl Mqtt {
     /// Handles a PUBACK or PUBCOMP.
     pub(crate) fn complete(&mut self, context: &mut Context, id: u64, packet_id: NonZeroU16) {
         let Some(at) = self.find_flight(id, packet_id) else { return };
-        let session = self.changing(context, id);
+        let session = self.dirty_session(context, id);
         session.unsent -= usize::from(at >= session.flights.len() - session.unsent);
         let flight = session.flights.remove(at).expect("it was found");
         self.end_flight(context, &flight);
         if !flight.is_released
-            && let Some(share) = self.changing_share(context, flight.share)
+            && let Some(share) = self.dirty_share(context, flight.share)
         {
             share.deliveries.settle(flight.offset);
         }
@@ -411,7 +418,7 @@ impl Mqtt {
     }
 
     /// Handles a PUBREC.
-    pub(crate) fn take_receipt(
+    pub(crate) fn handle_pubrec(
         &mut self,
         context: &mut Context,
         (connection, id): (ConnectionId, u64),
@@ -423,10 +430,10 @@ impl Mqtt {
         }
         let mut release = PublishAck2 { packet_id, ..PublishAck2::default() };
         if let Some(at) = self.find_flight(id, packet_id) {
-            let flight = &mut self.changing(context, id).flights[at];
+            let flight = &mut self.dirty_session(context, id).flights[at];
             let (share, offset) = (flight.share, flight.offset);
             flight.is_released = true;
-            if let Some(share) = self.changing_share(context, share) {
+            if let Some(share) = self.dirty_share(context, share) {
                 share.deliveries.settle(offset);
             }
         } else {

@@ -37,14 +37,14 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use raftmq_gateway::{ConnectionId, Context, Order, Protocol, Reading, Right};
+use raftmq_gateway::{AdminTask, ConnectionId, Context, Permission, Protocol, ReadOutcome};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
 use rmqtt_codec::v5::{Disconnect, DisconnectReasonCode as Reason, Packet};
 
-use self::codec::Fault;
+use self::codec::ConnectionError;
 use self::connect::Connection;
-use self::deliver::Horizon;
+use self::deliver::ReadLimit;
 use self::retained::Retained;
 use self::session::{Feed, Session, Share};
 
@@ -80,14 +80,14 @@ enum Work {
 
 /// A FIFO run queue without duplicates.
 #[derive(Default)]
-struct Agenda {
+struct RunQueue {
     order: VecDeque<Work>,
     listed: BTreeSet<Work>,
     /// Work deferred to the next tick, because its messages cannot be read now.
     later: BTreeSet<Work>,
 }
 
-impl Agenda {
+impl RunQueue {
     fn add(&mut self, work: Work) {
         if self.listed.insert(work) {
             self.order.push_back(work);
@@ -120,7 +120,7 @@ struct Mqtt {
     /// A deadline, and the feeds (topic filter queues) loaded from an earlier term. Those without a subscriber are
     /// deleted at the deadline.
     unconfirmed: (i64, Vec<u64>),
-    agenda: Agenda,
+    agenda: RunQueue,
     /// The sessions and shared subscriptions that changed in this step and must be saved.
     changed: BTreeSet<Work>,
     /// Session id and subscription id of each subscription created in this step.
@@ -135,26 +135,29 @@ impl Mqtt {
         context: &mut Context,
         id: ConnectionId,
         packet: Packet,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), ConnectionError> {
         let Some(session) = self.connections[&id].session else {
             let Packet::Connect(connect) = packet else {
-                return Err(Fault::new(Reason::ProtocolError, "the first packet is not CONNECT"));
+                return Err(ConnectionError::new(
+                    Reason::ProtocolError,
+                    "the first packet is not CONNECT",
+                ));
             };
             self.connect(context, id, *connect);
             return Ok(());
         };
         match packet {
-            Packet::Publish(publish) => self.take_publish(context, (id, session), *publish)?,
+            Packet::Publish(publish) => self.handle_publish(context, (id, session), *publish)?,
             Packet::PublishRelease(release) => {
                 self.release(context, (id, session), release.packet_id)
             }
             _ if self.is_wrong_acknowledgement(session, &packet) => {
                 let text = "the acknowledgement does not fit the QoS of its message";
-                return Err(Fault::new(Reason::ProtocolError, text));
+                return Err(ConnectionError::new(Reason::ProtocolError, text));
             }
             Packet::PublishAck(ack) => self.complete(context, session, ack.packet_id),
             Packet::PublishComplete(ack) => self.complete(context, session, ack.packet_id),
-            Packet::PublishReceived(ack) => self.take_receipt(context, (id, session), &ack),
+            Packet::PublishReceived(ack) => self.handle_pubrec(context, (id, session), &ack),
             Packet::Subscribe(subscribe) => self.subscribe(context, (id, session), subscribe)?,
             Packet::Unsubscribe(packet) => self.unsubscribe(context, (id, session), &packet),
             Packet::PingRequest => self.send(context, id, Packet::PingResponse),
@@ -162,7 +165,7 @@ impl Mqtt {
                 self.disconnect(context, (id, session), &disconnect)?
             }
             _ => {
-                return Err(Fault::new(
+                return Err(ConnectionError::new(
                     Reason::ProtocolError,
                     "this packet is not valid from a client",
                 ));
@@ -224,16 +227,20 @@ impl Mqtt {
                 let is_late = context.connections.elapsed_ms() - connection.opened_ms
                     > CONNECT_LIMIT_MS
                     && !context.connections.is_unread(*id);
-                return is_late
-                    .then(|| (*id, Fault::new(Reason::KeepAliveTimeout, "CONNECT timeout")));
+                return is_late.then(|| {
+                    (*id, ConnectionError::new(Reason::KeepAliveTimeout, "CONNECT timeout"))
+                });
             };
             let limit_ms = i64::from(connection.keep_alive_s) * 1_500;
             if limit_ms > 0 && context.connections.silence_ms(*id).0 > limit_ms {
-                return Some((*id, Fault::new(Reason::KeepAliveTimeout, "keep-alive timeout")));
+                return Some((
+                    *id,
+                    ConnectionError::new(Reason::KeepAliveTimeout, "keep-alive timeout"),
+                ));
             }
             let user = have_changed.then(|| &self.sessions[&session].user)?;
-            let reason = context.host.check(user, Right::SignIn).err()?;
-            Some((*id, Fault::new(Reason::NotAuthorized, reason)))
+            let reason = context.host.check(user, Permission::SignIn).err()?;
+            Some((*id, ConnectionError::new(Reason::NotAuthorized, reason)))
         };
         for (id, fault) in Vec::from_iter(self.connections.iter().filter_map(fault)) {
             self.fail(context, id, &fault);
@@ -246,23 +253,23 @@ impl Protocol for Mqtt {
         self.connections.insert(id, Connection::new(context.connections.elapsed_ms()));
     }
 
-    fn read(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+    fn read(&mut self, context: &mut Context, id: ConnectionId) -> ReadOutcome {
         let body_bytes_max = context.limits.message_bytes_max;
         let Some((connection, input)) =
             self.connections.get_mut(&id).zip(context.connections.input(id))
         else {
-            return Reading::Incomplete(0);
+            return ReadOutcome::Incomplete(0);
         };
         let decoded = match connection.waiting.take() {
             Some(packet) => Ok(Some(*packet)),
             None => codec::decode(input, &mut connection.version, body_bytes_max),
         };
         let handled = match decoded {
-            Ok(None) => return Reading::Incomplete(0),
+            Ok(None) => return ReadOutcome::Incomplete(0),
             Ok(Some(packet)) if self.has_to_wait(context, id, &packet) => {
                 self.connections.get_mut(&id).expect("it was found").waiting =
                     Some(Box::new(packet));
-                return Reading::Waits;
+                return ReadOutcome::Waits;
             }
             Ok(Some(packet)) => self.handle(context, id, packet),
             Err(fault) => Err(fault),
@@ -270,10 +277,10 @@ impl Protocol for Mqtt {
         if let Err(fault) = handled {
             self.fail(context, id, &fault);
         }
-        Reading::Handled
+        ReadOutcome::Handled
     }
 
-    fn lose(&mut self, context: &mut Context, id: ConnectionId) {
+    fn on_disconnect(&mut self, context: &mut Context, id: ConnectionId) {
         self.close(context, id);
     }
 
@@ -290,7 +297,7 @@ impl Protocol for Mqtt {
         notice.freeze()
     }
 
-    fn relieve(&mut self, id: ConnectionId) {
+    fn on_writable(&mut self, id: ConnectionId) {
         if let Some(session) = self.connections.get(&id).and_then(|it| it.session) {
             self.wake(session);
         }
@@ -323,20 +330,20 @@ impl Protocol for Mqtt {
     }
 
     fn deliver(&mut self, context: &mut Context) {
-        self.place_joined(context);
+        self.seek_new_subscriptions(context);
         self.expire(context);
         while !context.is_full()
             && let Some(work) = self.agenda.take()
         {
             match work {
-                Work::Session(id) => _ = self.serve_session(context, id, Horizon::Announced),
+                Work::Session(id) => _ = self.serve_session(context, id, ReadLimit::Announced),
                 Work::Share(id) => self.serve_share(context, id),
             }
         }
     }
 
-    fn operate(&mut self, context: &mut Context, order: &mut Order) -> bool {
-        self.carry_out(context, order)
+    fn operate(&mut self, context: &mut Context, order: &mut AdminTask) -> bool {
+        self.run_admin_task(context, order)
     }
 
     fn save(&mut self, context: &mut Context) {

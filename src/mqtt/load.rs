@@ -10,8 +10,8 @@ use raftmq_protocol::gateway::{self, Gateway, Routes};
 
 use crate::retained::Retained;
 use crate::rows::{self, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
-use crate::session::{Feed, GRACE_MS, Session, Share};
-use crate::{Agenda, Mqtt, Settings};
+use crate::session::{FAILOVER_GRACE_MS, Feed, Session, Share};
+use crate::{Mqtt, RunQueue, Settings};
 
 /// Builds the MQTT gateway from its persisted rows.
 ///
@@ -31,8 +31,8 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         shares: BTreeMap::new(),
         retained: Retained::default(),
         timers: BTreeSet::new(),
-        unconfirmed: (now_ms + GRACE_MS, Vec::new()),
-        agenda: Agenda::default(),
+        unconfirmed: (now_ms + FAILOVER_GRACE_MS, Vec::new()),
+        agenda: RunQueue::default(),
         changed: BTreeSet::new(),
         joined: Vec::new(),
         swept_ms: 0,
@@ -50,7 +50,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         let mut session = Session { is_stored: true, ..Session::new(row) };
         if session.row.left_ms.is_none() {
             (session.row.left_ms, session.spared_until_ms) =
-                (Some(now_ms), Some(now_ms + GRACE_MS));
+                (Some(now_ms), Some(now_ms + FAILOVER_GRACE_MS));
         }
         mqtt.by_client_id.insert(session.row.client_id.clone(), id);
         mqtt.sessions.insert(id, session);
@@ -101,7 +101,7 @@ impl Mqtt {
         for (id, mut row) in rows.numbered(rows::PROGRESS, |row| ProgressRow::decode(row))? {
             let session = self.sessions.get_mut(&id).ok_or_else(|| bad(rows::PROGRESS, id))?;
             // The progress row is stale if the session has since become non-persistent.
-            if !session.is_lasting() {
+            if !session.is_persistent() {
                 continue;
             }
             // Requeue an offline subscriber's shared deliveries with QoS 1 for the other subscribers.

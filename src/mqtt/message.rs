@@ -12,14 +12,14 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
 use raftmq_gateway::properties::{CLIENT_ID, MQTT_PROPERTIES, QOS, RETAIN, complete, spread};
-use raftmq_gateway::{Publication, Stored};
+use raftmq_gateway::{Publication, StoredMessage};
 use raftmq_protocol::gateway::{ORIGIN_TOPIC, Target};
 use raftmq_protocol::properties::{TAGS, append};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{LastWill, PublishProperties};
 
 use crate::codec;
-use crate::rows::{Flight, Message, Properties};
+use crate::rows::{InFlight, Message, Properties};
 
 /// The RocketMQ tag of every message published over MQTT.
 const TAG: &str = "MQTT_COMMON";
@@ -28,7 +28,7 @@ const UNKNOWN: &str = "\u{fffd}";
 
 /// Replaces control characters and noncharacters (MQTT 5, 1.5.4). libmosquitto disconnects when it receives one, so its
 /// session would never get past the message.
-fn legal<T: for<'a> From<&'a str>>(text: &str, replacement: &str) -> T {
+fn sanitize<T: for<'a> From<&'a str>>(text: &str, replacement: &str) -> T {
     let is_illegal = |it: char| {
         it.is_control() || matches!(it, '\u{fdd0}'..='\u{fdef}') || u32::from(it) & 0xfffe == 0xfffe
     };
@@ -84,7 +84,7 @@ impl Message {
     }
 
     /// Decodes a record, whichever protocol published it.
-    pub fn of_record(stored: &Stored) -> Message {
+    pub fn of_record(stored: &StoredMessage) -> Message {
         let own = stored.property(MQTT_PROPERTIES).and_then(|text| STANDARD.decode(text).ok());
         let properties = own.and_then(|bytes| Properties::decode(&bytes[..]).ok());
         let users = || stored.users_properties().flat_map(|(name, value)| [name, value]);
@@ -137,7 +137,7 @@ impl Message {
     }
 
     /// Builds the PUBLISH packet for a delivery. Any expiry interval is set to the remaining time, at least one second.
-    pub fn packet(&self, flight: &Flight, dup: bool, now_ms: i64) -> Publish {
+    pub fn packet(&self, flight: &InFlight, dup: bool, now_ms: i64) -> Publish {
         let own = &self.properties;
         let waited_s = u32::try_from((now_ms - self.stored_ms).max(0) / 1_000).unwrap_or(u32::MAX);
         let left_s = own.expiry_s.saturating_sub(waited_s).max(own.expiry_s.min(1));
@@ -145,24 +145,24 @@ impl Message {
             topic_alias: None,
             correlation_data: own.correlation_data.clone().map(Bytes::from),
             message_expiry_interval: NonZeroU32::new(left_s),
-            content_type: own.content_type.as_deref().map(|text| legal(text, " ")),
+            content_type: own.content_type.as_deref().map(|text| sanitize(text, " ")),
             user_properties: own
                 .pairs()
-                .map(|(name, value)| (legal(name, " "), legal(value, " ")))
+                .map(|(name, value)| (sanitize(name, " "), sanitize(value, " ")))
                 .collect(),
             is_utf8_payload: own.is_utf8,
             response_topic: own
                 .response_topic
                 .as_deref()
                 .filter(|it| !it.contains(['+', '#']))
-                .map(|it| legal(it, UNKNOWN)),
+                .map(|it| sanitize(it, UNKNOWN)),
             subscription_ids: Vec::from_iter(NonZeroU32::new(flight.identifier)),
         };
         Publish {
             dup,
             retain: flight.keeps_retain && self.is_retained,
             qos: codec::qos(flight.qos),
-            topic: legal(&self.topic, UNKNOWN),
+            topic: sanitize(&self.topic, UNKNOWN),
             packet_id: flight.id(),
             payload: self.payload.clone(),
             properties: Some(properties),
@@ -170,7 +170,7 @@ impl Message {
     }
 }
 
-impl Flight {
+impl InFlight {
     /// Returns the packet id; `None` for QoS 0.
     pub fn id(&self) -> Option<NonZeroU16> {
         NonZeroU16::new(u16::try_from(self.packet_id).ok()?)

@@ -1,19 +1,19 @@
 //! Admin operations: delete sessions and retained messages.
 
 use prost::Message as _;
-use raftmq_gateway::{Context, Order};
+use raftmq_gateway::{AdminTask, Context};
 use raftmq_protocol::gateway::operation::Operation;
 use rmqtt_codec::v5::DisconnectReasonCode as Reason;
 
-use crate::codec::Fault;
+use crate::codec::ConnectionError;
 use crate::rows::{self, Message};
-use crate::session::PIECE_BYTES;
+use crate::session::STATE_ITEM_BYTES;
 use crate::{Mqtt, subscribe};
 
 impl Mqtt {
     /// See [`raftmq_gateway::Protocol::operate`].
-    pub(crate) fn carry_out(&mut self, context: &mut Context, order: &mut Order) -> bool {
-        let Order { operation, done, cursor, .. } = order;
+    pub(crate) fn run_admin_task(&mut self, context: &mut Context, order: &mut AdminTask) -> bool {
+        let AdminTask { operation, done, cursor, .. } = order;
         match operation {
             Operation::DeleteSession(client_id) => match self.by_client_id.get(client_id) {
                 Some(&id) => {
@@ -29,7 +29,7 @@ impl Mqtt {
             {
                 while !context.is_full() {
                     let found = self.retained.find(filter, cursor, u64::MAX);
-                    context.weigh(found.searched * PIECE_BYTES);
+                    context.charge(found.searched * STATE_ITEM_BYTES);
                     for Message { topic, .. } in found.rows.into_iter().flat_map(Message::decode) {
                         self.retained.remove(&topic);
                         context.remove(format!("{}{topic}", rows::RETAINED));
@@ -53,7 +53,10 @@ impl Mqtt {
             self.fail(
                 context,
                 connection,
-                &Fault::new(Reason::AdministrativeAction, "an operator has deleted the session"),
+                &ConnectionError::new(
+                    Reason::AdministrativeAction,
+                    "an operator has deleted the session",
+                ),
             );
         }
         if !self.publish_will(context, id) {

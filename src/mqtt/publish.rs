@@ -16,7 +16,7 @@ use rmqtt_codec::v5::{
 };
 
 use crate::Mqtt;
-use crate::codec::{Fault, Version};
+use crate::codec::{ConnectionError, Version};
 use crate::connect::ALIASES_MAX;
 use crate::rows::{self, Message};
 
@@ -25,7 +25,7 @@ pub const RECEIVE_MAX: u16 = 1_024;
 
 /// Top-level topic names with a special meaning in other brokers. They are rejected, because as ordinary topics they
 /// would fail silently.
-const UNSERVED: [&str; 9] = [
+const UNSUPPORTED_PREFIXES: [&str; 9] = [
     "$SYS",
     "$CONTROL",
     "$share",
@@ -40,8 +40,8 @@ const UNSERVED: [&str; 9] = [
 const BRIDGE_STATES: &str = "$SYS/broker/connection/";
 
 /// Whether a topic or filter is supported, that is, has no special prefix that raftmq does not implement.
-pub fn is_served(name: &str) -> bool {
-    !UNSERVED.contains(&gateway::first_level(name)) || name.starts_with(BRIDGE_STATES)
+pub fn is_supported(name: &str) -> bool {
+    !UNSUPPORTED_PREFIXES.contains(&gateway::first_level(name)) || name.starts_with(BRIDGE_STATES)
 }
 
 /// Pairs an MQTT topic or filter with the RocketMQ topic that stores its messages.
@@ -51,12 +51,12 @@ pub fn target_of<'a>(host: &dyn Host, topic: &'a str) -> Target<'a> {
 }
 
 impl Mqtt {
-    pub(crate) fn take_publish(
+    pub(crate) fn handle_publish(
         &mut self,
         context: &mut Context,
         (id, session_id): (ConnectionId, u64),
         publish: Publish,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), ConnectionError> {
         let topic = self.topic_of(id, &publish)?;
         let (connection, session) = (&self.connections[&id], &self.sessions[&session_id]);
         let is_five = connection.version == Some(Version::Five);
@@ -65,7 +65,7 @@ impl Mqtt {
         let is_repeated = once.is_some_and(|packet_id| session.received.contains(&packet_id));
         if is_five && once.is_some() && !is_repeated && session.received.len() >= RECEIVE_MAX.into()
         {
-            return Err(Fault::new(
+            return Err(ConnectionError::new(
                 Reason::ReceiveMaximumExceeded,
                 "too many QoS 2 messages await PUBREL",
             ));
@@ -89,7 +89,7 @@ impl Mqtt {
         let mut ack = PublishAck::default();
         match (&stored, once) {
             (Ok(()), Some(packet_id)) => {
-                _ = self.changing(context, session_id).received.insert(packet_id)
+                _ = self.dirty_session(context, session_id).received.insert(packet_id)
             }
             (Ok(()), None) => {}
             (Err(refusal), _) => {
@@ -104,7 +104,7 @@ impl Mqtt {
                 let (connection, text) = (&self.connections[&id], refusal.to_string());
                 if !is_five || publish.packet_id.is_none() {
                     context.warn(&format!("MQTT publish rejected, disconnecting client: {text}"));
-                    return Err(Fault::new(reason, text));
+                    return Err(ConnectionError::new(reason, text));
                 }
                 let reason_string = connection.reason(&text).filter(|_| connection.takes_reasons);
                 (ack.reason_code, ack.reason_string) = (reason_code, reason_string.map(Into::into));
@@ -118,10 +118,10 @@ impl Mqtt {
     }
 
     /// Returns the topic of a PUBLISH, resolving or registering its topic alias.
-    fn topic_of(&mut self, id: ConnectionId, publish: &Publish) -> Result<String, Fault> {
+    fn topic_of(&mut self, id: ConnectionId, publish: &Publish) -> Result<String, ConnectionError> {
         let properties = publish.properties.as_ref();
         if properties.is_some_and(|it| !it.subscription_ids.is_empty()) {
-            return Err(Fault::new(
+            return Err(ConnectionError::new(
                 Reason::ProtocolError,
                 "only a server sets subscription identifiers",
             ));
@@ -129,17 +129,18 @@ impl Mqtt {
         let alias = properties.and_then(|it| it.topic_alias).map(NonZeroU16::get);
         let aliases = &mut self.connections.get_mut(&id).expect("it is being read").aliases;
         match alias {
-            Some(alias) if alias > ALIASES_MAX => Err(Fault::new(
+            Some(alias) if alias > ALIASES_MAX => Err(ConnectionError::new(
                 Reason::TopicAliasInvalid,
                 format!("the highest alias is {ALIASES_MAX}"),
             )),
             Some(alias) if publish.topic.is_empty() => {
-                let unknown = || Fault::new(Reason::ProtocolError, "the alias has no topic yet");
+                let unknown =
+                    || ConnectionError::new(Reason::ProtocolError, "the alias has no topic yet");
                 aliases.get(&alias).cloned().ok_or_else(unknown)
             }
             _ if !gateway::is_topic_name(&publish.topic) => {
                 let text = "a topic has 1 to 2,048 bytes, without +, # or a control character";
-                Err(Fault::new(Reason::TopicNameInvalid, text))
+                Err(ConnectionError::new(Reason::TopicNameInvalid, text))
             }
             _ => {
                 aliases.extend(alias.map(|alias| (alias, publish.topic.to_string())));
@@ -157,7 +158,7 @@ impl Mqtt {
         mut message: Message,
         is_will: bool,
     ) -> Result<(), Refusal> {
-        if !is_served(&message.topic) {
+        if !is_supported(&message.topic) {
             return Err(Refusal::Invalid(format!(
                 "{} is not supported: use another top-level topic",
                 gateway::first_level(&message.topic)
@@ -199,7 +200,7 @@ impl Mqtt {
         if !is_will
             && self.retained.get(&message.topic).is_none_or(|before| before.len() < row.len())
         {
-            context.host.may_grow().map_err(Refusal::Busy)?;
+            context.host.check_state_quota().map_err(Refusal::Busy)?;
         }
         context.put(key, row.clone());
         self.retained.insert(message.topic, row, context.step_number());
@@ -214,7 +215,7 @@ impl Mqtt {
         packet_id: NonZeroU16,
     ) {
         let reason_code =
-            match self.changing(context, session).received.remove(&packet_id.get().into()) {
+            match self.dirty_session(context, session).received.remove(&packet_id.get().into()) {
                 true => PublishAck2Reason::Success,
                 false => PublishAck2Reason::PacketIdNotFound,
             };

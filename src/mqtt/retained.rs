@@ -26,7 +26,7 @@ pub struct Retained {
 
 /// One page of search results.
 #[derive(Default)]
-pub struct Found {
+pub struct SearchPage {
     pub rows: Vec<Bytes>,
     /// The topic after which the search resumes; `None` if it is complete.
     pub reached: Option<String>,
@@ -35,7 +35,7 @@ pub struct Found {
 }
 
 /// The result of comparing a topic with a filter, which determines where the scan continues.
-enum Verdict {
+enum ScanAction {
     Match,
     /// No match; continue with the next topic.
     Next,
@@ -44,31 +44,31 @@ enum Verdict {
     End,
 }
 
-fn compare(filter: &str, topic: &str) -> Verdict {
+fn compare(filter: &str, topic: &str) -> ScanAction {
     if filter.starts_with(['+', '#']) && topic.starts_with('$') {
-        return Verdict::Seek("%".to_owned());
+        return ScanAction::Seek("%".to_owned());
     }
     // `0` follows `/` in ASCII, so seeking to it skips the whole subtree.
     let behind = |parent: &str| {
-        parent.strip_suffix('/').map_or(Verdict::End, |it| Verdict::Seek(format!("{it}0")))
+        parent.strip_suffix('/').map_or(ScanAction::End, |it| ScanAction::Seek(format!("{it}0")))
     };
     let mut at = 0;
     for wanted in filter.split('/') {
         if wanted == "#" {
-            return Verdict::Match;
+            return ScanAction::Match;
         }
-        let Some((parent, rest)) = topic.split_at_checked(at) else { return Verdict::Next };
+        let Some((parent, rest)) = topic.split_at_checked(at) else { return ScanAction::Next };
         let level = rest.split('/').next().unwrap_or_default();
         if wanted != "+" && wanted != level {
             let firsts = [format!("{parent}{wanted}"), format!("{parent}{wanted}/")];
             return firsts
                 .into_iter()
                 .find(|first| **first > *topic)
-                .map_or_else(|| behind(parent), Verdict::Seek);
+                .map_or_else(|| behind(parent), ScanAction::Seek);
         }
         at += level.len() + 1;
     }
-    topic.get(..at).map_or(Verdict::Match, behind)
+    topic.get(..at).map_or(ScanAction::Match, behind)
 }
 
 fn expires_ms(row: &Bytes) -> Option<i64> {
@@ -103,16 +103,16 @@ impl Retained {
 
     /// Returns the next page of messages after topic `after` that match `filter` and were retained before step
     /// `before_step`.
-    pub fn find(&self, filter: &str, after: &str, before_step: u64) -> Found {
+    pub fn find(&self, filter: &str, after: &str, before_step: u64) -> SearchPage {
         let from = |first: Bound<&str>| self.by_topic.range::<str, _>((first, Bound::Unbounded));
-        let (mut candidates, mut found) = (from(Bound::Excluded(after)), Found::default());
+        let (mut candidates, mut found) = (from(Bound::Excluded(after)), SearchPage::default());
         while let Some((topic, (row, step))) = candidates.next() {
             found.searched += 1;
             match compare(filter, topic) {
-                Verdict::Match if *step < before_step => found.rows.push(row.clone()),
-                Verdict::Match | Verdict::Next => {}
-                Verdict::Seek(first) => candidates = from(Bound::Included(&first)),
-                Verdict::End => break,
+                ScanAction::Match if *step < before_step => found.rows.push(row.clone()),
+                ScanAction::Match | ScanAction::Next => {}
+                ScanAction::Seek(first) => candidates = from(Bound::Included(&first)),
+                ScanAction::End => break,
             }
             if found.rows.len() == FOUND_MAX || found.searched == SEARCHED_MAX {
                 found.reached = Some(topic.clone());
@@ -167,7 +167,7 @@ mod tests {
                 routes.find(topic, &mut targets);
                 !targets.is_empty()
             };
-            let next = |last: &Found| Some(retained.find(filter, last.reached.as_ref()?, 1));
+            let next = |last: &SearchPage| Some(retained.find(filter, last.reached.as_ref()?, 1));
             let turns = std::iter::successors(Some(retained.find(filter, "", 1)), next);
             let expected = Vec::from_iter(topics.iter().filter(matches).cloned());
             assert_eq!(Vec::from_iter(turns.flat_map(|turn| turn.rows)), expected, "{filter}");

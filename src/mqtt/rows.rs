@@ -44,7 +44,7 @@ pub struct SessionRow {
 pub struct ProgressRow {
     /// Unacked messages to the client, in send order.
     #[prost(message, repeated, tag = "1")]
-    pub flights: Vec<Flight>,
+    pub flights: Vec<InFlight>,
     #[prost(uint32, tag = "2")]
     pub last_packet_id: u32,
     /// Packet ids of the client's messages with QoS 2 that are stored and await PUBREL.
@@ -54,7 +54,7 @@ pub struct ProgressRow {
 
 /// An in-flight message: sent to a client, and not fully acked.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Flight {
+pub struct InFlight {
     #[prost(uint32, tag = "1")]
     pub packet_id: u32,
     #[prost(uint32, tag = "2")]

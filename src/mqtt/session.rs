@@ -12,15 +12,15 @@ use raftmq_gateway::{ConnectionId, Context, Deliveries, Refusal, User};
 use raftmq_protocol::gateway;
 
 use crate::backlog::Backlog;
-use crate::rows::{self, Flight, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
+use crate::rows::{self, InFlight, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
 use crate::{Mqtt, Work};
 
 /// Grace period after a failover for clients to reconnect before their will messages are published.
-pub const GRACE_MS: i64 = 30_000;
+pub const FAILOVER_GRACE_MS: i64 = 30_000;
 /// Retry delay for a will message that the broker temporarily rejected.
 const WILL_RETRY_MS: i64 = 1_000;
 /// Approximate stored size of an in-flight message's state, or of a subscription row.
-pub const PIECE_BYTES: usize = 32;
+pub const STATE_ITEM_BYTES: usize = 32;
 
 /// The light queue that holds the messages matching one topic filter.
 pub struct Feed {
@@ -56,7 +56,7 @@ pub struct Session {
     pub user: User,
     pub connection: Option<ConnectionId>,
     pub subscriptions: BTreeMap<u64, SubscriptionRow>,
-    pub flights: VecDeque<Flight>,
+    pub flights: VecDeque<InFlight>,
     /// Number of entries at the end of `flights` that still have to be resent on the current connection.
     pub unsent: usize,
     pub last_packet_id: u32,
@@ -81,7 +81,7 @@ impl Session {
         Session {
             user: User {
                 client_id: row.client_id.clone(),
-                ..User::vouched(&row.user, &row.address)
+                ..User::trusted(&row.user, &row.address)
             },
             row,
             connection: None,
@@ -100,12 +100,12 @@ impl Session {
     }
 
     /// Whether the session persists after a disconnect.
-    pub fn is_lasting(&self) -> bool {
+    pub fn is_persistent(&self) -> bool {
         self.row.expiry_s > 0
     }
 
     pub fn save(&mut self, context: &mut Context, id: u64) {
-        self.is_stored |= self.is_lasting() || self.row.will.is_some();
+        self.is_stored |= self.is_persistent() || self.row.will.is_some();
         if self.is_stored {
             context.put(format!("{}{id}", rows::SESSIONS), self.row.encode_to_vec());
         }
@@ -113,7 +113,7 @@ impl Session {
 
     pub fn save_progress(&mut self, context: &mut Context, id: u64) {
         let moved = std::mem::take(&mut self.moved);
-        if !self.is_lasting() {
+        if !self.is_persistent() {
             return;
         }
         for (id, row) in moved.iter().filter_map(|id| self.subscriptions.get_key_value(id)) {
@@ -139,22 +139,22 @@ impl Session {
 
 impl Mqtt {
     /// Returns a session for modification, and marks it to be saved in this step.
-    pub(crate) fn changing(&mut self, context: &mut Context, id: u64) -> &mut Session {
+    pub(crate) fn dirty_session(&mut self, context: &mut Context, id: u64) -> &mut Session {
         let session = self.sessions.get_mut(&id).expect("only known sessions are named");
-        if self.changed.insert(Work::Session(id)) && session.is_lasting() {
+        if self.changed.insert(Work::Session(id)) && session.is_persistent() {
             let topics: usize = session.flights.iter().map(|it| it.retained_topic.len()).sum();
             let pieces = session.flights.len() + 2;
-            context.weigh(pieces * PIECE_BYTES + topics + 3 * session.received.len());
+            context.charge(pieces * STATE_ITEM_BYTES + topics + 3 * session.received.len());
         }
         session
     }
 
     /// Returns a shared subscription for modification. Marks it to be saved in this step, and schedules it for
     /// delivery.
-    pub(crate) fn changing_share(&mut self, context: &mut Context, id: u64) -> Option<&mut Share> {
+    pub(crate) fn dirty_share(&mut self, context: &mut Context, id: u64) -> Option<&mut Share> {
         let share = self.shares.get_mut(&id)?;
         if self.changed.insert(Work::Share(id)) {
-            context.weigh(share.deliveries.weight() + share.group.len());
+            context.charge(share.deliveries.weight() + share.group.len());
         }
         self.agenda.add(Work::Share(id));
         Some(share)
@@ -222,7 +222,7 @@ impl Mqtt {
             Err(Refusal::Busy(_)) => return false,
             Err(refusal) => context.warn(&format!("dropped an MQTT will: {refusal}")),
         }
-        let session = self.changing(context, id);
+        let session = self.dirty_session(context, id);
         session.row.will = None;
         session.save(context, id);
         true
@@ -237,7 +237,7 @@ impl Mqtt {
         assert!(session.connection.is_none(), "a connection ends before its session");
         // The standard forbids redelivering a shared message with QoS 2 to another subscriber.
         for flight in session.flights.iter().filter(|flight| !flight.is_released) {
-            if let Some(share) = self.changing_share(context, flight.share) {
+            if let Some(share) = self.dirty_share(context, flight.share) {
                 share.deliveries.settle(flight.offset);
             }
         }
@@ -246,7 +246,7 @@ impl Mqtt {
             self.timers.remove(&(timer_ms, id));
         }
         self.by_client_id.remove(&session.row.client_id);
-        context.weigh(PIECE_BYTES);
+        context.charge(STATE_ITEM_BYTES);
         if session.is_stored {
             context.remove(format!("{}{id}", rows::SESSIONS));
             context.remove(format!("{}{id}", rows::PROGRESS));
@@ -281,7 +281,7 @@ impl Mqtt {
     }
 
     /// Drops an in-flight message's reference to its feed, and frees the feed's queue if nothing else uses it.
-    pub(crate) fn end_flight(&mut self, context: &mut Context, flight: &Flight) {
+    pub(crate) fn end_flight(&mut self, context: &mut Context, flight: &InFlight) {
         if let Some(count @ 2..) = self.flights_by_feed.get_mut(&flight.feed) {
             *count -= 1;
             return;

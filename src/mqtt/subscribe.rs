@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Deliveries, Right};
+use raftmq_gateway::{ConnectionId, Context, Deliveries, Permission};
 use raftmq_protocol::gateway::{self, TOPIC_BYTES_MAX};
 use rmqtt_codec::v5::{
     DisconnectReasonCode, Packet, QoS, RetainHandling, Subscribe, SubscribeAck,
@@ -14,10 +14,10 @@ use rmqtt_codec::v5::{
     UnsubscribeAckReason,
 };
 
-use crate::codec::Fault;
-use crate::publish::{is_served, target_of};
+use crate::codec::ConnectionError;
+use crate::publish::{is_supported, target_of};
 use crate::rows::SubscriptionRow;
-use crate::session::{PIECE_BYTES, Share};
+use crate::session::{STATE_ITEM_BYTES, Share};
 use crate::{Mqtt, Work};
 
 /// Maximum number of subscriptions per session.
@@ -51,17 +51,17 @@ impl Mqtt {
         context: &mut Context,
         (id, session): (ConnectionId, u64),
         subscribe: Subscribe,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), ConnectionError> {
         let filters = &subscribe.topic_filters;
         if filters.iter().any(|(text, options)| options.no_local && text.starts_with(SHARED_PREFIX))
         {
             let text = "a shared subscription cannot have the option No Local";
-            return Err(Fault::new(DisconnectReasonCode::ProtocolError, text));
+            return Err(ConnectionError::new(DisconnectReasonCode::ProtocolError, text));
         }
         let identifier = subscribe.id.map_or(0, |id| id.get());
         let add = |(text, options): &(_, SubscriptionOptions)| {
             let asked = parts(AsRef::<str>::as_ref(text))
-                .filter(|(_, filter)| is_served(filter))
+                .filter(|(_, filter)| is_supported(filter))
                 .ok_or(Reason::TopicFilterInvalid)?;
             self.check_subscription(context, session, asked)?;
             self.add_subscription(context, session, asked, (options, identifier));
@@ -120,7 +120,9 @@ impl Mqtt {
     ) -> Result<(), Reason> {
         let (host, session) = (&*context.host, &self.sessions[&id]);
         let target = (!filter.starts_with(['+', '#'])).then(|| target_of(host, filter));
-        for right in target.as_ref().map(Right::Consume).into_iter().chain(group.map(Right::Join)) {
+        for right in
+            target.as_ref().map(Permission::Consume).into_iter().chain(group.map(Permission::Join))
+        {
             host.check(&session.user, right).map_err(|reason| {
                 host.note_denied(&session.user, &reason);
                 Reason::NotAuthorized
@@ -132,7 +134,7 @@ impl Mqtt {
             format!("a session has at most {SUBSCRIPTIONS_MAX} subscriptions")
         } else if !self.by_filter.contains_key(filter) && !self.routes.has_room_for(filter) {
             "too many filters have their wildcards in different places".to_owned()
-        } else if let Err(reason) = host.may_grow() {
+        } else if let Err(reason) = host.check_state_quota() {
             reason
         } else {
             return Ok(());
@@ -150,8 +152,8 @@ impl Mqtt {
     ) {
         let known = self.find_subscription(session, (group, filter));
         let id = known.unwrap_or_else(|| self.join(context, session, (group, filter)));
-        context.weigh(PIECE_BYTES);
-        let owner = self.changing(context, session);
+        context.charge(STATE_ITEM_BYTES);
+        let owner = self.dirty_session(context, session);
         let row = owner.subscriptions.get_mut(&id).expect("it was found or added");
         (row.qos, row.identifier) = (u8::from(options.qos).into(), identifier);
         (row.no_local, row.keeps_retain) = (options.no_local, options.retain_as_published);
@@ -172,7 +174,7 @@ impl Mqtt {
 
     /// Advances this step's new subscriptions past the messages of the previous step, which was still in flight when
     /// they were created.
-    pub(crate) fn place_joined(&mut self, context: &Context) {
+    pub(crate) fn seek_new_subscriptions(&mut self, context: &Context) {
         for (session, id) in std::mem::take(&mut self.joined) {
             if let Some(row) =
                 self.sessions.get_mut(&session).and_then(|it| it.subscriptions.get_mut(&id))
@@ -207,13 +209,13 @@ impl Mqtt {
             let shared =
                 self.shares.entry(share).or_insert(Share { group, feed, deliveries, members });
             shared.members.push_back((session, id));
-            self.changing_share(context, share);
+            self.dirty_share(context, share);
         } else {
             joined.subscribers.insert((session, id));
             self.joined.push((session, id));
         }
         let row = SubscriptionRow { session, feed, share, next, ..SubscriptionRow::default() };
-        self.changing(context, session).subscriptions.insert(id, row);
+        self.dirty_session(context, session).subscriptions.insert(id, row);
         id
     }
 }

@@ -5,22 +5,22 @@ mod packets;
 
 use bytes::Buf as _;
 use raftmq_gateway::ConnectionId;
-use raftmq_gateway::testing::Rig;
+use raftmq_gateway::testing::Harness;
 use raftmq_model::mqtt::{self, Connect, PUBACK, PUBCOMP, PUBREC, PUBREL, Packet, Publish};
 use raftmq_protocol::gateway::operation::Operation;
 
-use crate::session::GRACE_MS;
+use crate::session::FAILOVER_GRACE_MS;
 use crate::{Settings, TAKEOVER_WAIT_MS, load};
 
 const NOT_AUTHORIZED: u8 = 0x87;
 /// Byte offset of the flags in a short CONNECT.
 const FLAGS_AT: usize = 9;
 
-struct Broker(Rig);
+struct Broker(Harness);
 
 impl Broker {
     fn new() -> Broker {
-        Broker(Rig::new(|rows, host| load(rows, host, Settings::default())))
+        Broker(Harness::new(|rows, host| load(rows, host, Settings::default())))
     }
 
     fn heard(&mut self, client: ConnectionId) -> Vec<Packet> {
@@ -281,7 +281,7 @@ fn a_will_is_published_for_a_client_that_is_gone_and_not_for_one_that_has_lost_i
     }
     broker.0.fail_over();
     let ((watcher, _), _) = (broker.connect("watcher"), broker.connect("returns"));
-    broker.0.pass(GRACE_MS - 100);
+    broker.0.pass(FAILOVER_GRACE_MS - 100);
     assert_eq!(broker.heard(watcher), []);
     broker.0.pass(100);
     assert_eq!(broker.payloads(watcher), ["stays away"]);

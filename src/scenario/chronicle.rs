@@ -20,7 +20,7 @@ pub(crate) struct Span {
 
 /// The record of a run: leadership and fault intervals, send counts, and an event log.
 #[derive(Debug, Clone, Default)]
-pub struct Chronicle {
+pub struct RunRecord {
     pub(crate) members: usize,
     pub(crate) spans: Vec<Span>,
     /// The spans that have not ended.
@@ -34,10 +34,10 @@ pub struct Chronicle {
     longest_pause: Range<Duration>,
 }
 
-impl Chronicle {
+impl RunRecord {
     /// Creates an empty record for a group with `members` members, plus a name server.
-    pub fn new(members: usize) -> Chronicle {
-        Chronicle { members, ..Chronicle::default() }
+    pub fn new(members: usize) -> RunRecord {
+        RunRecord { members, ..RunRecord::default() }
     }
 
     /// Returns a machine's display name. The name server is numbered after the members.

@@ -23,7 +23,7 @@ const FAULTS_MAX: usize = 10_000;
 type Text = Spanned<String>;
 type Number = Option<Spanned<u64>>;
 /// A validation error: its byte range in the file, and how to fix it.
-type Slip = (Range<usize>, String);
+type SpannedError = (Range<usize>, String);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -77,15 +77,15 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     })
 }
 
-fn duration(text: &Text) -> Result<Duration, Slip> {
+fn duration(text: &Text) -> Result<Duration, SpannedError> {
     parse_duration(text.get_ref()).map_err(|advice| (text.span(), advice))
 }
 
-fn refuse<T, U>(value: &Spanned<U>, advice: impl Into<String>) -> Result<T, Slip> {
+fn refuse<T, U>(value: &Spanned<U>, advice: impl Into<String>) -> Result<T, SpannedError> {
     Err((value.span(), advice.into()))
 }
 
-fn number(given: Number, allowed: RangeInclusive<u64>) -> Result<Option<u64>, Slip> {
+fn number(given: Number, allowed: RangeInclusive<u64>) -> Result<Option<u64>, SpannedError> {
     match given {
         Some(given) if !allowed.contains(given.get_ref()) => {
             refuse(&given, format!("write a number from {} to {}", allowed.start(), allowed.end()))
@@ -155,7 +155,7 @@ impl Scenario {
 }
 
 impl File {
-    fn checked(self, text: &str, path: &Path) -> Result<Scenario, Slip> {
+    fn checked(self, text: &str, path: &Path) -> Result<Scenario, SpannedError> {
         let usual = Scenario::default();
         let machines =
             number(self.machines, MACHINES)?.map_or(usual.machines.len(), |it| it as usize);
@@ -189,7 +189,7 @@ impl File {
 }
 
 impl Row {
-    fn checked(&self, scenario: &Scenario, line: usize) -> Result<Fault, Slip> {
+    fn checked(&self, scenario: &Scenario, line: usize) -> Result<Fault, SpannedError> {
         let (at, action) = (duration(&self.at)?, *self.action.get_ref());
         if at >= scenario.duration {
             return refuse(&self.at, "the run is over by then; raise its duration");
@@ -216,7 +216,7 @@ impl Row {
         Ok(Fault { at, until, action, target: self.target(scenario.machines.len())?, by, line })
     }
 
-    fn target(&self, machines: usize) -> Result<Target, Slip> {
+    fn target(&self, machines: usize) -> Result<Target, SpannedError> {
         match (self.on.get_ref().as_str(), self.action.get_ref()) {
             ("leader", _) => Ok(Target::Leader),
             ("follower", _) => Ok(Target::Follower),

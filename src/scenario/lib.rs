@@ -15,14 +15,14 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-pub use self::chronicle::Chronicle;
+pub use self::chronicle::RunRecord;
 use self::dice::Dice;
 pub use self::file::parse_duration;
 pub use self::playback::{Change, Playback};
 pub use self::settings::{Equipment, Settings};
 
 /// Fault-free period at the start and end of a generated timeline. Consecutive faults are at least half this far apart.
-const CALM: Duration = Duration::from_secs(6);
+const QUIET_PERIOD: Duration = Duration::from_secs(6);
 
 /// A fault-injection scenario: machines, workload, faults and expectations.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,7 +132,7 @@ impl Scenario {
     /// Generates a random timeline of non-overlapping faults. For a given seed, a shorter timeline is a prefix of a
     /// longer one.
     pub fn drawn(seed: u64, duration: Duration) -> Scenario {
-        let (mut dice, mut faults, mut at) = (Dice::of(seed, "timeline"), Vec::new(), CALM);
+        let (mut dice, mut faults, mut at) = (Dice::of(seed, "timeline"), Vec::new(), QUIET_PERIOD);
         loop {
             let action = dice.pick(&Action::REAL);
             let target = match (action, dice.below(6)) {
@@ -143,18 +143,18 @@ impl Scenario {
             };
             let lasts_s = if action == Action::FlipBit { 0 } else { dice.between(1, 10) };
             let until = at + Duration::from_secs(lasts_s);
-            if until + CALM > duration {
+            if until + QUIET_PERIOD > duration {
                 let title = format!("The faults of seed {seed}");
                 return Scenario { title, duration, faults, ..Scenario::default() };
             }
             let by = Duration::from_millis(dice.pick(&[20, 100, 400]));
             faults.push(Fault { at, until, action, target, by, line: 0 });
-            at = until + CALM / 2 + Duration::from_secs(dice.between(0, 8));
+            at = until + QUIET_PERIOD / 2 + Duration::from_secs(dice.between(0, 8));
         }
     }
 
     /// Returns a failure message if the run's longest gap between acknowledged sends exceeds the expected limit.
-    pub fn missed_by(&self, chronicle: &Chronicle) -> Option<String> {
+    pub fn missed_by(&self, chronicle: &RunRecord) -> Option<String> {
         let pause = chronicle.longest_pause();
         let length = pause.end - pause.start;
         let expected = self.longest_pause.filter(|expected| length > *expected)?;

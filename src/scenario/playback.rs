@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{Action, Chronicle, Fault, Scenario, Target};
+use crate::{Action, Fault, RunRecord, Scenario, Target};
 
 /// A fault begins or ends on one machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct Change {
 impl Change {
     /// Counts a fault that was skipped because it cannot be injected, or could destroy the last copy of a message.
     /// Returns its event log line.
-    pub fn left_out(self, chronicle: &mut Chronicle) -> String {
+    pub fn left_out(self, chronicle: &mut RunRecord) -> String {
         chronicle.faults_left_out += 1;
         let reason = match self.action {
             Action::Restart => "the member does not run",
@@ -116,7 +116,7 @@ impl Playback {
         &self,
         change: Change,
         at: Duration,
-        chronicle: &mut Chronicle,
+        chronicle: &mut RunRecord,
     ) -> Option<String> {
         let Change { action, machine, begins } = change;
         let was_on = chronicle.set(machine, action.name(), at, begins || self.has(machine, action));

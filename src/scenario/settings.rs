@@ -12,7 +12,7 @@ use raftmq_config::{
 
 /// Prefixes of deployment-specific keys, which name other machines, open ports or start processes. Like per-member
 /// keys, they are not imported.
-const OF_THE_SITE: [&str; 9] = [
+const DEPLOYMENT_KEY_PREFIXES: [&str; 9] = [
     "namesrvAddr",
     "dLeger",
     "groupAddress",
@@ -58,7 +58,7 @@ impl Settings {
         let (config, remarks) = BrokerConfig::with_remarks(&file, &Environment::fixed())
             .map_err(|error| error.to_string())?;
         let is_taken = |key: &str| {
-            let is_of_site = OF_THE_SITE.iter().any(|start| key.starts_with(start));
+            let is_of_site = DEPLOYMENT_KEY_PREFIXES.iter().any(|start| key.starts_with(start));
             !KeyTrait::Member.applies_to(key) && !is_of_site || key == "groupAddressOnly"
         };
         let taken = BrokerConfig::KEYS.iter().filter(|spec| is_taken(spec.key));

@@ -93,7 +93,7 @@ fn no_path_and_no_address_of_a_users_file_is_taken() {
 #[test]
 fn a_pause_counts_even_if_no_send_ends_it() {
     let scenario = Scenario { longest_pause: Some(seconds(2)), ..Scenario::default() };
-    let mut chronicle = Chronicle::new(3);
+    let mut chronicle = RunRecord::new(3);
     [5, 7].into_iter().for_each(|at_s| chronicle.count_send(seconds(at_s), true));
     assert_eq!(scenario.missed_by(&chronicle), None);
     chronicle.count_send(seconds(10), false);
@@ -102,7 +102,7 @@ fn a_pause_counts_even_if_no_send_ends_it() {
 
 #[test]
 fn users_texts_stay_text() {
-    let (text, mut chronicle) = ("<script>", Chronicle::new(3));
+    let (text, mut chronicle) = ("<script>", RunRecord::new(3));
     chronicle.story.push((seconds(1), text.to_owned()));
     let findings = &[text.to_owned()];
     let html = Page {
@@ -130,7 +130,7 @@ fn a_mistyped_key_of_a_broker_file_is_named_once() {
 
 #[test]
 fn the_figures_say_that_faults_were_left_out() {
-    let mut chronicle = Chronicle::new(3);
+    let mut chronicle = RunRecord::new(3);
     Change { action: Action::FlipBit, machine: 1, begins: true }.left_out(&mut chronicle);
     assert_eq!(chronicle.figures().pop(), Some(("left out", "1 of the faults".to_owned())));
 }

@@ -3,8 +3,8 @@
 //! The front end stores no accounts. A broker verifies a call's signature, and checks the permissions that the
 //! equivalent remoting request needs.
 //!
-//! Invariant: a call is admitted only if a broker approved it at most [`FRESH`] ago. Clients sign a timestamp with
-//! one-second resolution, so one cached approval covers many calls.
+//! Invariant: a call is admitted only if a broker approved it at most [`APPROVAL_TTL`] ago. Clients sign a timestamp
+//! with one-second resolution, so one cached approval covers many calls.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -25,15 +25,15 @@ use super::wire::{Code, Status};
 use super::{Front, Signatures};
 
 /// How long a broker's approval stays cached.
-const FRESH: Duration = Duration::from_secs(5);
+const APPROVAL_TTL: Duration = Duration::from_secs(5);
 /// Maximum number of cached approvals.
-const CONSENTS_MAX: usize = 100_000;
+const APPROVALS_MAX: usize = 100_000;
 /// The scheme at the start of the `authorization` header.
 const SCHEME: &str = "MQv2-HMAC-SHA1";
 
 /// A call's user name, signed text and signature.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub struct Signed {
+pub struct CallSignature {
     user: String,
     text: String,
     signature: String,
@@ -41,7 +41,7 @@ pub struct Signed {
 
 /// The action to authorize, in terms of the remoting protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum About {
+enum AccessAction {
     /// Authentication only.
     User,
     Group(String),
@@ -55,15 +55,15 @@ enum About {
 
 /// The cache key of a broker's approval. It includes the client's address, because access rules can depend on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Consent {
-    signed: Signed,
+struct ApprovalKey {
+    signed: CallSignature,
     from: IpAddr,
-    about: About,
+    about: AccessAction,
 }
 
 /// The client on whose behalf the front end sends a request to a broker.
 #[derive(Debug, Clone)]
-pub struct OnBehalf {
+pub struct ClientIdentity {
     /// Whose quotas the request counts against: the user, or the client's address if authentication is off.
     client: String,
     /// The user's address. Set if the broker must check the user's permissions on the messages that the request
@@ -71,9 +71,9 @@ pub struct OnBehalf {
     user_address: Option<IpAddr>,
 }
 
-impl OnBehalf {
+impl ClientIdentity {
     /// Adds the client's identity to a request.
-    pub fn named_in(&self, ask: Ask) -> Ask {
+    pub fn attach_to(&self, ask: Ask) -> Ask {
         let ask = ask.with(ASKED_BY, &self.client);
         match self.user_address {
             Some(address) => ask.with(USER, &self.client).with(USER_ADDRESS, address),
@@ -84,13 +84,13 @@ impl OnBehalf {
 
 /// Cache of recent approvals from brokers.
 #[derive(Default)]
-pub struct Consents(Mutex<HashMap<Consent, Instant>>);
+pub struct ApprovalCache(Mutex<HashMap<ApprovalKey, Instant>>);
 
-impl Signed {
+impl CallSignature {
     /// Reads the header `authorization`. `text` is what was signed, the header `x-mq-date-time`.
-    pub fn read(authorization: &str, text: &str) -> Signed {
+    pub fn read(authorization: &str, text: &str) -> CallSignature {
         let fields = authorization.trim().strip_prefix(SCHEME).unwrap_or_default();
-        let mut signed = Signed { text: text.to_owned(), ..Signed::default() };
+        let mut signed = CallSignature { text: text.to_owned(), ..CallSignature::default() };
         for (name, value) in fields.split(',').filter_map(|field| field.trim().split_once('=')) {
             match name {
                 // Some clients append a region to the user name.
@@ -106,35 +106,37 @@ impl Signed {
     }
 }
 
-impl About {
+impl AccessAction {
     /// Returns a remoting request that needs the same permissions.
     fn to_remoting(&self) -> RemotingCommand {
         match self {
-            About::User => RemotingCommand::request(request::UNREGISTER_CLIENT),
-            About::Group(group) => RemotingCommand::request(request::UNREGISTER_CLIENT)
+            AccessAction::User => RemotingCommand::request(request::UNREGISTER_CLIENT),
+            AccessAction::Group(group) => RemotingCommand::request(request::UNREGISTER_CLIENT)
                 .with_ext("consumerGroup", group.as_str()),
-            About::Send(topic) => {
+            AccessAction::Send(topic) => {
                 RemotingCommand::request(request::SEND_MESSAGE_V2).with_ext("b", topic.as_str())
             }
-            About::Consume { group, topic } => RemotingCommand::request(request::POP_MESSAGE)
-                .with_ext("consumerGroup", group.as_str())
-                .with_ext("topic", topic.as_str()),
-            About::Route(topic) => RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
+            AccessAction::Consume { group, topic } => {
+                RemotingCommand::request(request::POP_MESSAGE)
+                    .with_ext("consumerGroup", group.as_str())
+                    .with_ext("topic", topic.as_str())
+            }
+            AccessAction::Route(topic) => RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
                 .with_ext("topic", topic.as_str()),
         }
     }
 }
 
-impl Consents {
-    fn has(&self, key: &Consent) -> bool {
-        self.0.lock().get(key).is_some_and(|at| at.elapsed() < FRESH)
+impl ApprovalCache {
+    fn has(&self, key: &ApprovalKey) -> bool {
+        self.0.lock().get(key).is_some_and(|at| at.elapsed() < APPROVAL_TTL)
     }
 
-    fn add(&self, key: Consent) {
+    fn add(&self, key: ApprovalKey) {
         let mut consents = self.0.lock();
-        if consents.len() >= CONSENTS_MAX {
-            consents.retain(|_, at| at.elapsed() < FRESH);
-            if consents.len() >= CONSENTS_MAX {
+        if consents.len() >= APPROVALS_MAX {
+            consents.retain(|_, at| at.elapsed() < APPROVAL_TTL);
+            if consents.len() >= APPROVALS_MAX {
                 consents.clear();
             }
         }
@@ -145,7 +147,7 @@ impl Consents {
 impl Front {
     /// Authenticates a client, before its request body is read.
     pub(super) async fn identify(&self, call: &Call) -> Result<(), Status> {
-        let (id, Signed { user, text, signature }) = (&call.client_id, &call.signed);
+        let (id, CallSignature { user, text, signature }) = (&call.client_id, &call.signed);
         // Bound these strings, because they are stored per client or per cached approval.
         if [id, user, text, signature].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
             let text = format!(
@@ -153,7 +155,7 @@ impl Front {
             );
             return Err(Status::new(Code::BadRequest, text));
         }
-        self.admit(call, || About::User).await?;
+        self.admit(call, || AccessAction::User).await?;
         if self.signatures.are_required && !id.is_empty() && !self.clients.claim(id, user) {
             return Err(Status::new(
                 Code::Forbidden,
@@ -165,12 +167,12 @@ impl Front {
 
     /// Checks that the caller may join a consumer group.
     pub(super) async fn may_join(&self, call: &Call, group: &str) -> Result<(), Status> {
-        self.admit(call, || About::Group(group.to_owned())).await
+        self.admit(call, || AccessAction::Group(group.to_owned())).await
     }
 
     /// Checks that the caller may send to a topic.
     pub(super) async fn may_send(&self, call: &Call, topic: &str) -> Result<(), Status> {
-        self.admit(call, || About::Send(topic.to_owned())).await
+        self.admit(call, || AccessAction::Send(topic.to_owned())).await
     }
 
     /// Checks that the caller may consume a topic as a member of a group.
@@ -180,37 +182,37 @@ impl Front {
         group: &str,
         topic: &str,
     ) -> Result<(), Status> {
-        let about = || About::Consume { group: group.to_owned(), topic: topic.to_owned() };
+        let about = || AccessAction::Consume { group: group.to_owned(), topic: topic.to_owned() };
         self.admit(call, about).await
     }
 
     /// Checks that the caller may query a topic's route.
-    pub(super) async fn may_find(&self, call: &Call, topic: &str) -> Result<(), Status> {
-        self.admit(call, || About::Route(topic.to_owned())).await
+    pub(super) async fn may_query_route(&self, call: &Call, topic: &str) -> Result<(), Status> {
+        self.admit(call, || AccessAction::Route(topic.to_owned())).await
     }
 
     /// Returns the client identity to attach to this call's broker requests.
-    pub(super) fn client_of(&self, call: &Call) -> OnBehalf {
+    pub(super) fn client_of(&self, call: &Call) -> ClientIdentity {
         let Signatures { are_required, own, .. } = &self.signatures;
         let (user, address) = (&call.signed.user, call.peer.ip());
         // Brokers have no account for the cluster's internal user.
         let is_own = own.as_ref().is_some_and(|own| own.access_key == *user);
-        OnBehalf {
+        ClientIdentity {
             client: if *are_required { user.clone() } else { address.to_string() },
             user_address: (*are_required && !is_own).then_some(address),
         }
     }
 
-    async fn admit(&self, call: &Call, about: impl Fn() -> About) -> Result<(), Status> {
+    async fn admit(&self, call: &Call, about: impl Fn() -> AccessAction) -> Result<(), Status> {
         if !self.signatures.are_required {
             return Ok(());
         }
-        let Signed { user, text, signature } = &call.signed;
+        let CallSignature { user, text, signature } = &call.signed;
         if user.is_empty() || signature.is_empty() {
             let remark = "the call is not signed: give the client an access key and a secret key";
             return Err(Status::new(Code::Unauthorized, remark));
         }
-        let key = Consent { signed: call.signed.clone(), from: call.peer.ip(), about: about() };
+        let key = ApprovalKey { signed: call.signed.clone(), from: call.peer.ip(), about: about() };
         if self.consents.has(&key) {
             return Ok(());
         }
@@ -220,7 +222,7 @@ impl Front {
             .with("signedText", text)
             .with("signature", signature)
             .with_body(access_question::about(&key.about.to_remoting(), key.from).body);
-        let answer = self.ask_about_access(&ask).await?;
+        let answer = self.request_access_check(&ask).await?;
         match answer.code() {
             response::SUCCESS => {
                 self.consents.add(key);
@@ -241,7 +243,7 @@ impl Front {
     /// Sends an access check to this front end's own broker, or else to the first broker that enforces authentication.
     /// Anyone can create users on a broker without authentication, so its response counts only if no broker enforces
     /// it.
-    async fn ask_about_access(&self, ask: &Ask) -> Result<Answer, ClientError> {
+    async fn request_access_check(&self, ask: &Ask) -> Result<Answer, ClientError> {
         if let Some(own) = &self.signatures.checked_by {
             return self.gateway.ask_broker(own, ask).await;
         }
@@ -271,7 +273,7 @@ mod tests {
 
     #[test]
     fn the_header_has_a_user_and_a_signature() {
-        let signed = |header| Signed::read(header, "20261221T010203Z");
+        let signed = |header| CallSignature::read(header, "20261221T010203Z");
         let whole = signed(
             "MQv2-HMAC-SHA1 Credential=ann/cn/Rocketmq, SignedHeaders=x-mq-date-time, Signature=AB12",
         );
@@ -286,15 +288,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_consent_is_forgotten() {
-        let consents = Consents::default();
+        let consents = ApprovalCache::default();
         let key = |topic: &str| {
-            let about = About::Send(topic.to_owned());
-            Consent { signed: Signed::default(), from: [10, 0, 0, 1].into(), about }
+            let about = AccessAction::Send(topic.to_owned());
+            ApprovalKey { signed: CallSignature::default(), from: [10, 0, 0, 1].into(), about }
         };
         consents.add(key("a"));
         assert!(consents.has(&key("a")) && !consents.has(&key("b")));
-        assert!(!consents.has(&Consent { from: [10, 0, 0, 2].into(), ..key("a") }));
-        tokio::time::advance(FRESH).await;
+        assert!(!consents.has(&ApprovalKey { from: [10, 0, 0, 2].into(), ..key("a") }));
+        tokio::time::advance(APPROVAL_TTL).await;
         assert!(!consents.has(&key("a")));
     }
 }

@@ -10,7 +10,7 @@ use raftmq_protocol::body::ClientConnection;
 use raftmq_protocol::{names, version};
 use tokio::time::{Duration, Instant};
 
-use super::access::Signed;
+use super::access::CallSignature;
 use super::wire::{Address, AddressScheme, Code, Endpoints, Resource, Status};
 
 /// Timeout for calls without a `grpc-timeout` header.
@@ -40,7 +40,7 @@ pub struct Call {
     /// The address that the client called.
     authority: Option<String>,
     /// The call's credentials and signature.
-    pub signed: Signed,
+    pub signed: CallSignature,
     namespace: String,
 }
 
@@ -62,7 +62,7 @@ impl Call {
             deadline: Instant::now() + timeout.saturating_sub(TIMEOUT_MARGIN.min(timeout / 2)),
             peer,
             authority: authority.map(str::to_owned),
-            signed: Signed::read(
+            signed: CallSignature::read(
                 text("authorization").unwrap_or_default(),
                 text("x-mq-date-time").unwrap_or_default(),
             ),

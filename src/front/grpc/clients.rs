@@ -20,20 +20,20 @@ const CLIENTS_MAX: usize = 100_000;
 const SILENCE_MAX: Duration = Duration::from_secs(120);
 /// How long a client without a stream stays in admin listings after its last call. Some clients open no new stream
 /// after a failover.
-const PRESENT_MAX: Duration = Duration::from_secs(45);
+const LISTING_TIMEOUT: Duration = Duration::from_secs(45);
 /// Maximum number of topics tracked per client.
 pub const TOPICS_MAX: usize = 1_000;
 /// Maximum size of the client list reported to brokers. Clients that do not fit are missing from admin listings.
-const TOLD_BYTES_MAX: usize = 960 << 10;
+const REPORT_BYTES_MAX: usize = 960 << 10;
 /// Upper bound on the JSON overhead per entry of the client list.
-const TOLD_BYTES_AROUND: usize = 256;
+const ENTRY_OVERHEAD_BYTES: usize = 256;
 /// Maximum number of commands queued for one client's stream.
-const QUESTIONS_MAX: usize = 64;
+const QUEUED_COMMANDS_MAX: usize = 64;
 
 /// The known clients, by id.
 #[derive(Default)]
 pub struct Clients {
-    table: Mutex<HashMap<String, Known>>,
+    table: Mutex<HashMap<String, ClientState>>,
     streams: AtomicU64,
     /// Notified when the client list shown to operators changes.
     changed: Notify,
@@ -50,7 +50,7 @@ pub struct Consumer {
     pub subscriptions: Vec<SubscriptionData>,
 }
 
-struct Known {
+struct ClientState {
     /// The user who signs the client's calls.
     user: Option<String>,
     seen: Instant,
@@ -82,7 +82,7 @@ impl Clients {
     /// Registers a client's new stream, replacing any older one. Returns `None` if there are too many clients.
     pub fn connect(&self, client_id: &str) -> Option<OpenStream> {
         let number = self.streams.fetch_add(1, Ordering::Relaxed);
-        let (ask, questions) = mpsc::channel(QUESTIONS_MAX);
+        let (ask, questions) = mpsc::channel(QUEUED_COMMANDS_MAX);
         let mut table = self.table.lock();
         let known = entry(&mut table, client_id)?;
         known.stream = Some(Stream { number, questions: ask });
@@ -93,7 +93,7 @@ impl Clients {
     pub fn disconnect(&self, ended: &OpenStream) -> Vec<String> {
         let mut table = self.table.lock();
         let known = table.get_mut(&ended.client_id);
-        let is_last = |known: &&mut Known| {
+        let is_last = |known: &&mut ClientState| {
             known.stream.as_ref().is_some_and(|stream| stream.number == ended.number)
         };
         let Some(known) = known.filter(is_last) else { return Vec::new() };
@@ -167,9 +167,9 @@ impl Clients {
 
     /// Returns the active clients, by group.
     pub fn by_group(&self) -> FrontEndClients {
-        let mut room = TOLD_BYTES_MAX;
+        let mut room = REPORT_BYTES_MAX;
         let mut fits = |bytes: usize| {
-            let rest = room.checked_sub(bytes + TOLD_BYTES_AROUND);
+            let rest = room.checked_sub(bytes + ENTRY_OVERHEAD_BYTES);
             room = rest.unwrap_or(room);
             rest.is_some()
         };
@@ -247,7 +247,7 @@ impl Clients {
 
     /// Whether the client is connected or was recently active.
     pub fn is_alive(&self, client_id: &str) -> bool {
-        self.table.lock().get(client_id).is_some_and(Known::is_alive)
+        self.table.lock().get(client_id).is_some_and(ClientState::is_alive)
     }
 
     /// Removes a client that has shut down. Returns the topics that it produced to.
@@ -258,7 +258,7 @@ impl Clients {
     }
 
     /// Evicts clients that have exceeded the idle timeout.
-    pub fn remove_silent(&self) {
+    pub fn evict_idle(&self) {
         self.table.lock().retain(|_, known| known.is_alive());
     }
 
@@ -270,9 +270,9 @@ impl Clients {
     }
 
     /// Sends a command to one connected producer of a topic. Returns false if it could be queued for none.
-    pub fn ask_producer(&self, topic: &str, turn: usize, question: TelemetryCommand) -> bool {
+    pub fn send_to_producer(&self, topic: &str, turn: usize, question: TelemetryCommand) -> bool {
         let table = self.table.lock();
-        let sends = |known: &&Known| known.topics.iter().any(|known| known == topic);
+        let sends = |known: &&ClientState| known.topics.iter().any(|known| known == topic);
         let streams: Vec<&Stream> =
             table.values().filter(sends).filter_map(|known| known.stream.as_ref()).collect();
         let mut question = question;
@@ -287,10 +287,10 @@ impl Clients {
     }
 }
 
-impl Known {
+impl ClientState {
     /// Whether the client appears in admin listings.
     fn is_present(&self) -> bool {
-        self.stream.is_some() || (!self.has_left && self.seen.elapsed() < PRESENT_MAX)
+        self.stream.is_some() || (!self.has_left && self.seen.elapsed() < LISTING_TIMEOUT)
     }
 
     fn is_alive(&self) -> bool {
@@ -308,11 +308,14 @@ fn json_bytes(text: &str) -> usize {
     text.bytes().map(escaped).sum()
 }
 
-fn entry<'a>(table: &'a mut HashMap<String, Known>, client_id: &str) -> Option<&'a mut Known> {
+fn entry<'a>(
+    table: &'a mut HashMap<String, ClientState>,
+    client_id: &str,
+) -> Option<&'a mut ClientState> {
     if table.len() >= CLIENTS_MAX && !table.contains_key(client_id) {
         return None;
     }
-    let new = || Known {
+    let new = || ClientState {
         user: None,
         seen: Instant::now(),
         stream: None,
@@ -338,16 +341,16 @@ mod tests {
         let question = TelemetryCommand::default;
         let mut first = clients.connect("a").unwrap();
         clients.configure("a", None, vec!["T".to_owned()]);
-        assert!(clients.ask_producer("T", 7, question()));
+        assert!(clients.send_to_producer("T", 7, question()));
         assert!(first.questions.recv().await.is_some());
-        assert!(!clients.ask_producer("U", 0, question()));
+        assert!(!clients.send_to_producer("U", 0, question()));
         // The client has reconnected before the end of its first stream was noticed.
         let mut second = clients.connect("a").unwrap();
         assert!(clients.disconnect(&first).is_empty());
-        assert!(clients.ask_producer("T", 0, question()));
+        assert!(clients.send_to_producer("T", 0, question()));
         assert!(second.questions.recv().await.is_some());
         assert_eq!(clients.disconnect(&second), ["T"]);
-        assert!(!clients.ask_producer("T", 0, question()));
+        assert!(!clients.send_to_producer("T", 0, question()));
     }
 
     #[tokio::test(start_paused = true)]
@@ -360,10 +363,10 @@ mod tests {
         tokio::time::advance(SILENCE_MAX / 2).await;
         clients.heard("a");
         tokio::time::advance(SILENCE_MAX / 2).await;
-        clients.remove_silent();
+        clients.evict_idle();
         assert!(clients.is_alive("a"));
         tokio::time::advance(SILENCE_MAX / 2).await;
-        clients.remove_silent();
+        clients.evict_idle();
         assert!(clients.table.lock().is_empty());
     }
 
@@ -396,7 +399,7 @@ mod tests {
         assert_eq!(clients.by_group(), FrontEndClients::default());
         clients.heard("a");
         assert_eq!(clients.by_group().consumers.len(), 1, "it is alive without a stream");
-        tokio::time::advance(PRESENT_MAX).await;
+        tokio::time::advance(LISTING_TIMEOUT).await;
         assert_eq!(clients.by_group(), FrontEndClients::default(), "it is silent");
         clients.heard("a");
         clients.remove("a");
@@ -416,6 +419,6 @@ mod tests {
         let told = clients.by_group();
         let count = told.producers["T"].connection_set.len();
         assert!((100..3_000).contains(&count), "{count}");
-        assert!(raftmq_protocol::fastjson::JsonBody::encode(&told).len() < TOLD_BYTES_MAX);
+        assert!(raftmq_protocol::fastjson::JsonBody::encode(&told).len() < REPORT_BYTES_MAX);
     }
 }

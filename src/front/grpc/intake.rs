@@ -17,28 +17,28 @@ const BYTES_MAX: usize = 256 << 20;
 
 /// Counts the bytes of in-flight requests.
 #[derive(Default)]
-pub struct Intake(AtomicUsize);
+pub struct MemoryBudget(AtomicUsize);
 
 /// One request's reservation in the memory budget, released on drop.
-pub struct Share {
-    intake: Arc<Intake>,
+pub struct Reservation {
+    intake: Arc<MemoryBudget>,
     bytes: AtomicUsize,
 }
 
 /// A request body that is charged to the memory budget as it is read.
 pub struct Counted<B = Incoming> {
     body: B,
-    share: Arc<Share>,
+    share: Arc<Reservation>,
 }
 
-impl Share {
+impl Reservation {
     /// Creates an empty reservation for a new request.
-    pub fn of(intake: &Arc<Intake>) -> Arc<Share> {
-        Arc::new(Share { intake: Arc::clone(intake), bytes: AtomicUsize::new(0) })
+    pub fn of(intake: &Arc<MemoryBudget>) -> Arc<Reservation> {
+        Arc::new(Reservation { intake: Arc::clone(intake), bytes: AtomicUsize::new(0) })
     }
 
     /// Wraps a body so that its bytes are charged to this reservation.
-    pub fn count<B>(self: &Arc<Share>, body: B) -> Counted<B> {
+    pub fn count<B>(self: &Arc<Reservation>, body: B) -> Counted<B> {
         Counted { body, share: Arc::clone(self) }
     }
 
@@ -49,7 +49,7 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.intake.0.fetch_sub(*self.bytes.get_mut(), Ordering::Relaxed);
     }
@@ -96,8 +96,8 @@ mod tests {
 
     #[test]
     fn room_is_free_again_when_a_request_ends() {
-        let intake = Arc::new(Intake::default());
-        let (first, second) = (Share::of(&intake), Share::of(&intake));
+        let intake = Arc::new(MemoryBudget::default());
+        let (first, second) = (Reservation::of(&intake), Reservation::of(&intake));
         assert!(first.add(BYTES_MAX - 1) && second.add(1));
         assert!(!second.add(1), "there is no room left");
         drop(first);

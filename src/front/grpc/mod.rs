@@ -103,8 +103,8 @@ pub struct Front {
     producers: produce::Producers,
     renewals: consume::Renewals,
     #[cfg(not(madsim))]
-    intake: Arc<intake::Intake>,
-    consents: access::Consents,
+    intake: Arc<intake::MemoryBudget>,
+    consents: access::ApprovalCache,
     #[cfg(not(madsim))]
     limit_per_address: Arc<AddressLimit>,
     #[cfg(not(madsim))]
@@ -151,7 +151,7 @@ impl Front {
             renewals: consume::Renewals::default(),
             #[cfg(not(madsim))]
             intake: Arc::default(),
-            consents: access::Consents::default(),
+            consents: access::ApprovalCache::default(),
             #[cfg(not(madsim))]
             limit_per_address: AddressLimit::new(connections_per_address_max),
             #[cfg(not(madsim))]
@@ -160,10 +160,10 @@ impl Front {
             unfinished: watch::Sender::new(()),
             shedding: watch::Sender::new(false),
         });
-        tokio::spawn(forget_silent_clients(Arc::downgrade(&front)));
-        tokio::spawn(registration::tell_brokers(Arc::downgrade(&front)));
-        tokio::spawn(consume::keep_invisible(Arc::downgrade(&front)));
-        tokio::spawn(consume::tell_losses(Arc::downgrade(&front), losses));
+        tokio::spawn(evict_idle_clients(Arc::downgrade(&front)));
+        tokio::spawn(registration::report_clients(Arc::downgrade(&front)));
+        tokio::spawn(consume::renew_leases(Arc::downgrade(&front)));
+        tokio::spawn(consume::notify_lost_subscriptions(Arc::downgrade(&front), losses));
         Ok(front)
     }
 
@@ -195,10 +195,10 @@ impl Front {
     }
 }
 
-async fn forget_silent_clients(front: Weak<Front>) {
+async fn evict_idle_clients(front: Weak<Front>) {
     loop {
         sleep(SWEEP_INTERVAL).await;
         let Some(front) = front.upgrade() else { return };
-        front.clients.remove_silent();
+        front.clients.evict_idle();
     }
 }

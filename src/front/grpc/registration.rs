@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Reports changes of the client list to the brokers, until the front end shuts down.
-pub async fn tell_brokers(front: Weak<Front>) {
+pub async fn report_clients(front: Weak<Front>) {
     let Some((clients, mut routes)) =
         front.upgrade().map(|front| (Arc::clone(&front.clients), front.gateway.route_changes()))
     else {

@@ -29,7 +29,7 @@ impl Front {
     ) -> Result<Vec<MessageQueue>, Status> {
         let endpoints = call.endpoints(request.endpoints)?;
         let name = call.topic(request.topic.as_ref())?;
-        self.may_find(call, &name).await?;
+        self.may_query_route(call, &name).await?;
         let route = self.route_of(&name).await?;
         let types = accepted_types(&*self.gateway.topic(&name).await?);
         let queue = |id, permission: Permission, broker_name: &str| MessageQueue {

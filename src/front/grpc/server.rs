@@ -174,13 +174,13 @@ async fn serve_connection(
     let ended = tokio::select! {
         biased;
         () = shed => Err("no leader is known".to_owned()),
-        ended = converse(stream, peer, Arc::clone(&front), tls) => ended,
+        ended = handshake_and_serve(stream, peer, Arc::clone(&front), tls) => ended,
     };
     front.renewals.connection_ended(peer, 2 * silence_max);
     ended
 }
 
-async fn converse(
+async fn handshake_and_serve(
     stream: TcpStream,
     peer: SocketAddr,
     front: Arc<Front>,
@@ -189,10 +189,10 @@ async fn converse(
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
     let opened = timeout(HANDSHAKE_MAX, tls.open(stream)).await;
     let opened = opened.map_err(|_| "the handshake took too long".to_owned())?;
-    answer_calls(opened.map_err(|error| error.to_string())?, peer, front).await
+    serve_calls(opened.map_err(|error| error.to_string())?, peer, front).await
 }
 
-async fn answer_calls(
+async fn serve_calls(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     peer: SocketAddr,
     front: Arc<Front>,

@@ -21,7 +21,7 @@ use tonic::{Code, Status as Failure, Streaming};
 
 use super::Front;
 use super::call::Call;
-use super::intake::Share;
+use super::intake::Reservation;
 use super::limits::Method;
 use super::wire::{self, ReceiveMessageResponse, SERVICE, Status, TelemetryCommand};
 use super::{methods, telemetry};
@@ -197,7 +197,7 @@ pub async fn answer(
     };
     let identified = front.identify(&call).await;
     // The memory reservation is held until the response is ready.
-    let share = Share::of(&front.intake);
+    let share = Reservation::of(&front.intake);
     let admitted = Admitted { front, call, method };
     Ok(match (method.name, identified) {
         ("Telemetry", Ok(())) => of_messages(method).streaming(admitted, request).await,

@@ -56,7 +56,7 @@ impl Front {
         let (pub_sub, backoff_policy, topics, consumer) =
             match settings.pub_sub.clone().ok_or_else(unknown)? {
                 PubSub::Publishing(publishing) => {
-                    let (publishing, topics) = self.settle_producer(call, publishing)?;
+                    let (publishing, topics) = self.negotiate_producer(call, publishing)?;
                     for topic in &topics {
                         self.may_send(call, topic).await?;
                     }
@@ -67,7 +67,7 @@ impl Front {
                         self.permitted(call, consumer_of(call, kind, &subscription)?).await?;
                     self.check_parent(&consumer, is_lite).await?;
                     let (mut subscription, policy) =
-                        self.settle_consumer(&consumer, call.is_node, subscription).await;
+                        self.negotiate_consumer(&consumer, call.is_node, subscription).await;
                     if !is_lite {
                         (subscription.lite_subscription_quota, subscription.max_lite_topic_size) =
                             (None, None);
@@ -85,7 +85,7 @@ impl Front {
         })
     }
 
-    fn settle_producer(
+    fn negotiate_producer(
         &self,
         call: &Call,
         publishing: Publishing,
@@ -133,7 +133,7 @@ impl Front {
         Err(Status::new(Code::BadRequest, format!("topic {} {text}", first.topic)))
     }
 
-    async fn settle_consumer(
+    async fn negotiate_consumer(
         &self,
         consumer: &Consumer,
         only_exponential: bool,

@@ -134,7 +134,8 @@ impl Session {
         // Ignore other commands: they are replies to requests that this front end never sends.
         let Some(Command::Settings(settings)) = command.command else { return None };
         // The call itself has no deadline, because the stream stays open.
-        let settled = tokio::time::timeout(SETTLE_MAX, self.front.settle(&self.call, settings));
+        let settled =
+            tokio::time::timeout(NEGOTIATION_TIMEOUT, self.front.settle(&self.call, settings));
         Some(match settled.await {
             Ok(Ok(settings)) => Ok(TelemetryCommand {
                 status: Some(Status::ok()),
@@ -147,4 +148,4 @@ impl Session {
 }
 
 /// Timeout for settings negotiation. Clients wait at most 3 s for the reply.
-const SETTLE_MAX: Duration = Duration::from_millis(2_500);
+const NEGOTIATION_TIMEOUT: Duration = Duration::from_millis(2_500);

@@ -76,7 +76,7 @@ fn names_that_other_brokers_act_on_are_refused() {
 
 #[test]
 fn a_lasting_session_of_version_3_expires_if_that_is_configured() {
-    let mut broker = Broker(Rig::new(|rows, host| {
+    let mut broker = Broker(Harness::new(|rows, host| {
         load(rows, host, Settings { session_expiry_s: 5, ..Settings::default() })
     }));
     for (away_ms, is_present) in [(0, 0), (4_900, 1), (5_000, 0)] {

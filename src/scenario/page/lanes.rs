@@ -1,7 +1,7 @@
 //! Draws the timeline chart: one lane per machine with its leadership and fault intervals, and the send rate below.
 
 use super::svg::{Anchor, Svg};
-use crate::Chronicle;
+use crate::RunRecord;
 use crate::chronicle::{LEADS, STEP, Span};
 
 const WIDTH: f64 = 920.0;
@@ -16,12 +16,12 @@ const TICKS_S: [u64; 11] = [1, 2, 5, 10, 30, 60, 120, 300, 600, 3_600, 10_800];
 const TICKS_MAX: u64 = 12;
 
 struct Picture<'a> {
-    chronicle: &'a Chronicle,
+    chronicle: &'a RunRecord,
     svg: Svg,
     length_s: f64,
 }
 
-pub(super) fn draw(chronicle: &Chronicle) -> String {
+pub(super) fn draw(chronicle: &RunRecord) -> String {
     let told = chronicle.story.last().map(|(at, _)| *at).unwrap_or_default();
     let length_s = told.max(STEP * chronicle.sends.len().max(1) as u32).as_secs_f64();
     let mut picture = Picture { chronicle, svg: Svg::default(), length_s };

@@ -9,14 +9,14 @@ pub mod svg;
 
 use self::style::{PAGE_STYLE, STYLE};
 use self::svg::escape;
-use crate::Chronicle;
+use crate::RunRecord;
 
 /// The contents of a run's HTML report.
 pub struct Page<'a> {
     /// The scenario's title.
     pub title: &'a str,
     /// The recorded events of the run.
-    pub chronicle: &'a Chronicle,
+    pub chronicle: &'a RunRecord,
     /// Summary statistics as name-value pairs.
     pub figures: &'a [(&'static str, String)],
     /// Why the run has failed; empty if it has passed.

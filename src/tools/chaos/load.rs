@@ -17,7 +17,7 @@ use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_scenario::dice::Dice;
-use raftmq_scenario::{Chronicle, Scenario};
+use raftmq_scenario::{RunRecord, Scenario};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
@@ -36,7 +36,7 @@ const RECENT_MAX: usize = 100;
 /// Records shared by the tasks of a run.
 pub(super) struct Books {
     pub began: Instant,
-    pub chronicle: Chronicle,
+    pub chronicle: RunRecord,
     pub ledger: Ledger,
     /// The positions of the last acknowledged messages.
     pub recent: VecDeque<u64>,
@@ -60,7 +60,7 @@ impl Books {
         let (ledger, recent, refusal, is_closing) = Default::default();
         Books {
             began: Instant::now(),
-            chronicle: Chronicle::new(members),
+            chronicle: RunRecord::new(members),
             ledger,
             recent,
             refusal,

@@ -65,7 +65,7 @@ fn offset_of(option: OffsetOption) -> Option<LiteOffset> {
 }
 
 /// Notifies clients when another client takes over one of their subscriptions. Runs until the front end shuts down.
-pub async fn tell_losses(front: Weak<Front>, mut losses: mpsc::Receiver<LiteLoss>) {
+pub async fn notify_lost_subscriptions(front: Weak<Front>, mut losses: mpsc::Receiver<LiteLoss>) {
     while let Some(LiteLoss { client_id, lite_topic }) = losses.recv().await {
         let Some(front): Option<Arc<Front>> = front.upgrade() else { return };
         let command = Some(Command::NotifyUnsubscribeLite(NotifyUnsubscribeLite { lite_topic }));

@@ -11,5 +11,5 @@ mod settle;
 #[cfg(test)]
 mod tests;
 
-pub use lite::tell_losses;
-pub use renewal::{Renewals, keep_invisible};
+pub use lite::notify_lost_subscriptions;
+pub use renewal::{Renewals, renew_leases};

@@ -20,9 +20,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
 use super::handle::{Handle, Popped};
-use super::renewal::{Holder, LEASE_MS};
+use super::renewal::{LEASE_MS, LeaseHolder};
 use crate::grpc::Front;
-use crate::grpc::access::OnBehalf;
+use crate::grpc::access::ClientIdentity;
 use crate::grpc::call::Call;
 use crate::grpc::message::{self, Delivery};
 use crate::grpc::wire::{
@@ -36,7 +36,7 @@ const BATCH_MAX: i32 = 32;
 const POLL_MIN: Duration = Duration::from_secs(5);
 const POLL_MAX: Duration = Duration::from_secs(20);
 /// How long after the long-polling time a call still waits for the broker's response.
-const ANSWER_MARGIN: Duration = Duration::from_secs(1);
+const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
 /// Backoff after an empty response that arrived before the long-polling time was over.
 const EARLY_PAUSE: Duration = Duration::from_millis(100);
 /// Bounds on the visibility timeout that a consumer may choose.
@@ -50,7 +50,7 @@ const INIT_AT_END: i32 = 1;
 /// A validated `ReceiveMessage` request.
 #[derive(Debug, Clone)]
 struct CheckedReceive {
-    client: OnBehalf,
+    client: ClientIdentity,
     topic: String,
     group: String,
     broker_name: String,
@@ -72,7 +72,7 @@ struct CheckedReceive {
 }
 
 /// A message and its handle.
-struct Parcel {
+struct PoppedMessage {
     /// The raw record. It is converted only when streamed, so that a call decompresses one body at a time.
     record: Bytes,
     earlier_attempts: i32,
@@ -85,7 +85,7 @@ pub struct Messages {
     front: Arc<Front>,
     checked: Option<Arc<CheckedReceive>>,
     status: Option<Status>,
-    parcels: VecDeque<Parcel>,
+    parcels: VecDeque<PoppedMessage>,
     has_ended: bool,
 }
 
@@ -118,7 +118,7 @@ impl Drop for Messages {
 }
 
 impl Messages {
-    fn hand_over(&self, parcel: Parcel) -> wire::Message {
+    fn hand_over(&self, parcel: PoppedMessage) -> wire::Message {
         let checked = self.checked.as_ref().expect("only a checked request gets messages");
         let delivery = Delivery {
             receipt_handle: Some(parcel.handle.to_string()),
@@ -140,7 +140,7 @@ impl Messages {
     }
 }
 
-impl Parcel {
+impl PoppedMessage {
     fn parsed(&self) -> RecordView<'_> {
         RecordView::parse(&self.record).expect("it was parsed when it arrived")
     }
@@ -165,7 +165,7 @@ impl Front {
             Err(status) => (status, None, VecDeque::new()),
         };
         if let Some(checked) = checked.as_ref().filter(|it| it.is_renewed && !parcels.is_empty()) {
-            let holder = Arc::new(Holder {
+            let holder = Arc::new(LeaseHolder {
                 client_id: call.client_id,
                 peer: call.peer,
                 group: checked.group.clone(),
@@ -181,7 +181,7 @@ impl Front {
         self: &Arc<Front>,
         call: &Call,
         request: Result<ReceiveMessageRequest, Status>,
-    ) -> Result<(Arc<CheckedReceive>, VecDeque<Parcel>), Status> {
+    ) -> Result<(Arc<CheckedReceive>, VecDeque<PoppedMessage>), Status> {
         let checked = Arc::new(self.check_receive(call, request?).await?);
         // Run the pop in its own task, so that its messages can be released even if the client cancels the call.
         let (tell, mut popped) = oneshot::channel();
@@ -189,7 +189,8 @@ impl Front {
         self.finish_before_stop(async move {
             let outcome = front.pop(&asked).await;
             if let Err(Ok(parcels)) = tell.send(outcome) {
-                let handles = parcels.into_iter().map(|parcel: Parcel| parcel.handle).collect();
+                let handles =
+                    parcels.into_iter().map(|parcel: PoppedMessage| parcel.handle).collect();
                 release(front, asked, handles).await;
             }
         });
@@ -198,7 +199,7 @@ impl Front {
             outcome = &mut popped => outcome.ok(),
             // On shutdown, return early. The client continues with another front end.
             () = self.stopped() => None,
-            () = sleep_until(call.deadline.min(checked.until + ANSWER_MARGIN)) => None,
+            () = sleep_until(call.deadline.min(checked.until + RESPONSE_MARGIN)) => None,
         };
         // After this close, the pop task releases the messages itself. It may have sent them just before, so check once
         // more.
@@ -272,14 +273,15 @@ impl Front {
         })
     }
 
-    async fn pop(&self, checked: &CheckedReceive) -> Result<VecDeque<Parcel>, Status> {
-        let ask = |left: Duration| checked.client.named_in(ask(checked, left));
+    async fn pop(&self, checked: &CheckedReceive) -> Result<VecDeque<PoppedMessage>, Status> {
+        let ask = |left: Duration| checked.client.attach_to(ask(checked, left));
         loop {
             let answer =
                 self.gateway.poll(&checked.topic, &checked.broker_name, checked.until, ask).await;
             match answer {
                 Ok(answer) if answer.code() == response::SUCCESS => {
-                    let parcels = self.without_dead(checked, parcels(checked, &answer)?).await;
+                    let parcels =
+                        self.dead_letter_exhausted(checked, parcels(checked, &answer)?).await;
                     if !parcels.is_empty() || Instant::now() >= checked.until {
                         return Ok(parcels);
                     }
@@ -303,11 +305,11 @@ impl Front {
     /// Dead-letters messages that have exhausted their attempts, and returns the rest. In ordered consumption such a
     /// message blocks the head of its queue, and a simple consumer has no call to remove it. If dead-lettering fails,
     /// the message is delivered.
-    async fn without_dead(
+    async fn dead_letter_exhausted(
         &self,
         checked: &CheckedReceive,
-        parcels: VecDeque<Parcel>,
-    ) -> VecDeque<Parcel> {
+        parcels: VecDeque<PoppedMessage>,
+    ) -> VecDeque<PoppedMessage> {
         if !checked.is_in_order && checked.lite_client.is_none() {
             return parcels;
         }
@@ -382,7 +384,7 @@ fn ask(checked: &CheckedReceive, left: Duration) -> Ask {
         .with("bname", &checked.broker_name)
 }
 
-fn parcels(checked: &CheckedReceive, answer: &Answer) -> Result<VecDeque<Parcel>, Status> {
+fn parcels(checked: &CheckedReceive, answer: &Answer) -> Result<VecDeque<PoppedMessage>, Status> {
     let popped = Popped::of(answer)?;
     let parcel = |(number, record): (usize, Result<_, raftmq_protocol::record::RecordError>)| {
         let broken = |text: String| Status::new(Code::InternalServerError, text);
@@ -397,7 +399,11 @@ fn parcels(checked: &CheckedReceive, answer: &Answer) -> Result<VecDeque<Parcel>
                 (popped.handle(&record, &checked.broker_name), popped.earlier_attempts(&record))
             }
         };
-        Ok(Parcel { record: answer.body().slice_ref(record.bytes), earlier_attempts, handle })
+        Ok(PoppedMessage {
+            record: answer.body().slice_ref(record.bytes),
+            earlier_attempts,
+            handle,
+        })
     };
     records(answer.body()).enumerate().map(parcel).collect()
 }

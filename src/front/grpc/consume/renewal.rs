@@ -46,7 +46,7 @@ pub struct Renewals {
 }
 
 /// The consumer that holds leased messages.
-pub struct Holder {
+pub struct LeaseHolder {
     pub client_id: String,
     /// The client's end of its connection.
     pub peer: SocketAddr,
@@ -58,7 +58,7 @@ pub struct Holder {
 }
 
 struct Renewal {
-    holder: Arc<Holder>,
+    holder: Arc<LeaseHolder>,
     began: Instant,
     plan: Plan,
     /// Locked while the lease is being changed. `None` once the lease has ended.
@@ -81,7 +81,7 @@ struct Lease {
 
 /// A pending change of a lease's duration. Zero releases the message.
 struct Change {
-    holder: Arc<Holder>,
+    holder: Arc<LeaseHolder>,
     lease: OwnedMutexGuard<Option<Lease>>,
     invisible_ms: i64,
 }
@@ -100,7 +100,7 @@ impl Renewals {
     }
 
     /// Starts renewing a message's lease.
-    pub fn add(&self, holder: &Arc<Holder>, handle: Handle) {
+    pub fn add(&self, holder: &Arc<LeaseHolder>, handle: Handle) {
         let (key, began) = (key(&holder.group, &holder.topic, &handle.to_string()), Instant::now());
         let length = Duration::from_millis(handle.invisible_ms().unsigned_abs()).min(LEASE);
         let lease = Arc::new(Some(Lease { handle, granted: began, length }).into());
@@ -169,7 +169,7 @@ impl Renewals {
 }
 
 /// Periodically renews and releases leases, until the front end shuts down.
-pub async fn keep_invisible(front: Weak<Front>) {
+pub async fn renew_leases(front: Weak<Front>) {
     loop {
         sleep(POLL_PERIOD).await;
         let Some(front) = front.upgrade() else { return };
@@ -189,7 +189,7 @@ impl Front {
 impl Change {
     async fn carry_out(mut self, front: Arc<Front>) {
         let Some(Lease { handle, .. }) = &*self.lease else { return };
-        let (Holder { group, topic, .. }, granted) = (&*self.holder, Instant::now());
+        let (LeaseHolder { group, topic, .. }, granted) = (&*self.holder, Instant::now());
         match front
             .set_invisible(group, topic, handle, self.invisible_ms, granted + CHANGE_TIMEOUT)
             .await
@@ -222,9 +222,9 @@ mod tests {
         Handle::parse(&format!("1 {pop_time_ms} {invisible_ms} 0 0 b 0 1 2")).unwrap()
     }
 
-    fn holder(port: u16, is_in_order: bool) -> Arc<Holder> {
+    fn holder(port: u16, is_in_order: bool) -> Arc<LeaseHolder> {
         let (client_id, group, topic) = ("client".into(), "g".into(), "T".into());
-        Arc::new(Holder {
+        Arc::new(LeaseHolder {
             client_id,
             peer: ([127, 0, 0, 1], port).into(),
             group,

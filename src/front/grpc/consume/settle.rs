@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::handle::Handle;
 use super::renewal::FIRST_LEASE_MS;
 use crate::grpc::Front;
-use crate::grpc::access::OnBehalf;
+use crate::grpc::access::ClientIdentity;
 use crate::grpc::call::Call;
 use crate::grpc::produce::common_status;
 use crate::grpc::wire::{
@@ -22,7 +22,7 @@ use crate::grpc::wire::{
 };
 
 /// Maximum number of concurrent acks per call.
-const AT_ONCE: usize = 32;
+const CONCURRENCY_MAX: usize = 32;
 /// Maximum visibility timeout that a consumer may set.
 const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
 /// The delay level that sends a message straight to the dead-letter queue.
@@ -48,7 +48,7 @@ impl Front {
                 AckMessageResultEntry { message_id, receipt_handle, status }
             }
         });
-        let entries: Vec<_> = stream::iter(acks).buffered(AT_ONCE).collect().await;
+        let entries: Vec<_> = stream::iter(acks).buffered(CONCURRENCY_MAX).collect().await;
         let status = common_status(entries.iter().filter_map(|entry| entry.status.as_ref()));
         AckMessageResponse { status: Some(status), entries }
     }
@@ -176,7 +176,7 @@ impl Front {
     /// Stores a message in flight as a dead letter, and acknowledges it.
     pub(super) async fn make_dead_letter(
         &self,
-        client: &OnBehalf,
+        client: &ClientIdentity,
         (group, topic): (&str, &str),
         message_id: &str,
         handle: &Handle,
@@ -191,7 +191,7 @@ impl Front {
             .with("unitMode", false)
             .with("maxReconsumeTimes", 0)
             .with("bname", handle.broker_name());
-        let ask = client.named_in(ask);
+        let ask = client.attach_to(ask);
         let sent = self.gateway.ask_leader(topic, handle.broker_name(), deadline, &ask).await;
         sent.map_err(refusal)?;
         self.end(group, topic, handle, deadline).await.map(drop)

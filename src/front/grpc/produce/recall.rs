@@ -26,7 +26,7 @@ impl Front {
             .with("topic", &topic)
             .with("recallHandle", &request.recall_handle)
             .with("bname", &handle.broker_name);
-        let ask = self.client_of(call).named_in(ask);
+        let ask = self.client_of(call).attach_to(ask);
         let answer =
             self.gateway.ask_leader(&topic, &handle.broker_name, call.deadline, &ask).await?;
         let message_id = answer.text("msgId").unwrap_or(&handle.unique_key).to_owned();

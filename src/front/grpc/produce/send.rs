@@ -24,7 +24,7 @@ use crate::grpc::wire::{
 };
 
 /// Maximum number of concurrent sends per call.
-const AT_ONCE: usize = 32;
+const CONCURRENCY_MAX: usize = 32;
 /// Decompression budget for a call with several messages, split equally among them.
 const INFLATED_BYTES_MAX: usize = 16 << 20;
 
@@ -58,7 +58,7 @@ impl Front {
                 .as_ref()
                 .is_some_and(|system| system.message_group.is_some() || system.lite_topic.is_some())
         });
-        let at_once = if in_order { 1 } else { AT_ONCE };
+        let at_once = if in_order { 1 } else { CONCURRENCY_MAX };
         let share_bytes = INFLATED_BYTES_MAX / messages.len().max(1);
         let sends =
             messages.into_iter().map(|message| self.send_one(call, topic, message, share_bytes));
@@ -97,7 +97,7 @@ impl Front {
         }
         let queue = self.fixed_queue(topic, &checked).await?;
         let client = self.client_of(call);
-        let ask = |queue: &MessageQueue| client.named_in(ask(&checked, queue));
+        let ask = |queue: &MessageQueue| client.attach_to(ask(&checked, queue));
         let sent = self.gateway.send(topic, queue.as_ref(), call.deadline, ask).await;
         let (queue, answer) = sent.map_err(|error| refusal(error, checked.kind))?;
         let transaction_id = match checked.kind {

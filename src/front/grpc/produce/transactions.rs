@@ -121,7 +121,7 @@ impl Front {
             .with("bname", &id.broker_name)
             // An earlier attempt may have reached the broker, or a check may have ended the transaction.
             .with(MAY_BE_REPEATED, true);
-        let ask = self.client_of(call).named_in(ask);
+        let ask = self.client_of(call).attach_to(ask);
         self.gateway.ask_leader(&topic, &id.broker_name, call.deadline, &ask).await?;
         Ok(())
     }
@@ -171,7 +171,7 @@ impl Front {
                 return;
             }
         };
-        let asking = tokio::spawn(pass_on(
+        let asking = tokio::spawn(forward_checks(
             questions,
             topic.to_owned(),
             self.gateway.clone(),
@@ -183,7 +183,7 @@ impl Front {
 }
 
 /// Forwards brokers' transaction checks to a topic's connected producers, round-robin.
-async fn pass_on(
+async fn forward_checks(
     mut questions: tokio::sync::mpsc::Receiver<Question>,
     topic: String,
     gateway: Gateway,
@@ -196,8 +196,8 @@ async fn pass_on(
     let mut turn = 0;
     while let Some(question) = questions.recv().await {
         turn += 1;
-        let asked =
-            command(&question, &topic).map(|command| clients.ask_producer(&topic, turn, command));
+        let asked = command(&question, &topic)
+            .map(|command| clients.send_to_producer(&topic, turn, command));
         match asked {
             Ok(true) => {}
             // The broker will retry the check.

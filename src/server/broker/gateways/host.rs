@@ -8,7 +8,7 @@ use raftmq_engine::access::{Denied, Principal, gateway_rules};
 use raftmq_engine::state::level;
 use raftmq_engine::{FetchLimits, FetchStatus};
 use raftmq_front::grpc::plain_body;
-use raftmq_gateway::{Batch, Host, Refusal, Right, Stored, User};
+use raftmq_gateway::{Batch, Host, Permission, Refusal, StoredMessage, User};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::gateway::{Gateway, Target};
 use raftmq_protocol::record::records;
@@ -68,7 +68,7 @@ impl Host for BrokerHost {
     }
 
     fn has_account(&self, name: &str) -> bool {
-        self.core.accounts().get(name).is_some() || self.asker(&User::vouched(name, "")).is_ok()
+        self.core.accounts().get(name).is_some() || self.asker(&User::trusted(name, "")).is_ok()
     }
 
     fn may_replace(&self, name: &str, former: &str) -> bool {
@@ -81,18 +81,18 @@ impl Host for BrokerHost {
         self.core.accounts().changes()
     }
 
-    fn check(&self, user: &User, right: Right<'_>) -> Result<(), String> {
+    fn check(&self, user: &User, right: Permission<'_>) -> Result<(), String> {
         if !self.has_accounts() || user.is_operator {
             return Ok(());
         }
         let checked = self.asker(user).and_then(|asker| match right {
-            Right::SignIn => Ok(()),
-            Right::Open(virtual_host) => asker.may_open(virtual_host),
-            Right::Send(target) => asker.may_publish(target, &user.client_id),
-            Right::Consume(target) => asker.may_subscribe(target, &user.client_id),
-            Right::Join(group) => asker.may_consume_as(group),
-            Right::Queue(virtual_host, name) => asker.may_use_queue(virtual_host, name),
-            Right::Read(message, queue) => {
+            Permission::SignIn => Ok(()),
+            Permission::Open(virtual_host) => asker.may_open(virtual_host),
+            Permission::Send(target) => asker.may_publish(target, &user.client_id),
+            Permission::Consume(target) => asker.may_subscribe(target, &user.client_id),
+            Permission::Join(group) => asker.may_consume_as(group),
+            Permission::Queue(virtual_host, name) => asker.may_use_queue(virtual_host, name),
+            Permission::Read(message, queue) => {
                 asker.may_receive((&message.topic, &message.properties), &user.client_id, queue)
             }
         });
@@ -114,7 +114,7 @@ impl Host for BrokerHost {
 
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
         let (core, topic) = (&self.core, target.topic);
-        self.check(user, Right::Send(target)).map_err(|reason| {
+        self.check(user, Permission::Send(target)).map_err(|reason| {
             self.note_denied(user, &reason);
             Refusal::Denied(reason)
         })?;
@@ -148,7 +148,7 @@ impl Host for BrokerHost {
         self.core.check_disk_space().is_err()
     }
 
-    fn takes_copies(&self) -> bool {
+    fn accepts_dead_letters(&self) -> bool {
         self.core.admit(Origin::Redelivery, None).is_ok()
     }
 
@@ -156,7 +156,7 @@ impl Host for BrokerHost {
         self.core.view.level() >= level::GATEWAY_EXTENSIONS
     }
 
-    fn may_grow(&self) -> Result<(), String> {
+    fn check_state_quota(&self) -> Result<(), String> {
         let bytes_max = self.core.settings().gateway_state_bytes_max;
         if self.core.view.with_state(|state| state.rows(self.gateway).bytes()) < bytes_max {
             return Ok(());
@@ -196,7 +196,7 @@ impl Host for BrokerHost {
             bytes += body.len();
             let (topic, properties) =
                 (record.topic.to_owned(), found.records.slice_ref(record.properties));
-            batch.messages.push(Stored {
+            batch.messages.push(StoredMessage {
                 offset,
                 position: record.physical_offset,
                 topic,
