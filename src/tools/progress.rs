@@ -16,14 +16,14 @@ const ELSEWHERE: Duration = Duration::from_secs(5);
 pub(crate) async fn during<T>(work: impl Future<Output = T>, line: impl FnMut() -> String) -> T {
     let error = std::io::stderr();
     let is_terminal = error.is_terminal();
-    let show = Show { out: error, is_terminal, is_shown: false };
+    let show = ProgressWriter { out: error, is_terminal, is_shown: false };
     told(work, line, show, if is_terminal { ON_TERMINAL } else { ELSEWHERE }).await
 }
 
 async fn told<T, W: Write>(
     work: impl Future<Output = T>,
     mut line: impl FnMut() -> String,
-    mut show: Show<W>,
+    mut show: ProgressWriter<W>,
     interval: Duration,
 ) -> T {
     tokio::pin!(work);
@@ -40,13 +40,13 @@ async fn told<T, W: Write>(
 }
 
 /// The output for progress lines. When it is dropped, it removes the last line from a terminal.
-struct Show<W: Write> {
+struct ProgressWriter<W: Write> {
     out: W,
     is_terminal: bool,
     is_shown: bool,
 }
 
-impl<W: Write> Show<W> {
+impl<W: Write> ProgressWriter<W> {
     fn line(&mut self, line: &str) {
         // Progress that cannot be shown does not fail the command.
         let _ = if self.is_terminal {
@@ -59,7 +59,7 @@ impl<W: Write> Show<W> {
     }
 }
 
-impl<W: Write> Drop for Show<W> {
+impl<W: Write> Drop for ProgressWriter<W> {
     fn drop(&mut self) {
         if self.is_terminal && self.is_shown {
             let _ = write!(self.out, "\r\x1b[K");
@@ -74,7 +74,7 @@ mod tests {
 
     async fn written(is_terminal: bool, work_ms: u64) -> String {
         let mut out = Vec::new();
-        let show = Show { out: &mut out, is_terminal, is_shown: false };
+        let show = ProgressWriter { out: &mut out, is_terminal, is_shown: false };
         let mut lines = 0;
         let line = || {
             lines += 1;

@@ -19,7 +19,7 @@ use tokio::time::{Duration, Instant, sleep};
 /// Pull timeout. Longer than a broker may keep a reader queued.
 const PULL_LIMIT: Duration = Duration::from_secs(10);
 /// How long to wait for a responsive leader.
-const LEADER_PATIENCE: Duration = Duration::from_secs(15);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The offset range `first..end` of a queue.
@@ -112,7 +112,7 @@ impl<'a> Search<'a> {
 
     /// Pulls messages, and retries on errors that a failover may cause.
     async fn read(&mut self, span: &Span) -> Result<(Bytes, i64), ClientError> {
-        let deadline = Instant::now() + LEADER_PATIENCE;
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         let may_pass = |error: &ClientError| {
             error.is_transport()
                 || matches!(error, ClientError::NoLeader(_))

@@ -32,7 +32,7 @@ use raftmq_client::{
 use crate::sign_in;
 
 /// Total timeout budget for unresponsive servers, so that paused brokers never block a command for more than 5 s.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT_BUDGET: Duration = Duration::from_secs(3);
 
 /// Runs one admin command. Exit code 0 on success, otherwise 1, or 2 where `doctor` found errors, with
 /// a message on standard error.
@@ -51,11 +51,14 @@ pub fn run(arguments: AdminArgs) -> ExitCode {
 }
 
 async fn dispatch(AdminArgs { command }: AdminArgs) -> Result<(), AdminError> {
-    carry_out(&connect(&command.target_address(), command.unit_name()).await?, &command).await
+    execute_command(&connect(&command.target_address(), command.unit_name()).await?, &command).await
 }
 
 /// Runs a command with the name servers and the user of `admin`.
-pub(crate) async fn carry_out(admin: &Admin, command: &AdminCommand) -> Result<(), AdminError> {
+pub(crate) async fn execute_command(
+    admin: &Admin,
+    command: &AdminCommand,
+) -> Result<(), AdminError> {
     use AdminCommand as C;
     match command {
         C::Status(a) => doctor::status::run(admin, a).await,
@@ -165,11 +168,11 @@ async fn connect(
 ) -> Result<Admin, AdminError> {
     let name_servers = name_servers.as_deref().ok_or(AdminError::NoNameServer)?;
     let mut options = ClientOptions::new(name_servers).with_instance_name("admin");
-    options.request_timeout = PATIENCE;
+    options.request_timeout = TIMEOUT_BUDGET;
     options.unit_name = unit_name.map(str::to_owned);
     let security = ClientSecurity::default().with_credentials(sign_in::credentials()?);
     match Client::start_secured(options, security).await {
-        Ok(client) => Ok(Admin::for_a_command(&client, PATIENCE)),
+        Ok(client) => Ok(Admin::for_a_command(&client, TIMEOUT_BUDGET)),
         Err(ClientError::NoNameServer) => Err(AdminError::NoNameServer),
         Err(error) => Err(error.into()),
     }

@@ -63,7 +63,7 @@ async fn read(planner: &Planner<'_>, head: &Head) -> Result<Verified, RestoreErr
     let mut named_below = 0;
     for (block, _) in &found.flawed_blocks {
         if *block >= named_below {
-            named_below = name_messages(planner, head, *block).await;
+            named_below = print_lost_messages(planner, head, *block).await;
         }
     }
     found.refusal.iter().for_each(|refusal| remark(run, refusal));
@@ -71,7 +71,7 @@ async fn read(planner: &Planner<'_>, head: &Head) -> Result<Verified, RestoreErr
 }
 
 /// Prints the lost messages of a block's segment. Returns the log position that the listing covers up to.
-async fn name_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
+async fn print_lost_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
     match planner.loss_at(head, block).await {
         Ok(loss) => {
             for Lost { topic, queue_id, offsets, .. } in loss.messages {

@@ -16,7 +16,7 @@ use super::directory::Directory;
 use super::frame::{Answer, ext_number, remark, write_request};
 use super::pipe::{Pipe, PipeError};
 use super::pop::{self, pop_all};
-use super::report::Picture;
+use super::report::ReportData;
 use super::timeline::Timeline;
 use super::{BenchError, progress_line};
 use crate::progress;
@@ -87,7 +87,9 @@ pub(super) struct PullOptions {
 }
 
 /// Runs `bench consume`.
-pub(super) async fn run(arguments: &ConsumeArgs) -> Result<(ConsumeReport, Picture), BenchError> {
+pub(super) async fn run(
+    arguments: &ConsumeArgs,
+) -> Result<(ConsumeReport, ReportData), BenchError> {
     let directory = Directory::new(&arguments.target)?;
     let ranges = queue_ranges(&directory).await?;
     let queues = ranges.len();
@@ -143,7 +145,7 @@ pub(super) async fn run(arguments: &ConsumeArgs) -> Result<(ConsumeReport, Pictu
         pop::delete_group(&directory, &options.group).await?;
     }
     timeline.lock().end_at(ended);
-    let mut picture = Picture::of(&timeline.lock());
+    let mut picture = ReportData::of(&timeline.lock());
     picture.title = format!("Catch-up read of {queues} queues");
     picture.set("topic", &options.topic);
     picture.set("connections", connections);
@@ -224,7 +226,7 @@ async fn pull_connection(
         if options.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             return Ok(());
         }
-        while let Some(answer) = pipe.next_answer()? {
+        while let Some(answer) = pipe.next_response()? {
             let Some(queue) = queues.get_mut(answer.slot) else { continue };
             pulled.pulls += 1;
             let before = pulled.messages;

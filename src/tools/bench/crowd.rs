@@ -24,12 +24,12 @@ use super::pipe::{Pipe, PipeError};
 /// The interval between heartbeats, as in the official clients.
 const HEARTBEAT: Duration = Duration::from_secs(30);
 /// Clients that connect at the same time. The accept queue of a listening socket is limited.
-const AT_ONCE: usize = 50;
+const CONCURRENT_CONNECTS: usize = 50;
 
 /// The idle clients. They disconnect when this is dropped.
-pub(super) struct Crowd(Vec<JoinHandle<()>>);
+pub(super) struct IdleClients(Vec<JoinHandle<()>>);
 
-impl Drop for Crowd {
+impl Drop for IdleClients {
     fn drop(&mut self) {
         self.0.iter().for_each(JoinHandle::abort);
     }
@@ -40,7 +40,7 @@ pub(super) async fn connect(
     brokers: &[Broker],
     count: usize,
     run: u64,
-) -> Result<Crowd, BenchError> {
+) -> Result<IdleClients, BenchError> {
     gather(count, async |number| Ok(Member::connect(brokers, number, run).await?.stay())).await
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn connect_by_grpc(
     topic: &str,
     count: usize,
     run: u64,
-) -> Result<Crowd, BenchError> {
+) -> Result<IdleClients, BenchError> {
     let connect = async |number: usize| {
         let endpoint = &endpoints[number % endpoints.len()];
         let client_id = format!("crowd@{run:x}-{number}");
@@ -59,14 +59,14 @@ pub(super) async fn connect_by_grpc(
     gather(count, connect).await
 }
 
-/// Connects `count` clients, [`AT_ONCE`] at a time. `connect` returns each client's background task.
+/// Connects `count` clients, [`CONCURRENT_CONNECTS`] at a time. `connect` returns each client's background task.
 async fn gather<S: Future<Output = ()> + Send + 'static>(
     count: usize,
     connect: impl AsyncFn(usize) -> Result<S, BenchError>,
-) -> Result<Crowd, BenchError> {
-    let mut crowd = Crowd(Vec::with_capacity(count));
+) -> Result<IdleClients, BenchError> {
+    let mut crowd = IdleClients(Vec::with_capacity(count));
     let numbers: Vec<usize> = (0..count).collect();
-    for numbers in numbers.chunks(AT_ONCE) {
+    for numbers in numbers.chunks(CONCURRENT_CONNECTS) {
         let clients = try_join_all(numbers.iter().map(|number| connect(*number))).await?;
         crowd.0.extend(clients.into_iter().map(tokio::spawn));
     }
@@ -162,7 +162,7 @@ impl Member {
                 let listening = async {
                     loop {
                         pipe.turn(false).await?;
-                        while pipe.next_answer()?.is_some() {}
+                        while pipe.next_response()?.is_some() {}
                     }
                 };
                 let heard: Result<Result<(), PipeError>, _> = timeout(left, listening).await;

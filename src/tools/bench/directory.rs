@@ -18,7 +18,7 @@ const GET_MIN_OFFSET: i32 = 31;
 const PERMISSION_WRITE: i32 = 2;
 /// The pause between two lookups of a route that shows no running leader yet.
 const ROUTE_RETRY: Duration = Duration::from_millis(10);
-const TOPIC_APPEARS: Duration = Duration::from_secs(30);
+const TOPIC_ROUTE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why no broker was found.
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +31,7 @@ pub(super) enum DirectoryError {
     Broker { address: String, source: PipeError },
     #[error("the name server knows no broker with a leader: start one, or check its namesrvAddr")]
     NoBroker,
-    #[error("topic {0} has no route {TOPIC_APPEARS:?} after it was created")]
+    #[error("topic {0} has no route {TOPIC_ROUTE_TIMEOUT:?} after it was created")]
     NoRoute(String),
     #[error("unreadable route: {0}")]
     Route(#[from] serde_json::Error),
@@ -162,7 +162,7 @@ impl Directory {
             if brokers.len() >= masters.len() {
                 return Ok(brokers);
             }
-            if started.elapsed() > TOPIC_APPEARS {
+            if started.elapsed() > TOPIC_ROUTE_TIMEOUT {
                 return Err(DirectoryError::NoRoute(self.topic.clone()));
             }
             sleep(ROUTE_RETRY).await;

@@ -20,8 +20,8 @@ use super::frame::{SendTemplate, UniqueId};
 use super::pipe::{Pipe, PipeError};
 use super::produce::{OUT_BYTES_TARGET, TIMER_SLACK, queue_templates};
 use super::recorder::LatencySummary;
-use super::report::{Picture, grouped};
-use super::silence::Watch;
+use super::report::{ReportData, grouped};
+use super::silence::StallDetector;
 use super::slots::Slots;
 use super::timeline::Timeline;
 use super::{BenchError, progress_line, reconnect};
@@ -83,7 +83,9 @@ impl std::fmt::Display for FailoverReport {
 }
 
 /// Runs `bench failover`.
-pub(super) async fn run(arguments: &FailoverArgs) -> Result<(FailoverReport, Picture), BenchError> {
+pub(super) async fn run(
+    arguments: &FailoverArgs,
+) -> Result<(FailoverReport, ReportData), BenchError> {
     let directory = Directory::new(&arguments.target)?;
     let brokers = directory.ensure_topic().await?;
     let before = queue_ranges(&directory).await?;
@@ -108,7 +110,7 @@ pub(super) async fn run(arguments: &FailoverArgs) -> Result<(FailoverReport, Pic
             again: VecDeque::new(),
             sends: Vec::new(),
             tally: Tally::new(start),
-            watch: Watch::new(&broker.name, &broker.address, start),
+            watch: StallDetector::new(&broker.name, &broker.address, start),
             broker_index: index,
             timeline: timeline.clone(),
         };
@@ -136,9 +138,9 @@ pub(super) async fn run(arguments: &FailoverArgs) -> Result<(FailoverReport, Pic
     Ok((report, picture))
 }
 
-fn picture(arguments: &FailoverArgs, brokers: &[Broker], timeline: &Timeline) -> Picture {
+fn picture(arguments: &FailoverArgs, brokers: &[Broker], timeline: &Timeline) -> ReportData {
     let (rate, size) = (grouped(arguments.rate), grouped(arguments.size as u64));
-    let mut picture = Picture::of(timeline);
+    let mut picture = ReportData::of(timeline);
     picture.title = format!("{rate} sends a second of {size} B across a leader's death");
     picture.set("topic", &arguments.target.topic);
     picture.set_brokers(brokers);
@@ -243,7 +245,7 @@ struct Sender {
     again: VecDeque<usize>,
     sends: Vec<SendState>,
     tally: Tally,
-    watch: Watch,
+    watch: StallDetector,
     broker_index: usize,
     timeline: Arc<Mutex<Timeline>>,
 }
@@ -290,7 +292,7 @@ impl Sender {
                 _ = sleep_until(wake) => {}
             }
             let now = Instant::now();
-            if self.read_answers(pipe, now)? || self.slots.in_flight() == 0 {
+            if self.read_responses(pipe, now)? || self.slots.in_flight() == 0 {
                 heard = now;
             } else if now >= stalled_at {
                 if now - self.tally.last_ack > self.give_up {
@@ -343,11 +345,11 @@ impl Sender {
 
     /// Handles responses. Returns whether one of them was an acknowledgement. A rejection ends the session, and the
     /// leader is looked up again.
-    fn read_answers(&mut self, pipe: &mut Pipe, now: Instant) -> Result<bool, PipeError> {
+    fn read_responses(&mut self, pipe: &mut Pipe, now: Instant) -> Result<bool, PipeError> {
         let mut timeline = self.timeline.lock();
         let mut acknowledged = false;
         let mut refusal = None;
-        while let Some(answer) = pipe.next_answer()? {
+        while let Some(answer) = pipe.next_response()? {
             let Some(send) = self.slots.answer(answer.slot) else { continue };
             if STORED.contains(&answer.code) {
                 if !self.sends[send].acknowledged {

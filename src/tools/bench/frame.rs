@@ -210,7 +210,7 @@ fn put_hex(out: &mut [u8], mut value: u64) {
 
 /// Why a broker's response cannot be parsed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum AnswerError {
+pub(super) enum ResponseError {
     #[error("a frame of {0} bytes: not a remoting server, or a broken stream")]
     FrameLength(usize),
     #[error("an answer without code or opaque: {0}")]
@@ -218,19 +218,19 @@ pub(super) enum AnswerError {
 }
 
 /// Splits a stream of bytes into responses.
-pub(super) struct AnswerReader {
+pub(super) struct ResponseReader {
     code: Finder<'static>,
     opaque: Finder<'static>,
 }
 
-impl AnswerReader {
-    pub(super) fn new() -> AnswerReader {
-        AnswerReader { code: Finder::new(r#""code":"#), opaque: Finder::new(r#""opaque":"#) }
+impl ResponseReader {
+    pub(super) fn new() -> ResponseReader {
+        ResponseReader { code: Finder::new(r#""code":"#), opaque: Finder::new(r#""opaque":"#) }
     }
 
     /// The next response to one of our requests, if a whole one has arrived. Requests that the server sends on its own
     /// are skipped.
-    pub(super) fn next(&self, input: &mut BytesMut) -> Result<Option<Answer>, AnswerError> {
+    pub(super) fn next(&self, input: &mut BytesMut) -> Result<Option<Answer>, ResponseError> {
         loop {
             let Some((header, body)) = cut_frame(input)? else { return Ok(None) };
             let binary = header.first() != Some(&b'{');
@@ -243,24 +243,24 @@ impl AnswerReader {
         }
     }
 
-    fn read_json(&self, header: &[u8]) -> Result<(i32, i32), AnswerError> {
+    fn read_json(&self, header: &[u8]) -> Result<(i32, i32), ResponseError> {
         let number = |finder: &Finder<'_>| {
             let at = finder.find(header)? + finder.needle().len();
             parse_number(&header[at..])
         };
         match (number(&self.code), number(&self.opaque)) {
             (Some(code), Some(opaque)) => Ok((code, opaque)),
-            _ => Err(AnswerError::Header(String::from_utf8_lossy(header).into_owned())),
+            _ => Err(ResponseError::Header(String::from_utf8_lossy(header).into_owned())),
         }
     }
 }
 
-fn cut_frame(input: &mut BytesMut) -> Result<Option<(Bytes, Bytes)>, AnswerError> {
+fn cut_frame(input: &mut BytesMut) -> Result<Option<(Bytes, Bytes)>, ResponseError> {
     let Some(head) = input.first_chunk::<8>() else { return Ok(None) };
     let length = u32::from_be_bytes([head[0], head[1], head[2], head[3]]) as usize;
     let header_bytes = u32::from_be_bytes([0, head[5], head[6], head[7]]) as usize;
     if length > FRAME_BYTES_MAX || length < 4 + header_bytes {
-        return Err(AnswerError::FrameLength(length));
+        return Err(ResponseError::FrameLength(length));
     }
     if input.len() < 4 + length {
         // Reserves the space for a long response at once, instead of doubling the buffer repeatedly.
@@ -272,13 +272,13 @@ fn cut_frame(input: &mut BytesMut) -> Result<Option<(Bytes, Bytes)>, AnswerError
     Ok(Some((frame.split_off(8), body)))
 }
 
-fn read_binary(header: &[u8]) -> Result<(i32, i32), AnswerError> {
+fn read_binary(header: &[u8]) -> Result<(i32, i32), ResponseError> {
     match header {
         [c0, c1, _, _, _, o0, o1, o2, o3, ..] => Ok((
             i32::from(i16::from_be_bytes([*c0, *c1])),
             i32::from_be_bytes([*o0, *o1, *o2, *o3]),
         )),
-        _ => Err(AnswerError::Header(format!("{header:?}"))),
+        _ => Err(ResponseError::Header(format!("{header:?}"))),
     }
 }
 
@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn answers_are_cut_from_a_torn_stream() {
-        let reader = AnswerReader::new();
+        let reader = ResponseReader::new();
         let mut stream = BytesMut::new();
         let json = br#"{"code":14,"extFields":{"queueOffset":"42"},"flag":1,"opaque":1000000005}"#;
         let mut frame = Vec::new();
@@ -382,12 +382,12 @@ mod tests {
         put_frame(&mut frame, br#"{"code":40,"flag":2,"opaque":3}"#, b"");
         put_frame(&mut frame, br#"{"code":0,"flag":1,"opaque":1000000000}"#, b"");
         stream.extend_from_slice(&frame);
-        assert_eq!(AnswerReader::new().next(&mut stream).unwrap().unwrap().slot, 0);
+        assert_eq!(ResponseReader::new().next(&mut stream).unwrap().unwrap().slot, 0);
     }
 
     #[test]
     fn garbage_is_an_error() {
         let mut stream = BytesMut::from(&b"HTTP/1.1 400 Bad Request\r\n"[..]);
-        assert!(AnswerReader::new().next(&mut stream).is_err());
+        assert!(ResponseReader::new().next(&mut stream).is_err());
     }
 }

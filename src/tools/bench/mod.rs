@@ -38,7 +38,7 @@ use arguments::{ReportArgs, TargetArgs};
 use directory::{Broker, Directory, DirectoryError};
 use grpc::GrpcError;
 use pipe::{Pipe, PipeError};
-use report::{Picture, ReportError};
+use report::{ReportData, ReportError};
 
 /// The pause between two attempts to find a running leader.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(5);
@@ -99,30 +99,30 @@ async fn dispatch(arguments: BenchArgs) -> Result<ExitCode, BenchError> {
     signing::sign_as(sign_in::credentials()?);
     match &arguments.command {
         BenchCommand::Produce(a) => {
-            let wanted = Wanted::new(&a.target, &a.report)?;
+            let wanted = OutputOptions::new(&a.target, &a.report)?;
             let (report, picture) = produce::run(a).await?;
             wanted.put_out(&report, picture)?;
             return Ok(report.exit_code());
         }
         BenchCommand::Latency(a) => {
-            let wanted = Wanted::new(&a.target, &a.report)?;
+            let wanted = OutputOptions::new(&a.target, &a.report)?;
             let (report, picture) = produce::run_latency(a).await?;
             wanted.put_out(&report, picture)?;
             return Ok(report.exit_code());
         }
         BenchCommand::Push(a) => {
-            let wanted = Wanted::new(&a.target, &a.report)?;
+            let wanted = OutputOptions::new(&a.target, &a.report)?;
             let (report, picture) = push::run(a).await?;
             wanted.put_out(&report, picture)?;
             return Ok(report.exit_code());
         }
         BenchCommand::Consume(a) => {
-            let wanted = Wanted::new(&a.target, &a.report)?;
+            let wanted = OutputOptions::new(&a.target, &a.report)?;
             let (report, picture) = consume::run(a).await?;
             wanted.put_out(&report, picture)?;
         }
         BenchCommand::Failover(a) => {
-            let wanted = Wanted::new(&a.target, &a.report)?;
+            let wanted = OutputOptions::new(&a.target, &a.report)?;
             let (report, picture) = failover::run(a).await?;
             wanted.put_out(&report, picture)?;
             if report.lost > 0 {
@@ -134,25 +134,25 @@ async fn dispatch(arguments: BenchArgs) -> Result<ExitCode, BenchError> {
 }
 
 /// Output options of a run, validated before the measurement starts.
-struct Wanted<'a> {
+struct OutputOptions<'a> {
     json: bool,
     report: &'a ReportArgs,
     beside: Option<report::Beside>,
 }
 
-impl<'a> Wanted<'a> {
-    fn new(target: &TargetArgs, report: &'a ReportArgs) -> Result<Wanted<'a>, ReportError> {
+impl<'a> OutputOptions<'a> {
+    fn new(target: &TargetArgs, report: &'a ReportArgs) -> Result<OutputOptions<'a>, ReportError> {
         if let Some(file) = &report.file {
             report::check_name(file)?;
         }
         let beside = report.beside.as_deref().map(report::read_beside).transpose()?;
-        Ok(Wanted { json: target.json, report, beside })
+        Ok(OutputOptions { json: target.json, report, beside })
     }
 
     fn put_out<R: serde::Serialize + std::fmt::Display>(
         self,
         report: &R,
-        mut picture: Picture,
+        mut picture: ReportData,
     ) -> Result<(), BenchError> {
         let printed = match self.json {
             true => output::line(serde_json::to_string(report)?),

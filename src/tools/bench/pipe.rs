@@ -14,7 +14,7 @@ use raftmq_net::tls::{Dialer, Stream};
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _};
 use tokio::time::timeout;
 
-use super::frame::{Answer, AnswerError, AnswerReader, remark, write_request};
+use super::frame::{Answer, ResponseError, ResponseReader, remark, write_request};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ pub(super) enum PipeError {
     #[error("the broker has been silent for {0:?}")]
     Silent(Duration),
     #[error(transparent)]
-    Answer(#[from] AnswerError),
+    Answer(#[from] ResponseError),
     #[error("the server answered code {code}: {remark}")]
     Refused { code: i32, remark: String },
 }
@@ -44,7 +44,7 @@ pub(super) enum PipeError {
 /// A connection with its two buffers.
 pub(super) struct Pipe {
     stream: Stream,
-    reader: AnswerReader,
+    reader: ResponseReader,
     /// Requests that are not written to the socket yet.
     pub out: BytesMut,
     input: BytesMut,
@@ -61,7 +61,7 @@ impl Pipe {
             Err(_) => return Err(PipeError::ConnectTimeout { address: address.to_owned() }),
         };
         let (out, input) = (BytesMut::new(), BytesMut::with_capacity(READ_BYTES_MIN));
-        Ok(Pipe { stream, reader: AnswerReader::new(), out, input })
+        Ok(Pipe { stream, reader: ResponseReader::new(), out, input })
     }
 
     /// Writes pending requests and reads from the socket. Returns when responses may have arrived, or with
@@ -100,7 +100,7 @@ impl Pipe {
     }
 
     /// The next response in the input buffer, if a whole one is there.
-    pub(super) fn next_answer(&mut self) -> Result<Option<Answer>, PipeError> {
+    pub(super) fn next_response(&mut self) -> Result<Option<Answer>, PipeError> {
         Ok(self.reader.next(&mut self.input)?)
     }
 
@@ -114,7 +114,7 @@ impl Pipe {
         write_request(&mut self.out, code, 0, ext_fields, body);
         let exchange = async {
             loop {
-                if let Some(answer) = self.next_answer()? {
+                if let Some(answer) = self.next_response()? {
                     return Ok(answer);
                 }
                 self.turn(false).await?;

@@ -103,7 +103,7 @@ impl Popper<'_> {
             let turned = timeout(SILENCE_MAX, self.pipe.turn(false)).await;
             turned.map_err(|_| PipeError::Silent(SILENCE_MAX))??;
             let mut acked = 0;
-            while let Some(answer) = self.pipe.next_answer()? {
+            while let Some(answer) = self.pipe.next_response()? {
                 match self.acks.remove(&answer.slot) {
                     Some(messages) if answer.code == response::SUCCESS => acked += messages,
                     Some(_) => return Err(refused(&answer)),

@@ -22,8 +22,8 @@ use super::frame::{SendTemplate, UniqueId};
 use super::grpc_sender::GrpcSender;
 use super::pipe::{Pipe, PipeError};
 use super::recorder::LatencySummary;
-use super::report::{Picture, grouped};
-use super::silence::Watch;
+use super::report::{ReportData, grouped};
+use super::silence::StallDetector;
 use super::slots::Slots;
 use super::timeline::Timeline;
 use super::{BenchError, progress_line, reconnect};
@@ -170,7 +170,7 @@ impl Tally {
 }
 
 /// How to drive the load.
-pub(super) struct Drive {
+pub(super) struct LoadOptions {
     pub connections: usize,
     /// The number of in-flight sends over all connections; not used with a rate.
     pub window: usize,
@@ -186,18 +186,29 @@ pub(super) struct Drive {
     pub endpoints: Vec<String>,
 }
 
-impl Drive {
-    fn new(connections: usize, window: usize, rate: Option<u64>, clients: usize) -> Drive {
+impl LoadOptions {
+    fn new(connections: usize, window: usize, rate: Option<u64>, clients: usize) -> LoadOptions {
         let (run, start) = (super::run_id(), Instant::now());
-        Drive { connections, window, rate, clients, tags: 0, run, start, endpoints: Vec::new() }
+        LoadOptions {
+            connections,
+            window,
+            rate,
+            clients,
+            tags: 0,
+            run,
+            start,
+            endpoints: Vec::new(),
+        }
     }
 }
 
 /// Runs `bench produce`.
-pub(super) async fn run(arguments: &ProduceArgs) -> Result<(ProduceReport, Picture), BenchError> {
+pub(super) async fn run(
+    arguments: &ProduceArgs,
+) -> Result<(ProduceReport, ReportData), BenchError> {
     let connections = arguments.connections.max(1);
     let window = arguments.window.max(connections);
-    let mut how = Drive::new(connections, window, arguments.rate, arguments.clients);
+    let mut how = LoadOptions::new(connections, window, arguments.rate, arguments.clients);
     how.tags = arguments.tags;
     if arguments.protocol == Protocol::Grpc {
         how.endpoints = arguments.endpoints.split(';').map(|one| one.trim().to_owned()).collect();
@@ -208,8 +219,8 @@ pub(super) async fn run(arguments: &ProduceArgs) -> Result<(ProduceReport, Pictu
 /// Runs `bench latency`, with one request in flight or at a fixed rate.
 pub(super) async fn run_latency(
     arguments: &LatencyArgs,
-) -> Result<(ProduceReport, Picture), BenchError> {
-    let how = Drive::new(1, 1, arguments.rate, 0);
+) -> Result<(ProduceReport, ReportData), BenchError> {
+    let how = LoadOptions::new(1, 1, arguments.rate, 0);
     drive(&arguments.target, &arguments.load, &how).await
 }
 
@@ -217,9 +228,9 @@ pub(super) async fn run_latency(
 pub(super) async fn drive(
     target: &TargetArgs,
     load: &LoadArgs,
-    how: &Drive,
-) -> Result<(ProduceReport, Picture), BenchError> {
-    let &Drive { connections, rate, clients, run, .. } = how;
+    how: &LoadOptions,
+) -> Result<(ProduceReport, ReportData), BenchError> {
+    let &LoadOptions { connections, rate, clients, run, .. } = how;
     let directory = Directory::new(target)?;
     let looking = || format!("bench: looking for the brokers of topic {}", directory.topic());
     let brokers = progress::during(directory.ensure_topic(), looking).await?;
@@ -277,12 +288,12 @@ pub(super) async fn drive(
 type Senders = Vec<JoinHandle<Result<(), BenchError>>>;
 
 /// The part of the window for one of the connections.
-fn share(how: &Drive, index: usize) -> usize {
+fn share(how: &LoadOptions, index: usize) -> usize {
     how.window / how.connections + usize::from(index < how.window % how.connections)
 }
 
 fn send_by_remoting(
-    how: &Drive,
+    how: &LoadOptions,
     plan: &Plan,
     tally: &Arc<Mutex<Tally>>,
     brokers: &[Broker],
@@ -306,7 +317,7 @@ fn send_by_remoting(
             first_queue: index * templates[broker_index].len() / how.connections,
             index,
             written: 0,
-            watch: Watch::new(&broker.name, &broker.address, plan.begin),
+            watch: StallDetector::new(&broker.name, &broker.address, plan.begin),
             broker_index,
             tally: tally.clone(),
             plan: plan.clone(),
@@ -316,7 +327,7 @@ fn send_by_remoting(
     (0..how.connections).map(send).collect()
 }
 
-fn send_by_grpc(how: &Drive, plan: &Plan, tally: &Arc<Mutex<Tally>>, body: &[u8]) -> Senders {
+fn send_by_grpc(how: &LoadOptions, plan: &Plan, tally: &Arc<Mutex<Tally>>, body: &[u8]) -> Senders {
     let body = Bytes::copy_from_slice(body);
     let send = |index: usize| {
         let endpoint_index = index % how.endpoints.len();
@@ -338,7 +349,7 @@ fn send_by_grpc(how: &Drive, plan: &Plan, tally: &Arc<Mutex<Tally>>, body: &[u8]
     (0..how.connections).map(send).collect()
 }
 
-fn report(target: &TargetArgs, load: &LoadArgs, how: &Drive, tally: &Tally) -> ProduceReport {
+fn report(target: &TargetArgs, load: &LoadArgs, how: &LoadOptions, tally: &Tally) -> ProduceReport {
     let total = tally.timeline.total();
     let seconds = load.duration.as_secs_f64();
     let per_second = total.count() as f64 / seconds;
@@ -366,11 +377,11 @@ fn report(target: &TargetArgs, load: &LoadArgs, how: &Drive, tally: &Tally) -> P
 fn picture(
     target: &TargetArgs,
     load: &LoadArgs,
-    how: &Drive,
+    how: &LoadOptions,
     brokers: &[Broker],
     tally: &Tally,
-) -> Picture {
-    let mut picture = Picture::of(&tally.timeline);
+) -> ReportData {
+    let mut picture = ReportData::of(&tally.timeline);
     let size = grouped(load.size as u64);
     picture.title = match how.rate {
         Some(rate) => format!("{} sends a second of {size} B", grouped(rate)),
@@ -415,7 +426,7 @@ struct Sender {
     /// Each connection begins at another queue, so that together they use all queues.
     first_queue: usize,
     written: u64,
-    watch: Watch,
+    watch: StallDetector,
     broker_index: usize,
     tally: Arc<Mutex<Tally>>,
 }
@@ -473,7 +484,7 @@ impl Sender {
                 _ = &mut stop => return Ok(()),
                 _ = sleep_until(wake), if due.is_some() => {}
             }
-            let refused = self.read_answers(pipe)?;
+            let refused = self.read_responses(pipe)?;
             if refused {
                 // Back off, because an immediate retry would add load to a broker that is rejecting sends.
                 sleep(Duration::from_millis(1)).await;
@@ -511,7 +522,7 @@ impl Sender {
     }
 
     /// Handles the responses that have arrived. `Ok(true)` means that all of them were rejections.
-    fn read_answers(&mut self, pipe: &mut Pipe) -> Result<bool, PipeError> {
+    fn read_responses(&mut self, pipe: &mut Pipe) -> Result<bool, PipeError> {
         let now = Instant::now();
         let mut tally = self.tally.lock();
         let tally = &mut *tally;
@@ -519,7 +530,7 @@ impl Sender {
         let (mut refused, mut accepted) = (0u64, 0u64);
         let mut oldest = None;
         let useless = loop {
-            let answer = match pipe.next_answer() {
+            let answer = match pipe.next_response() {
                 Ok(Some(answer)) => answer,
                 Ok(None) => break None,
                 Err(error) => break Some(error),

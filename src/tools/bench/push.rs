@@ -22,15 +22,15 @@ use super::BenchError;
 use super::arguments::PushArgs;
 use super::directory::Directory;
 use super::frame::UniqueId;
-use super::produce::{Drive, ProduceReport, drive};
+use super::produce::{LoadOptions, ProduceReport, drive};
 use super::recorder::LatencySummary;
-use super::report::{Picture, grouped};
+use super::report::{ReportData, grouped};
 use super::timeline::Timeline;
 use crate::progress;
 use crate::sign_in;
 
 /// How long to wait for the last messages.
-const LAST_MESSAGES: Duration = Duration::from_secs(10);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a pop may wait for messages.
 const POP_WAIT: Duration = Duration::from_secs(15);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -80,7 +80,7 @@ struct Received {
 }
 
 /// Runs `bench push`.
-pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, Picture), BenchError> {
+pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, ReportData), BenchError> {
     let directory = Directory::new(&arguments.target)?;
     let looking = || format!("bench: looking for the brokers of topic {}", directory.topic());
     let brokers = progress::during(directory.ensure_topic(), looking).await?;
@@ -94,7 +94,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, Picture), B
     // The start of the consumer does not belong to the measured time. No message has been sent yet.
     let start = Instant::now();
     *received.lock() = Received::from(start, arguments);
-    let drive_by = Drive {
+    let drive_by = LoadOptions {
         connections: brokers.len(),
         window: brokers.len(),
         rate: Some(arguments.rate),
@@ -115,7 +115,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, Picture), B
         let left = send.acknowledged.saturating_sub(received.lock().all);
         format!("bench: {left} messages are on their way to the listener")
     };
-    let _ = progress::during(timeout(LAST_MESSAGES, arrived), coming).await;
+    let _ = progress::during(timeout(DRAIN_TIMEOUT, arrived), coming).await;
     match listener {
         Listener::Push(consumer) => consumer.shutdown().await,
         Listener::Pop(popping) => drop(popping),
@@ -128,7 +128,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, Picture), B
     let group = arguments.group.clone();
     let report =
         PushReport { send, group, received: total.count(), missing, push: total.summary() };
-    let mut picture = Picture::of(&received.timeline);
+    let mut picture = ReportData::of(&received.timeline);
     picture.title = format!("{} messages a second, from send to listener", grouped(arguments.rate));
     picture.set("topic", &arguments.target.topic);
     picture.set_brokers(&brokers);

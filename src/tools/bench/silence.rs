@@ -49,7 +49,7 @@ impl Silence {
 
 /// Detects silence on one connection.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct StallDetector {
     broker: String,
     leader: String,
     /// The leader when the connection was lost, if no member has answered since.
@@ -57,10 +57,10 @@ pub(super) struct Watch {
     last_success: Instant,
 }
 
-impl Watch {
-    pub(super) fn new(broker: &str, leader: &str, now: Instant) -> Watch {
+impl StallDetector {
+    pub(super) fn new(broker: &str, leader: &str, now: Instant) -> StallDetector {
         let (broker, leader) = (broker.to_owned(), leader.to_owned());
-        Watch { broker, leader, lost: None, last_success: now }
+        StallDetector { broker, leader, lost: None, last_success: now }
     }
 
     /// Notes a successful response at `now` to a send that began at `begun`. Returns the silence that it ends, if any.
@@ -102,7 +102,7 @@ mod tests {
     #[tokio::test]
     async fn a_pause_is_silence_only_when_something_waits() {
         let start = Instant::now();
-        let mut watch = Watch::new("a", "h:1", start);
+        let mut watch = StallDetector::new("a", "h:1", start);
         assert_eq!(watch.heard(start + 10 * MS, start + 5 * MS), None);
         // For a second no request was in flight.
         assert_eq!(watch.heard(start + 1010 * MS, start + 1005 * MS), None);
@@ -114,7 +114,7 @@ mod tests {
     #[tokio::test]
     async fn another_leader_is_always_told() {
         let start = Instant::now();
-        let mut watch = Watch::new("a", "h:1", start);
+        let mut watch = StallDetector::new("a", "h:1", start);
         watch.heard(start + 10 * MS, start);
         watch.reconnected("h:1");
         watch.reconnected("h:2");
@@ -143,7 +143,7 @@ mod tests {
     #[tokio::test]
     async fn a_run_may_end_in_silence() {
         let start = Instant::now();
-        let mut watch = Watch::new("a", "h:1", start);
+        let mut watch = StallDetector::new("a", "h:1", start);
         watch.heard(start + 10 * MS, start);
         assert_eq!(watch.end(start + 900 * MS, None), None);
         let silence = watch.end(start + 900 * MS, Some(start + 20 * MS)).unwrap();

@@ -21,8 +21,8 @@ use crate::child::Server;
 const STATUS_PERIOD: Duration = Duration::from_millis(50);
 const STATUS_LIMIT: Duration = Duration::from_secs(1);
 /// Delay before restarting a process that exited unexpectedly, as a service manager would.
-const REVIVAL: Duration = Duration::from_secs(1);
-const LAST_WORDS_BYTES: u64 = 4 << 10;
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+const LOG_TAIL_BYTES: u64 = 4 << 10;
 
 #[derive(Default)]
 struct Machine {
@@ -61,9 +61,9 @@ fn follow(client: &Client, address: String) -> watch::Receiver<Option<RaftStatus
 }
 
 /// The last line of a log.
-fn last_words(log: &Path) -> io::Result<String> {
+fn last_log_line(log: &Path) -> io::Result<String> {
     let (mut file, mut bytes) = (File::options().read(true).open(log)?, Vec::new());
-    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LAST_WORDS_BYTES)))?;
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LOG_TAIL_BYTES)))?;
     file.read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes)
         .lines()
@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// Returns whether there is a leader and every member is serving or following.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_healthy(&self) -> bool {
         let takes_part = |it: RaftStatus| {
             it.serving || it.role.eq_ignore_ascii_case("follower") && it.leader.is_some()
         };
@@ -105,7 +105,7 @@ impl Cluster {
         for (number, machine) in self.machines.iter_mut().enumerate() {
             let Some(server) = &mut machine.server else {
                 if !playback.is_down(number)
-                    && machine.failed_at.is_none_or(|at| at.elapsed() >= REVIVAL)
+                    && machine.failed_at.is_none_or(|at| at.elapsed() >= RESTART_DELAY)
                 {
                     let is_member = number < self.site.configs.len();
                     let subcommand = if is_member { "broker" } else { "namesrv" };
@@ -120,7 +120,7 @@ impl Cluster {
                 let has_failed =
                     !machine.is_stopping || status.code().is_some_and(|code| code != 0);
                 if has_failed {
-                    failures.push((number, format!("({status}): {}", last_words(&server.log)?)));
+                    failures.push((number, format!("({status}): {}", last_log_line(&server.log)?)));
                 }
                 *machine =
                     Machine { failed_at: has_failed.then(Instant::now), ..Machine::default() };
@@ -135,10 +135,10 @@ impl Cluster {
     }
 
     /// Injects a fault. `position` is the log position for a bit flip. Returns false if the fault must be skipped.
-    pub(super) async fn strike(&mut self, change: Change, position: u64) -> io::Result<bool> {
+    pub(super) async fn inject_fault(&mut self, change: Change, position: u64) -> io::Result<bool> {
         let number = change.machine;
         match change.action {
-            Action::LoseDisk | Action::FlipBit if !self.is_whole() => return Ok(false),
+            Action::LoseDisk | Action::FlipBit if !self.is_healthy() => return Ok(false),
             Action::FlipBit => return self.flip_bit(number, position),
             Action::Kill => self.kill(number).await?,
             Action::LoseDisk => {

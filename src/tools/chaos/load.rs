@@ -28,13 +28,13 @@ const TOPIC: &str = "RaftmqChaos";
 pub(super) const GROUPS: [&str; 2] = ["raftmq_chaos_live", "raftmq_chaos_final"];
 const QUEUES: u32 = 8;
 /// Time without progress after which missing messages count as lost.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_PERIOD: Duration = Duration::from_millis(500);
 /// Distance of a bit flip from the end of the log, in messages. At the very end it would look like a torn write.
 const RECENT_MAX: usize = 100;
 
 /// Records shared by the tasks of a run.
-pub(super) struct Books {
+pub(super) struct RunRecords {
     pub began: Instant,
     pub chronicle: RunRecord,
     pub ledger: Ledger,
@@ -47,7 +47,7 @@ pub(super) struct Books {
 
 /// The senders and consumers of the workload.
 pub(super) struct Load {
-    books: Arc<Mutex<Books>>,
+    books: Arc<Mutex<RunRecords>>,
     client: Client,
     queues: Vec<MessageQueue>,
     body_bytes: usize,
@@ -55,10 +55,10 @@ pub(super) struct Load {
     consumers: Vec<PushConsumer>,
 }
 
-impl Books {
-    pub(super) fn new(members: usize) -> Books {
+impl RunRecords {
+    pub(super) fn new(members: usize) -> RunRecords {
         let (ledger, recent, refusal, is_closing) = Default::default();
-        Books {
+        RunRecords {
             began: Instant::now(),
             chronicle: RunRecord::new(members),
             ledger,
@@ -100,7 +100,7 @@ impl Load {
         client: &Client,
         queues: Vec<MessageQueue>,
         scenario: &Scenario,
-        books: &Arc<Mutex<Books>>,
+        books: &Arc<Mutex<RunRecords>>,
     ) -> Result<Load, ClientError> {
         let (books, client, body_bytes) =
             (Arc::clone(books), client.clone(), scenario.body_bytes as usize);
@@ -151,7 +151,7 @@ impl Load {
     /// Stops the senders. Returns false if a queue does not acknowledge its final send in time.
     pub(super) async fn stop_sending(&mut self) -> bool {
         self.books.lock().is_closing = true;
-        timeout(PATIENCE, std::mem::take(&mut self.senders).join_all()).await.is_ok()
+        timeout(PROGRESS_TIMEOUT, std::mem::take(&mut self.senders).join_all()).await.is_ok()
     }
 
     /// Reads everything back, and returns how many acknowledged messages are lost.
@@ -170,7 +170,7 @@ impl Load {
             if unread < least_unread {
                 (least_unread, moved_at) = (unread, Instant::now());
             }
-            if unread == 0 || moved_at.elapsed() > PATIENCE {
+            if unread == 0 || moved_at.elapsed() > PROGRESS_TIMEOUT {
                 return Ok(unread + overwritten);
             }
             sleep(POLL_PERIOD).await;
@@ -183,11 +183,11 @@ async fn send(
     producer: &Producer,
     queue: &MessageQueue,
     body_bytes: usize,
-    books: &Mutex<Books>,
+    books: &Mutex<RunRecords>,
 ) -> bool {
     let id = books.lock().ledger.enter(queue.queue_id as usize);
     let outcome = producer.send_to(&Message::new(TOPIC, body_of(id, body_bytes)), queue).await;
-    let Books { began, chronicle, ledger, recent, refusal, .. } = &mut *books.lock();
+    let RunRecords { began, chronicle, ledger, recent, refusal, .. } = &mut *books.lock();
     chronicle.count_send(began.elapsed(), outcome.is_ok());
     match &outcome {
         Ok(sent) => {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::Failure;
 use super::application::{Application, describe_groups};
 use super::cluster::Cluster;
-use super::load::{self, Books, Load, PATIENCE};
+use super::load::{self, Load, PROGRESS_TIMEOUT, RunRecords};
 
 const TICK: Duration = Duration::from_millis(10);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ const EXIT_TERMINATED: i32 = 143;
 pub(super) struct Run {
     pub cluster: Cluster,
     pub application: Option<Application>,
-    pub books: Arc<Mutex<Books>>,
+    pub books: Arc<Mutex<RunRecords>>,
     /// Why the run fails.
     pub findings: Vec<String>,
     playback: Playback,
@@ -44,8 +44,10 @@ pub(super) struct Measured {
 
 impl Run {
     pub(super) fn new(cluster: Cluster, scenario: &Scenario) -> Run {
-        let (books, playback) =
-            (Arc::new(Mutex::new(Books::new(scenario.machines.len()))), Playback::new(scenario));
+        let (books, playback) = (
+            Arc::new(Mutex::new(RunRecords::new(scenario.machines.len()))),
+            Playback::new(scenario),
+        );
         Run { cluster, application: None, books, findings: Vec::new(), playback, told_leader: None }
     }
 
@@ -62,11 +64,13 @@ impl Run {
         self.play_faults(scenario).await?;
         self.tell("the faults are over");
         let healed_at = Instant::now();
-        while !self.cluster.is_whole() && healed_at.elapsed() < PATIENCE {
+        while !self.cluster.is_healthy() && healed_at.elapsed() < PROGRESS_TIMEOUT {
             self.tick().await?;
         }
-        if !self.cluster.is_whole() {
-            self.find(format!("not all members take part {PATIENCE:?} after the last fault"));
+        if !self.cluster.is_healthy() {
+            self.find(format!(
+                "not all members take part {PROGRESS_TIMEOUT:?} after the last fault"
+            ));
         }
         if !self.beside(load.stop_sending()).await? {
             let refusal = self.books.lock().refusal.clone();
@@ -90,7 +94,7 @@ impl Run {
     /// Waits until all members are healthy and the workload's topic exists.
     async fn start(&mut self) -> Result<Vec<MessageQueue>, Failure> {
         let (began, mut obstacle) = (Instant::now(), "not all members take part".to_owned());
-        while began.elapsed() < PATIENCE {
+        while began.elapsed() < PROGRESS_TIMEOUT {
             if let Some((machine, how)) = self.cluster.supervise(&self.playback)?.pop() {
                 return Err(format!(
                     "{} does not start {how}",
@@ -98,7 +102,7 @@ impl Run {
                 )
                 .into());
             }
-            if self.cluster.is_whole() {
+            if self.cluster.is_healthy() {
                 match load::prepare(
                     &self.cluster.client,
                     &self.cluster.site.direct(self.cluster.last_leader),
@@ -113,7 +117,7 @@ impl Run {
             sleep(TICK).await;
         }
         Err(format!(
-            "the cluster is not ready after {PATIENCE:?}: {obstacle}; --keep keeps its logs"
+            "the cluster is not ready after {PROGRESS_TIMEOUT:?}: {obstacle}; --keep keeps its logs"
         )
         .into())
     }
@@ -123,14 +127,15 @@ impl Run {
         while began.elapsed() < scenario.duration || !self.playback.is_over() {
             for change in self.playback.advance(began.elapsed(), self.cluster.last_leader) {
                 let position = self.books.lock().recent.front().copied().unwrap_or(u64::MAX);
-                let line = match !change.begins || self.cluster.strike(change, position).await? {
-                    true => self.playback.record(
-                        change,
-                        began.elapsed(),
-                        &mut self.books.lock().chronicle,
-                    ),
-                    false => Some(change.left_out(&mut self.books.lock().chronicle)),
-                };
+                let line =
+                    match !change.begins || self.cluster.inject_fault(change, position).await? {
+                        true => self.playback.record(
+                            change,
+                            began.elapsed(),
+                            &mut self.books.lock().chronicle,
+                        ),
+                        false => Some(change.left_out(&mut self.books.lock().chronicle)),
+                    };
                 line.inspect(|line| self.tell(line));
             }
             self.tick().await?;
@@ -189,7 +194,7 @@ impl Run {
     }
 
     fn judge(&mut self, scenario: &Scenario, lost: usize) -> Vec<(&'static str, String)> {
-        let Books { chronicle, ledger, .. } = &*self.books.lock();
+        let RunRecords { chronicle, ledger, .. } = &*self.books.lock();
         self.findings.extend((lost > 0).then(|| format!("{lost} acknowledged messages are lost")));
         self.findings.extend(
             (ledger.damaged > 0)
@@ -204,7 +209,7 @@ impl Run {
     }
 
     fn tell(&self, line: &str) {
-        let Books { began, chronicle, .. } = &mut *self.books.lock();
+        let RunRecords { began, chronicle, .. } = &mut *self.books.lock();
         output::remark(format_args!("{:>9.3} s  {line}", began.elapsed().as_secs_f64()));
         chronicle.story.push((began.elapsed(), line.to_owned()));
     }

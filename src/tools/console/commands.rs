@@ -11,7 +11,7 @@ use raftmq_client::Admin;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::refusal::Refusal;
+use super::refusal::ApiError;
 use crate::admin::{self, AdminArgs};
 
 /// Maximum size of a flag value, except for a message body.
@@ -65,25 +65,26 @@ const CHANGES: &[(&str, &str)] = &[
 
 /// A command with the long names of its flags.
 #[derive(Deserialize)]
-pub struct Asked {
+pub struct CommandRequest {
     pub name: String,
     flags: BTreeMap<String, String>,
 }
 
-impl Asked {
+impl CommandRequest {
     pub fn is_change(&self) -> bool {
         CHANGES.iter().any(|(name, _)| *name == self.name)
     }
 
     /// Runs the command and returns its output and error. Both may be present, as for `status` with a warning.
-    pub async fn run(&self, admin: &Admin) -> Result<Value, Refusal> {
+    pub async fn run(&self, admin: &Admin) -> Result<Value, ApiError> {
         let command = self.parse()?.command;
         if let Some(address) = self.flags.get("brokerAddr")
             && !admin.brokers(None).await?.iter().any(|broker| broker.address == *address)
         {
-            return Err(Refusal::forbidden(format!("{address} is not a broker of this cluster")));
+            return Err(ApiError::forbidden(format!("{address} is not a broker of this cluster")));
         }
-        let (done, written) = output::captured(Box::pin(admin::carry_out(admin, &command))).await;
+        let (done, written) =
+            output::captured(Box::pin(admin::execute_command(admin, &command))).await;
         Ok(json!({
             "answer": serde_json::from_str::<Value>(&written.answer).ok(),
             "remarks": written.remarks,
@@ -91,7 +92,7 @@ impl Asked {
         }))
     }
 
-    pub(super) fn parse(&self) -> Result<AdminArgs, Refusal> {
+    pub(super) fn parse(&self) -> Result<AdminArgs, ApiError> {
         self.check_listed()?;
         // The console's environment must not fill in what a user left out, such as a new password.
         let parser = parser().mut_subcommand(&self.name, |it| it.mut_args(|flag| flag.env(None)));
@@ -100,14 +101,14 @@ impl Asked {
         let matches = parser.try_get_matches_from(words.into_iter().chain(flags));
         matches.and_then(|matches| AdminArgs::from_arg_matches(&matches)).map_err(|error| {
             // Keep only the first paragraph. The rest is command-line usage text.
-            Refusal::invalid(error.to_string().split("\n\n").next().unwrap_or_default())
+            ApiError::invalid(error.to_string().split("\n\n").next().unwrap_or_default())
         })
     }
 
-    fn check_listed(&self) -> Result<(), Refusal> {
-        let Asked { name, flags } = self;
+    fn check_listed(&self) -> Result<(), ApiError> {
+        let CommandRequest { name, flags } = self;
         let refused = |how: &str| {
-            Err(Refusal::forbidden(format!(
+            Err(ApiError::forbidden(format!(
                 "the console does not run {name}{how}: use raftmq admin"
             )))
         };
@@ -161,7 +162,7 @@ mod tests {
     #[test]
     fn a_value_that_looks_like_a_flag_stays_a_value() {
         let asked = json!({"name": "sendMessage", "flags": {"topic": "-h", "body": "x --qid=1"}});
-        let parsed = serde_json::from_value::<Asked>(asked).unwrap().parse().unwrap();
+        let parsed = serde_json::from_value::<CommandRequest>(asked).unwrap().parse().unwrap();
         let AdminCommand::SendMessage(sent) = parsed.command else { panic!("another command") };
         assert_eq!((&*sent.topic, &*sent.body, sent.queue_id), ("-h", "x --qid=1", None));
     }

@@ -9,7 +9,7 @@ use http::header::{self, HeaderName};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue};
 
-use super::refusal::Refusal;
+use super::refusal::ApiError;
 
 /// Only the console's own files are loaded. With trusted types, a browser refuses to turn any text into markup.
 const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -31,31 +31,31 @@ pub fn protect(headers: &mut HeaderMap) {
 }
 
 /// Validates the `Host` header, to prevent DNS rebinding.
-pub fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), Refusal> {
+pub fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), ApiError> {
     let authority = text(headers, header::HOST).parse::<Authority>();
-    let authority = authority.map_err(|_| Refusal::invalid("the request names no host"))?;
+    let authority = authority.map_err(|_| ApiError::invalid("the request names no host"))?;
     let host = authority.host();
     let is_address = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     let mut known = names.iter().map(String::as_str).chain(["localhost"]);
     if is_address || known.any(|name| name.eq_ignore_ascii_case(host)) {
         return Ok(());
     }
-    Err(Refusal::forbidden(format!(
+    Err(ApiError::forbidden(format!(
         "the console is not known as {host}: use its address, or start it with --hostName"
     )))
 }
 
 /// Checks that a call is JSON, and is same-origin or has no `Origin` header.
-pub fn check_call(headers: &HeaderMap) -> Result<(), Refusal> {
+pub fn check_call(headers: &HeaderMap) -> Result<(), ApiError> {
     let origin = text(headers, header::ORIGIN).split_once("://").map(|(_, authority)| authority);
     if headers.contains_key(header::ORIGIN) && origin != Some(text(headers, header::HOST)) {
-        return Err(Refusal::forbidden(
+        return Err(ApiError::forbidden(
             "the call comes from another site, or a proxy has changed its Host header",
         ));
     }
     match text(headers, header::CONTENT_TYPE).split(';').next() {
         Some("application/json") => Ok(()),
-        _ => Err(Refusal::forbidden("a call needs Content-Type: application/json")),
+        _ => Err(ApiError::forbidden("a call needs Content-Type: application/json")),
     }
 }
 

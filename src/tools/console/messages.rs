@@ -13,8 +13,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 
-use super::queries::one_of_each;
-use super::refusal::Refusal;
+use super::queries::one_broker_per_group;
+use super::refusal::ApiError;
 use crate::admin::message_json;
 use crate::search::{self, Span, plain_body};
 
@@ -67,12 +67,12 @@ pub enum Search {
 
 /// Where one message is.
 #[derive(Deserialize)]
-pub struct Place {
+pub struct MessageLocation {
     queue: MessageQueue,
     offset: i64,
 }
 
-pub async fn find(admin: &Admin, search: Search) -> Result<Value, Refusal> {
+pub async fn find(admin: &Admin, search: Search) -> Result<Value, ApiError> {
     let found = match search {
         Search::Id { topic, id } => by_id(admin, topic.as_deref(), &id).await?,
         Search::Key { topic, key } => {
@@ -95,7 +95,7 @@ pub async fn find(admin: &Admin, search: Search) -> Result<Value, Refusal> {
         }
         Search::Content { topic, text, sql, begin_ms, end_ms, rest } => {
             let search = search::Search::new(admin, text.as_deref(), sql.as_deref());
-            let search = search.map_err(|error| Refusal::invalid(error.to_string()))?;
+            let search = search.map_err(|error| ApiError::invalid(error.to_string()))?;
             return match rest {
                 Some(rest) => next_found(search, rest).await,
                 None => {
@@ -109,8 +109,11 @@ pub async fn find(admin: &Admin, search: Search) -> Result<Value, Refusal> {
     Ok(json!({"messages": messages, "spans": [], "rest": []}))
 }
 
-pub async fn whole(admin: &Admin, Place { queue, offset }: Place) -> Result<Value, Refusal> {
-    let gone = || Refusal::missing("the queue has no message at this offset, or no longer");
+pub async fn whole(
+    admin: &Admin,
+    MessageLocation { queue, offset }: MessageLocation,
+) -> Result<Value, ApiError> {
+    let gone = || ApiError::missing("the queue has no message at this offset, or no longer");
     let stored = admin.message_at(&queue, offset).await?.ok_or_else(gone)?;
     // Start with the fields of `searchMsg` and add those that the page needs.
     let (mut shown, message) = (message_json(&stored, Default::default()), stored.message);
@@ -129,7 +132,7 @@ async fn by_id(
     admin: &Admin,
     topic: Option<&str>,
     id: &str,
-) -> Result<Vec<StoredMessage>, Refusal> {
+) -> Result<Vec<StoredMessage>, ApiError> {
     let mut found = match topic {
         Some(topic) => admin.query_by_unique_id(topic, None, id).await?,
         None => Vec::new(),
@@ -138,7 +141,7 @@ async fn by_id(
         && let Ok(place) = OffsetMessageId::decode(id)
     {
         // Every member has the message at the same position, so it is found after a failover too.
-        for broker in one_of_each(admin).await? {
+        for broker in one_broker_per_group(admin).await? {
             let there = admin.message_at_position(&broker, place.offset).await?;
             found.extend(there.filter(|stored| stored.message.store_host == place.store_host));
         }
@@ -147,7 +150,7 @@ async fn by_id(
 }
 
 /// Searches for a limited time. Returns the matches and the remaining ranges.
-async fn next_found(mut search: search::Search<'_>, spans: Vec<Span>) -> Result<Value, Refusal> {
+async fn next_found(mut search: search::Search<'_>, spans: Vec<Span>) -> Result<Value, ApiError> {
     let (began, mut messages, mut rest) = (Instant::now(), Vec::new(), spans.clone());
     for span in &mut rest {
         while span.count() > 0 && messages.len() < MESSAGES_MAX && began.elapsed() < STEP_LIMIT {
@@ -160,7 +163,7 @@ async fn next_found(mut search: search::Search<'_>, spans: Vec<Span>) -> Result<
 }
 
 /// Reads an equal number of messages from the end of each range. Returns them and the remaining ranges.
-async fn newest(admin: &Admin, mut spans: Vec<Span>) -> Result<Value, Refusal> {
+async fn newest(admin: &Admin, mut spans: Vec<Span>) -> Result<Value, ApiError> {
     spans.retain(|span| (0..span.end).contains(&span.first));
     let turns = spans.len().min(MESSAGES_MAX);
     let share = (MESSAGES_MAX / turns.max(1)) as i64;

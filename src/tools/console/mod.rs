@@ -39,7 +39,7 @@ use raftmq_server::daemon::stop::StopRequest;
 use tokio::net::TcpListener;
 use tokio::task::LocalSet;
 
-use self::server::Site;
+use self::server::ConsoleState;
 use self::sessions::Sessions;
 use crate::quickstart;
 
@@ -117,7 +117,7 @@ pub fn run(arguments: ConsoleArgs) -> ExitCode {
 pub(crate) struct Console {
     listener: TcpListener,
     address: SocketAddr,
-    site: Site,
+    site: ConsoleState,
 }
 
 impl Console {
@@ -130,7 +130,11 @@ impl Console {
             tracing::warn!(%address, "passwords and messages cross the network in plain text: give the console a certificate");
         }
         let ConsoleArgs { host_names, is_read_only, .. } = arguments;
-        Ok(Console { listener, address, site: Site { sessions, tls, host_names, is_read_only } })
+        Ok(Console {
+            listener,
+            address,
+            site: ConsoleState { sessions, tls, host_names, is_read_only },
+        })
     }
 
     /// Opens a console on loopback. Falls back to any free port if `port` is in use.
@@ -143,7 +147,8 @@ impl Console {
             Err(_) => listen((Ipv4Addr::LOCALHOST, 0).into()).await?,
         };
         let sessions = Sessions::new(name_servers).await?;
-        let site = Site { sessions, tls: None, host_names: Vec::new(), is_read_only: false };
+        let site =
+            ConsoleState { sessions, tls: None, host_names: Vec::new(), is_read_only: false };
         Ok(Console { listener, address, site })
     }
 

@@ -14,11 +14,11 @@ use raftmq_protocol::queue::MessageQueue;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::refusal::Refusal;
+use super::refusal::ApiError;
 
 /// Maximum number of a group's consumers that are queried for their queue assignments.
 const READERS_MAX: usize = 64;
-const READER_PATIENCE: Duration = Duration::from_secs(1);
+const CONSUMER_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One of the tables that brokers have for the console.
 #[derive(Deserialize)]
@@ -30,21 +30,21 @@ pub struct Table {
 }
 
 /// One member of each broker group: its leader, if it has one.
-pub async fn one_of_each(admin: &Admin) -> Result<Vec<BrokerAddress>, ClientError> {
+pub async fn one_broker_per_group(admin: &Admin) -> Result<Vec<BrokerAddress>, ClientError> {
     let mut brokers = admin.brokers(None).await?;
     brokers.dedup_by(|later, first| later.broker_name == first.broker_name);
     Ok(brokers)
 }
 
-pub async fn brokers(admin: &Admin) -> Result<Value, Refusal> {
-    Ok(one_of_each(admin).await?.iter().map(described).collect())
+pub async fn brokers(admin: &Admin) -> Result<Value, ApiError> {
+    Ok(one_broker_per_group(admin).await?.iter().map(described).collect())
 }
 
 /// Returns each broker's rows or error. Rows are passed through unparsed, because there are many.
-pub async fn table(admin: &Admin, table: &Table) -> Result<String, Refusal> {
+pub async fn table(admin: &Admin, table: &Table) -> Result<String, ApiError> {
     let brokers = match table.of_all_members {
         true => admin.brokers(None).await?,
-        false => one_of_each(admin).await?,
+        false => one_broker_per_group(admin).await?,
     };
     let of_broker = async |broker: &BrokerAddress| {
         let rows = admin.table(&broker.address, &table.name, &table.key).await;
@@ -64,23 +64,23 @@ pub async fn table(admin: &Admin, table: &Table) -> Result<String, Refusal> {
 }
 
 /// A topic's settings and consumer groups, at each broker group that has it.
-pub async fn topic(admin: &Admin, topic: &str) -> Result<Value, Refusal> {
+pub async fn topic(admin: &Admin, topic: &str) -> Result<Value, ApiError> {
     let route = admin.route(topic).await?.broker_datas;
-    let mut brokers = one_of_each(admin).await?;
+    let mut brokers = one_broker_per_group(admin).await?;
     brokers.retain(|broker| route.iter().any(|known| known.broker_name == broker.broker_name));
     let at = async |broker: &BrokerAddress| {
         let config = admin.topic_config(&broker.address, topic).await?;
         let groups = admin.groups_of_topic(&broker.address, topic).await?;
-        Ok::<_, Refusal>(json!({"broker": described(broker), "config": config, "groups": groups}))
+        Ok::<_, ApiError>(json!({"broker": described(broker), "config": config, "groups": groups}))
     };
     Ok(try_join_all(brokers.iter().map(at)).await?.into())
 }
 
 /// A consumer group's settings, members and progress.
-pub async fn group(admin: &Admin, group: &str) -> Result<Value, Refusal> {
+pub async fn group(admin: &Admin, group: &str) -> Result<Value, ApiError> {
     let (mut first, mut members, mut read_by) = (None, None, BTreeMap::new());
     let (mut offsets, mut rate, mut problems) = (BTreeMap::new(), 0.0, Vec::new());
-    for broker in one_of_each(admin).await? {
+    for broker in one_broker_per_group(admin).await? {
         let address = &broker.address;
         let ask = async {
             let Some(config) = admin.group_config(address, group).await? else { return Ok(()) };
@@ -99,8 +99,8 @@ pub async fn group(admin: &Admin, group: &str) -> Result<Value, Refusal> {
         problems.extend(ask.await.err());
     }
     let Some((broker, config)) = first else {
-        let missing = || Refusal::missing(format!("there is no consumer group {group}"));
-        return Err(problems.pop().map_or_else(missing, Refusal::from));
+        let missing = || ApiError::missing(format!("there is no consumer group {group}"));
+        return Err(problems.pop().map_or_else(missing, ApiError::from));
     };
     let queues = offsets.iter().map(|(queue, offsets)| json!({"queue": queue, "offsets": offsets, "reader": read_by.get(queue)}));
     Ok(json!({
@@ -127,7 +127,7 @@ async fn readers(
     let admin = &Admin::new(admin.client());
     let asked = members.connection_set.iter().take(READERS_MAX).map(|member| async move {
         let info = admin.running_info(address, group, &member.client_id, false);
-        let info = tokio::time::timeout(READER_PATIENCE, info).await.ok()?.ok()?;
+        let info = tokio::time::timeout(CONSUMER_QUERY_TIMEOUT, info).await.ok()?.ok()?;
         Some(info.mq_table.0.into_keys().map(|queue| (queue, member.client_id.clone())))
     });
     join_all(asked).await.into_iter().flatten().flatten().collect()

@@ -7,44 +7,44 @@ use raftmq_protocol::code::response;
 
 /// An HTTP status and a message for the operator.
 #[derive(Debug)]
-pub struct Refusal {
+pub struct ApiError {
     pub status: StatusCode,
     pub why: String,
 }
 
-impl Refusal {
-    pub fn new(status: StatusCode, why: impl Into<String>) -> Refusal {
+impl ApiError {
+    pub fn new(status: StatusCode, why: impl Into<String>) -> ApiError {
         let mut why = why.into();
         why.truncate(why.floor_char_boundary(REMARK_BYTES_MAX));
-        Refusal { status, why }
+        ApiError { status, why }
     }
 
-    pub fn invalid(why: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::BAD_REQUEST, why)
+    pub fn invalid(why: impl Into<String>) -> ApiError {
+        ApiError::new(StatusCode::BAD_REQUEST, why)
     }
 
-    pub fn forbidden(why: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::FORBIDDEN, why)
+    pub fn forbidden(why: impl Into<String>) -> ApiError {
+        ApiError::new(StatusCode::FORBIDDEN, why)
     }
 
-    pub fn missing(why: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::NOT_FOUND, why)
+    pub fn missing(why: impl Into<String>) -> ApiError {
+        ApiError::new(StatusCode::NOT_FOUND, why)
     }
 }
 
-impl From<ClientError> for Refusal {
-    fn from(error: ClientError) -> Refusal {
+impl From<ClientError> for ApiError {
+    fn from(error: ClientError) -> ApiError {
         let status = match &error {
             ClientError::NoRoute(_) => StatusCode::NOT_FOUND,
             _ if error.code() == Some(response::NO_PERMISSION) => StatusCode::FORBIDDEN,
             _ => StatusCode::BAD_GATEWAY,
         };
-        Refusal::new(status, error.to_string())
+        ApiError::new(status, error.to_string())
     }
 }
 
-impl From<serde_json::Error> for Refusal {
-    fn from(error: serde_json::Error) -> Refusal {
-        Refusal::invalid(format!("invalid JSON for this call: {error}"))
+impl From<serde_json::Error> for ApiError {
+    fn from(error: serde_json::Error) -> ApiError {
+        ApiError::invalid(format!("invalid JSON for this call: {error}"))
     }
 }

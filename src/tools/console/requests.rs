@@ -6,25 +6,25 @@ use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::json_limits;
 use serde::de::DeserializeOwned;
 
-use super::commands::{self, Asked};
-use super::messages::{Place, Search};
+use super::commands::{self, CommandRequest};
+use super::messages::{MessageLocation, Search};
 use super::queries::Table;
-use super::refusal::Refusal;
+use super::refusal::ApiError;
 
 /// A call that needs a session.
 pub(super) enum Call {
     SignOut,
     Session,
-    Command(Asked),
+    Command(CommandRequest),
     Table(Table),
     Brokers,
     Topic(String),
     Group(String),
     Messages(Search),
-    Message(Place),
+    Message(MessageLocation),
 }
 
-type Reader = fn(&[u8]) -> Result<Call, Refusal>;
+type Reader = fn(&[u8]) -> Result<Call, ApiError>;
 
 const CALLS: [(&str, Reader); 9] = [
     ("sign-out", |_| Ok(Call::SignOut)),
@@ -39,19 +39,19 @@ const CALLS: [(&str, Reader); 9] = [
 ];
 
 impl Call {
-    pub(super) fn read(name: &str, body: &[u8]) -> Result<Call, Refusal> {
+    pub(super) fn read(name: &str, body: &[u8]) -> Result<Call, ApiError> {
         let known = CALLS.iter().find(|(known, _)| *known == name);
-        known.ok_or_else(|| Refusal::missing("there is no such call"))?.1(body)
+        known.ok_or_else(|| ApiError::missing("there is no such call"))?.1(body)
     }
 }
 
 /// Parses a sign-in request.
-pub(super) fn credentials(body: &[u8]) -> Result<Option<Credentials>, Refusal> {
+pub(super) fn credentials(body: &[u8]) -> Result<Option<Credentials>, ApiError> {
     decode(body)
 }
 
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    json_limits::check_counts(body).map_err(|limit| Refusal::invalid(limit.to_string()))?;
+fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    json_limits::check_counts(body).map_err(|limit| ApiError::invalid(limit.to_string()))?;
     Ok(serde_json::from_slice(body)?)
 }
 

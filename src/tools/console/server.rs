@@ -23,8 +23,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
-use super::commands::Asked;
-use super::refusal::Refusal;
+use super::commands::CommandRequest;
+use super::refusal::ApiError;
 use super::requests::{self, Call};
 use super::sessions::{Session, Sessions};
 use super::{guard, messages, queries};
@@ -33,7 +33,7 @@ const CONNECTIONS_MAX: usize = 256;
 const HEAD_BYTES_MAX: usize = 64 << 10;
 const BODY_BYTES_MAX: usize = 1 << 20;
 /// Timeout for the TLS handshake and for each request's headers.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 const CALL_TIME_MAX: Duration = Duration::from_secs(60);
 /// Age at which a connection closes after its next response, so that a stalled client cannot hold a slot forever.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
@@ -49,7 +49,7 @@ type Response = http::Response<Full<Bytes>>;
 struct Page;
 
 /// What all connections share.
-pub struct Site {
+pub struct ConsoleState {
     pub sessions: Sessions,
     pub tls: Option<Port>,
     pub host_names: Vec<String>,
@@ -57,13 +57,13 @@ pub struct Site {
 }
 
 /// One connection. It holds a connection slot until its last call completes.
-struct Visit {
-    site: Rc<Site>,
+struct HttpConnection {
+    site: Rc<ConsoleState>,
     peer: SocketAddr,
     _place: OwnedSemaphorePermit,
 }
 
-pub async fn accept(listener: TcpListener, site: Rc<Site>) -> Infallible {
+pub async fn accept(listener: TcpListener, site: Rc<ConsoleState>) -> Infallible {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         site.sessions.expire();
@@ -72,7 +72,7 @@ pub async fn accept(listener: TcpListener, site: Rc<Site>) -> Infallible {
                 let Ok(_place) = Arc::clone(&places).try_acquire_owned() else { continue };
                 spawn_local(converse(
                     stream,
-                    Rc::new(Visit { site: Rc::clone(&site), peer, _place }),
+                    Rc::new(HttpConnection { site: Rc::clone(&site), peer, _place }),
                 ));
             }
             Ok(Err(error)) => {
@@ -84,16 +84,19 @@ pub async fn accept(listener: TcpListener, site: Rc<Site>) -> Infallible {
     }
 }
 
-async fn converse(stream: TcpStream, visit: Rc<Visit>) -> std::io::Result<()> {
+async fn converse(stream: TcpStream, visit: Rc<HttpConnection>) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let stream = match &visit.site.tls {
-        Some(port) => timeout(SILENCE_MAX, port.open(stream)).await??,
+        Some(port) => timeout(HEADER_TIMEOUT, port.open(stream)).await??,
         None => stream.into(),
     };
     // Spawn a task, so that a change completes even if the browser disconnects.
     let service = service_fn(|request| spawn_local(Rc::clone(&visit).answer(request)));
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(SILENCE_MAX).max_buf_size(HEAD_BYTES_MAX);
+    builder
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_buf_size(HEAD_BYTES_MAX);
     let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
     if timeout(CONNECTION_AGE_MAX, connection.as_mut()).await.is_err() {
         connection.as_mut().graceful_shutdown();
@@ -102,22 +105,22 @@ async fn converse(stream: TcpStream, visit: Rc<Visit>) -> std::io::Result<()> {
     Ok(())
 }
 
-impl Visit {
+impl HttpConnection {
     async fn answer(self: Rc<Self>, request: Request<Incoming>) -> Response {
         let late = |_| {
             let why =
                 "the call took too long; a change may have been made, so look before you repeat it";
-            Refusal::new(StatusCode::GATEWAY_TIMEOUT, why)
+            ApiError::new(StatusCode::GATEWAY_TIMEOUT, why)
         };
         let answered = timeout(CALL_TIME_MAX, self.route(request)).await.map_err(late).flatten();
-        answered.unwrap_or_else(|Refusal { status, why }| {
+        answered.unwrap_or_else(|ApiError { status, why }| {
             let mut response = respond(JSON, json!({"error": why}).to_string());
             *response.status_mut() = status;
             response
         })
     }
 
-    async fn route(&self, request: Request<Incoming>) -> Result<Response, Refusal> {
+    async fn route(&self, request: Request<Incoming>) -> Result<Response, ApiError> {
         let (head, body) = request.into_parts();
         guard::check_host(&head.headers, &self.site.host_names)?;
         match (head.method, head.uri.path().strip_prefix("/api/")) {
@@ -126,16 +129,16 @@ impl Visit {
                 guard::check_call(&head.headers)?;
                 let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|_| {
                     let why = format!("a request may have at most {BODY_BYTES_MAX} bytes");
-                    Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, why)
+                    ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, why)
                 })?;
                 let answer = self.call(name, guard::token(&head.headers), &body.to_bytes()).await?;
                 Ok(respond(JSON, answer))
             }
-            _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "GET a file, or POST a call")),
+            _ => Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "GET a file, or POST a call")),
         }
     }
 
-    async fn call(&self, name: &str, token: &str, body: &[u8]) -> Result<String, Refusal> {
+    async fn call(&self, name: &str, token: &str, body: &[u8]) -> Result<String, ApiError> {
         if name == "sign-in" {
             return Ok(self.sign_in(requests::credentials(body)?).await?.to_string());
         }
@@ -162,7 +165,7 @@ impl Visit {
         Ok(answer.to_string())
     }
 
-    async fn sign_in(&self, credentials: Option<Credentials>) -> Result<Value, Refusal> {
+    async fn sign_in(&self, credentials: Option<Credentials>) -> Result<Value, ApiError> {
         let user = credentials.as_ref().map(|given| format!("{:.64}", given.access_key));
         let opened = self.site.sessions.open(credentials).await;
         if user.is_some() {
@@ -171,10 +174,10 @@ impl Visit {
         Ok(json!({"token": opened?}))
     }
 
-    async fn command(&self, session: &Session, asked: &Asked) -> Result<Value, Refusal> {
+    async fn command(&self, session: &Session, asked: &CommandRequest) -> Result<Value, ApiError> {
         if asked.is_change() {
             if self.site.is_read_only {
-                return Err(Refusal::forbidden("this console was started with --readOnly"));
+                return Err(ApiError::forbidden("this console was started with --readOnly"));
             }
             // Log the browser's address, because brokers see only the console's.
             let (user, command) = (&session.user, &asked.name);
@@ -184,11 +187,11 @@ impl Visit {
     }
 }
 
-fn file(path: &str) -> Result<Response, Refusal> {
+fn file(path: &str) -> Result<Response, ApiError> {
     let name = path.strip_prefix('/').filter(|name| !name.is_empty()).unwrap_or("index.html");
     // Only listed names, because a debug build reads from the disk.
     let file = Page::iter().find(|known| known == name).and_then(|known| Page::get(&known));
-    let file = file.ok_or_else(|| Refusal::missing("there is no such file"))?;
+    let file = file.ok_or_else(|| ApiError::missing("there is no such file"))?;
     let content_type = match name.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
         Some("js") => "text/javascript; charset=utf-8",

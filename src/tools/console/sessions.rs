@@ -18,16 +18,16 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tokio_rustls::rustls::crypto::ring;
 
-use super::refusal::Refusal;
+use super::refusal::ApiError;
 
 /// Maximum number of sessions. Beyond it, the least recently used one is evicted.
 const SESSIONS_MAX: usize = 256;
 const UNUSED_MAX: Duration = Duration::from_secs(30 * 60);
 const AGE_MAX: Duration = Duration::from_secs(12 * 3600);
 /// Passwords are tried one at a time and this far apart, which makes guessing slow.
-const ATTEMPTS_APART: Duration = Duration::from_millis(500);
+const SIGN_IN_INTERVAL: Duration = Duration::from_millis(500);
 /// How long one call waits for servers that do not answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT_BUDGET: Duration = Duration::from_secs(3);
 const TOKEN_BYTES: usize = 32;
 
 pub struct Sessions {
@@ -49,7 +49,7 @@ pub struct Session {
 impl Session {
     /// Returns an admin client with a timeout budget for one call.
     pub fn admin(&self) -> Admin {
-        Admin::for_a_command(&self.client, PATIENCE)
+        Admin::for_a_command(&self.client, TIMEOUT_BUDGET)
     }
 }
 
@@ -62,7 +62,7 @@ impl Sessions {
     }
 
     /// Opens a session if the brokers let its user in, and returns its token.
-    pub async fn open(&self, credentials: Option<Credentials>) -> Result<String, Refusal> {
+    pub async fn open(&self, credentials: Option<Credentials>) -> Result<String, ApiError> {
         let user = credentials.as_ref().map(|credentials| credentials.access_key.clone());
         let client = match credentials {
             None => self.unsigned.clone(),
@@ -76,7 +76,7 @@ impl Sessions {
         match admit(&session.admin()).await {
             Ok(()) => self.keep(session),
             // Hide the broker's error text, which would reveal which users exist.
-            Err(refusal) if refusal.status == StatusCode::FORBIDDEN => Err(Refusal::new(
+            Err(refusal) if refusal.status == StatusCode::FORBIDDEN => Err(ApiError::new(
                 StatusCode::UNAUTHORIZED,
                 "wrong user or password, or the user lacks the right Get on the cluster",
             )),
@@ -84,11 +84,11 @@ impl Sessions {
         }
     }
 
-    pub fn find(&self, token: &str) -> Result<Session, Refusal> {
+    pub fn find(&self, token: &str) -> Result<Session, ApiError> {
         self.expire();
         let mut sessions = self.by_token.borrow_mut();
         let session = sessions.get_mut(token);
-        let session = session.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, "sign in"))?;
+        let session = session.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "sign in"))?;
         session.used_at = Instant::now();
         Ok(session.clone())
     }
@@ -107,17 +107,17 @@ impl Sessions {
     async fn await_turn(&self) {
         let mut next_attempt = self.next_attempt.lock().await;
         sleep_until(*next_attempt).await;
-        *next_attempt = Instant::now() + ATTEMPTS_APART;
+        *next_attempt = Instant::now() + SIGN_IN_INTERVAL;
     }
 
     #[allow(
         deprecated,
         reason = "that is about key exchanges, and only random numbers are used here"
     )]
-    fn keep(&self, session: Session) -> Result<String, Refusal> {
+    fn keep(&self, session: Session) -> Result<String, ApiError> {
         let mut random = [0; TOKEN_BYTES];
         ring::default_provider().secure_random.fill(&mut random).map_err(|_| {
-            Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "the system random generator failed")
+            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "the system random generator failed")
         })?;
         let token = URL_SAFE_NO_PAD.encode(random);
         let mut sessions = self.by_token.borrow_mut();
@@ -132,7 +132,7 @@ impl Sessions {
 
 /// Verifies access: at least one broker must accept the user and none may reject it. Name servers prove nothing,
 /// because they may not require authentication.
-async fn admit(admin: &Admin) -> Result<(), Refusal> {
+async fn admit(admin: &Admin) -> Result<(), ApiError> {
     let brokers = admin.brokers(None).await?;
     let answers = join_all(brokers.iter().map(|broker| admin.raft_status(&broker.address))).await;
     let weight = |answer: &Result<_, ClientError>| match answer {
@@ -140,7 +140,7 @@ async fn admit(admin: &Admin) -> Result<(), Refusal> {
         Ok(_) => 1,
         Err(_) => 0,
     };
-    let none = || Refusal::new(StatusCode::BAD_GATEWAY, "no broker is registered: start one");
+    let none = || ApiError::new(StatusCode::BAD_GATEWAY, "no broker is registered: start one");
     answers.into_iter().max_by_key(weight).ok_or_else(none)??;
     Ok(())
 }

@@ -27,12 +27,12 @@ use super::popped::{self, Popped};
 use super::report::Report;
 use super::source::Source;
 use super::source::settings::{
-    ROCKSDB_HALF_TOPIC, ROCKSDB_OP_TOPIC, Settings, is_internal, is_place,
+    ROCKSDB_HALF_TOPIC, ROCKSDB_OP_TOPIC, Settings, is_internal, is_valid_queue_offset,
 };
 use super::waiting::{self, Waiting};
 
 /// Source bytes (at most one segment) after which the current entry is closed and a bookmark may be saved.
-const STRETCH_BYTES: u64 = 64 << 20;
+const CHUNK_BYTES: u64 = 64 << 20;
 /// Minimum source bytes between bookmarks, as a multiple of the bookmark's size, which grows with pending messages.
 const BOOKMARK_DISTANCE: u64 = 16;
 /// How many messages a record of a `BatchCQ` topic holds.
@@ -82,7 +82,7 @@ impl Bookmark {
 
     fn note_pop(&mut self, record: &RecordView<'_>, is_open: bool) {
         if !self.popped.note(record, is_open) {
-            self.report.leave_out_of(record.topic, "malformed note about a pop", 1);
+            self.report.record_skipped_in_topic(record.topic, "malformed note about a pop", 1);
         }
     }
 
@@ -90,7 +90,7 @@ impl Bookmark {
     fn note_begin(&mut self, settings: &Settings, (topic, queue_id): (&str, i32), offset: i64) {
         let tiered = settings.tiered.get(topic).and_then(|queues| queues.get(&queue_id));
         if let Some(count @ 1..) = tiered.map(|tiered| tiered.count_below(offset)) {
-            self.report.leave_out_of(topic, ONLY_TIERED, count);
+            self.report.record_skipped_in_topic(topic, ONLY_TIERED, count);
         }
     }
 
@@ -114,7 +114,7 @@ impl NextOffsets {
 
 impl<'a> Converter<'a> {
     pub fn new(source: Source, config: &BrokerConfig, at: Bookmark, sink: Sink<'a>) -> Self {
-        let stretch_bytes = STRETCH_BYTES.min(config.mapped_file_size_commit_log);
+        let stretch_bytes = CHUNK_BYTES.min(config.mapped_file_size_commit_log);
         Converter { source, entries: Entries::new(config, at.written, sink), at, stretch_bytes }
     }
 
@@ -154,7 +154,7 @@ impl<'a> Converter<'a> {
             Kind::SetRequestMode(SetRequestMode { group, topic, pops_sharing }).into()
         });
         for (topic, reason) in &settings.refused_topics {
-            report.leave_out_of(topic, reason, 0);
+            report.record_skipped_in_topic(topic, reason, 0);
         }
         (report.topics, report.groups) = (settings.topics.len(), settings.groups.len());
         topics.chain(groups).chain(modes).try_for_each(|command| self.entries.command(command))
@@ -224,12 +224,12 @@ impl<'a> Converter<'a> {
     fn message(&mut self, record: &RecordView<'_>, bytes: &Bytes) -> Result<(), ImportError> {
         let RecordView { topic, queue_id, queue_offset: offset, .. } = *record;
         let next = self.at.next_offsets.get(topic, queue_id);
-        if let Some(reason) = self.why_left_out(record, next) {
+        if let Some(reason) = self.skip_reason(record, next) {
             let count = record.property(INNER_NUM).and_then(|count| count.parse::<u16>().ok());
-            self.at.report.leave_out_of(topic, reason, count.unwrap_or(1).max(1).into());
+            self.at.report.record_skipped_in_topic(topic, reason, count.unwrap_or(1).max(1).into());
             return Ok(());
         }
-        if next.is_some_and(|next| next != offset) || !is_place(queue_id, offset) {
+        if next.is_some_and(|next| next != offset) || !is_valid_queue_offset(queue_id, offset) {
             let (position, topic) = (self.at.position, topic.to_owned());
             return Err(ImportError::Gap { position, topic, queue_id, offset });
         }
@@ -240,7 +240,7 @@ impl<'a> Converter<'a> {
         }
         if let Some(queues) = record.property(INNER_MULTI_DISPATCH) {
             let what = format!("light queues and lite topics; topic {topic} has them");
-            self.at.report.leave_out(what, queues.split(',').count() as u64);
+            self.at.report.record_skipped(what, queues.split(',').count() as u64);
         }
         let shortened = names::shortened(topic);
         let parts = RecordParts { topic: shortened.as_deref().unwrap_or(topic), ..record.parts() };
@@ -253,7 +253,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Returns the reason to skip a message, if any. `next` is its queue's next offset, if the queue has been seen.
-    fn why_left_out(&self, record: &RecordView<'_>, next: Option<i64>) -> Option<&'static str> {
+    fn skip_reason(&self, record: &RecordView<'_>, next: Option<i64>) -> Option<&'static str> {
         let (queues, RecordView { topic, queue_id, .. }) = (&self.source.queues, *record);
         if record.sys_flag & sysflag::TRANSACTION_PREPARED != 0 {
             return Some("never committed");
@@ -324,10 +324,10 @@ impl<'a> Converter<'a> {
         // Clear RocketMQ's position, which would be misread as the message's original position in the new log.
         let prepared_transaction_offset = 0;
         let parts = RecordParts { queue_offset, properties, prepared_transaction_offset, ..parts };
-        let is_malformed = parts.check().is_err() || !is_place(queue_id, queue_offset);
+        let is_malformed = parts.check().is_err() || !is_valid_queue_offset(queue_id, queue_offset);
         if let Some(reason) = self.why_no_topic(destination).or(is_malformed.then_some("malformed"))
         {
-            self.at.report.leave_out_of(destination, reason, 1);
+            self.at.report.record_skipped_in_topic(destination, reason, 1);
             return Ok(0);
         }
         self.at.next_offsets.set(topic, queue_id, queue_offset + 1);
@@ -350,7 +350,11 @@ impl<'a> Converter<'a> {
         for ((topic, queue_id), end) in ends {
             match self.at.next_offsets.get(topic, queue_id) {
                 Some(next) if next < end => {
-                    self.at.report.leave_out_of(topic, "missing at the end", end.abs_diff(next));
+                    self.at.report.record_skipped_in_topic(
+                        topic,
+                        "missing at the end",
+                        end.abs_diff(next),
+                    );
                 }
                 Some(_) => {}
                 None => {

@@ -21,7 +21,7 @@ const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
 /// The body of a revive record: a pop checkpoint or an ack.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Note {
+struct ReviveRecord {
     #[serde(rename = "t")]
     topic: String,
     #[serde(rename = "c")]
@@ -54,7 +54,7 @@ impl Popped {
     /// Applies a revive record. A pop counts only if `is_open`: otherwise RocketMQ has already requeued its messages.
     /// Returns false if the record cannot be parsed.
     pub fn note(&mut self, record: &RecordView<'_>, is_open: bool) -> bool {
-        let Ok(note) = fastjson::decode::<Note>(record.body, "note") else { return false };
+        let Ok(note) = fastjson::decode::<ReviveRecord>(record.body, "note") else { return false };
         let in_flight = self.0.entry(key(&note.topic, &note.group, note.queue_id)).or_default();
         let acked = match record.property(TAGS) {
             Some("ck") if is_open => {
@@ -82,7 +82,7 @@ impl Popped {
     }
 }
 
-impl Note {
+impl ReviveRecord {
     fn popped(&self) -> impl Iterator<Item = i64> {
         let is_open =
             |number: &u8| self.acked_bits.checked_shr((*number).into()).unwrap_or(0) & 1 == 0;

@@ -28,14 +28,14 @@ pub struct Report {
 }
 
 impl Report {
-    pub fn leave_out(&mut self, what: String, messages: u64) {
+    pub fn record_skipped(&mut self, what: String, messages: u64) {
         let has_room = self.left_out.len() < NAMED_MAX || self.left_out.contains_key(&what);
         let what = if has_room { what } else { "more than can be named here".to_owned() };
         *self.left_out.entry(what).or_default() += messages;
     }
 
-    pub fn leave_out_of(&mut self, topic: &str, reason: &str, messages: u64) {
-        self.leave_out(format!("topic {} ({reason})", topic.escape_debug()), messages);
+    pub fn record_skipped_in_topic(&mut self, topic: &str, reason: &str, messages: u64) {
+        self.record_skipped(format!("topic {} ({reason})", topic.escape_debug()), messages);
     }
 }
 

@@ -165,8 +165,13 @@ fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError>
         let (found, checked) = overview::read(&log, &keys, depth)?;
         *flaws = found.flaw_count;
         let tiers = overview::tiers(&log, &keys, &found).unwrap_or_default();
-        let shown =
-            overview::Shown { directory: &directory, is_in_use, found: &found, checked, tiers };
+        let shown = overview::OverviewReport {
+            directory: &directory,
+            is_in_use,
+            found: &found,
+            checked,
+            tiers,
+        };
         Ok(terminal.print(|| shown.text(), || shown.json())?)
     };
     // What was read before an error is printed too.

@@ -76,7 +76,7 @@ pub fn tiers(log: &super::Log, keys: &Keys, found: &Overview) -> Option<Vec<(Str
 }
 
 /// An overview that is about to be printed.
-pub struct Shown<'a> {
+pub struct OverviewReport<'a> {
     pub directory: &'a Path,
     pub is_in_use: bool,
     pub found: &'a Overview,
@@ -84,7 +84,7 @@ pub struct Shown<'a> {
     pub tiers: Vec<(String, Range<u64>)>,
 }
 
-impl Shown<'_> {
+impl OverviewReport<'_> {
     pub fn text(&self) -> Vec<String> {
         let found = self.found;
         let unknown = || "unknown".to_owned();

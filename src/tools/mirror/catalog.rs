@@ -133,7 +133,8 @@ impl Catalog {
         }
         wanted.retain(|group| !known.contains_key(&group.group_name));
         for mut group in wanted {
-            let taken = taken_attributes(target, &group.group_name, OF_GROUPS, &group.attributes);
+            let taken =
+                accepted_attributes(target, &group.group_name, OF_GROUPS, &group.attributes);
             group.attributes =
                 taken.map(|(key, value)| (format!("+{key}"), value.clone())).collect();
             self.note(
@@ -173,7 +174,7 @@ impl Catalog {
 }
 
 /// Returns the attributes that the target accepts. A rejected attribute would block mirroring of the messages.
-fn taken_attributes<'a>(
+fn accepted_attributes<'a>(
     target: &'a Site,
     name: &'a str,
     known: Attributes,
@@ -205,7 +206,7 @@ async fn create_topic(
 ) -> Result<(), ClientError> {
     let Some(known) = known else {
         let attributes =
-            taken_attributes(target, &wanted.topic_name, OF_TOPICS, &wanted.attributes);
+            accepted_attributes(target, &wanted.topic_name, OF_TOPICS, &wanted.attributes);
         let changes: Vec<_> = attributes.map(|(key, value)| format!("+{key}={value}")).collect();
         return target.admin.update_topic(&target.leader(), wanted, Some(&changes.join(","))).await;
     };

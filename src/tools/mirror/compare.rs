@@ -28,7 +28,7 @@ const GRACE: Duration = Duration::from_secs(3);
 /// The pause after a pull that got nothing.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Properties that brokers set or remove when they store a message.
-const OF_BROKERS: [&str; 9] = [
+const BROKER_PROPERTIES: [&str; 9] = [
     MIRRORED_FROM,
     FIRST_PLACE,
     properties::CLUSTER,
@@ -65,7 +65,7 @@ struct Tally<'a> {
 
 /// A message or its copy.
 #[derive(Clone, Copy)]
-struct Seen {
+struct MessageDigest {
     /// The offset at the source.
     origin: i64,
     offset: i64,
@@ -81,7 +81,7 @@ struct Reader<'a> {
     end: i64,
     /// Deadline until which the reader continues past `end`.
     waits_until: Option<Instant>,
-    read: VecDeque<Seen>,
+    read: VecDeque<MessageDigest>,
     passed_over: u64,
 }
 
@@ -144,7 +144,7 @@ impl Tally<'_> {
         copies.waits_until = is_at_target.then(|| Instant::now() + GRACE);
         let mut highest = None;
         while let Some(message) = messages.next_up_to(i64::MAX).await? {
-            while highest.is_none_or(|copy: Seen| copy.origin < message.origin)
+            while highest.is_none_or(|copy: MessageDigest| copy.origin < message.origin)
                 && let Some(copy) = copies.next_up_to(message.origin).await?
             {
                 match highest {
@@ -177,7 +177,7 @@ impl Tally<'_> {
         self.target_checksum = self.target_checksum.wrapping_add(part.target_checksum);
     }
 
-    fn add(&mut self, message: Seen, copy: Option<Seen>) {
+    fn add(&mut self, message: MessageDigest, copy: Option<MessageDigest>) {
         self.messages += 1;
         self.source_checksum = self.source_checksum.wrapping_add(message.checksum);
         let Some(copy) = copy else {
@@ -223,7 +223,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the next message, unless its source offset exceeds `origin`.
-    async fn next_up_to(&mut self, origin: i64) -> Result<Option<Seen>, MirrorError> {
+    async fn next_up_to(&mut self, origin: i64) -> Result<Option<MessageDigest>, MirrorError> {
         while self.read.is_empty() && (self.next < self.end || self.waits_until.is_some()) {
             self.read_page().await?;
         }
@@ -245,7 +245,7 @@ impl<'a> Reader<'a> {
             let (offset, checksum) = (record.queue_offset, checksum(&record));
             match (self.origin)(&record) {
                 _ if offset >= self.end => break,
-                Some(origin) => self.read.push_back(Seen { origin, offset, checksum }),
+                Some(origin) => self.read.push_back(MessageDigest { origin, offset, checksum }),
                 None => self.passed_over += 1,
             }
         }
@@ -257,7 +257,7 @@ impl<'a> Reader<'a> {
 /// Checksums the producer-supplied content. Sorts properties, because RocketMQ stores them in any order.
 fn checksum(record: &RecordView<'_>) -> u32 {
     let is_kept = |(name, _): &(&[u8], &[u8])| {
-        OF_BROKERS.iter().chain(&WAITING_PROPERTIES).all(|other| other.as_bytes() != *name)
+        BROKER_PROPERTIES.iter().chain(&WAITING_PROPERTIES).all(|other| other.as_bytes() != *name)
     };
     let mut hasher = crc32fast::Hasher::new();
     for (name, value) in

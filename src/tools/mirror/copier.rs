@@ -25,7 +25,7 @@ use super::writer::{Batch, Writer};
 use super::{mark, parking};
 
 /// Maximum lag at which a mirror counts as caught up.
-pub(super) const IN_STEP: Duration = Duration::from_secs(1);
+pub(super) const CAUGHT_UP_LAG_MAX: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(250);
 /// No further page is added to a batch of this size.
 const BATCH_BYTES: usize = 128 << 10;
@@ -52,14 +52,15 @@ pub(super) struct QueueState {
 
 impl QueueState {
     pub fn is_in_step(&self) -> bool {
-        self.reached_in_time && self.goal.is_none_or(|(_, seen)| seen.elapsed() <= IN_STEP)
+        self.reached_in_time
+            && self.goal.is_none_or(|(_, seen)| seen.elapsed() <= CAUGHT_UP_LAG_MAX)
     }
 
     fn reach(&mut self, next: i64) {
         self.next = next;
         self.problem = None;
         if let Some((_, seen)) = self.goal.take_if(|(end, _)| *end <= next) {
-            self.reached_in_time = seen.elapsed() <= IN_STEP;
+            self.reached_in_time = seen.elapsed() <= CAUGHT_UP_LAG_MAX;
         }
     }
 }

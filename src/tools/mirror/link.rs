@@ -85,7 +85,9 @@ impl Link {
     /// Returns whether a source message should be copied. A message previously copied from the source has looped, which
     /// happens if two mirrors use different names for a site.
     pub fn takes(&self, queue: &Queue, record: &RecordView<'_>) -> bool {
-        ![&self.target, &self.source].iter().any(|site| mark::has_left(queue, record, &site.name))
+        ![&self.target, &self.source]
+            .iter()
+            .any(|site| mark::was_copied_from(queue, record, &site.name))
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn origin(queue: &Queue, record: &RecordView<'_>, site: &str) -> Opti
 }
 
 /// Whether a message was copied from `site`, directly or not.
-pub(super) fn has_left(queue: &Queue, record: &RecordView<'_>, site: &str) -> bool {
+pub(super) fn was_copied_from(queue: &Queue, record: &RecordView<'_>, site: &str) -> bool {
     read(queue, record).is_some_and(|(_, sites)| sites.split(' ').any(|left| left == site))
 }
 
@@ -86,17 +86,20 @@ pub(super) mod tests {
         let twice = marked(&queue, &record(9, &once), "b");
         let copy = record(0, &twice);
         assert_eq!(["a", "b"].map(|site| origin(&queue, &copy, site)), [None, Some(9)]);
-        assert_eq!(["a", "b", "c"].map(|site| has_left(&queue, &copy, site)), [true, true, false]);
+        assert_eq!(
+            ["a", "b", "c"].map(|site| was_copied_from(&queue, &copy, site)),
+            [true, true, false]
+        );
     }
 
     #[test]
     fn a_message_that_inherits_a_mark_is_no_copy() {
         let mark = marked(&queue("t"), &record(7, b""), "a");
-        assert!(!has_left(&queue("%RETRY%g"), &record(0, &mark), "a"));
+        assert!(!was_copied_from(&queue("%RETRY%g"), &record(0, &mark), "a"));
         let retried = RecordView { reconsume_times: 1, ..record(0, &mark) };
         let sent_again = RecordView { born_timestamp_ms: 8, ..record(0, &mark) };
         for new in [retried, sent_again, record(0, b"MIRRORED_FROM\x01a")] {
-            assert!(!has_left(&queue("t"), &new, "a"));
+            assert!(!was_copied_from(&queue("t"), &new, "a"));
         }
     }
 

@@ -39,7 +39,7 @@ struct Progress {
 }
 
 /// How far a translation got.
-enum Carried {
+enum TranslationProgress {
     /// Complete until the source offset changes.
     Wholly,
     /// The group has consumed messages that are not copied yet.
@@ -74,16 +74,17 @@ async fn round(link: &Link, settled: &mut Settled) -> Result<bool, MirrorError> 
     let carry = |one: Progress| async move {
         let key = (one.group.clone(), one.queue.clone());
         let is_settled = one.at_target.is_some() && before.get(&key) == Some(&one.at_source);
-        let carried = if is_settled { Ok(Carried::Wholly) } else { one.carry(link).await };
+        let carried =
+            if is_settled { Ok(TranslationProgress::Wholly) } else { one.carry(link).await };
         (key, one.at_source, carried)
     };
     let mut outcomes = stream::iter(all).map(carry).buffer_unordered(AT_ONCE);
     let mut is_whole = Ok(true);
     while let Some((key, offset, carried)) = outcomes.next().await {
         match carried {
-            Ok(Carried::Wholly) => drop(settled.insert(key, offset)),
-            Ok(Carried::AsFarAsCopied) => {}
-            Ok(Carried::Partly) => is_whole = is_whole.and(Ok(false)),
+            Ok(TranslationProgress::Wholly) => drop(settled.insert(key, offset)),
+            Ok(TranslationProgress::AsFarAsCopied) => {}
+            Ok(TranslationProgress::Partly) => is_whole = is_whole.and(Ok(false)),
             Err(MirrorError::Client(error)) if error.is_transport() => return Err(error.into()),
             Err(error) => is_whole = Err(error),
         }
@@ -124,7 +125,7 @@ fn progress(
 }
 
 impl Progress {
-    async fn carry(&self, link: &Link) -> Result<Carried, MirrorError> {
+    async fn carry(&self, link: &Link) -> Result<TranslationProgress, MirrorError> {
         let consumed = self.at_source.min(self.state.lock().next);
         let mut offset = self.at_target.unwrap_or(0);
         let is_done = self.translate(link, consumed, &mut offset).await?;
@@ -132,9 +133,9 @@ impl Progress {
             link.target.commit(&self.group, &self.queue, offset).await?;
         }
         Ok(match is_done {
-            true if consumed == self.at_source => Carried::Wholly,
-            true => Carried::AsFarAsCopied,
-            false => Carried::Partly,
+            true if consumed == self.at_source => TranslationProgress::Wholly,
+            true => TranslationProgress::AsFarAsCopied,
+            false => TranslationProgress::Partly,
         })
     }
 

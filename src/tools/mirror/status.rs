@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::arguments::MirrorArgs;
-use super::copier::IN_STEP;
+use super::copier::CAUGHT_UP_LAG_MAX;
 use super::link::Link;
 use super::site::{Queue, Site};
 
@@ -91,7 +91,7 @@ impl Status<'_> {
             state.offsets_read_at.map(|at| at.elapsed())
         };
         status.offsets_age_ms = offsets_age.map(|age| age.as_millis());
-        let mut is_in_step = offsets_age.is_some_and(|age| age <= IN_STEP);
+        let mut is_in_step = offsets_age.is_some_and(|age| age <= CAUGHT_UP_LAG_MAX);
         for queue in link.queues.lock().values() {
             let queue = queue.lock();
             status.queues += 1;

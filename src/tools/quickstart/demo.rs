@@ -26,11 +26,11 @@ const QUEUES: i32 = 8;
 const SENDS_PER_SECOND: u32 = 2000;
 const BODY_BYTES: usize = 256;
 /// How long the consumer may be idle before the missing messages count as lost.
-const CONSUMER_PATIENCE: Duration = Duration::from_secs(30);
+const CONSUMER_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const ROUTE_LIMIT: Duration = Duration::from_secs(60);
 
 /// The data that the tasks of the demo share.
-struct Board {
+struct DemoState {
     ledger: Mutex<Ledger>,
     /// Notified when a message was acknowledged, given up or consumed.
     progress: Notify,
@@ -56,7 +56,7 @@ pub(super) async fn run(layout: Layout, messages: u32) -> Result<ExitCode, Quick
 
 async fn exchange(group: &mut Group, messages: u32) -> Result<Summary, QuickstartError> {
     create_topic(group).await?;
-    let board = Arc::new(Board { ledger: Mutex::default(), progress: Notify::new() });
+    let board = Arc::new(DemoState { ledger: Mutex::default(), progress: Notify::new() });
     let consumer = consume(group, &board).await?;
     let options = ProducerOptions::new("quickstart_producer");
     let producer = Producer::start(&group.client, options)?;
@@ -102,7 +102,7 @@ async fn leader(group: &Group) -> Option<u16> {
     group.roles().await.ok()?.leader()
 }
 
-async fn consume(group: &Group, board: &Arc<Board>) -> Result<PushConsumer, QuickstartError> {
+async fn consume(group: &Group, board: &Arc<DemoState>) -> Result<PushConsumer, QuickstartError> {
     let mut options = ConsumerOptions::new("quickstart_consumer").subscribe(TOPIC, "*");
     options.consume_from = ConsumeFrom::First;
     options.consume_batch_max = 32;
@@ -121,7 +121,7 @@ async fn consume(group: &Group, board: &Arc<Board>) -> Result<PushConsumer, Quic
 }
 
 /// Sends at a steady pace. Returns when every send has its outcome.
-async fn send_all(producer: Producer, board: Arc<Board>, messages: u32) {
+async fn send_all(producer: Producer, board: Arc<DemoState>, messages: u32) {
     let start = Instant::now();
     let body = vec![b'x'; BODY_BYTES];
     let (done, mut all_done) = tokio::sync::mpsc::channel::<()>(1);
@@ -152,7 +152,7 @@ async fn send_all(producer: Producer, board: Arc<Board>, messages: u32) {
 }
 
 /// Shows the progress, and kills the leader after half of the messages.
-async fn watch(group: &mut Group, board: &Board, messages: u32) -> Result<(), QuickstartError> {
+async fn watch(group: &mut Group, board: &DemoState, messages: u32) -> Result<(), QuickstartError> {
     let mut killed = false;
     let mut line = ProgressLine::new();
     let messages = u64::from(messages);
@@ -183,7 +183,7 @@ async fn watch(group: &mut Group, board: &Board, messages: u32) -> Result<(), Qu
 }
 
 /// Waits until every acknowledged message was consumed, or the consumer receives nothing any more.
-async fn await_consumer(board: &Board, messages: u32) {
+async fn await_consumer(board: &DemoState, messages: u32) {
     let mut line = ProgressLine::new();
     loop {
         let progress = board.progress.notified();
@@ -191,7 +191,7 @@ async fn await_consumer(board: &Board, messages: u32) {
         progress.as_mut().enable();
         let summary = board.ledger.lock().summary(u64::from(messages));
         line.show(&summary, true);
-        if summary.lost == 0 || timeout(CONSUMER_PATIENCE, progress).await.is_err() {
+        if summary.lost == 0 || timeout(CONSUMER_IDLE_TIMEOUT, progress).await.is_err() {
             line.end(&summary, true);
             return;
         }

@@ -151,12 +151,12 @@ async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
     output::announce("Stop with Ctrl-C.");
     tokio::select! {
         never = console.serve() => match never {},
-        never = tell_changes(group, shown) => match never {},
+        never = print_role_changes(group, shown) => match never {},
     }
 }
 
 /// Prints the leader whenever it changes.
-async fn tell_changes(mut group: Group, mut shown: Roles) -> Infallible {
+async fn print_role_changes(mut group: Group, mut shown: Roles) -> Infallible {
     loop {
         sleep(Duration::from_millis(500)).await;
         for ended in group.ended_brokers() {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Answers that the dead leader sent may still arrive for this long after its death.
-const LAST_WORDS: Duration = Duration::from_millis(200);
+const LATE_RESPONSE_WINDOW: Duration = Duration::from_millis(200);
 
 /// The producer's and the consumer's records of each message.
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl Ledger {
         self.messages.entry(id.to_owned()).or_default().acknowledged = true;
         if let (Some(last), Some(killed_at)) = (self.last_acknowledged, self.killed_at)
             && now > killed_at
-            && last < killed_at + LAST_WORDS
+            && last < killed_at + LATE_RESPONSE_WINDOW
         {
             let wait = now - last;
             if self.longest_wait.is_none_or(|(_, longest)| wait > longest) {

@@ -17,7 +17,7 @@ use crate::admin::common::{AdminError, brokers, print};
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 /// An audit record and the broker it came from.
-struct Shown {
+struct AuditRow {
     broker: BrokerAddress,
     record: ChangeRecord,
 }
@@ -64,13 +64,13 @@ async fn since(
     admin: &Admin,
     broker: &BrokerAddress,
     mut from: u64,
-    changes: &mut Vec<Shown>,
+    changes: &mut Vec<AuditRow>,
 ) -> Result<u64, AdminError> {
     loop {
         let AuditLog { next, records } = admin.audit_log(&broker.address, from).await?;
         let Some(last) = records.last() else { return Ok(next) };
         from = last.number + 1;
-        let shown = |record| Shown { broker: broker.clone(), record };
+        let shown = |record| AuditRow { broker: broker.clone(), record };
         changes.extend(records.into_iter().map(shown));
     }
 }
@@ -88,7 +88,7 @@ fn columns() -> [Column; 8] {
     ]
 }
 
-fn row(shown: &Shown) -> Vec<String> {
+fn row(shown: &AuditRow) -> Vec<String> {
     let record = &shown.record;
     let or_none = |text: &String| if text.is_empty() { "-".to_owned() } else { text.clone() };
     vec![
@@ -103,13 +103,13 @@ fn row(shown: &Shown) -> Vec<String> {
     ]
 }
 
-fn to_json(shown: &Shown) -> serde_json::Value {
+fn to_json(shown: &AuditRow) -> serde_json::Value {
     let mut value = json!(shown.record);
     value["brokerName"] = json!(shown.broker.broker_name);
     value
 }
 
-fn lines(changes: &[Shown]) -> Result<(), AdminError> {
+fn lines(changes: &[AuditRow]) -> Result<(), AdminError> {
     for shown in changes {
         output::line(to_json(shown).to_string())?;
     }

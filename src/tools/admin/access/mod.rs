@@ -11,14 +11,14 @@ use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::body::UserInfo;
 use serde_json::json;
 
-use crate::admin::arguments::{CommonArgs, WhereArgs};
+use crate::admin::arguments::{BrokerSelectorArgs, CommonArgs};
 use crate::admin::common::{AdminError, brokers, print};
 
 /// Applies a change on the leader of each group and prints their addresses.
 async fn on_each(
     admin: &Admin,
     common: &CommonArgs,
-    place: &WhereArgs,
+    place: &BrokerSelectorArgs,
     what: &str,
     change: impl AsyncFn(&str) -> Result<(), ClientError>,
 ) -> Result<(), AdminError> {
@@ -40,9 +40,9 @@ async fn put_user(admin: &Admin, address: &str, user: &UserInfo) -> Result<(), C
 }
 
 /// Queries the group leaders in turn and returns the first result. All groups of a cluster have the same users.
-async fn first_answer<T>(
+async fn first_result<T>(
     admin: &Admin,
-    place: &WhereArgs,
+    place: &BrokerSelectorArgs,
     ask: impl AsyncFn(&str) -> Result<Option<T>, ClientError>,
 ) -> Result<Option<T>, AdminError> {
     for broker in brokers(admin, place, false).await? {

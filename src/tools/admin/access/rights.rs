@@ -5,7 +5,7 @@ use raftmq_engine::access::changes::RULES_MAX;
 use raftmq_protocol::body::{AclInfo, PolicyEntryInfo, PolicyInfo};
 use serde_json::json;
 
-use super::{first_answer, on_each};
+use super::{first_result, on_each};
 use crate::admin::arguments::{
     CommonArgs, CopyAclArgs, DeleteAclArgs, GetAclArgs, ListAclArgs, UpdateAclArgs,
 };
@@ -57,7 +57,7 @@ pub async fn delete(admin: &Admin, arguments: &DeleteAclArgs) -> Result<(), Admi
 pub async fn get(admin: &Admin, arguments: &GetAclArgs) -> Result<(), AdminError> {
     let GetAclArgs { common, place, subject } = arguments;
     let found =
-        first_answer(admin, place, async |address| admin.acl(address, subject).await).await?;
+        first_result(admin, place, async |address| admin.acl(address, subject).await).await?;
     show(common, &found.into_iter().collect::<Vec<_>>())
 }
 
@@ -67,7 +67,7 @@ pub async fn list(admin: &Admin, arguments: &ListAclArgs) -> Result<(), AdminErr
         let acls = admin.acls(address, subject, resource).await?;
         Ok(Some(acls).filter(|acls| !acls.is_empty()))
     };
-    show(common, &first_answer(admin, place, listed).await?.unwrap_or_default())
+    show(common, &first_result(admin, place, listed).await?.unwrap_or_default())
 }
 
 pub async fn copy(admin: &Admin, arguments: &CopyAclArgs) -> Result<(), AdminError> {

@@ -5,7 +5,7 @@ use raftmq_protocol::body::UserInfo;
 use raftmq_protocol::credentials::Secret;
 use serde_json::json;
 
-use super::{first_answer, on_each, put_user};
+use super::{first_result, on_each, put_user};
 use crate::admin::arguments::{
     CommonArgs, CopyUserArgs, CreateUserArgs, ListUserArgs, UpdateUserArgs, UserArgs,
 };
@@ -44,7 +44,7 @@ pub async fn delete(admin: &Admin, arguments: &UserArgs) -> Result<(), AdminErro
 
 pub async fn get(admin: &Admin, arguments: &UserArgs) -> Result<(), AdminError> {
     let UserArgs { common, place, user } = arguments;
-    let found = first_answer(admin, place, async |address| admin.user(address, user).await).await?;
+    let found = first_result(admin, place, async |address| admin.user(address, user).await).await?;
     show(common, &[found.ok_or_else(|| AdminError::NoUser(user.clone()))?])
 }
 
@@ -54,7 +54,7 @@ pub async fn list(admin: &Admin, arguments: &ListUserArgs) -> Result<(), AdminEr
         let users = admin.users(address, filter).await?;
         Ok(Some(users).filter(|users| !users.is_empty()))
     };
-    show(common, &first_answer(admin, place, listed).await?.unwrap_or_default())
+    show(common, &first_result(admin, place, listed).await?.unwrap_or_default())
 }
 
 pub async fn copy(admin: &Admin, arguments: &CopyUserArgs) -> Result<(), AdminError> {

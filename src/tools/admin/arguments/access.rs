@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{CommonArgs, WhereArgs};
+use super::{BrokerSelectorArgs, CommonArgs};
 
 /// Arguments of `createUser`.
 #[derive(Debug, Clone, Args)]
@@ -12,7 +12,7 @@ pub struct CreateUserArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Name of the user, which clients give as their access key.
     #[arg(short = 'u', long = "username")]
     pub user: String,
@@ -31,7 +31,7 @@ pub struct UpdateUserArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Name of the user.
     #[arg(short = 'u', long = "username")]
     pub user: String,
@@ -52,7 +52,7 @@ pub struct UserArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Name of the user.
     #[arg(short = 'u', long = "username")]
     pub user: String,
@@ -64,7 +64,7 @@ pub struct ListUserArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Only users whose name contains this.
     #[arg(short = 'f', long = "filter", default_value = "")]
     pub filter: String,
@@ -92,7 +92,7 @@ pub struct UpdateAclArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// The user: User:NAME.
     #[arg(short = 's', long = "subject")]
     pub subject: String,
@@ -116,7 +116,7 @@ pub struct DeleteAclArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// The user: User:NAME.
     #[arg(short = 's', long = "subject")]
     pub subject: String,
@@ -131,7 +131,7 @@ pub struct GetAclArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// The user: User:NAME.
     #[arg(short = 's', long = "subject")]
     pub subject: String,
@@ -143,7 +143,7 @@ pub struct ListAclArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Only users whose subject contains this.
     #[arg(short = 's', long = "subject", default_value = "")]
     pub subject: String,
@@ -174,7 +174,7 @@ pub struct ImportAclArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// RocketMQ 4's plain_acl.yml.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub file: PathBuf,
@@ -186,7 +186,7 @@ pub struct AuditLogArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Show this many of the newest changes of each group.
     #[arg(short = 'l', long = "last", default_value_t = 100, value_name = "COUNT")]
     pub last: u64,

@@ -14,14 +14,14 @@ pub struct Charset(&'static Encoding);
 /// Error for an unknown charset name.
 #[derive(Debug, thiserror::Error)]
 #[error("{0} is not a known charset; use one such as UTF-8, GBK, Shift_JIS or ISO-8859-1")]
-pub struct NoCharset(String);
+pub struct UnknownCharset(String);
 
 impl FromStr for Charset {
-    type Err = NoCharset;
+    type Err = UnknownCharset;
 
-    fn from_str(name: &str) -> Result<Charset, NoCharset> {
+    fn from_str(name: &str) -> Result<Charset, UnknownCharset> {
         let found = Encoding::for_label(name.as_bytes());
-        found.map(Charset).ok_or_else(|| NoCharset(name.to_owned()))
+        found.map(Charset).ok_or_else(|| UnknownCharset(name.to_owned()))
     }
 }
 

@@ -29,7 +29,7 @@ pub struct StoppableArgs {
 
 /// Arguments of `waitUntilBack`.
 #[derive(Debug, Clone, Args)]
-pub struct BackArgs {
+pub struct WaitUntilBackArgs {
     #[command(flatten)]
     pub wait: WaitArgs,
     /// Only this broker group. If omitted, also waits for every name server.

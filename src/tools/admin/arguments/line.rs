@@ -205,7 +205,7 @@ pub enum AdminCommand {
     /// Wait until a member can stop without loss of quorum.
     WaitUntilStoppable(StoppableArgs),
     /// Wait until one or all members have rejoined and appear in the routes.
-    WaitUntilBack(BackArgs),
+    WaitUntilBack(WaitUntilBackArgs),
     /// Copy users, ACLs, consumer groups and topics to a new broker group.
     ///
     /// Existing items are left unchanged, so the command is safe to repeat.

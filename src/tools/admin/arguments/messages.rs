@@ -9,7 +9,7 @@ use super::{CommonArgs, LongArgs};
 
 /// Scope of a lookup by key or unique id.
 #[derive(Debug, Clone, Args)]
-pub struct LookedInArgs {
+pub struct LookupScopeArgs {
     /// Only in this cluster.
     #[arg(short = 'c', long = "cluster", value_name = "CLUSTER")]
     pub cluster: Option<String>,
@@ -59,7 +59,7 @@ pub struct QueryMsgByIdArgs {
     #[arg(short = 'u', long = "unitName", value_name = "NAME")]
     pub unit_name: Option<String>,
     #[command(flatten)]
-    pub looked_in: LookedInArgs,
+    pub looked_in: LookupScopeArgs,
     #[command(flatten)]
     pub member: MemberArgs,
     #[command(flatten)]
@@ -87,7 +87,7 @@ pub struct QueryMsgByKeyArgs {
     #[arg(short = 'm', long = "maxNum", value_name = "COUNT", default_value_t = 64)]
     pub messages_max: i32,
     #[command(flatten)]
-    pub looked_in: LookedInArgs,
+    pub looked_in: LookupScopeArgs,
 }
 
 /// Arguments of `queryMsgByUniqueKey`.
@@ -105,7 +105,7 @@ pub struct QueryMsgByUniqueKeyArgs {
     #[arg(short = 'a', long = "showAll")]
     pub all: bool,
     #[command(flatten)]
-    pub looked_in: LookedInArgs,
+    pub looked_in: LookupScopeArgs,
     #[command(flatten)]
     pub member: MemberArgs,
 }

@@ -288,5 +288,5 @@ pub struct RaiseFeatureLevelArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
 }

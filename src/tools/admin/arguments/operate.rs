@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use clap::{ArgAction, Args, ValueEnum};
 use raftmq_client::ConsumeMode;
 
-use super::{CommonArgs, LongArgs, WhereArgs};
+use super::{BrokerSelectorArgs, CommonArgs, LongArgs};
 
 /// Identifies an entry in the name servers' key-value store.
 #[derive(Debug, Clone, Args)]
-pub struct KeptArgs {
+pub struct KvKeyArgs {
     /// Namespace.
     #[arg(short = 's', long = "namespace")]
     pub namespace: String,
@@ -24,7 +24,7 @@ pub struct UpdateKvArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub kept: KeptArgs,
+    pub kept: KvKeyArgs,
     /// Value.
     #[arg(short = 'v', long = "value")]
     pub value: String,
@@ -36,7 +36,7 @@ pub struct DeleteKvArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub kept: KeptArgs,
+    pub kept: KvKeyArgs,
 }
 
 /// Arguments of `getNamesrvConfig`.
@@ -65,7 +65,7 @@ pub struct HaStatusArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Repeat interval in seconds.
     #[arg(short = 'i', long = "interval", value_name = "SECONDS")]
     pub interval_seconds: Option<u64>,
@@ -77,7 +77,7 @@ pub struct TopicPermissionArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Topic.
     #[arg(short = 't', long = "topic")]
     pub topic: String,
@@ -161,7 +161,7 @@ pub struct ConsumeModeArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Topic.
     #[arg(short = 't', long = "topicName", value_name = "TOPIC")]
     pub topic: String,
@@ -236,7 +236,7 @@ pub struct ListFileArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// JSON file with a list of configs, or the output of exportMetadata.
     #[arg(short = 'f', long = "filename", value_name = "FILE")]
     pub file: PathBuf,
@@ -251,7 +251,7 @@ pub struct ExportMetadataArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Directory to write to.
     #[arg(short = 'f', long = "filePath", value_name = "DIRECTORY", default_value = EXPORT_DIRECTORY)]
     pub directory: PathBuf,

@@ -10,7 +10,7 @@ use super::{CommonArgs, LightQueueArgs, LongArgs};
 /// One broker, or every group of a cluster.
 #[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = false)]
-pub struct WhereArgs {
+pub struct BrokerSelectorArgs {
     /// On this broker only.
     #[arg(short = 'b', long = "brokerAddr", value_name = "ADDR")]
     pub broker: Option<String>,
@@ -25,7 +25,7 @@ pub struct BrokersArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
 }
 
 /// Arguments of `updateBrokerConfig`.
@@ -34,7 +34,7 @@ pub struct UpdateBrokerConfigArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Key.
     #[arg(short = 'k', long = "key")]
     pub key: String,
@@ -62,7 +62,7 @@ pub struct UpdateSubGroupArgs {
     #[command(flatten)]
     pub common: LongArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Group.
     #[arg(short = 'g', long = "groupName", value_name = "GROUP")]
     pub group: String,
@@ -127,7 +127,7 @@ pub struct DeleteSubGroupArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     #[command(flatten)]
-    pub place: WhereArgs,
+    pub place: BrokerSelectorArgs,
     /// Group.
     #[arg(short = 'g', long = "groupName", value_name = "GROUP")]
     pub group: String,

@@ -12,7 +12,7 @@ use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::topic::TopicConfig;
 use serde_json::json;
 
-use super::catalog::{Catalog, leader_and_others, some_of, topics_of};
+use super::catalog::{Catalog, abbreviated_list, leader_and_others, topics_of};
 use crate::admin::arguments::AddBrokerGroupArgs;
 use crate::admin::common::{AdminError, print};
 use crate::admin::settings::lists::as_changes;
@@ -43,7 +43,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
     let mut groups = absent(wanted.groups, &present.groups);
     let (mut topics, mut left_out): (Vec<_>, Vec<_>) = absent(wanted.topics, &present.topics)
         .into_iter()
-        .partition(|topic| *all_topics || !depends_on_its_groups(topic));
+        .partition(|topic| *all_topics || !needs_key_affinity(topic));
 
     let mut all_stages = Vec::new();
     for other in &others {
@@ -108,7 +108,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
             text += &format!(
                 "Left out, because another group would move their keys or lack their outputs' topic \
                  (--allTopics takes them): {}\n",
-                some_of(&left_out)
+                abbreviated_list(&left_out)
             );
         }
         text
@@ -132,7 +132,7 @@ fn absent<T>(wanted: BTreeMap<String, T>, present: &BTreeMap<String, T>) -> Vec<
 }
 
 /// Returns whether the topic's guarantees depend on each key staying in the same broker group.
-fn depends_on_its_groups(topic: &TopicConfig) -> bool {
+fn needs_key_affinity(topic: &TopicConfig) -> bool {
     let has = |key: &str, value: &str| {
         topic.attributes.get(key).is_some_and(|known| known.eq_ignore_ascii_case(value))
     };

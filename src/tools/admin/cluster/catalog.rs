@@ -77,7 +77,7 @@ pub async fn leader_and_others(
 }
 
 /// Joins the first few names, followed by the number omitted.
-pub fn some_of(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+pub fn abbreviated_list(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     const SHOWN_MAX: usize = 10;
     let mut names = names.into_iter();
     let shown = Vec::from_iter(names.by_ref().take(SHOWN_MAX).map(|it| it.as_ref().to_owned()));

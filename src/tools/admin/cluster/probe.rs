@@ -40,14 +40,14 @@ const FILLING: &str = "hello jodie";
 
 /// The sends of one round.
 #[derive(Debug, Default)]
-struct Taken {
+struct ProbeStats {
     succeeded: u64,
     failed: u64,
     /// Latencies of all sends except the first.
     later: Vec<Duration>,
 }
 
-impl Taken {
+impl ProbeStats {
     fn add(&mut self, succeeded: bool, took: Duration) {
         if self.succeeded + self.failed > 0 {
             self.later.push(took);
@@ -78,7 +78,7 @@ pub async fn of_topic(admin: &Admin, arguments: &CheckMsgSendRtArgs) -> Result<(
     if as_table {
         output::answer(render(&SENDS, &[]))?;
     }
-    let mut taken = Taken::default();
+    let mut taken = ProbeStats::default();
     let mut sends = Vec::new();
     for queue in queues.iter().cycle().take(arguments.amount) {
         let began = Instant::now();
@@ -143,7 +143,7 @@ async fn clusters_once(
     let mut rounds = Vec::new();
     for broker in brokers {
         let message = Message::new(&*broker.broker_name, "a".repeat(arguments.size));
-        let mut taken = Taken::default();
+        let mut taken = ProbeStats::default();
         for _ in 0..arguments.amount {
             let began = Instant::now();
             let sent = producer.send(&message).await;
@@ -208,13 +208,13 @@ mod tests {
 
     #[test]
     fn the_first_send_is_not_in_the_average() {
-        let mut taken = Taken::default();
+        let mut taken = ProbeStats::default();
         for (succeeded, ms) in [(true, 1_000), (false, 10), (true, 20)] {
             taken.add(succeeded, Duration::from_millis(ms));
         }
         assert_eq!((taken.succeeded, taken.failed), (2, 1));
         assert!((taken.average_ms() - 15.0).abs() < 1e-9);
-        let mut one = Taken::default();
+        let mut one = ProbeStats::default();
         one.add(true, Duration::from_secs(1));
         assert!(one.average_ms().abs() < 1e-9);
     }

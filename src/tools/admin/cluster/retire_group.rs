@@ -12,7 +12,7 @@ use raftmq_protocol::topic::permission;
 use serde_json::json;
 use tokio::time::{Duration, sleep};
 
-use super::catalog::{leader_and_others, some_of, topics_of};
+use super::catalog::{abbreviated_list, leader_and_others, topics_of};
 use crate::admin::arguments::RetireBrokerGroupArgs;
 use crate::admin::common::table::{left, render, right};
 use crate::admin::common::{AdminError, print};
@@ -76,7 +76,7 @@ async fn check_others_take_its_topics(admin: &Admin, name: &str) -> Result<(), A
     Err(AdminError::Impossible(format!(
         "no other group takes sends for {}: create these topics elsewhere (addBrokerGroup -g OTHER --from {name} \
          --allTopics), or add --force",
-        some_of(alone.keys())
+        abbreviated_list(alone.keys())
     )))
 }
 

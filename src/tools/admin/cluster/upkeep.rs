@@ -3,12 +3,12 @@
 use raftmq_client::{Admin, Upkeep};
 use serde_json::json;
 
-use crate::admin::arguments::{UpkeepArgs, WhereArgs};
+use crate::admin::arguments::{BrokerSelectorArgs, UpkeepArgs};
 use crate::admin::common::{AdminError, brokers, print};
 
 pub async fn run(admin: &Admin, arguments: &UpkeepArgs, upkeep: Upkeep) -> Result<(), AdminError> {
     let UpkeepArgs { broker, cluster, .. } = arguments;
-    let place = WhereArgs { broker: broker.clone(), cluster: cluster.clone() };
+    let place = BrokerSelectorArgs { broker: broker.clone(), cluster: cluster.clone() };
     let brokers = brokers(admin, &place, false).await?;
     let addresses: Vec<String> = brokers.into_iter().map(|broker| broker.address).collect();
     for address in &addresses {

@@ -4,12 +4,12 @@ use raftmq_client::{Admin, BrokerAddress};
 use raftmq_protocol::route::MASTER_ID;
 
 use super::AdminError;
-use crate::admin::arguments::WhereArgs;
+use crate::admin::arguments::BrokerSelectorArgs;
 
 /// Returns the given broker, or the cluster's leaders (all members with `followers_too`).
 pub async fn brokers(
     admin: &Admin,
-    place: &WhereArgs,
+    place: &BrokerSelectorArgs,
     followers_too: bool,
 ) -> Result<Vec<BrokerAddress>, AdminError> {
     if let Some(address) = &place.broker {

@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use super::Said;
+use super::BrokerReport;
 use super::examine::{Finding, Group, error, information, warning};
 
 const DAY_MS: i64 = 86_400_000;
 /// How long before a certificate expires the warning starts. Leaves time for renewal.
-const CERTIFICATE_ENDS_SOON_MS: i64 = 30 * DAY_MS;
+const CERTIFICATE_EXPIRY_WARNING_MS: i64 = 30 * DAY_MS;
 /// An account counts as unused if it has not authenticated for this long.
 const UNUSED_AFTER_MS: i64 = 30 * DAY_MS;
 
@@ -30,7 +30,7 @@ impl Group<'_> {
     fn certificates(&self, findings: &mut Vec<Finding>) {
         for (member, (_, said)) in &self.said {
             for (key, left_ms) in certificates(said) {
-                if left_ms >= CERTIFICATE_ENDS_SOON_MS {
+                if left_ms >= CERTIFICATE_EXPIRY_WARNING_MS {
                     continue;
                 }
                 let advice = "write a new certificate over the old file: the member uses it within a second, without \
@@ -50,7 +50,7 @@ impl Group<'_> {
 
     /// Reports unused accounts. Members track usage only since startup, so all must have enough uptime.
     fn unused_accounts(&self, findings: &mut Vec<Finding>) {
-        let is_long = |said: &Said| {
+        let is_long = |said: &BrokerReport| {
             let started_ms = number(said, "bootTimestamp");
             started_ms.is_some_and(|at_ms| said.status.timestamp_ms - at_ms >= UNUSED_AFTER_MS)
         };
@@ -77,7 +77,7 @@ impl Group<'_> {
     }
 }
 
-fn is_open(address: &str, said: &Said) -> bool {
+fn is_open(address: &str, said: &BrokerReport) -> bool {
     // A broker may advertise a loopback address while listening on all interfaces.
     let bound = said.config.get("bindAddress").and_then(|address| address.parse().ok());
     let ip = bound.or_else(|| Some(address.parse::<SocketAddr>().ok()?.ip()));
@@ -85,12 +85,12 @@ fn is_open(address: &str, said: &Said) -> bool {
         && !ip.is_some_and(|ip: IpAddr| ip.is_loopback())
 }
 
-fn number(said: &Said, key: &str) -> Option<i64> {
+fn number(said: &BrokerReport, key: &str) -> Option<i64> {
     said.runtime.get(key)?.parse().ok()
 }
 
 /// Returns the configuration key and remaining validity of each of a member's certificates.
-fn certificates(said: &Said) -> impl Iterator<Item = (&str, i64)> {
+fn certificates(said: &BrokerReport) -> impl Iterator<Item = (&str, i64)> {
     let text = said.runtime.get("certificatesEndMs").map_or("", String::as_str);
     text.split(',').filter_map(|entry| {
         let (key, ends_ms) = entry.split_once('=')?;
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn an_account_is_unused_only_if_no_member_has_seen_its_user_for_long() {
         let mut facts = healthy();
-        let say = |said: &mut Said, names: &str, days: i64| {
+        let say = |said: &mut BrokerReport, names: &str, days: i64| {
             said.status.timestamp_ms = NOW_MS;
             said.runtime.insert("bootTimestamp".into(), (NOW_MS - days * DAY_MS).to_string());
             said.runtime.insert("usersNeverSeen".into(), names.into());

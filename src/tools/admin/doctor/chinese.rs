@@ -14,7 +14,7 @@ pub(super) fn of(english: &str) -> Option<String> {
     let (values, chinese) =
         pairs().find_map(|(pattern, chinese)| Some((values(pattern, english)?, chinese)))?;
     let (mut text, mut rest) = (String::new(), chinese);
-    while let Some((before, at, after)) = first_place(rest) {
+    while let Some((before, at, after)) = split_at_placeholder(rest) {
         let value = values.get(at).copied().unwrap_or_default();
         text.extend([before, of(value).as_deref().unwrap_or(value)]);
         rest = after;
@@ -23,7 +23,7 @@ pub(super) fn of(english: &str) -> Option<String> {
 }
 
 /// Splits `pattern` at its first placeholder into prefix, placeholder number and suffix.
-fn first_place(pattern: &str) -> Option<(&str, usize, &str)> {
+fn split_at_placeholder(pattern: &str) -> Option<(&str, usize, &str)> {
     let (before, rest) = pattern.split_once('{')?;
     let (number, after) = rest.split_once('}')?;
     Some((before, number.parse().ok()?, after))
@@ -31,11 +31,11 @@ fn first_place(pattern: &str) -> Option<(&str, usize, &str)> {
 
 /// Matches `text` against `pattern` and returns the placeholder values.
 fn values<'a>(pattern: &str, text: &'a str) -> Option<Vec<&'a str>> {
-    let Some((before, _, mut pattern)) = first_place(pattern) else {
+    let Some((before, _, mut pattern)) = split_at_placeholder(pattern) else {
         return (pattern == text).then(Vec::new);
     };
     let (mut values, mut text) = (Vec::new(), text.strip_prefix(before)?);
-    while let Some((between, _, after)) = first_place(pattern) {
+    while let Some((between, _, after)) = split_at_placeholder(pattern) {
         let (value, rest) = text.split_once(between)?;
         values.push(value);
         (pattern, text) = (after, rest);

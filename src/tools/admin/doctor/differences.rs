@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::examine::{Finding, Group, information, warning};
-use crate::admin::cluster::catalog::{Catalog, some_of};
+use crate::admin::cluster::catalog::{Catalog, abbreviated_list};
 
 /// A broker group whose leader returned its catalog.
-struct Known<'a> {
+struct GroupCatalog<'a> {
     name: &'a str,
     cluster: Option<&'a String>,
     creates_groups: bool,
@@ -17,7 +17,7 @@ struct Known<'a> {
 pub(super) fn between(groups: &[Group<'_>]) -> Vec<Finding> {
     let known = Vec::from_iter(groups.iter().filter_map(|group| {
         group.said.values().find_map(|(_, said)| {
-            Some(Known {
+            Some(GroupCatalog {
                 name: group.name,
                 cluster: said.config.get("brokerClusterName"),
                 creates_groups: said
@@ -48,7 +48,8 @@ pub(super) fn between(groups: &[Group<'_>]) -> Vec<Finding> {
 
 /// The names that only `other` has.
 fn lacking<T>(own: &BTreeMap<String, T>, other: &BTreeMap<String, T>) -> Option<String> {
-    Some(some_of(other.keys().filter(|name| !own.contains_key(*name)))).filter(|it| !it.is_empty())
+    Some(abbreviated_list(other.keys().filter(|name| !own.contains_key(*name))))
+        .filter(|it| !it.is_empty())
 }
 
 /// Returns the names present in both maps for which `differs` holds.
@@ -59,18 +60,18 @@ fn differing<T>(
     let both = own
         .iter()
         .filter(|(name, it)| other.get(*name).is_some_and(|theirs| differs(name, it, theirs)));
-    Some(some_of(both.map(|(name, _)| name))).filter(|it| !it.is_empty())
+    Some(abbreviated_list(both.map(|(name, _)| name))).filter(|it| !it.is_empty())
 }
 
-impl Known<'_> {
-    fn copy_from(&self, other: &Known<'_>) -> String {
+impl GroupCatalog<'_> {
+    fn copy_from(&self, other: &GroupCatalog<'_>) -> String {
         format!(
             "raftmq admin addBrokerGroup -g {} --from {} copies what it lacks",
             self.name, other.name
         )
     }
 
-    fn serves_gateways_beside(&self, other: &Known<'_>) -> Option<Finding> {
+    fn serves_gateways_beside(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         (self.serves_gateways && other.serves_gateways && self.cluster == other.cluster).then(
             || {
                 let what = format!(
@@ -82,13 +83,13 @@ impl Known<'_> {
         )
     }
 
-    fn lacks_users_of(&self, other: &Known<'_>) -> Option<Finding> {
+    fn lacks_users_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         let names = lacking(&self.catalog.users, &other.catalog.users)?;
         let what = format!("lacks users that {} has, and refuses them: {names}", other.name);
         Some(warning(self.name, what, self.copy_from(other)))
     }
 
-    fn lacks_groups_of(&self, other: &Known<'_>) -> Option<Finding> {
+    fn lacks_groups_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         let names = lacking(&self.catalog.groups, &other.catalog.groups)
             .filter(|_| !self.creates_groups)?;
         let what = format!(
@@ -98,13 +99,13 @@ impl Known<'_> {
         Some(warning(self.name, what, self.copy_from(other)))
     }
 
-    fn lacks_topics_of(&self, other: &Known<'_>) -> Option<Finding> {
+    fn lacks_topics_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         let names = lacking(&self.catalog.topics, &other.catalog.topics)?;
         let what = format!("lacks topics that {} has: {names}", other.name);
         Some(information(self.name, what, self.copy_from(other)))
     }
 
-    fn differs_from(&self, other: &Known<'_>, findings: &mut Vec<Finding>) {
+    fn differs_from(&self, other: &GroupCatalog<'_>, findings: &mut Vec<Finding>) {
         let (own, theirs) = (self.catalog, other.catalog);
         let rights = |catalog: &'_ Catalog, user: &str| {
             catalog.rights.get(&format!("User:{user}")).map(rules)
@@ -151,7 +152,7 @@ mod tests {
     use raftmq_protocol::group::SubscriptionGroupConfig;
     use raftmq_protocol::topic::TopicConfig;
 
-    use super::super::Said;
+    use super::super::BrokerReport;
     use super::*;
 
     fn found(change: impl FnOnce(&mut Catalog)) -> Vec<String> {
@@ -165,10 +166,10 @@ mod tests {
         change(&mut changed);
         let config =
             BTreeMap::from([("autoCreateSubscriptionGroup".to_owned(), "false".to_owned())]);
-        let said = [catalog, changed].map(|it| Said {
+        let said = [catalog, changed].map(|it| BrokerReport {
             catalog: Some(it.into()),
             config: config.clone(),
-            ..Said::default()
+            ..BrokerReport::default()
         });
         let group = |name, said| Group {
             name,

@@ -8,19 +8,19 @@ use raftmq_replication::MemberName;
 use raftmq_server::config::{KeyTrait, ROLE_FACTS};
 use serde_json::json;
 
-use super::{Broker, Facts, Said, chinese, silence};
+use super::{Broker, BrokerReport, ClusterState, chinese, silence};
 use crate::admin::arguments::Language;
 
 /// Lag in entries at which a member is reported. It will not catch up immediately.
 const LAG_ENTRIES: u64 = 10_000;
 /// Clock skew threshold. Clocks synchronized by NTP differ by less.
-const CLOCK_APART_MS: i64 = 1_000;
+const CLOCK_SKEW_MS: i64 = 1_000;
 /// Skew at which a clock counts as wrong. Under load, members estimate each other's clocks to within a second.
 const CLOCK_WRONG_MS: i64 = 2_000;
 
 /// Client rejections older than this are not reported.
-const REFUSED_LATELY_S: u64 = 600;
-const MORE_ROOM: &str = "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or \
+const RECENT_REJECTION_S: u64 = 600;
+const CONNECTION_LIMIT_ADVICE: &str = "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or \
                          serverConnectionsMax, or spread the clients over more groups";
 
 const ONE_CLOCK: &str =
@@ -28,7 +28,7 @@ const ONE_CLOCK: &str =
 const ALL_CLOCKS: &str =
     "synchronize both clocks with NTP: delays and retention depend on the clocks of most members";
 /// Downtime after which a peer link counts as broken. A normal reconnect takes less.
-const CUT_AFTER_S: u64 = 3;
+const LINK_DOWN_AFTER_S: u64 = 3;
 
 /// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,7 +95,7 @@ impl Finding {
 }
 
 /// The groups of a cluster, by name.
-pub(super) fn groups(facts: &Facts) -> Vec<Group<'_>> {
+pub(super) fn groups(facts: &ClusterState) -> Vec<Group<'_>> {
     let mut groups: BTreeMap<&str, Vec<(&String, &Broker)>> = BTreeMap::new();
     for (address, broker) in &facts.brokers {
         groups.entry(&broker.group).or_default().push((address, broker));
@@ -104,7 +104,7 @@ pub(super) fn groups(facts: &Facts) -> Vec<Group<'_>> {
 }
 
 /// Returns the findings for a cluster, most severe first.
-pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
+pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     let mut findings = silence::name_servers(facts);
     findings.extend(silence::vanished_groups(facts));
     let groups = groups(facts);
@@ -174,7 +174,7 @@ pub(super) fn information(
 pub(super) struct Group<'a> {
     pub(super) name: &'a str,
     /// Members that responded, by Raft id.
-    pub(super) said: BTreeMap<u64, (&'a str, &'a Said)>,
+    pub(super) said: BTreeMap<u64, (&'a str, &'a BrokerReport)>,
     pub(super) silent: Vec<(&'a str, &'a str)>,
     /// Raft ids reported by any member.
     pub(super) members: BTreeSet<u64>,
@@ -256,7 +256,7 @@ impl<'a> Group<'a> {
         let misses = |one: u64, other: u64| {
             let absent_s =
                 self.said[&one].1.runtime.get(&format!("raftAbsentSeconds.{}", MemberName(other)));
-            absent_s.and_then(|text| text.parse().ok()).is_some_and(|s: u64| s >= CUT_AFTER_S)
+            absent_s.and_then(|text| text.parse().ok()).is_some_and(|s: u64| s >= LINK_DOWN_AFTER_S)
         };
         for &one in self.said.keys() {
             for &other in self.said.keys().filter(|other| **other > one) {
@@ -281,7 +281,7 @@ impl<'a> Group<'a> {
     /// Returns the serving leaders of the highest term. A healthy group has exactly one.
     pub(super) fn leaders(&self) -> impl Iterator<Item = MemberName> {
         let newest = self.newest_term();
-        let serves = move |said: &Said| said.status.serving && said.status.term == newest;
+        let serves = move |said: &BrokerReport| said.status.serving && said.status.term == newest;
         let serving = self.said.iter().filter(move |(_, (_, said))| serves(said));
         serving.map(|(member, _)| MemberName(*member))
     }
@@ -345,7 +345,7 @@ impl<'a> Group<'a> {
                 false => (said.clock_ahead_ms, said.clock_error_ms, "this machine's", ALL_CLOCKS),
             };
             let apart_ms = ahead_ms.abs() - error_ms;
-            if apart_ms > CLOCK_APART_MS {
+            if apart_ms > CLOCK_SKEW_MS {
                 let ahead = if ahead_ms > 0 { "ahead of" } else { "behind" };
                 let what = format!("its clock is {apart_ms} ms {ahead} {whose}");
                 findings.push(warning(self.place(*member), what, advice));
@@ -378,14 +378,14 @@ impl<'a> Group<'a> {
             let figure =
                 |key: &str| said.runtime.get(key).and_then(|text| text.parse::<u64>().ok());
             let ago_s = figure("clientsRefusedSecondsAgo");
-            let Some(ago_s) = ago_s.filter(|ago_s| *ago_s < REFUSED_LATELY_S) else { continue };
+            let Some(ago_s) = ago_s.filter(|ago_s| *ago_s < RECENT_REJECTION_S) else { continue };
             let what = format!(
                 "it has no room for more clients: it refused the last one {ago_s} s ago, and {} \
                  since its start; it may have {} files open",
                 figure("clientsRefusedTotal").unwrap_or(1),
                 figure("openFilesLimit").unwrap_or(0),
             );
-            findings.push(warning(self.place(*member), what, MORE_ROOM));
+            findings.push(warning(self.place(*member), what, CONNECTION_LIMIT_ADVICE));
         }
     }
 

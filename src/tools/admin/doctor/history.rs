@@ -32,16 +32,16 @@ impl Group<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Said;
+    use super::super::BrokerReport;
     use super::*;
 
     #[test]
     fn two_histories_under_one_name_are_an_error() {
         let says = |history: &str| {
             let runtime = [("raftHistory".to_owned(), history.to_owned())].into();
-            Said { runtime, ..Said::default() }
+            BrokerReport { runtime, ..BrokerReport::default() }
         };
-        let found = |one: &Said, other: &Said| {
+        let found = |one: &BrokerReport, other: &BrokerReport| {
             let said = [(1, ("host:1", one)), (2, ("host:2", other))].into();
             let mut findings = Vec::new();
             let group = Group { name: "a", said, silent: Vec::new(), members: [1, 2].into() };

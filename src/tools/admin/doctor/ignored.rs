@@ -1,6 +1,6 @@
 //! Findings about settings that have no effect, so that messages are not kept as the operator expects.
 
-use super::Said;
+use super::BrokerReport;
 use super::examine::{Finding, Group, warning};
 
 impl Group<'_> {
@@ -27,7 +27,7 @@ impl Group<'_> {
     }
 }
 
-fn listed<'a>(said: &'a Said, key: &str) -> Option<&'a str> {
+fn listed<'a>(said: &'a BrokerReport, key: &str) -> Option<&'a str> {
     said.runtime.get(key).map(String::as_str).filter(|list| !list.is_empty())
 }
 

@@ -7,7 +7,7 @@ use super::examine::{Finding, Group, information, warning};
 /// Absence after which replacing a member is advised. A reboot takes less.
 const GONE_AFTER_S: u64 = 15 * 60;
 /// Lag at which a standby is reported. A healthy standby lags by about one round trip.
-const STANDBY_LATE_MS: u64 = 10_000;
+const STANDBY_LAG_MAX_MS: u64 = 10_000;
 
 impl Group<'_> {
     /// The values that the members report under a key.
@@ -53,7 +53,7 @@ impl Group<'_> {
                 "is a standby, and lacks the last {:.1} s of the log",
                 behind_ms as f64 / 1_000.0
             );
-            findings.push(match behind_ms < STANDBY_LATE_MS {
+            findings.push(match behind_ms < STANDBY_LAG_MAX_MS {
                 true => information(
                     self.place(member),
                     what,
@@ -97,7 +97,7 @@ impl Group<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Said;
+    use super::super::BrokerReport;
     use super::*;
 
     #[test]
@@ -108,7 +108,7 @@ mod tests {
             ("raftUnusedName", "n5"),
         ];
         let runtime = reported.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        let leader = Said { runtime, ..Said::default() };
+        let leader = BrokerReport { runtime, ..BrokerReport::default() };
         let said = [(1, ("host:1", &leader))].into();
         let group = Group { name: "a", said, silent: Vec::new(), members: (1..=5).collect() };
         assert_eq!(group.replacement(2), None);

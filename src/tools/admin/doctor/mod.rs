@@ -36,7 +36,7 @@ use examine::{Finding, Severity, examine};
 
 /// Cluster state collected from name servers and brokers.
 #[derive(Debug, Default)]
-struct Facts {
+struct ClusterState {
     /// Each name server's address, with the error if it did not respond.
     name_servers: Vec<(String, Option<String>)>,
     /// The addresses that each name server lists, if it has answered.
@@ -55,12 +55,12 @@ struct Broker {
     /// Name of the broker group.
     group: String,
     /// The broker's report, or the error from querying it.
-    said: Result<Said, String>,
+    said: Result<BrokerReport, String>,
 }
 
 /// The state that a broker reports about itself.
 #[derive(Debug, Default, Clone)]
-struct Said {
+struct BrokerReport {
     status: RaftStatus,
     runtime: BTreeMap<String, String>,
     config: BTreeMap<String, String>,
@@ -69,13 +69,13 @@ struct Said {
     clock_error_ms: i64,
     /// Stuck consumer queues. Only leaders report them.
     stuck: Vec<messages::Stuck>,
-    /// Results of [`look_closer`], or the reason its requests were rejected.
+    /// Results of [`run_deep_checks`], or the reason its requests were rejected.
     unreadable: Vec<messages::Unreadable>,
     catalog: Option<Box<Catalog>>,
     unchecked: Option<String>,
 }
 
-impl Said {
+impl BrokerReport {
     /// Returns whether the broker is shutting down while still serving clients.
     fn is_stopping(&self) -> bool {
         self.runtime.get("brokerActive").is_some_and(|is_active| is_active == "false")
@@ -86,7 +86,7 @@ pub(super) async fn run(admin: &Admin, arguments: &DoctorArgs) -> Result<(), Adm
     // Show progress, because unresponsive servers delay the result.
     let line = || "admin: asking name servers and brokers".to_owned();
     let facts =
-        progress::during(async { look_closer(admin, gather(admin).await).await }, line).await;
+        progress::during(async { run_deep_checks(admin, gather(admin).await).await }, line).await;
     let findings =
         Vec::from_iter(examine(&facts).into_iter().map(|it| it.in_language(arguments.language)));
     let json = || {
@@ -110,7 +110,7 @@ fn verdict(findings: &[Finding]) -> Result<(), AdminError> {
     }
 }
 
-fn report(facts: &Facts, findings: &[Finding]) -> String {
+fn report(facts: &ClusterState, findings: &[Finding]) -> String {
     let mut text = String::new();
     for Finding { severity, place, what, advice, .. } in findings {
         text.push_str(&format!("{:<8}{place}: {what}\n        {advice}\n", severity.name()));
@@ -128,12 +128,12 @@ fn report(facts: &Facts, findings: &[Finding]) -> String {
 }
 
 /// Queries all name servers and brokers, including brokers known only to their peers.
-async fn gather(admin: &Admin) -> Facts {
+async fn gather(admin: &Admin) -> ClusterState {
     let asked = admin
         .name_servers()
         .iter()
         .map(|address| async move { (address.clone(), admin.brokers_known_to(address).await) });
-    let mut facts = Facts::default();
+    let mut facts = ClusterState::default();
     let mut todo = BTreeMap::new();
     for (address, answer) in join_all(asked).await {
         let problem = answer.as_ref().err().map(ToString::to_string);
@@ -170,7 +170,7 @@ async fn gather(admin: &Admin) -> Facts {
 }
 
 /// Adds the checks that scan every topic, which are too expensive for `status`.
-async fn look_closer(admin: &Admin, mut facts: Facts) -> Facts {
+async fn run_deep_checks(admin: &Admin, mut facts: ClusterState) -> ClusterState {
     let groups: BTreeSet<_> = facts.brokers.values().map(|broker| &broker.group).collect();
     let has_several = groups.len() > 1;
     let answered = facts
@@ -197,7 +197,7 @@ async fn look_closer(admin: &Admin, mut facts: Facts) -> Facts {
     facts
 }
 
-async fn ask(admin: &Admin, address: &str) -> Result<Said, String> {
+async fn ask(admin: &Admin, address: &str) -> Result<BrokerReport, String> {
     let problem = |error: raftmq_client::ClientError| error.to_string();
     let (asked_at, asked_at_ms) = (Instant::now(), clock::now_ms());
     let status = admin.raft_status(address).await.map_err(problem)?;
@@ -210,5 +210,13 @@ async fn ask(admin: &Admin, address: &str) -> Result<Said, String> {
     };
     let stuck = if status.serving { messages::stuck(admin, address).await } else { Vec::new() };
     let clock_error_ms = round_trip_ms / 2 + 1;
-    Ok(Said { status, runtime, config, clock_ahead_ms, clock_error_ms, stuck, ..Said::default() })
+    Ok(BrokerReport {
+        status,
+        runtime,
+        config,
+        clock_ahead_ms,
+        clock_error_ms,
+        stuck,
+        ..BrokerReport::default()
+    })
 }

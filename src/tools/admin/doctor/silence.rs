@@ -7,7 +7,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::ended::{EndedBroker, ExitReport, NO_AUTHORIZING_BROKER};
 use rustix::io::Errno;
 
-use super::Facts;
+use super::ClusterState;
 use super::examine::{Finding, Group, error, warning};
 
 const START_IT: &str = "start it; its own log says why it ended";
@@ -69,7 +69,7 @@ impl Cause {
     }
 }
 
-pub(super) fn name_servers(facts: &Facts) -> Vec<Finding> {
+pub(super) fn name_servers(facts: &ClusterState) -> Vec<Finding> {
     let silent =
         facts.name_servers.iter().filter_map(|(address, why)| Some((address, why.as_ref()?)));
     let all = silent.clone().count() == facts.name_servers.len();
@@ -88,7 +88,7 @@ pub(super) fn name_servers(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Reports groups whose members have all disappeared from the name servers.
-pub(super) fn vanished_groups(facts: &Facts) -> Vec<Finding> {
+pub(super) fn vanished_groups(facts: &ClusterState) -> Vec<Finding> {
     let mut groups: BTreeMap<&str, &EndedBroker> = BTreeMap::new();
     for ended in &facts.ended {
         let known = groups.entry(&ended.broker_name).or_insert(ended);
@@ -130,7 +130,7 @@ impl Group<'_> {
         silent.map(|(_, why)| *why)
     }
 
-    fn advice_for(&self, facts: &Facts, member: u64, cause: Option<Cause>) -> String {
+    fn advice_for(&self, facts: &ClusterState, member: u64, cause: Option<Cause>) -> String {
         let own = facts.ended.iter().filter(|ended| ended.broker_name == self.name);
         let words =
             own.filter_map(|ended| ended.last_words.as_ref()).find(|it| it.member == member);
@@ -143,7 +143,7 @@ impl Group<'_> {
         }
     }
 
-    pub(super) fn silent_members(&self, facts: &Facts, findings: &mut Vec<Finding>) {
+    pub(super) fn silent_members(&self, facts: &ClusterState, findings: &mut Vec<Finding>) {
         if self.said.is_empty() {
             for (address, why) in &self.silent {
                 let cause = Cause::of(why);
@@ -197,8 +197,10 @@ mod tests {
             (format!("ns:1: {}", InvokeError::Closed), ROOM_OR_TLS),
             (format!("ns:1: {}", InvokeError::Timeout), FROZEN),
         ] {
-            let facts =
-                Facts { name_servers: vec![("ns:1".to_owned(), Some(why))], ..Facts::default() };
+            let facts = ClusterState {
+                name_servers: vec![("ns:1".to_owned(), Some(why))],
+                ..ClusterState::default()
+            };
             assert!(one(&facts).advice.starts_with(advice), "{:?}", one(&facts));
         }
     }

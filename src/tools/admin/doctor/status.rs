@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::examine::{Finding, Group, Severity, examine, groups};
-use super::{Facts, count, gather, verdict};
+use super::{ClusterState, count, gather, verdict};
 use crate::admin::arguments::{OutputFormat, StatusArgs};
 use crate::admin::common::AdminError;
 use crate::admin::common::table::{Column, left, render, right};
@@ -152,7 +152,7 @@ fn as_json(rows: &[Row], findings: &[Finding]) -> serde_json::Value {
 }
 
 /// Renders the summary, the groups and as many problems as fit.
-fn screen(facts: &Facts, rows: &[Row], findings: &[Finding], colours: bool) -> String {
+fn screen(facts: &ClusterState, rows: &[Row], findings: &[Finding], colours: bool) -> String {
     let wrong: Vec<&Finding> =
         findings.iter().filter(|finding| finding.severity > Severity::Information).collect();
     let worst = wrong.first().map(|finding| finding.severity);
@@ -287,7 +287,8 @@ mod tests {
             (0..40).map(|at| row(&format!("{at}{}", "-long".repeat(20)))).collect();
         let what = format!("{} {}", "does not work at all ".repeat(8), "x".repeat(100));
         let findings: Vec<Finding> = (0..30).map(|_| finding(Severity::Error, &what)).collect();
-        let facts = Facts { name_servers: vec![("h:1".into(), None)], ..Facts::default() };
+        let facts =
+            ClusterState { name_servers: vec![("h:1".into(), None)], ..ClusterState::default() };
         let screen = screen(&facts, &rows, &findings, false);
         assert!(screen.lines().all(|line| line.chars().count() <= COLUMNS_MAX), "{screen}");
         assert!(screen.lines().count() <= LINES_MAX, "{screen}");
@@ -298,7 +299,7 @@ mod tests {
 
     #[test]
     fn colours_say_how_bad_it_is() {
-        let facts = Facts::default();
+        let facts = ClusterState::default();
         let of = |findings: &[Finding]| screen(&facts, &[row("b")], findings, true);
         assert!(of(&[finding(Severity::Information, "x")]).starts_with("\x1b[32mAll is well."));
         assert!(

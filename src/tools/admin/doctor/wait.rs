@@ -13,8 +13,8 @@ use serde_json::json;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::examine::{Group, groups};
-use super::{Facts, gather};
-use crate::admin::arguments::{BackArgs, StoppableArgs, WaitArgs};
+use super::{ClusterState, gather};
+use crate::admin::arguments::{StoppableArgs, WaitArgs, WaitUntilBackArgs};
 use crate::admin::common::{AdminError, print};
 use crate::progress;
 
@@ -24,21 +24,21 @@ const REGISTERED_WITHIN: Duration = Duration::from_secs(2);
 
 /// Why the wait is not over.
 #[derive(Debug, PartialEq, Eq)]
-enum Missing {
+enum NotReady {
     ForNow(String),
     ForGood(String),
 }
 
-impl From<String> for Missing {
-    fn from(what: String) -> Missing {
-        Missing::ForNow(what)
+impl From<String> for NotReady {
+    fn from(what: String) -> NotReady {
+        NotReady::ForNow(what)
     }
 }
 
 /// The polled cluster state, and each group's commit index at the previous poll. Under load no member has reached the
 /// very latest commit index.
-struct Look<'a> {
-    facts: &'a Facts,
+struct PolledState<'a> {
+    facts: &'a ClusterState,
     committed_before: &'a BTreeMap<String, u64>,
 }
 
@@ -54,7 +54,7 @@ pub(in crate::admin) async fn until_stoppable(
 
 pub(in crate::admin) async fn until_back(
     admin: &Admin,
-    BackArgs { wait, broker_name, member }: &BackArgs,
+    WaitUntilBackArgs { wait, broker_name, member }: &WaitUntilBackArgs,
 ) -> Result<(), AdminError> {
     let id = member.as_deref().map(raft_id).transpose()?;
     match broker_name {
@@ -79,7 +79,7 @@ async fn until(
     admin: &Admin,
     arguments: &WaitArgs,
     lasting: Duration,
-    check: impl Fn(&Look<'_>) -> Result<(), Missing>,
+    check: impl Fn(&PolledState<'_>) -> Result<(), NotReady>,
 ) -> Result<(), AdminError> {
     let (timeout_s, doing) = (arguments.timeout_s, Mutex::new(String::new()));
     let deadline = Instant::now() + Duration::from_secs(timeout_s.into());
@@ -88,16 +88,16 @@ async fn until(
         loop {
             admin.renew_patience();
             let facts = gather(admin).await;
-            match check(&Look { facts: &facts, committed_before: &committed }) {
+            match check(&PolledState { facts: &facts, committed_before: &committed }) {
                 Ok(()) if holds_since.get_or_insert_with(Instant::now).elapsed() >= lasting => {
                     return Ok(());
                 }
                 Ok(()) => {}
-                Err(Missing::ForGood(why)) => return Err(AdminError::Impossible(why)),
-                Err(Missing::ForNow(missing)) if Instant::now() >= deadline => {
+                Err(NotReady::ForGood(why)) => return Err(AdminError::Impossible(why)),
+                Err(NotReady::ForNow(missing)) if Instant::now() >= deadline => {
                     return Err(AdminError::NotInTime { timeout_s, missing });
                 }
-                Err(Missing::ForNow(missing)) => (*doing.lock(), holds_since) = (missing, None),
+                Err(NotReady::ForNow(missing)) => (*doing.lock(), holds_since) = (missing, None),
             }
             committed =
                 groups(&facts).iter().map(|it| (it.name.to_owned(), it.committed())).collect();
@@ -107,7 +107,7 @@ async fn until(
     progress::during(waiting, || format!("admin: {}", doing.lock())).await
 }
 
-impl<'a> Look<'a> {
+impl<'a> PolledState<'a> {
     fn group(&self, name: &str) -> Result<Group<'a>, String> {
         if self.facts.listed.is_empty() {
             self.do_name_servers_answer()?;
@@ -121,7 +121,7 @@ impl<'a> Look<'a> {
         problem.map_or(Ok(()), |why| Err(format!("name server {why}")))
     }
 
-    fn are_all_back(&self) -> Result<(), Missing> {
+    fn are_all_back(&self) -> Result<(), NotReady> {
         self.do_name_servers_answer()?;
         let groups = groups(self.facts);
         if groups.is_empty() {
@@ -130,13 +130,13 @@ impl<'a> Look<'a> {
         groups.iter().try_for_each(|group| self.is_back(group, None))
     }
 
-    fn is_back(&self, group: &Group<'_>, member: Option<u64>) -> Result<(), Missing> {
+    fn is_back(&self, group: &Group<'_>, member: Option<u64>) -> Result<(), NotReady> {
         let leader = leader_of(group)?;
         let members = member.map_or_else(|| group.members.clone(), |one| [one].into());
         Ok(members.into_iter().try_for_each(|member| self.counts(group, leader, member))?)
     }
 
-    fn is_stoppable(&self, name: &str, member: u64) -> Result<(), Missing> {
+    fn is_stoppable(&self, name: &str, member: u64) -> Result<(), NotReady> {
         let group = self.group(name)?;
         let leader = leader_of(&group)?;
         if let Some(goal) = group.reported("raftMembersGoal").next() {
@@ -145,7 +145,7 @@ impl<'a> Look<'a> {
         let (stopping, quorum) = (MemberName(member), group.quorum());
         if !group.members.contains(&member) {
             let members = MemberName::list(&group.members);
-            return Err(Missing::ForGood(format!(
+            return Err(NotReady::ForGood(format!(
                 "{name} has no member {stopping}: it has {members}"
             )));
         }
@@ -156,7 +156,7 @@ impl<'a> Look<'a> {
             let why = format!(
                 "{name} has no majority without {stopping}: add members first, or accept the pause"
             );
-            return Err(Missing::ForGood(why));
+            return Err(NotReady::ForGood(why));
         }
         let (mut staying, mut missing) = (Vec::new(), None);
         for other in group
@@ -216,18 +216,18 @@ fn leader_of(group: &Group<'_>) -> Result<u64, String> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use super::super::Said;
+    use super::super::BrokerReport;
     use super::super::examine::tests::healthy;
     use super::*;
 
-    fn stoppable(facts: &Facts, member: u64) -> Result<(), Missing> {
-        Look { facts, committed_before: &BTreeMap::new() }.is_stoppable("g", member)
+    fn stoppable(facts: &ClusterState, member: u64) -> Result<(), NotReady> {
+        PolledState { facts, committed_before: &BTreeMap::new() }.is_stoppable("g", member)
     }
 
     #[test]
     fn a_member_may_stop_only_while_both_others_do_their_part() {
         assert_eq!(stoppable(&healthy(), 1), Ok(()));
-        type Fault = fn(&mut Said);
+        type Fault = fn(&mut BrokerReport);
         let faults: [(&str, Fault); 4] = [
             ("is 1 entries behind", |said| said.status.applied -= 1),
             ("has the role recovering", |said| said.status.role = "Recovering".into()),
@@ -245,7 +245,7 @@ mod tests {
         let mut facts = healthy();
         facts.listed[0].remove("h:2");
         assert!(stoppable(&facts, 3).is_err());
-        assert!(matches!(stoppable(&facts, 4), Err(Missing::ForGood(_))));
+        assert!(matches!(stoppable(&facts, 4), Err(NotReady::ForGood(_))));
     }
 
     #[test]

@@ -54,22 +54,22 @@ pub async fn status(admin: &Admin, arguments: &ConsumerStatusArgs) -> Result<(),
     }
     let told = ask_all(admin, &brokers, group, &members, arguments.jstack).await;
     let json = || {
-        let one = |(id, (_, info)): (&String, &Told)| (id.clone(), as_json(info));
+        let one = |(id, (_, info)): (&String, &ConsumerReport)| (id.clone(), as_json(info));
         told.infos.iter().map(one).collect()
     };
     told.complete().and(print(&arguments.common, || overview(&told.infos), json))
 }
 
 /// A consumer's client version and runtime status.
-type Told = (i32, ConsumerRunningInfo);
+type ConsumerReport = (i32, ConsumerRunningInfo);
 
 /// The status of a group's consumers, by client id.
-struct Answers {
-    infos: BTreeMap<String, Told>,
+struct ConsumerReports {
+    infos: BTreeMap<String, ConsumerReport>,
     silent: usize,
 }
 
-impl Answers {
+impl ConsumerReports {
     fn complete(&self) -> Result<(), AdminError> {
         if self.silent > 0 { Err(AdminError::SilentMembers(self.silent)) } else { Ok(()) }
     }
@@ -81,8 +81,8 @@ async fn ask_all(
     group: &str,
     members: &ConsumerConnection,
     jstack: bool,
-) -> Answers {
-    let mut answers = Answers { infos: BTreeMap::new(), silent: 0 };
+) -> ConsumerReports {
+    let mut answers = ConsumerReports { infos: BTreeMap::new(), silent: 0 };
     for member in &members.connection_set {
         match ask(admin, brokers, group, &member.client_id, jstack).await {
             Ok(info) => {
@@ -100,7 +100,7 @@ async fn ask_all(
 /// The IP address of each queue's consumer.
 pub struct Readers {
     pub ips: BTreeMap<MessageQueue, String>,
-    answers: Answers,
+    answers: ConsumerReports,
 }
 
 impl Readers {
@@ -141,7 +141,7 @@ pub async fn ask(
     Err(problem)
 }
 
-fn overview(infos: &BTreeMap<String, Told>) -> String {
+fn overview(infos: &BTreeMap<String, ConsumerReport>) -> String {
     let rows: Vec<Vec<String>> = infos
         .iter()
         .enumerate()

@@ -26,7 +26,7 @@ pub async fn of_topic(admin: &Admin, arguments: &PrintMsgArgs) -> Result<(), Adm
         let (first, end, name) = (span.offset, span.end, name_of(&queue));
         let charset = read.charset;
         let mut shown =
-            Shown { as_table, with_body: arguments.body, charset, messages: Vec::new() };
+            MessagePrinter { as_table, with_body: arguments.body, charset, messages: Vec::new() };
         if as_table {
             output::line(format_args!("minOffset={first}, maxOffset={end}, {name}"))?;
         }
@@ -71,7 +71,8 @@ pub async fn of_queue(admin: &Admin, arguments: &PrintMsgByQueueArgs) -> Result<
     let mut span = Span::of(admin, &queue, read).await?;
     let as_table = arguments.common.output == OutputFormat::Table;
     let charset = read.charset;
-    let mut shown = Shown { as_table, with_body: arguments.body, charset, messages: Vec::new() };
+    let mut shown =
+        MessagePrinter { as_table, with_body: arguments.body, charset, messages: Vec::new() };
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     while let Some(stretch) = span.next().await? {
         for tag in stretch.found.iter().filter_map(|stored| stored.message.tag()) {
@@ -130,16 +131,16 @@ impl Span<'_> {
 }
 
 /// Output sink: prints messages immediately as a table, or buffers them for one JSON document.
-struct Shown {
+struct MessagePrinter {
     as_table: bool,
     with_body: bool,
     charset: Charset,
     messages: Vec<Value>,
 }
 
-impl Shown {
+impl MessagePrinter {
     fn add(&mut self, found: &[StoredMessage]) -> Result<(), AdminError> {
-        let Shown { with_body, charset, .. } = *self;
+        let MessagePrinter { with_body, charset, .. } = *self;
         if self.as_table {
             let charset = with_body.then_some(charset);
             for stored in found {

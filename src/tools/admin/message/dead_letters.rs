@@ -15,7 +15,7 @@ use crate::admin::arguments::{ConsumeMessageArgs, ResendTo};
 use crate::admin::common::{AdminError, print};
 
 /// Properties left by the original delivery. If kept, they would delay or dead-letter the message again.
-const OF_THE_FIRST_WAY: &[&str] = &[
+const DELIVERY_PROPERTIES: &[&str] = &[
     properties::DELAY,
     properties::DLQ_ORIGIN_MESSAGE_ID,
     properties::DLQ_ORIGIN_TOPIC,
@@ -119,7 +119,7 @@ impl Sender<'_> {
             ResendTo::Group => names::retry_topic(self.group),
             ResendTo::Topic => first_topic(&letter)?,
         };
-        letter.message.remove_properties(OF_THE_FIRST_WAY);
+        letter.message.remove_properties(DELIVERY_PROPERTIES);
         if self.to == ResendTo::Topic {
             letter
                 .message

@@ -18,7 +18,7 @@ use raftmq_protocol::properties;
 use raftmq_protocol::queue::MessageQueue;
 use serde_json::{Value, json};
 
-use self::resend::SentAgain;
+use self::resend::ResendResult;
 use self::track::Track;
 use super::arguments::charset::Charset;
 use super::arguments::{
@@ -35,25 +35,25 @@ const BY_KEY: [Column; 3] =
     [left("#Message ID", 50).then(1), right("#QID", 4).then(1), right("#Offset", 40)];
 
 /// A message with its consumption status and display charset.
-struct Looked {
+struct MessageDetails {
     stored: StoredMessage,
     tracks: Vec<Track>,
     charset: Charset,
 }
 
-impl Looked {
+impl MessageDetails {
     async fn up(
         admin: &Admin,
         stored: StoredMessage,
         charset: Charset,
-    ) -> Result<Looked, AdminError> {
+    ) -> Result<MessageDetails, AdminError> {
         let tracks = track::of_message(admin, &stored.message).await?;
-        Ok(Looked { stored, tracks, charset })
+        Ok(MessageDetails { stored, tracks, charset })
     }
 }
 
 /// The output for one message, as text and as JSON.
-struct Told {
+struct MessageOutput {
     text: String,
     json: Value,
 }
@@ -100,19 +100,19 @@ async fn tell(
     arguments: &QueryMsgByIdArgs,
     producer: Option<&Producer>,
     id: &str,
-) -> Result<Told, AdminError> {
+) -> Result<MessageOutput, AdminError> {
     let cluster = arguments.looked_in.cluster.as_deref();
     let stored = find(admin, arguments.topic.as_deref(), cluster, id).await?;
     if let Some(member) = arguments.member.named() {
         let consumed = direct::consume(admin, &stored.message, member).await?;
-        return Ok(Told { text: format!("{consumed}\n"), json: json!(consumed) });
+        return Ok(MessageOutput { text: format!("{consumed}\n"), json: json!(consumed) });
     }
     if let Some(producer) = producer {
-        let sent = SentAgain::by(producer, id, &stored).await?;
-        return Ok(Told { text: sent.line(), json: sent.json() });
+        let sent = ResendResult::by(producer, id, &stored).await?;
+        return Ok(MessageOutput { text: sent.line(), json: sent.json() });
     }
-    let looked = Looked::up(admin, stored, arguments.body.charset).await?;
-    Ok(Told { text: with_offset_id(&looked), json: with_tracks(&looked) })
+    let looked = MessageDetails::up(admin, stored, arguments.body.charset).await?;
+    Ok(MessageOutput { text: with_offset_id(&looked), json: with_tracks(&looked) })
 }
 
 pub(super) async fn query_by_unique_key(
@@ -136,7 +136,7 @@ pub(super) async fn query_by_unique_key(
     }
     let mut looked = Vec::new();
     for stored in found {
-        looked.push(Looked::up(admin, stored, Charset::default()).await?);
+        looked.push(MessageDetails::up(admin, stored, Charset::default()).await?);
     }
     let table = || looked.iter().map(text).collect::<Vec<_>>().join("\n");
     print(&arguments.common, table, || looked.iter().map(with_tracks).collect())
@@ -158,7 +158,7 @@ pub(super) async fn query_by_offset(
         );
         AdminError::NoMessage { id: format!("at offset {}", arguments.offset), why }
     })?;
-    let looked = Looked::up(admin, stored, arguments.body.charset).await?;
+    let looked = MessageDetails::up(admin, stored, arguments.body.charset).await?;
     let common: CommonArgs = arguments.common.common();
     print(&common, || with_offset_id(&looked), || with_tracks(&looked))
 }
@@ -187,12 +187,12 @@ pub(super) async fn query_by_key(
 }
 
 /// Formats a message, preceded by its offset id.
-fn with_offset_id(looked: &Looked) -> String {
+fn with_offset_id(looked: &MessageDetails) -> String {
     let id = looked.stored.message.offset_message_id();
     format!("{:<20} {id}\n{}", "OffsetID:", text(looked))
 }
 
-fn text(looked: &Looked) -> String {
+fn text(looked: &MessageDetails) -> String {
     let mut text = String::new();
     for (label, value) in lines(&looked.stored, looked.charset) {
         text.push_str(format!("{label:<20} {value}").trim_end());
@@ -206,7 +206,7 @@ fn text(looked: &Looked) -> String {
     text
 }
 
-fn with_tracks(looked: &Looked) -> Value {
+fn with_tracks(looked: &MessageDetails) -> Value {
     let mut message = json(&looked.stored, looked.charset);
     message["tracks"] = looked.tracks.iter().map(Track::json).collect();
     message

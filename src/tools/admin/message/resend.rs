@@ -35,17 +35,17 @@ pub async fn to_former_queue(
 }
 
 /// The requested message id and the result of resending it.
-pub struct SentAgain {
+pub struct ResendResult {
     id: String,
     sent: SendResult,
 }
 
-impl SentAgain {
+impl ResendResult {
     pub async fn by(
         producer: &Producer,
         id: &str,
         stored: &StoredMessage,
-    ) -> Result<SentAgain, AdminError> {
+    ) -> Result<ResendResult, AdminError> {
         let message = &stored.message;
         let former = Some((&*message.broker_name, message.queue_id));
         let mut sent = to_former_queue(producer, stored, former).await?;
@@ -59,7 +59,7 @@ impl SentAgain {
             new.message.remove_properties(DEDUP_KEYS);
             sent = to_former_queue(producer, &new, former).await?;
         }
-        Ok(SentAgain { id: id.to_owned(), sent })
+        Ok(ResendResult { id: id.to_owned(), sent })
     }
 
     /// Formats the result like mqadmin, which prints the first half before sending.

@@ -16,7 +16,7 @@ use crate::progress;
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long to wait for a responsive leader. Allows for several elections.
-const LEADER_PATIENCE: Duration = Duration::from_secs(30);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(in crate::admin) async fn change(
     admin: &Admin,
@@ -112,7 +112,7 @@ pub(in crate::admin) async fn at_leader<T, F: Future<Output = Result<T, ClientEr
     group: &str,
     call: impl Fn(String) -> F,
 ) -> Result<T, AdminError> {
-    let deadline = Instant::now() + LEADER_PATIENCE;
+    let deadline = Instant::now() + LEADER_TIMEOUT;
     let may_pass = |error: &ClientError| {
         error.is_transport() || error.code() == Some(response::SERVICE_NOT_AVAILABLE)
     };

@@ -7,19 +7,19 @@ use serde_json::json;
 
 use super::{by_address, properties};
 use crate::admin::arguments::{
-    CommonArgs, DeleteKvArgs, KeptArgs, KeyValueArgs, OrderConfArgs, OrderConfMethod, UpdateKvArgs,
+    CommonArgs, DeleteKvArgs, KeyValueArgs, KvKeyArgs, OrderConfArgs, OrderConfMethod, UpdateKvArgs,
 };
 use crate::admin::common::{AdminError, print};
 
 pub async fn put(admin: &Admin, arguments: &UpdateKvArgs) -> Result<(), AdminError> {
-    let (KeptArgs { namespace, key }, value) = (&arguments.kept, &arguments.value);
+    let (KvKeyArgs { namespace, key }, value) = (&arguments.kept, &arguments.value);
     admin.put_kv(namespace, key, value).await?;
     let done = || "create or update kv config to namespace success.\n".to_owned();
     print(&arguments.common, done, || json!({"namespace": namespace, "key": key, "value": value}))
 }
 
 pub async fn delete(admin: &Admin, arguments: &DeleteKvArgs) -> Result<(), AdminError> {
-    let KeptArgs { namespace, key } = &arguments.kept;
+    let KvKeyArgs { namespace, key } = &arguments.kept;
     admin.delete_kv(namespace, key).await?;
     let done = || "delete kv config from namespace success.\n".to_owned();
     print(&arguments.common, done, || json!({"namespace": namespace, "key": key}))

@@ -4,7 +4,7 @@
 
 use super::axis::{Axis, number};
 use super::svg::{Anchor, Svg};
-use super::{Event, Picture, Point};
+use super::{Event, Point, ReportData};
 
 pub(super) const LEFT: f64 = 64.0;
 pub(super) const RIGHT: f64 = 844.0;
@@ -23,7 +23,7 @@ struct Frame {
 }
 
 /// Draws the charts over time. Returns the coordinate of their lower end.
-pub(super) fn over_time(svg: &mut Svg, picture: &Picture, top: f64) -> f64 {
+pub(super) fn over_time(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
     let time = Axis::until(picture.length_s, LEFT, RIGHT);
     let mut bottom = throughput(svg, picture, time, top);
     if picture.latency.is_some() {
@@ -37,7 +37,7 @@ pub(super) fn over_time(svg: &mut Svg, picture: &Picture, top: f64) -> f64 {
     event_list(svg, &picture.events, bottom + 40.0)
 }
 
-fn throughput(svg: &mut Svg, picture: &Picture, time: Axis, top: f64) -> f64 {
+fn throughput(svg: &mut Svg, picture: &ReportData, time: Axis, top: f64) -> f64 {
     let unit = if picture.latency.is_some() { "sends acknowledged" } else { "messages" };
     svg.text("heading", Anchor::Start, (LEFT, top), &format!("Throughput, {unit} a second"));
     let rows = number_rows(&picture.events, time);
@@ -69,7 +69,7 @@ fn throughput(svg: &mut Svg, picture: &Picture, time: Axis, top: f64) -> f64 {
     plot_bottom
 }
 
-fn latency(svg: &mut Svg, picture: &Picture, time: Axis, top: f64) -> f64 {
+fn latency(svg: &mut Svg, picture: &ReportData, time: Axis, top: f64) -> f64 {
     svg.text("heading", Anchor::Start, (LEFT, top), "Latency in milliseconds, log scale");
     let names = ["p50", "p99", "max"].map(|name| (name.to_owned(), name.to_owned()));
     draw_legend(svg, &names, top);
@@ -88,7 +88,7 @@ fn latency(svg: &mut Svg, picture: &Picture, time: Axis, top: f64) -> f64 {
     plot_bottom
 }
 
-fn failures(svg: &mut Svg, picture: &Picture, time: Axis, top: f64) -> f64 {
+fn failures(svg: &mut Svg, picture: &ReportData, time: Axis, top: f64) -> f64 {
     let heading = format!("Failed sends, every {} s", number(picture.interval_s));
     svg.text("heading", Anchor::Start, (LEFT, top), &heading);
     let (plot_top, plot_bottom) = (top + 14.0, top + 64.0);
@@ -139,7 +139,7 @@ impl Frame {
         &self,
         svg: &mut Svg,
         class: &str,
-        picture: &Picture,
+        picture: &ReportData,
         of: impl Fn(&Point) -> Option<f64>,
     ) {
         let places = picture.points.iter().map(|point| {
@@ -170,7 +170,7 @@ impl Frame {
     }
 
     /// Adds a hover tooltip with each point's values.
-    fn touch(&self, svg: &mut Svg, picture: &Picture) {
+    fn touch(&self, svg: &mut Svg, picture: &ReportData) {
         for point in &picture.points {
             let from = (self.time.at(point.begin_s), self.top);
             let to = (self.time.at(point.begin_s + point.covered_s), self.bottom);

@@ -5,21 +5,21 @@
 use super::chart::{LEFT, RIGHT, over_time};
 use super::style::STYLE;
 use super::svg::{Anchor, Svg, escape};
-use super::{Picture, histogram, side};
+use super::{ReportData, histogram, side};
 
 const WIDTH: f64 = 860.0;
 /// Maximum length of a caption line.
 const LINE_CHARACTERS_MAX: usize = 125;
 
 /// Renders the SVG for embedding in the page, which supplies the style.
-pub(super) fn within(picture: &Picture) -> String {
+pub(super) fn within(picture: &ReportData) -> String {
     let mut svg = Svg::default();
     let height = charts(&mut svg, picture, 24.0);
     wrap(picture, &svg.into_text(), height, "")
 }
 
 /// Renders a standalone SVG file.
-pub(super) fn alone(picture: &Picture) -> String {
+pub(super) fn alone(picture: &ReportData) -> String {
     let mut svg = Svg::default();
     svg.text("title", Anchor::Start, (LEFT, 32.0), &picture.title);
     let mut bottom = charts(&mut svg, picture, 64.0) + 8.0;
@@ -36,7 +36,7 @@ pub(super) fn alone(picture: &Picture) -> String {
     wrap(picture, &svg.into_text(), bottom + 8.0, &format!("<style>\n{STYLE}</style>\n{paper}\n"))
 }
 
-fn charts(svg: &mut Svg, picture: &Picture, top: f64) -> f64 {
+fn charts(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
     let mut bottom = over_time(svg, picture, top);
     if picture.latency.is_some() {
         bottom = histogram::draw(svg, picture, bottom + 22.0);
@@ -47,7 +47,7 @@ fn charts(svg: &mut Svg, picture: &Picture, top: f64) -> f64 {
     bottom + 6.0
 }
 
-fn wrap(picture: &Picture, elements: &str, height: f64, before: &str) -> String {
+fn wrap(picture: &ReportData, elements: &str, height: f64, before: &str) -> String {
     let title = escape(&picture.title);
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH:.0} {height:.0}\" \

@@ -5,7 +5,7 @@
 use super::axis::{Axis, number};
 use super::chart::{LEFT, RIGHT};
 use super::svg::{Anchor, Svg};
-use super::{Bar, Picture};
+use super::{Bar, ReportData};
 use crate::bench::recorder::Recorder;
 
 const BARS_A_DECADE: f64 = 10.0;
@@ -30,7 +30,7 @@ pub(super) fn bars(recorder: &Recorder) -> Vec<Bar> {
 }
 
 /// Draws the histogram. Returns the coordinate of its lower end.
-pub(super) fn draw(svg: &mut Svg, picture: &Picture, top: f64) -> f64 {
+pub(super) fn draw(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
     let (Some(latency), Some(first), Some(last)) =
         (&picture.latency, picture.bars.first(), picture.bars.last())
     else {

@@ -1,7 +1,7 @@
 //! `--report`: writes a run as one self-contained page or picture.
 //!
 //! Invariant: the text is a pure function of the measurements. Drawing computes no figures: each value in a chart is
-//! a field of [`Picture`], and is a number in the page's tables too.
+//! a field of [`ReportData`], and is a number in the page's tables too.
 
 mod axis;
 mod beside;
@@ -48,7 +48,7 @@ pub(super) enum ReportError {
 
 /// All content of a report.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Picture {
+pub(super) struct ReportData {
     /// A title that names the measurement.
     pub title: String,
     /// Labels and values, in the order in which they are shown.
@@ -118,9 +118,9 @@ impl Point {
     }
 }
 
-impl Picture {
+impl ReportData {
     /// Builds the report content from a run's timeline.
-    pub(super) fn of(timeline: &Timeline) -> Picture {
+    pub(super) fn of(timeline: &Timeline) -> ReportData {
         let total = timeline.total();
         let (answered, failed) = timeline.counts();
         let point =
@@ -133,7 +133,7 @@ impl Picture {
                 latency: latency_of(&interval.latency),
             };
         let points: Vec<Point> = timeline.intervals().map(point).collect();
-        Picture {
+        ReportData {
             interval_s: timeline.width().as_secs_f64(),
             length_s: points.last().map_or(0.0, |point| point.begin_s + point.covered_s),
             brokers: timeline.brokers().to_vec(),
@@ -143,7 +143,7 @@ impl Picture {
             latency: (total.count() > 0).then(|| total.summary()),
             bars: histogram::bars(&total),
             events: events(timeline),
-            ..Picture::default()
+            ..ReportData::default()
         }
     }
 
@@ -219,7 +219,7 @@ pub(super) fn check_name(file: &Path) -> Result<(), ReportError> {
 }
 
 /// Writes the page, or only the picture if the file name ends with `.svg`.
-pub(super) fn write(file: &Path, picture: &mut Picture) -> Result<(), ReportError> {
+pub(super) fn write(file: &Path, picture: &mut ReportData) -> Result<(), ReportError> {
     picture.machine = machine::describe();
     let alone = file.extension().is_some_and(|extension| extension == "svg");
     let text = if alone { figure::alone(picture) } else { page::render(picture) };

@@ -9,10 +9,10 @@ use super::axis::{grouped, number};
 use super::chart::seconds;
 use super::style::{PAGE_STYLE, STYLE};
 use super::svg::escape;
-use super::{Latency, Picture, figure};
+use super::{Latency, ReportData, figure};
 
 /// The whole page.
-pub(super) fn render(picture: &Picture) -> String {
+pub(super) fn render(picture: &ReportData) -> String {
     let title = escape(&picture.title);
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -34,7 +34,7 @@ pub(super) fn render(picture: &Picture) -> String {
 }
 
 /// The main figures.
-fn head(picture: &Picture) -> String {
+fn head(picture: &ReportData) -> String {
     let mut figures = vec![("a second, mean", number(picture.mean_per_second()))];
     if let Some(latency) = &picture.latency {
         figures.push(("p50", format!("{} ms", number(latency.p50_ms))));
@@ -51,7 +51,7 @@ fn head(picture: &Picture) -> String {
     text + "</dl>\n"
 }
 
-fn events(picture: &Picture) -> String {
+fn events(picture: &ReportData) -> String {
     if picture.events.is_empty() {
         return String::new();
     }
@@ -62,7 +62,7 @@ fn events(picture: &Picture) -> String {
     table("What happened", &["", "from", "to", ""], rows)
 }
 
-fn beside(picture: &Picture) -> String {
+fn beside(picture: &ReportData) -> String {
     let Some(beside) = &picture.beside else { return String::new() };
     let mut columns = vec![""];
     columns.extend(beside.systems.iter().map(String::as_str));
@@ -90,7 +90,7 @@ fn pairs(heading: &str, pairs: &[(String, String)]) -> String {
 }
 
 /// A table of all intervals of the run.
-fn points(picture: &Picture) -> String {
+fn points(picture: &ReportData) -> String {
     let mut columns =
         vec!["from s", "length s", "answered", "failed", "p50 ms", "p99 ms", "max ms"];
     let several = picture.brokers.len() > 1;

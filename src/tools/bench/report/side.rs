@@ -2,7 +2,7 @@
 //!
 //! Invariant: bars are comparable only within one metric. Each bar is labelled with its value.
 
-use super::Picture;
+use super::ReportData;
 use super::axis::{Axis, number};
 use super::chart::{LEFT, RIGHT};
 use super::svg::{Anchor, Svg};
@@ -14,7 +14,7 @@ const NAMES: f64 = 280.0;
 const NUMBERS: f64 = 110.0;
 
 /// Draws the bars. Returns the coordinate of their lower end.
-pub(super) fn draw(svg: &mut Svg, picture: &Picture, top: f64) -> f64 {
+pub(super) fn draw(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
     let Some(beside) = &picture.beside else { return top };
     svg.text("heading", Anchor::Start, (LEFT, top), "Side by side");
     let when = format!("measured {} on {}", beside.measured_at, beside.machine);

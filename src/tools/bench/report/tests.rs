@@ -9,16 +9,16 @@ use tokio::time::Instant;
 use super::axis::Axis;
 use super::chart::{LEFT, RIGHT};
 use super::*;
-use crate::bench::silence::Watch;
+use crate::bench::silence::StallDetector;
 
 const MS: Duration = Duration::from_millis(1);
 
 /// Two brokers for one second; the first has no leader from 300 to 620 ms.
-async fn measured() -> Picture {
+async fn measured() -> ReportData {
     let start = Instant::now();
     let brokers = vec!["broker-a".to_owned(), "broker-b".to_owned()];
     let mut timeline = Timeline::new(start, Duration::from_secs(1), brokers);
-    let mut watch = Watch::new("broker-a", "h:1", start);
+    let mut watch = StallDetector::new("broker-a", "h:1", start);
     for ms in 0..1000u32 {
         let now = start + ms * MS;
         let interval = timeline.at(now).unwrap();
@@ -39,7 +39,7 @@ async fn measured() -> Picture {
     timeline.mark(start + 299 * MS, "kill command");
     timeline.failed(start + 301 * MS, 17);
     timeline.end_at(start + 1000 * MS);
-    let mut picture = Picture::of(&timeline);
+    let mut picture = ReportData::of(&timeline);
     picture.title = "A run".to_owned();
     picture.set("topic", "BenchTopic");
     picture.printed = "acknowledged   1680".to_owned();
@@ -162,7 +162,7 @@ async fn nothing_measured_is_still_a_page() {
     let start = Instant::now();
     let mut timeline = Timeline::new(start, Duration::ZERO, vec!["a".into()]);
     timeline.end_at(start);
-    let picture = Picture::of(&timeline);
+    let picture = ReportData::of(&timeline);
     for text in [page::render(&picture), figure::alone(&picture)] {
         assert_well_formed(&text);
         assert!(!text.contains("NaN") && !text.contains("inf"), "{text}");

@@ -83,7 +83,7 @@ pub struct Tail {
 }
 
 /// An intact record found by scanning for its magic number.
-struct Whole {
+struct IntactRecord {
     frame: Frame,
     stored_ms: i64,
 }
@@ -91,7 +91,7 @@ struct Whole {
 impl Tail {
     /// Returns whether `whole` is stale. RocketMQ and DLedger do not erase truncated data, so older messages may follow
     /// the tail.
-    fn is_newer_than(&self, whole: &Whole) -> bool {
+    fn is_newer_than(&self, whole: &IntactRecord) -> bool {
         match (self.entry, whole.frame.entry) {
             (Some((term, _)), Some((found_term, _))) => found_term < term,
             _ => whole.stored_ms < self.stored_ms,
@@ -197,7 +197,7 @@ impl CommitLog {
         &mut self,
         from: u64,
         written_to: &mut u64,
-    ) -> Result<Option<Whole>, ImportError> {
+    ) -> Result<Option<IntactRecord>, ImportError> {
         let magic = MAGIC_V1.to_be_bytes();
         for number in self.files.partition_point(|file| file.end <= from)..self.files.len() {
             let (mut at, end) = (from.max(self.files[number].start), self.files[number].end);
@@ -223,14 +223,14 @@ impl CommitLog {
     }
 
     /// The record at a position, with its DLedger entry if that is intact too.
-    fn whole_at(&mut self, position: u64) -> Result<Option<Whole>, ImportError> {
+    fn whole_at(&mut self, position: u64) -> Result<Option<IntactRecord>, ImportError> {
         let Some(Frame { end, record: Some(record), .. }) = self.intact(position)? else {
             return Ok(None);
         };
         let around = self.intact(position.saturating_sub(DLEDGER_HEADER_BYTES as u64))?;
         let entry = around.filter(|around| around.end == end).and_then(|around| around.entry);
         let stored_ms = stored_ms(&record);
-        Ok(Some(Whole { frame: Frame { end, entry, record: Some(record) }, stored_ms }))
+        Ok(Some(IntactRecord { frame: Frame { end, entry, record: Some(record) }, stored_ms }))
     }
 
     /// None if no intact frame begins at the position.

@@ -46,14 +46,14 @@ impl Source {
         put_leader_first(&mut members, term);
         for behind in members.extract_if(.., |member| member.last_term() != term) {
             let root = behind.root.display();
-            findings.leave_out(format!("{root}, whose log ends with an older term"), 0);
+            findings.record_skipped(format!("{root}, whose log ends with an older term"), 0);
         }
         let tails = members.iter().map(|member| member.tail);
         let tail = tails
             .max_by_key(|tail| (tail.position, !tail.lacks_file, tail.torn_bytes == 0))
             .unwrap_or_default();
         let (root, start) = (members[0].root.clone(), members[0].log.start());
-        other_stores::name_rocksdb(&root, &arguments.without_rocksdb, &mut findings)?;
+        other_stores::report_rocksdb(&root, &arguments.without_rocksdb, &mut findings)?;
         let mut settings = Settings::read(&root, &arguments.without_topic)?;
         if other_stores::has_indexes_in_rocksdb(&root)? {
             // Ignore the timer checkpoint. Only the log shows which timers are pending.
@@ -72,7 +72,7 @@ impl Source {
             let bytes = tail.position - end + tail.torn_bytes;
             let what =
                 format!("the {bytes} bytes of the CommitLog from position {end} on (--end-at)");
-            findings.leave_out(what, count);
+            findings.record_skipped(what, count);
         } else if stored_to > end || committed > tail.entry.map(|(_, index)| index) {
             let reason = format!("{file}: the log ends there, but later messages were stored");
             return Err(ImportError::Damaged { position: end, reason });
@@ -83,11 +83,11 @@ impl Source {
             );
             return Err(ImportError::Damaged { position: end, reason });
         } else {
-            name_rest(&tail, &mut findings);
+            report_tail(&tail, &mut findings);
         }
-        settings.name_what_is_left_out(&root, &mut findings)?;
+        settings.report_skipped(&root, &mut findings)?;
         other_stores::count_compacted(&root, start, &mut findings)?;
-        other_stores::name_unknown(&root, members[0].log.paths(), &mut findings)?;
+        other_stores::report_unknown_files(&root, members[0].log.paths(), &mut findings)?;
         findings.source = format!("{}, positions {start} to {end}", root.display());
         let last_stored_ms = tail.stored_ms;
         Ok(Source { members, start, end, last_stored_ms, settings, queues, findings })
@@ -120,16 +120,16 @@ impl Source {
 }
 
 /// Reports truncated or torn data after the end of the log.
-fn name_rest(tail: &Tail, findings: &mut Report) {
+fn report_tail(tail: &Tail, findings: &mut Report) {
     let Tail { position, torn_bytes, taken_back, .. } = *tail;
     if taken_back > 0 {
         let what = format!(
             "the {torn_bytes} bytes from position {position} on, which RocketMQ had taken back"
         );
-        findings.leave_out(what, taken_back);
+        findings.record_skipped(what, taken_back);
     } else if torn_bytes > 0 {
         let what = format!("an unfinished write of {torn_bytes} bytes at position {position}");
-        findings.leave_out(what, 0);
+        findings.record_skipped(what, 0);
     }
 }
 

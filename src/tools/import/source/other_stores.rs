@@ -92,13 +92,13 @@ impl InRocksDb {
 ///
 /// # Errors
 /// When skipping a database could lose messages and it is not in `given_up`.
-pub fn name_rocksdb(
+pub fn report_rocksdb(
     root: &Path,
     given_up: &[InRocksDb],
     report: &mut Report,
 ) -> Result<(), ImportError> {
     let mut name = |what: &str, directory: &str, bytes: u64| {
-        report.leave_out(format!("{what}: {bytes} bytes in RocksDB ({directory})"), 0);
+        report.record_skipped(format!("{what}: {bytes} bytes in RocksDB ({directory})"), 0);
     };
     for (directory, kind) in ONLY_IN_ROCKSDB {
         let path = root.join(directory);
@@ -135,7 +135,7 @@ fn rocksdb_bytes(directory: &Path) -> Result<u64, ImportError> {
 }
 
 /// Reports entries of the store's root that belong to no known RocketMQ version. `logs` are the CommitLog's files.
-pub fn name_unknown<'a>(
+pub fn report_unknown_files<'a>(
     root: &Path,
     logs: impl Iterator<Item = &'a Path>,
     report: &mut Report,
@@ -148,7 +148,7 @@ pub fn name_unknown<'a>(
             || path.canonicalize().is_ok_and(|path| logs.iter().any(|log| log.starts_with(&path)));
         if !is_known {
             let (name, bytes) = (name.escape_debug(), bytes_below(&path)?);
-            report.leave_out(format!("{name}, which raftmq does not know: {bytes} bytes"), 0);
+            report.record_skipped(format!("{name}, which raftmq does not know: {bytes} bytes"), 0);
         }
     }
     Ok(())
@@ -174,7 +174,7 @@ pub fn count_compacted(root: &Path, start: u64, report: &mut Report) -> Result<(
             }
         }
         if count > 0 {
-            report.leave_out_of(&topic, "only in its compacted files", count);
+            report.record_skipped_in_topic(&topic, "only in its compacted files", count);
         }
     }
     Ok(())

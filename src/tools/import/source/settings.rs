@@ -117,19 +117,15 @@ impl Settings {
             queues.iter().map(move |(queue_id, offset)| (topic, group, *queue_id, *offset))
         });
         all.filter(|(topic, _, queue_id, offset)| {
-            self.topics.contains_key(*topic) && is_place(*queue_id, *offset)
+            self.topics.contains_key(*topic) && is_valid_queue_offset(*queue_id, *offset)
         })
     }
 
     /// Reports the settings and offsets that are not imported, with a count for each kind.
-    pub fn name_what_is_left_out(
-        &self,
-        root: &Path,
-        report: &mut Report,
-    ) -> Result<(), ImportError> {
+    pub fn report_skipped(&self, root: &Path, report: &mut Report) -> Result<(), ImportError> {
         let mut name = |what: &str, count: usize| {
             if count > 0 {
-                report.leave_out(format!("{what}: {count}"), 0);
+                report.record_skipped(format!("{what}: {count}"), 0);
             }
         };
         for (file, key, what) in TABLES_NOT_TAKEN {
@@ -147,7 +143,7 @@ impl Settings {
             if policy.is_some_and(|policy| policy.eq_ignore_ascii_case("COMPACTION")) {
                 let what =
                     format!("the compaction of topic {topic}; its messages expire like all others");
-                report.leave_out(what, 0);
+                report.record_skipped(what, 0);
             }
         }
         Ok(())
@@ -155,7 +151,7 @@ impl Settings {
 }
 
 /// Returns whether a queue id and offset are plausible. No checksum protects them in RocketMQ's files.
-pub fn is_place(queue_id: i32, offset: i64) -> bool {
+pub fn is_valid_queue_offset(queue_id: i32, offset: i64) -> bool {
     u16::try_from(queue_id).is_ok() && (0..i64::MAX / 2).contains(&offset)
 }
 

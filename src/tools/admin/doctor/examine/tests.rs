@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use super::super::silence::{ROOM_OR_TLS, SENDS_AWAY};
 use super::*;
 
-fn said(member: u64, leads: bool) -> Said {
+fn said(member: u64, leads: bool) -> BrokerReport {
     let peers = (1..=3).filter(|&peer| peer != member);
     let peers = peers.map(|member| RaftPeer { member, connected: true, ..RaftPeer::default() });
     let status = RaftStatus {
@@ -26,7 +26,7 @@ fn said(member: u64, leads: bool) -> Said {
     let pairs = |pairs: &[(&str, &str)]| {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     };
-    Said {
+    BrokerReport {
         status,
         runtime: pairs(&[("commitLogDiskRatio", "0.3")]),
         config: pairs(&[
@@ -35,31 +35,31 @@ fn said(member: u64, leads: bool) -> Said {
             ("diskSpaceWarningLevelRatio", "90"),
             ("listenPort", &member.to_string()),
         ]),
-        ..Said::default()
+        ..BrokerReport::default()
     }
 }
 
-pub fn healthy() -> Facts {
+pub fn healthy() -> ClusterState {
     let broker = |member: u64| {
         let said = Ok(said(member, member == 1));
         (format!("h:{member}"), Broker { group: "g".to_owned(), said })
     };
-    Facts {
+    ClusterState {
         listed: vec![["h:1", "h:2", "h:3"].map(str::to_owned).into()],
         name_servers: vec![("ns:1".to_owned(), None)],
         brokers: (1..=3).map(broker).collect(),
-        ..Facts::default()
+        ..ClusterState::default()
     }
 }
 
-pub fn one(facts: &Facts) -> Finding {
+pub fn one(facts: &ClusterState) -> Finding {
     let findings = examine(facts);
     assert_eq!(findings.len(), 1, "{findings:?}");
     findings[0].clone()
 }
 
 /// Returns the single finding for a healthy cluster after `change` modifies one member's report.
-pub fn with(change: impl FnOnce(&mut Said)) -> Finding {
+pub fn with(change: impl FnOnce(&mut BrokerReport)) -> Finding {
     let mut facts = healthy();
     change(facts.brokers.get_mut("h:2").unwrap().said.as_mut().unwrap());
     one(&facts)
@@ -74,7 +74,7 @@ fn nothing_is_wrong_with_a_healthy_cluster() {
 fn a_member_with_too_many_keys_says_so() {
     let with_window = |now_ms: &str| {
         let now_ms = now_ms.to_owned();
-        move |said: &mut Said| {
+        move |said: &mut BrokerReport| {
             said.runtime.insert("dedupWindowNowMs".to_owned(), now_ms);
             said.config.insert("dedupWindowMs".to_owned(), "600000".to_owned());
         }
@@ -223,6 +223,9 @@ fn a_name_server_is_missed_less_when_there_is_another() {
     let mut facts = healthy();
     facts.name_servers.push(("ns:2".to_owned(), Some("refused".to_owned())));
     assert_eq!(one(&facts).severity, Severity::Warning);
-    let none = Facts { name_servers: vec![facts.name_servers.remove(1)], ..Facts::default() };
+    let none = ClusterState {
+        name_servers: vec![facts.name_servers.remove(1)],
+        ..ClusterState::default()
+    };
     assert_eq!(one(&none).severity, Severity::Error);
 }
