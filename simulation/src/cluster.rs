@@ -31,7 +31,7 @@ use tokio::time::{sleep, timeout};
 
 pub use self::feature_settings::{AMQP_PORT, ARCHIVED_HOURS, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
 use self::processes::{start_member, start_name_server};
-pub use self::settings::{Listing, first_configs};
+pub use self::settings::{PeerConfig, first_configs};
 use crate::coverage::Work;
 use crate::faults::Flips;
 use crate::features::Feature;
@@ -57,7 +57,7 @@ pub const NAME_SERVER: &str = "10.0.1.1:9876";
 /// The timeout for a graceful shutdown, after which the process is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(15);
 /// The delay before a process that exited on its own is restarted, as a service manager would do.
-const REVIVAL: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// How often the simulation checks the processes.
 const WATCH: Duration = Duration::from_millis(5);
 
@@ -85,22 +85,22 @@ pub enum Running {
 
 /// Why a process exited on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ending {
+pub struct ProcessExit {
     /// The exit code.
     pub code: i32,
     /// The error message.
     pub reason: String,
 }
 
-impl From<Fatal> for Ending {
-    fn from(fatal: Fatal) -> Ending {
-        Ending { code: fatal.exit_code(), reason: fatal.to_string() }
+impl From<Fatal> for ProcessExit {
+    fn from(fatal: Fatal) -> ProcessExit {
+        ProcessExit { code: fatal.exit_code(), reason: fatal.to_string() }
     }
 }
 
-impl From<&BrokerError> for Ending {
-    fn from(error: &BrokerError) -> Ending {
-        Ending { code: error.exit_code(), reason: format!("it does not start: {error}") }
+impl From<&BrokerError> for ProcessExit {
+    fn from(error: &BrokerError) -> ProcessExit {
+        ProcessExit { code: error.exit_code(), reason: format!("it does not start: {error}") }
     }
 }
 
@@ -109,7 +109,7 @@ struct Slot {
     /// The running members, by group.
     live: Vec<Live>,
     stopped: bool,
-    failed: Option<Ending>,
+    failed: Option<ProcessExit>,
 }
 
 /// A machine, with a member of every group.
@@ -135,7 +135,7 @@ pub struct Member {
     /// The exit codes that are expected because of injected faults.
     excused: Mutex<BTreeSet<i32>>,
     /// The status with which the process last exited on its own.
-    ended: Mutex<Option<Ending>>,
+    ended: Mutex<Option<ProcessExit>>,
 }
 
 impl Member {
@@ -153,12 +153,12 @@ impl Member {
     }
 
     /// Marks these exit codes as expected from now on, because an injected fault can cause them.
-    pub fn excuse(&self, codes: &[i32]) {
+    pub fn expect_exit_codes(&self, codes: &[i32]) {
         self.excused.lock().unwrap_or_else(PoisonError::into_inner).extend(codes);
     }
 
     /// Returns the exit status if the process has exited on its own since the last call.
-    pub fn take_ending(&self) -> Option<Ending> {
+    pub fn take_ending(&self) -> Option<ProcessExit> {
         self.ended.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
@@ -292,19 +292,19 @@ impl Cluster {
     /// The position below which retention has removed a group's log. It is remembered here, because the member
     /// that removed the log may have ended since, or have lost its disk.
     pub fn given_up(&self, group: usize) -> i64 {
-        self.members.iter().for_each(|member| self.hear_what_is_given_up(member));
-        self.heard_given_up()[group]
+        self.members.iter().for_each(|member| self.record_retention(member));
+        self.retention_positions()[group]
     }
 
-    fn hear_what_is_given_up(&self, member: &Member) {
-        for (group, most) in self.heard_given_up().iter_mut().enumerate() {
+    fn record_retention(&self, member: &Member) {
+        for (group, most) in self.retention_positions().iter_mut().enumerate() {
             let Some(live) = member.live(group) else { continue };
             let position = i64::try_from(live.view.min_position().0).unwrap_or(i64::MAX);
             *most = position.max(*most);
         }
     }
 
-    fn heard_given_up(&self) -> MutexGuard<'_, Vec<i64>> {
+    fn retention_positions(&self) -> MutexGuard<'_, Vec<i64>> {
         self.given_up.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -336,13 +336,13 @@ impl Cluster {
     /// Returns whether one more machine may lose power. With `ASYNC_FLUSH` a power loss drops unsynced writes, so a
     /// majority must still have all data.
     pub fn may_lose_power(&self) -> bool {
-        let forgot = self.members.iter().filter(|member| !member.machine.remembers_all()).count();
+        let forgot = self.members.iter().filter(|member| !member.machine.has_all_data()).count();
         !self.parameters.flush_async || forgot < (self.members.len() - 1) / 2
     }
 
     /// Returns the exit status of a process that accessed an unreadable page through a memory map. The next process
     /// must remember the page and not crash on it again.
-    fn met_lost_page(&self, member: &Member) -> Option<Ending> {
+    fn met_lost_page(&self, member: &Member) -> Option<ProcessExit> {
         let BusError { file, offset, again } = member.machine.disk.take_bus_error()?;
         let what = format!("byte {offset} of {}", file.display());
         if again {
@@ -350,12 +350,12 @@ impl Cluster {
             let what = format!("{name}: {what}");
             self.findings.report("a page that cannot be read ends a process once", what);
         }
-        let Ending { code, reason } = Ending::from(Fatal::PageUnreadable);
-        Some(Ending { code, reason: format!("{what}: {reason}") })
+        let ProcessExit { code, reason } = ProcessExit::from(Fatal::PageUnreadable);
+        Some(ProcessExit { code, reason: format!("{what}: {reason}") })
     }
 
     fn end_process(&self, member: &Member) {
-        self.hear_what_is_given_up(member);
+        self.record_retention(member);
         if member.running() != Running::Down {
             Handle::current().kill(member.node);
         }
@@ -368,7 +368,7 @@ impl Cluster {
     }
 
     /// Schedules a power loss during the machine's `calls`th disk call from now.
-    pub fn doom(&self, number: usize, calls: u64) {
+    pub fn schedule_power_loss(&self, number: usize, calls: u64) {
         let member = &self.members[number];
         if member.running() == Running::Up {
             let name = &member.machine.name;
@@ -379,7 +379,7 @@ impl Cluster {
     }
 
     /// Disables automatic restarts while `dark` is true.
-    pub fn keep_dark(&self, dark: bool) {
+    pub fn suspend_restarts(&self, dark: bool) {
         self.dark.store(dark, Ordering::Relaxed);
     }
 
@@ -397,7 +397,7 @@ impl Cluster {
     }
 
     /// Changes the peer list in a machine's configuration files. Takes effect at the next restart.
-    pub fn rewrite_file(&self, number: usize, listing: &Listing) {
+    pub fn rewrite_file(&self, number: usize, listing: &PeerConfig) {
         self.trace.tell(format_args!("n{number}'s file has {listing:?}"));
         self.members[number].files.send_replace(settings::configs(
             &self.parameters,
@@ -508,7 +508,7 @@ impl Cluster {
         self.trace.tell(format_args!("{name} starts with the disk of {}", owner.machine.name));
         member.machine.mount(Some(copy.clone()));
         drop(member.take_ending());
-        member.excuse(&[Fatal::WrongIdentity.exit_code()]);
+        member.expect_exit_codes(&[Fatal::WrongIdentity.exit_code()]);
         self.start_again(number);
         let refused = async {
             loop {
@@ -540,7 +540,7 @@ impl Cluster {
             self.kill(number);
             self.members[number].machine.disk.end_by_maps(false);
         }
-        self.flip_back_hopeless();
+        self.revert_unrepairable_flips();
         self.kill_name_server();
     }
 
@@ -560,7 +560,7 @@ async fn watch_processes(cluster: Arc<Cluster>) {
         sleep(WATCH).await;
         keep_chronicle(&cluster);
         for (number, member) in cluster.members.iter().enumerate() {
-            cluster.hear_what_is_given_up(member);
+            cluster.record_retention(member);
             let name = &member.machine.name;
             let doomed = member.doomed.load(Ordering::Relaxed);
             if doomed && member.machine.disk.is_powered_off() {
@@ -569,15 +569,15 @@ async fn watch_processes(cluster: Arc<Cluster>) {
                 continue;
             }
             let failed = member.slot().failed.take();
-            let fatal = member.machine.take_fatal().map(Ending::from);
+            let fatal = member.machine.take_fatal().map(ProcessExit::from);
             let met = cluster.met_lost_page(member);
             let Some(ending) = fatal.or(failed).or(met) else { continue };
-            let Ending { code, reason } = &ending;
+            let ProcessExit { code, reason } = &ending;
             cluster.trace.tell(format_args!("{name} ended with code {code}: {reason}"));
             // Retention may remove the last intact copy of an entry while a starting member waits to repair it.
             let is_hopeless = *code == Fatal::LogCorrupt.exit_code()
                 && !member.has_started()
-                && cluster.has_hopeless_flip(number);
+                && cluster.has_unrepairable_flip(number);
             if !is_hopeless
                 && !member.excused.lock().unwrap_or_else(PoisonError::into_inner).contains(code)
             {
@@ -612,7 +612,7 @@ fn keep_chronicle(cluster: &Cluster) {
 fn revive(cluster: &Arc<Cluster>, number: usize) {
     let cluster = Arc::clone(cluster);
     tokio::spawn(async move {
-        sleep(REVIVAL).await;
+        sleep(RESTART_DELAY).await;
         if !cluster.dark.load(Ordering::Relaxed) {
             cluster.start_again(number);
         }

@@ -19,7 +19,7 @@ use simulation::record;
 use simulation::run::{Plan, Report, play};
 use simulation::scenarios;
 use simulation::sweep::{FIGURES, FOUND, Sweep};
-use simulation::trace::Telling;
+use simulation::trace::Verbosity;
 
 /// Simulates and checks clusters with seeded faults.
 #[derive(Debug, Parser)]
@@ -103,7 +103,7 @@ pub fn main() -> ExitCode {
         return sweep.run().unwrap_or_else(why);
     }
     if let Some(sequences) = arguments.sequences.clone() {
-        return simulation::model::play(sequences, telling(&arguments, Telling::Silent));
+        return simulation::model::play(sequences, telling(&arguments, Verbosity::Silent));
     }
     if let Some(seeds) = arguments.flaws {
         let found = find_flaws(seeds, arguments.jobs.max(1), arguments.flaw.as_deref());
@@ -116,7 +116,7 @@ pub fn main() -> ExitCode {
         Ok(flaw) => flaw,
         Err(code) => return code,
     };
-    let Chosen { title, named, parameters, plan } = match choose(&arguments) {
+    let SelectedRun { title, named, parameters, plan } = match choose(&arguments) {
         Ok(chosen) => chosen,
         Err(code) => return code,
     };
@@ -128,7 +128,8 @@ pub fn main() -> ExitCode {
     if !parameters.is_from_file() {
         print::line(&parameters);
     }
-    let telling = telling(&arguments, if is_scenario { Telling::Story } else { Telling::Silent });
+    let telling =
+        telling(&arguments, if is_scenario { Verbosity::Story } else { Verbosity::Silent });
     let report = play(Parameters { flaw, ..parameters }, plan, telling);
     let code = finish(&report, &again, arguments.record);
     match arguments.report.as_ref().map(|path| (path, write_page(path, &title, report, &again))) {
@@ -140,7 +141,7 @@ pub fn main() -> ExitCode {
 }
 
 /// A single run.
-struct Chosen {
+struct SelectedRun {
     title: String,
     /// The command-line arguments that select the scenario, with a trailing space.
     named: String,
@@ -150,7 +151,7 @@ struct Chosen {
 
 /// Returns the run that the arguments select. The error is the exit code, which is 0 if the list of scenarios was
 /// requested.
-fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
+fn choose(arguments: &Arguments) -> Result<SelectedRun, ExitCode> {
     let seed = arguments.seed;
     if let Some(path) = &arguments.file {
         let named = format!("--file {} ", quoted(&path.to_string_lossy()));
@@ -165,7 +166,7 @@ fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
         if arguments.features.is_some() && !missing.is_empty() {
             print::line(format_args!("left out, because this run lacks what they need: {missing}"));
         }
-        return Ok(Chosen {
+        return Ok(SelectedRun {
             title: format!("Seed {seed}"),
             named: String::new(),
             parameters,
@@ -180,7 +181,7 @@ fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
     }
     if let Some(scenario) = scenarios::named(name) {
         let (title, parameters) = (scenario.question.to_owned(), (scenario.parameters)(seed));
-        return Ok(Chosen { title, named, parameters, plan: Plan::Scenario(scenario) });
+        return Ok(SelectedRun { title, named, parameters, plan: Plan::Scenario(scenario) });
     }
     let files = scenarios::FILES.iter().map(|(name, text)| (*name, parsed(name, text).title));
     for (name, title) in
@@ -191,14 +192,14 @@ fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
     Err(if name.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn from_file(scenario: Scenario, named: String, seed: u64) -> Result<Chosen, String> {
+fn from_file(scenario: Scenario, named: String, seed: u64) -> Result<SelectedRun, String> {
     let parameters = scenarios::file::parameters(&scenario, seed)?;
     scenario.warnings().into_iter().for_each(print::line);
     let ignored = Vec::from_iter(scenarios::file::ignored_keys(&scenario)).join(", ");
     if !ignored.is_empty() {
         print::line(format_args!("the simulation has its own values for {ignored}"));
     }
-    Ok(Chosen { title: scenario.title.clone(), named, parameters, plan: Plan::File(scenario) })
+    Ok(SelectedRun { title: scenario.title.clone(), named, parameters, plan: Plan::File(scenario) })
 }
 
 fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io::Result<()> {
@@ -233,10 +234,10 @@ fn options(arguments: &Arguments) -> String {
     features.chain(arguments.flaw.iter().map(|flaw| format!(" --flaw {flaw}"))).collect()
 }
 
-fn telling(arguments: &Arguments, otherwise: Telling) -> Telling {
+fn telling(arguments: &Arguments, otherwise: Verbosity) -> Verbosity {
     match (arguments.trace, arguments.story) {
-        (true, _) => Telling::Everything,
-        (_, true) => Telling::Story,
+        (true, _) => Verbosity::Everything,
+        (_, true) => Verbosity::Story,
         _ => otherwise,
     }
 }

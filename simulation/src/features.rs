@@ -63,14 +63,14 @@ features! {
     Members = "members", Follows(Parameters::changes_members);
     Recovery = "recovery", Follows(|it| it.epilogue == Some(Kind::Recovery));
     /// Shortens an hour of retention to [`HOUR_MS`], so that segments expire during the run.
-    Turnover = "turnover", Needs(2, Parameters::may_lose_the_beginning);
+    Turnover = "turnover", Needs(2, Parameters::may_expire_unconsumed);
     Encryption = "encryption", Drawn(2);
     KeyChange = "key-change", Needs(2, |it| it.has(Encryption));
     /// Archives the log to an object store that is slow, fails, and loses responses.
     Archive = "archive", Drawn(2);
     /// The object store also loses, corrupts and hides objects, and gets unmounted.
     LostObjects = "lost-objects", Needs(1, |it| it.has(Archive));
-    Tiers = "tiers", Needs(2, |it| it.has(Archive) && it.may_lose_the_beginning());
+    Tiers = "tiers", Needs(2, |it| it.has(Archive) && it.may_expire_unconsumed());
     /// An operator prunes the archive. With [`Feature::Turnover`] the leader prunes it too.
     Pruning = "pruning", Needs(1, |it| it.has(Archive) && (it.has(Turnover) || it.has(Tiers) || it.lean));
     /// Segments are spread over several directories, one of which may be lost.

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use crate::machine::Flaw;
 use crate::print;
-use crate::sweep::{FOUND, play_apart};
+use crate::sweep::{FOUND, run_in_child};
 
 /// The file of known seeds. Each line has an injected bug, a seed that catches it, and extra arguments. Trying that
 /// seed first saves most of the search. The file is read at run time, so adding a seed needs no rebuild.
@@ -84,7 +84,7 @@ fn is_found(program: &Path, flaw: Flaw, noted: Option<&str>, seeds: u64) -> io::
 
 /// Runs a seed with an injected bug, and returns the first check that caught it.
 fn finding(program: &Path, flaw: Flaw, seed: &str) -> io::Result<Option<String>> {
-    let output = play_apart(program, &format!("{seed} --flaw {}", flaw.name()))?;
+    let output = run_in_child(program, &format!("{seed} --flaw {}", flaw.name()))?;
     if output.status.success() {
         return Ok(None);
     }

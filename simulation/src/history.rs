@@ -95,7 +95,7 @@ pub struct Delivery {
 
 /// How often listeners returned each consume result for one record.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Answers {
+pub struct ConsumeCounts {
     /// The message was consumed.
     pub consumed: u32,
     /// The listener requested redelivery.
@@ -114,7 +114,7 @@ struct Inner {
     /// The numbers of messages that were acknowledged and not delivered yet.
     owed: BTreeSet<u64>,
     /// Consume results, by broker group and log position.
-    answers: BTreeMap<(usize, i64), Answers>,
+    answers: BTreeMap<(usize, i64), ConsumeCounts>,
     /// Whether listeners return success for every message.
     is_calm: bool,
     /// Acknowledged messages, by group.
@@ -177,7 +177,7 @@ impl History {
     }
 
     /// Returns the listeners' consume results for each record.
-    pub fn answers(&self) -> BTreeMap<(usize, i64), Answers> {
+    pub fn answers(&self) -> BTreeMap<(usize, i64), ConsumeCounts> {
         self.inner().answers.clone()
     }
 

@@ -25,14 +25,14 @@ const STORED_ONCE: &str = "a message with a dedup key, an input or QoS 2 is stor
 const ROLLED_BACK: &str = "a rolled-back message is in no topic";
 const GIVEN_ONCE: &str = "a gateway marks what it delivers again";
 const IN_TIME: &str = "a topic's messages do not expire before their time";
-/// The `reserve.time` of [`Keeps::Briefly`].
+/// The `reserve.time` of [`RetentionPolicy::Briefly`].
 pub const BRIEF_MS: i64 = 4_000;
 /// The message property that marks a tombstone.
 pub const DELETED: &str = "RAFTMQ_DELETED";
 
 /// How long a topic keeps its messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keeps {
+pub enum RetentionPolicy {
     AsTheLog,
     Briefly,
     ForEver,
@@ -51,7 +51,7 @@ pub enum Reader {
 
 /// How often a message may be stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Copies {
+pub enum AllowedCopies {
     PerAttempt,
     /// Stored once, as long as the original is still on the members' disks.
     Deduplicated,
@@ -74,7 +74,7 @@ pub type QueueId = (usize, &'static str, i32);
 #[derive(Debug)]
 struct Message {
     topic: &'static str,
-    copies: Copies,
+    copies: AllowedCopies,
     is_acknowledged: bool,
     owed_to: BTreeSet<Reader>,
     /// The number of deliveries that were not flagged as redeliveries, by reader.
@@ -118,7 +118,7 @@ struct Configured {
 /// The expected state of every message in the shared topics.
 #[derive(Default)]
 pub struct Ledger {
-    topics: BTreeMap<&'static str, Keeps>,
+    topics: BTreeMap<&'static str, RetentionPolicy>,
     body_bytes_max: u64,
     has_wrong_clocks: bool,
     findings: Findings,
@@ -130,7 +130,7 @@ pub struct Ledger {
 impl Ledger {
     /// A ledger for these topics.
     pub fn new(
-        topics: BTreeMap<&'static str, Keeps>,
+        topics: BTreeMap<&'static str, RetentionPolicy>,
         body_bytes_max: u64,
         has_wrong_clocks: bool,
         findings: Findings,
@@ -139,12 +139,17 @@ impl Ledger {
     }
 
     /// How long a topic keeps its messages.
-    pub fn keeps(&self, topic: &str) -> Keeps {
+    pub fn keeps(&self, topic: &str) -> RetentionPolicy {
         self.topics[topic]
     }
 
     /// Records a message that is about to be sent, and returns its number.
-    pub fn enter(&mut self, topic: &'static str, copies: Copies, owed_to: BTreeSet<Reader>) -> u64 {
+    pub fn enter(
+        &mut self,
+        topic: &'static str,
+        copies: AllowedCopies,
+        owed_to: BTreeSet<Reader>,
+    ) -> u64 {
         let (is_acknowledged, first_deliveries, places) = Default::default();
         self.messages.push(Message {
             topic,
@@ -216,7 +221,7 @@ impl Ledger {
                     queue.expired_below = queue.expired_below.max(*below);
                     let age_ms = now_ms - queue.records[&(below - 1)].stored_ms;
                     let is_early = age_ms < BRIEF_MS - TOLERANCE_MS && !self.has_wrong_clocks;
-                    if is_early || self.topics[id.1] != Keeps::Briefly {
+                    if is_early || self.topics[id.1] != RetentionPolicy::Briefly {
                         self.findings.report(IN_TIME, format!("{id:?} after {age_ms} ms"));
                     }
                 }
@@ -247,9 +252,9 @@ impl Ledger {
         let (log, number) = (&*self.logs.entry(id.0).or_default(), record.number);
         let message = &mut self.messages[number as usize];
         let is_surplus = match message.copies {
-            Copies::PerAttempt => false,
+            AllowedCopies::PerAttempt => false,
             // Deduplication applies only within one broker group.
-            Copies::Deduplicated => {
+            AllowedCopies::Deduplicated => {
                 let earlier = message.places.iter().rfind(|(earlier, _)| earlier.0 == id.0);
                 earlier.zip(log.configured.get(id.1)).is_some_and(|((id, offset), configured)| {
                     let queue = &self.queues[id];
@@ -257,13 +262,13 @@ impl Ledger {
                     queue.records[offset].position >= known_from && *offset >= queue.expired_below
                 })
             }
-            Copies::One | Copies::None => !message.places.is_empty(),
+            AllowedCopies::One | AllowedCopies::None => !message.places.is_empty(),
         };
         message.places.push((id, offset));
         if is_surplus || message.topic != id.1 {
             self.findings.report(STORED_ONCE, format!("{number} is {message:?}"));
         }
-        if message.copies == Copies::None {
+        if message.copies == AllowedCopies::None {
             self.findings.report(ROLLED_BACK, format!("{number} is {message:?}"));
         }
         let queue = self.queues.entry(id).or_default();
@@ -284,13 +289,15 @@ impl Ledger {
             _ if record.position < retained_without_rules => Some(Rule::Retention),
             // Light queues and retry topics use the log's retention time.
             (Reader::Subscriber | Reader::Grpc, ..) if has_left_log => Some(Rule::Retention),
-            (_, Keeps::ForEver, _) => None,
-            (_, Keeps::NewestOfEachKey, key) => {
+            (_, RetentionPolicy::ForEver, _) => None,
+            (_, RetentionPolicy::NewestOfEachKey, key) => {
                 let is_live = key.as_ref().is_some_and(|key| queue.newest[key] == offset);
                 let was_sifted = has_left_log || offset < queue.carried_below;
                 (was_sifted && (!is_live || record.is_tombstone)).then_some(Rule::Compaction)
             }
-            (_, Keeps::AsTheLog | Keeps::Briefly, _) => has_left_log.then_some(Rule::Retention),
+            (_, RetentionPolicy::AsTheLog | RetentionPolicy::Briefly, _) => {
+                has_left_log.then_some(Rule::Retention)
+            }
         }
     }
 
@@ -351,8 +358,10 @@ impl Ledger {
                 None => (READABLE, self.removed_by((id, *offset), Reader::Puller).is_some()),
                 Some(number) if *number != Some(record.number) => (READABLE, false),
                 Some(_) => {
-                    let key =
-                        record.key.as_ref().filter(|_| self.topics[id.1] == Keeps::NewestOfEachKey);
+                    let key = record
+                        .key
+                        .as_ref()
+                        .filter(|_| self.topics[id.1] == RetentionPolicy::NewestOfEachKey);
                     let newest = key.map(|key| queue.newest[key]).filter(|newest| *newest < end);
                     (HIDDEN, newest.is_none_or(|newest| read.contains_key(&newest)))
                 }
@@ -374,10 +383,10 @@ mod tests {
     const ID: QueueId = (0, "plant", 0);
 
     /// Builds a ledger with two acknowledged messages that share a key and lie below the retention position.
-    fn retained(keeps: Keeps, reader: Reader) -> Ledger {
+    fn retained(keeps: RetentionPolicy, reader: Reader) -> Ledger {
         let mut ledger = Ledger::new([(ID.1, keeps)].into(), 0, false, Findings::default());
         for offset in 0..2 {
-            let number = ledger.enter(ID.1, Copies::One, [reader].into());
+            let number = ledger.enter(ID.1, AllowedCopies::One, [reader].into());
             ledger.acknowledged(number);
             assert!(ledger.owed().is_some(), "it is not in the log");
             let key = Some("key".to_owned());
@@ -396,10 +405,10 @@ mod tests {
     #[test]
     fn retention_excuses_only_what_neither_the_topic_nor_a_queue_keeps() {
         for (keeps, reader, first_owed) in [
-            (Keeps::AsTheLog, Reader::Puller, None),
-            (Keeps::AsTheLog, Reader::Queue("work"), Some("0")),
-            (Keeps::ForEver, Reader::Puller, Some("0")),
-            (Keeps::NewestOfEachKey, Reader::Puller, Some("1")),
+            (RetentionPolicy::AsTheLog, Reader::Puller, None),
+            (RetentionPolicy::AsTheLog, Reader::Queue("work"), Some("0")),
+            (RetentionPolicy::ForEver, Reader::Puller, Some("0")),
+            (RetentionPolicy::NewestOfEachKey, Reader::Puller, Some("1")),
         ] {
             let owed = retained(keeps, reader).owed();
             assert_eq!(owed.as_ref().map(|text| &text[..1]), first_owed, "{keeps:?}, {reader:?}");
@@ -408,14 +417,14 @@ mod tests {
 
     #[test]
     fn a_topic_that_a_producer_has_created_keeps_nothing_longer_than_the_log() {
-        let mut ledger = retained(Keeps::ForEver, Reader::Puller);
+        let mut ledger = retained(RetentionPolicy::ForEver, Reader::Puller);
         ledger.logs.entry(0).or_default().configured.clear();
         assert_eq!(ledger.owed(), None);
     }
 
     #[test]
     fn an_output_in_a_second_group_is_a_surplus_copy() {
-        let mut ledger = retained(Keeps::AsTheLog, Reader::Puller);
+        let mut ledger = retained(RetentionPolicy::AsTheLog, Reader::Puller);
         let copy = Record { number: 0, position: 0, stored_ms: 0, key: None, is_tombstone: false };
         ledger.place((1, ID.1, 0), 0, copy);
         assert_eq!(
@@ -427,7 +436,7 @@ mod tests {
     #[test]
     fn a_replaced_value_must_not_outlive_its_successor() {
         for (offset, is_right) in [(1, true), (0, false)] {
-            let ledger = retained(Keeps::NewestOfEachKey, Reader::Puller);
+            let ledger = retained(RetentionPolicy::NewestOfEachKey, Reader::Puller);
             ledger.judge_read("n0", ID, &[(offset, Some(offset as u64))].into(), 2);
             assert_eq!(ledger.findings.is_empty(), is_right);
         }

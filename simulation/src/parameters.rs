@@ -13,7 +13,7 @@ use raftmq_base::hooks::threshold::Threshold;
 use crate::dice::Dice;
 use crate::faults::Kind;
 use crate::features::Features;
-use crate::machine::{Flaw, Pace};
+use crate::machine::{DiskSpeed, Flaw};
 
 /// At this disk use groups remove old segments whatever their age, but refuse no sends yet.
 pub const LEAN_USED_PERCENT: u8 = 87;
@@ -117,7 +117,7 @@ pub struct Parameters {
     /// The shortest and the longest delay in the network.
     pub network_ms: (u64, u64),
     /// The speed of the disks.
-    pub disk: Pace,
+    pub disk: DiskSpeed,
     /// The kinds of faults that may be injected.
     pub faults: Vec<Kind>,
     /// The longest pause between two faults.
@@ -279,7 +279,7 @@ impl Parameters {
             flips: false,
             send_pause_ms: dice.pick(&[5, 20, 50]),
             network_ms: dice.pick(&[(1, 2), (1, 5), (1, 20)]),
-            disk: Pace {
+            disk: DiskSpeed {
                 least_us,
                 most_us: least_us * dice.between(1, 8),
                 stalled: false,
@@ -347,7 +347,7 @@ impl Parameters {
     }
 
     /// Whether retention may remove messages before consumers have them.
-    pub fn may_lose_the_beginning(&self) -> bool {
+    pub fn may_expire_unconsumed(&self) -> bool {
         self.retention || self.fills_disks()
     }
 
@@ -370,7 +370,7 @@ impl Parameters {
     }
 
     /// Returns the number of concurrent fault injectors.
-    pub fn tormentors(&self) -> u64 {
+    pub fn fault_injectors(&self) -> u64 {
         1 + self.seed % 2
     }
 
@@ -386,7 +386,7 @@ impl Parameters {
             heartbeat_interval_ms: 50,
             network_ms: (1, 2),
             send_pause_ms: 10,
-            disk: Pace { least_us: 500, most_us: 1_000, stalled: false, short: false },
+            disk: DiskSpeed { least_us: 500, most_us: 1_000, stalled: false, short: false },
             faults: Vec::new(),
             buggify: false,
             flush_async: false,

@@ -23,13 +23,13 @@ use crate::faults::{self, Counts};
 use crate::history::{History, Outcome};
 use crate::invariants::kept_topics::KeptTopics;
 use crate::invariants::light_queues::LightQueues;
-use crate::invariants::new_life::Lives;
+use crate::invariants::new_life::TopicIncarnations;
 use crate::invariants::no_gap::NoGap;
-use crate::invariants::one_courier::Parcels;
+use crate::invariants::one_courier::PopTracker;
 use crate::invariants::one_holder::OneHolder;
 use crate::invariants::one_outcome::Ledger;
 use crate::invariants::quorum_durable::QuorumDurable;
-use crate::invariants::stored_once::Told;
+use crate::invariants::stored_once::AckedLocations;
 use crate::invariants::timely::Reminders;
 use crate::invariants::{Finding, Findings, has_route};
 use crate::machine::Flaw;
@@ -37,15 +37,17 @@ use crate::parameters::Parameters;
 use crate::record::Record;
 use crate::scenarios::{self, Scenario};
 use crate::sweep::CHOICE;
-use crate::trace::{Telling, Trace};
+use crate::trace::{Trace, Verbosity};
 use crate::workload::shared::{Clients, Shared};
 use crate::workload::{
-    Carry, Chat, Consume, Consumers, GivenUp, KeepBooks, Kind as ConsumerKind, Lock, Operate, Pay,
-    Produce, Remind, Repeat, Sense, SetBack, Tenant, carry, chat, keep_books, keep_changing,
-    listen, lock_queues, operate, pay, post, produce, read, remind, repeat, sense, set_back,
+    Consume, Consumers, DuplicateWorkload, Kind as ConsumerKind, LightQueueWorkload,
+    LiteTopicWorkload, Lock, OffsetWorkload, Operate, PopWorkload, Produce, ResetWorkload,
+    RetentionPositions, Tenant, TimerWorkload, TransactionWorkload, carry, chat, commit_offsets,
+    keep_changing, listen, lock_queues, operate, pay, post, produce, read, remind, repeat, sense,
+    set_back,
 };
 use inspect::Inspector;
-pub use liveness::Took;
+pub use liveness::RecoveryTimes;
 
 /// The longest virtual time of a run. A run that takes longer hangs.
 const VIRTUAL_LIMIT: Duration = Duration::from_secs(3_600);
@@ -54,7 +56,7 @@ const PRODUCERS_STOP: Duration = Duration::from_secs(30);
 /// The time by which the network has delivered all requests sent during the faults.
 const REQUESTS_ARRIVE: Duration = Duration::from_secs(13);
 /// How often the run checks the state of its members.
-const LOOK: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The result of a run.
 #[derive(Debug, Clone, Default)]
@@ -79,7 +81,7 @@ pub struct Report {
     /// The number of log indexes at which states were compared.
     pub indexes: usize,
     /// The times that the recovery took.
-    pub took: Took,
+    pub took: RecoveryTimes,
     /// What the checks found.
     pub findings: Vec<Finding>,
     /// The timeline of main events, and the last events in full.
@@ -99,7 +101,7 @@ pub enum Plan {
 }
 
 /// Executes a run on its own thread. A panic is reported as a violation.
-pub fn play(parameters: Parameters, plan: Plan, telling: Telling) -> Report {
+pub fn play(parameters: Parameters, plan: Plan, telling: Verbosity) -> Report {
     let seed = parameters.seed;
     let record = Record::default();
     let kept = record.clone();
@@ -130,7 +132,7 @@ pub fn with_cluster<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     let ended = on_own_thread(seed, async move || {
         raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
         let (trace, findings) =
-            (Trace::begin(Telling::Silent, Record::default()), Findings::default());
+            (Trace::begin(Verbosity::Silent, Record::default()), Findings::default());
         let node = Handle::current().create_node().name("clients").ip([10, 0, 2, 1].into()).build();
         let cluster = Cluster::start(Arc::new(parameters), &[node.id()], trace, findings.clone());
         let outcome = tokio::time::timeout(limit, node.spawn(test(cluster))).await;
@@ -164,13 +166,13 @@ struct World {
     /// The changes of topics, by group.
     topics: Vec<KeptTopics>,
     /// The messages of the topic that is deleted and created again, by group.
-    lives: Vec<Lives>,
+    lives: Vec<TopicIncarnations>,
     no_gap: NoGap,
     ledger: Ledger,
-    told: Told,
+    told: AckedLocations,
     reminders: Reminders,
-    parcels: Parcels,
-    chats: Parcels,
+    parcels: PopTracker,
+    chats: PopTracker,
     light_queues: LightQueues,
     shared: Arc<Shared>,
     counts: Counts,
@@ -184,7 +186,7 @@ struct World {
 async fn whole(
     parameters: Arc<Parameters>,
     plan: Plan,
-    telling: Telling,
+    telling: Verbosity,
     record: Record,
 ) -> Report {
     // An earlier run on this thread may have left some observations.
@@ -208,10 +210,10 @@ async fn whole(
         Plan::Scenario(scenario) => (scenario.play)(world.stage()).await,
         Plan::File(scenario) => scenarios::file::play(world.stage(), scenario).await,
     }
-    let mut took = Took::default();
+    let mut took = RecoveryTimes::default();
     let mut left = None;
     if world.findings.is_empty() && world.parameters.ends_dark {
-        left = world.all_power_goes(&inspector, &mut took).await;
+        left = world.total_power_loss(&inspector, &mut took).await;
     } else if world.findings.is_empty() {
         world.liveness_phase(&inspector, &mut took).await;
     }
@@ -224,7 +226,7 @@ async fn whole(
         inspector.read_everywhere(&world).await;
     }
     if world.findings.is_empty() {
-        inspector.until_mended(&world).await;
+        inspector.until_repaired(&world).await;
         // A member that was started again meanwhile has an empty cache.
         world.fetch_all_archived().await;
     }
@@ -286,7 +288,7 @@ impl World {
             Cluster::start(Arc::clone(&parameters), &clients, trace.clone(), findings.clone());
         let history = History::default();
         let (no_gap, members) = (NoGap::default(), Arc::clone(&cluster));
-        let given_up: GivenUp = Arc::new(move |group| members.given_up(group));
+        let given_up: RetentionPositions = Arc::new(move |group| members.given_up(group));
         let consumers = Consumers::new(&consuming, |number| Consume {
             number,
             kind: kinds[number],
@@ -300,7 +302,7 @@ impl World {
         });
         World {
             shared: Shared::new(&cluster, &history),
-            lives: (0..parameters.groups).map(|_| Lives::default()).collect(),
+            lives: (0..parameters.groups).map(|_| TopicIncarnations::default()).collect(),
             parameters,
             trace,
             findings,
@@ -308,10 +310,10 @@ impl World {
             topics,
             no_gap,
             ledger: Ledger::default(),
-            told: Told::default(),
+            told: AckedLocations::default(),
             reminders: Reminders::default(),
-            parcels: Parcels::default(),
-            chats: Parcels::default(),
+            parcels: PopTracker::default(),
+            chats: PopTracker::default(),
             light_queues: LightQueues::default(),
             counts: Counts::default(),
             cluster,
@@ -351,14 +353,14 @@ impl World {
         let operator = Handle::current().get_node(self.cluster.operator).expect("it was made");
         for group in 0..self.parameters.groups {
             let members = 0..self.parameters.members;
-            let with = KeepBooks {
+            let with = OffsetWorkload {
                 parameters: Arc::clone(&self.parameters),
                 group,
                 members: members.map(|number| cluster::client_address(group, number)).collect(),
                 trace: self.trace.clone(),
                 findings: self.findings.clone(),
             };
-            drop(operator.spawn(keep_books(with)));
+            drop(operator.spawn(commit_offsets(with)));
             let with = Operate {
                 group,
                 parameters: Arc::clone(&self.parameters),
@@ -374,7 +376,7 @@ impl World {
                 drop(operator.spawn(Tenant::run(group, cluster, self.history.clone(), lives)));
             }
             if self.parameters.copies {
-                let with = Repeat {
+                let with = DuplicateWorkload {
                     parameters: Arc::clone(&self.parameters),
                     group,
                     told: self.told.clone(),
@@ -385,7 +387,7 @@ impl World {
             }
             let set_back_at_work = self.parameters.in_order + self.parameters.polled > 0;
             if self.parameters.resets && set_back_at_work {
-                let with = SetBack {
+                let with = ResetWorkload {
                     parameters: Arc::clone(&self.parameters),
                     group,
                     trace: self.trace.clone(),
@@ -400,7 +402,7 @@ impl World {
         }
         self.start_lockers(&operator);
         if self.parameters.transactions {
-            let with = Pay {
+            let with = TransactionWorkload {
                 parameters: Arc::clone(&self.parameters),
                 name_server: NAME_SERVER.to_owned(),
                 history: self.history.clone(),
@@ -410,7 +412,7 @@ impl World {
             drop(operator.spawn(pay(with)));
         }
         if self.parameters.timers {
-            let with = Remind {
+            let with = TimerWorkload {
                 parameters: Arc::clone(&self.parameters),
                 history: self.history.clone(),
                 reminders: self.reminders.clone(),
@@ -419,7 +421,7 @@ impl World {
             drop(operator.spawn(remind(with)));
         }
         if self.parameters.light_queues {
-            let with = Sense {
+            let with = LightQueueWorkload {
                 parameters: Arc::clone(&self.parameters),
                 history: self.history.clone(),
                 light_queues: self.light_queues.clone(),
@@ -430,7 +432,7 @@ impl World {
             drop(operator.spawn(read(with)));
         }
         if self.parameters.couriers > 0 {
-            let with = Carry {
+            let with = PopWorkload {
                 parameters: Arc::clone(&self.parameters),
                 name_server: NAME_SERVER.to_owned(),
                 history: self.history.clone(),
@@ -444,7 +446,7 @@ impl World {
             }
         }
         if self.parameters.listeners > 0 {
-            let with = Chat {
+            let with = LiteTopicWorkload {
                 parameters: Arc::clone(&self.parameters),
                 history: self.history.clone(),
                 messages: self.chats.clone(),
@@ -499,9 +501,9 @@ impl World {
     /// Runs the fault injection phase. Faults hit the leader too.
     async fn safety_phase(&self) {
         let stop = watch::Sender::new(false);
-        let mut torments: Vec<_> = (0..self.parameters.tormentors())
+        let mut torments: Vec<_> = (0..self.parameters.fault_injectors())
             .map(|number| {
-                tokio::spawn(faults::torment(
+                tokio::spawn(faults::inject_faults(
                     Arc::clone(&self.cluster),
                     self.consumers.clone(),
                     Arc::clone(&self.parameters),
@@ -513,23 +515,27 @@ impl World {
             .collect();
         if !self.parameters.features.is_empty() {
             let (cluster, counts) = (Arc::clone(&self.cluster), self.counts.clone());
-            let trouble =
-                faults::trouble_storage(cluster, self.consumers.clone(), counts, stop.subscribe());
+            let trouble = faults::inject_storage_faults(
+                cluster,
+                self.consumers.clone(),
+                counts,
+                stop.subscribe(),
+            );
             torments.push(tokio::spawn(trouble));
         }
         let end = self.trace.elapsed() + Duration::from_secs(self.parameters.safety_seconds);
         while self.trace.elapsed() < end && self.findings.is_empty() {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         stop.send_replace(true);
-        for torment in torments {
+        for inject_faults in torments {
             // A panic of this task has already ended the run.
-            let _ = torment.await;
+            let _ = inject_faults.await;
         }
     }
 
     /// Runs the recovery phase: faults end and a majority is up. The other members start later.
-    async fn liveness_phase(&mut self, inspector: &Inspector, took: &mut Took) {
+    async fn liveness_phase(&mut self, inspector: &Inspector, took: &mut RecoveryTimes) {
         self.history.calm_down();
         faults::heal(&self.cluster, &self.consumers, &self.parameters);
         let members = self.cluster.members.len();
@@ -542,7 +548,7 @@ impl World {
         let mut dice = Dice::of(self.parameters.seed, "liveness");
         let missing = dice.below(members.div_ceil(2));
         // A member that lost its disk needs all other members until it has everything again.
-        let all_remember = self.cluster.members.iter().all(|member| member.machine.remembers_all());
+        let all_remember = self.cluster.members.iter().all(|member| member.machine.has_all_data());
         let missing = if all_remember && !self.parameters.is_from_file() { missing } else { 0 };
         let first = dice.below(members);
         for at in 0..members {
@@ -609,7 +615,7 @@ impl World {
             deliveries: self.history.delivery_count(),
             terms,
             indexes,
-            took: Took::default(),
+            took: RecoveryTimes::default(),
             findings: self.findings.all(),
             record: Record::default(),
             chronicle,

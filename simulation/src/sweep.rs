@@ -59,7 +59,7 @@ pub struct Sweep {
 }
 
 /// Runs a seed in a child process, and returns its output. `run` is the seed followed by extra arguments.
-pub(crate) fn play_apart(program: &Path, run: &str) -> std::io::Result<Output> {
+pub(crate) fn run_in_child(program: &Path, run: &str) -> std::io::Result<Output> {
     Command::new(program).args(["--record", "--seed"]).args(run.split(' ')).output()
 }
 
@@ -95,7 +95,7 @@ impl Sweep {
                         if seed >= end || late || stop.load(Ordering::Relaxed) {
                             return;
                         }
-                        let output = play_apart(program, &format!("{seed}{options}"));
+                        let output = run_in_child(program, &format!("{seed}{options}"));
                         if tell.send((seed, output)).is_err() {
                             return;
                         }

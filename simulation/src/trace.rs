@@ -16,7 +16,7 @@ use crate::record::Record;
 
 /// The verbosity of a run's live output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Telling {
+pub enum Verbosity {
     /// No output.
     Silent,
     /// Only the main events.
@@ -30,7 +30,7 @@ struct Inner {
     hash: DefaultHasher,
     events: u64,
     began: Instant,
-    telling: Telling,
+    telling: Verbosity,
     record: Record,
 }
 
@@ -42,7 +42,7 @@ pub struct Trace {
 
 impl Trace {
     /// Starts a trace at the current virtual time. `record` outlives the run.
-    pub fn begin(telling: Telling, record: Record) -> Trace {
+    pub fn begin(telling: Verbosity, record: Record) -> Trace {
         let (hash, began) = (DefaultHasher::new(), Instant::now());
         let inner = Inner { hash, events: 0, began, telling, record };
         Trace { inner: Arc::new(Mutex::new(inner)) }
@@ -60,15 +60,15 @@ impl Trace {
 
     /// Records a detail event, which is hashed but omitted from the timeline of main events.
     pub fn note(&self, event: fmt::Arguments<'_>) {
-        self.put(event, Telling::Everything);
+        self.put(event, Verbosity::Everything);
     }
 
     /// Records a main event, which appears in the timeline.
     pub fn tell(&self, event: fmt::Arguments<'_>) {
-        self.put(event, Telling::Story);
+        self.put(event, Verbosity::Story);
     }
 
-    fn put(&self, event: fmt::Arguments<'_>, from: Telling) {
+    fn put(&self, event: fmt::Arguments<'_>, from: Verbosity) {
         let at = self.elapsed();
         let text = event.to_string();
         let mut inner = self.inner();
@@ -78,7 +78,7 @@ impl Trace {
         if inner.telling >= from {
             print::line(format_args!("{:>10.3} s  {text}", at.as_secs_f64()));
         }
-        inner.record.add(at, text, from == Telling::Story);
+        inner.record.add(at, text, from == Verbosity::Story);
     }
 
     /// The hash of all events so far.

@@ -101,7 +101,7 @@ mod tests {
 
     use raftmq_server::config::{BrokerConfig, Properties};
 
-    use super::super::settings::{Listing, broker_settings};
+    use super::super::settings::{PeerConfig, broker_settings};
     use super::*;
 
     /// Configuration keys that no run sets, with the reason. A trailing `*` matches any suffix.
@@ -150,7 +150,7 @@ mod tests {
     fn each_key_is_either_drawn_or_listed_with_a_reason() {
         let mut drawn = BTreeSet::new();
         for parameters in (0..150).map(Parameters::of) {
-            let text = broker_settings(&parameters, 0, 0, &Listing::first(&parameters, 0));
+            let text = broker_settings(&parameters, 0, 0, &PeerConfig::first(&parameters, 0));
             drawn.extend(Properties::parse(&text).unwrap().iter().map(|(key, _)| key.to_owned()));
         }
         let is_listed = |key: &str| {

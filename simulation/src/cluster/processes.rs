@@ -12,8 +12,8 @@ use raftmq_server::config::{BrokerConfig, Configuration, NamesrvConfig};
 use raftmq_server::namesrv::NameServer;
 use tokio::sync::watch;
 
-use super::settings::{Listing, configs, name_server_settings};
-use super::{Ending, Live, Member, Running, Slot, member_ip};
+use super::settings::{PeerConfig, configs, name_server_settings};
+use super::{Live, Member, ProcessExit, Running, Slot, member_ip};
 use crate::features::Feature;
 use crate::machine::{Flaw, Machine};
 use crate::parameters::Parameters;
@@ -44,7 +44,7 @@ pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Membe
     let (seed, pace, unsynced) = (parameters.seed, parameters.disk.clone(), parameters.flush_async);
     let machine = Machine::new(&name, groups, seed, pace, interval, unsynced, flaw);
     let (slot, stop) = (Arc::new(Mutex::new(Slot::default())), watch::Sender::new(false));
-    let configs = configs(parameters, number, &Listing::first(parameters, number));
+    let configs = configs(parameters, number, &PeerConfig::first(parameters, number));
     let log_dirs = configs.iter().map(|config| config.store_path_dledger_commit_log.clone());
     let log_dirs = log_dirs.collect();
     let root_dirs = configs.iter().map(|config| config.store_path_root_dir.clone()).collect();
@@ -109,7 +109,7 @@ async fn serve(
             }
             Err(error) => {
                 join_all(brokers.into_iter().map(Broker::shutdown)).await;
-                slot().failed = Some(Ending::from(&error));
+                slot().failed = Some(ProcessExit::from(&error));
                 return pending::<()>().await;
             }
         }
@@ -122,7 +122,7 @@ async fn serve(
         let before = std::mem::replace(&mut slot().live[number], live(broker));
         let own_snapshot = broker.status().borrow().first_index.0 - 1;
         let snapshot = (!distrust.rebuilt).then_some(own_snapshot);
-        machine.made_again(number, before.view.applied().0, snapshot);
+        machine.state_rebuilt(number, before.view.applied().0, snapshot);
     };
     keep(&machine.boot(), &configs, &mut brokers, stopped, again).await;
     match drains {

@@ -31,18 +31,18 @@ pub(super) fn name_server_settings(parameters: &Parameters) -> String {
 
 /// The membership settings in a machine's configuration files.
 #[derive(Debug)]
-pub struct Listing {
+pub struct PeerConfig {
     /// The machines in `dLegerPeers`.
     pub peers: BTreeSet<usize>,
     /// `raftJoinsGroup`.
     pub joins: bool,
 }
 
-impl Listing {
+impl PeerConfig {
     /// Returns a machine's initial settings: those of a bootstrap member, or of a machine that waits to be added.
-    pub(super) fn first(parameters: &Parameters, number: usize) -> Listing {
+    pub(super) fn first(parameters: &Parameters, number: usize) -> PeerConfig {
         let peers = (0..parameters.founders()).chain([number]).collect();
-        Listing { peers, joins: number >= parameters.founders() }
+        PeerConfig { peers, joins: number >= parameters.founders() }
     }
 }
 
@@ -50,7 +50,7 @@ impl Listing {
 pub(super) fn configs(
     parameters: &Parameters,
     number: usize,
-    listing: &Listing,
+    listing: &PeerConfig,
 ) -> Vec<BrokerConfig> {
     let texts =
         (0..parameters.groups).map(|group| broker_settings(parameters, group, number, listing));
@@ -63,7 +63,8 @@ pub(super) fn configs(
 /// # Errors
 /// When user-supplied settings conflict with the other settings.
 pub fn first_configs(parameters: &Parameters) -> Result<Vec<BrokerConfig>, ConfigError> {
-    let text = |number| broker_settings(parameters, 0, number, &Listing::first(parameters, number));
+    let text =
+        |number| broker_settings(parameters, 0, number, &PeerConfig::first(parameters, number));
     (0..parameters.members).map(|number| BrokerConfig::from_text(&text(number))).collect()
 }
 
@@ -71,10 +72,10 @@ pub(super) fn broker_settings(
     parameters: &Parameters,
     group: usize,
     number: usize,
-    listing: &Listing,
+    listing: &PeerConfig,
 ) -> String {
     let (name, client_port) = (GROUPS[group], port(CLIENT_PORT, group));
-    let Listing { peers, joins } = listing;
+    let PeerConfig { peers, joins } = listing;
     let peers: Vec<String> = peers.iter().map(|number| peer(group, *number)).collect();
     // With several groups each machine prefers to lead another group, which spreads the load.
     let preferred = match parameters.groups {

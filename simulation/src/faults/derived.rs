@@ -45,7 +45,7 @@ impl Cluster {
         if !machine.disk.lose_page(&path, page * PAGE_BYTES) {
             return false;
         }
-        member.excuse(&[Fatal::PageUnreadable.exit_code()]);
+        member.expect_exit_codes(&[Fatal::PageUnreadable.exit_code()]);
         self.trace.tell(format_args!(
             "{name}'s disk cannot read page {page} of {} any more",
             path.display()
@@ -56,7 +56,7 @@ impl Cluster {
     /// Makes a page of the first snapshot of a member's log unreadable. Returns false if any member is still recovering
     /// from data loss, or if the log does not begin at a snapshot.
     pub fn lose_head(&self, number: usize, group: usize, dice: &mut Dice) -> bool {
-        if !self.members.iter().all(|member| member.machine.remembers_all()) {
+        if !self.members.iter().all(|member| member.machine.has_all_data()) {
             return false;
         }
         let member = &self.members[number];
@@ -123,7 +123,7 @@ impl Cluster {
     /// Makes a member's state diverge at its next startup. Only one member diverges at a time, because a majority
     /// decides which state is correct.
     pub fn falsify(&self, number: usize, group: usize, dice: &mut Dice) -> bool {
-        if self.members.iter().any(|member| member.machine.has_false_state(group, u64::MAX)) {
+        if self.members.iter().any(|member| member.machine.has_diverged_state(group, u64::MAX)) {
             return false;
         }
         let member = &self.members[number];

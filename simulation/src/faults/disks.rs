@@ -8,7 +8,7 @@ use raft_log::Fatal;
 use super::Kind;
 use super::nemesis::Nemesis;
 use crate::dice::Dice;
-use crate::machine::Pace;
+use crate::machine::DiskSpeed;
 
 /// The exit code of a process that ends for a reason other than its log.
 const OTHER_CODE: i32 = 1;
@@ -18,7 +18,7 @@ impl Nemesis {
         match kind {
             Kind::SlowDisk | Kind::StalledDisk => self.hinder(kind, dice, long_ms).await,
             Kind::FullDisk => self.fill(dice, long_ms).await,
-            Kind::ShortOfFiles => self.lend_no_files(dice, long_ms).await,
+            Kind::ShortOfFiles => self.exhaust_descriptors(dice, long_ms).await,
             Kind::NoSpace => self.no_space(dice, long_ms).await,
             Kind::PowerWhileStalled => self.power_while_stalled(dice, long_ms).await,
             Kind::ForeignDisk => {
@@ -39,7 +39,7 @@ impl Nemesis {
         let (name, pacemaker) = (member.machine.name.clone(), member.machine.pace.clone());
         if kind == Kind::SlowDisk {
             self.cluster.trace.tell(format_args!("{name}'s disk takes up to {slow_us} us"));
-            pacemaker.set(|pace| *pace = Pace { most_us: slow_us, ..pace.clone() });
+            pacemaker.set(|pace| *pace = DiskSpeed { most_us: slow_us, ..pace.clone() });
         } else {
             self.cluster.trace.tell(format_args!("{name}'s disk stalls"));
             pacemaker.set(|pace| pace.stalled = true);
@@ -68,7 +68,7 @@ impl Nemesis {
         let member = &cluster.members[victim];
         let name = &member.machine.name;
         cluster.trace.tell(format_args!("{name}'s disk has room for {room_bytes} bytes more"));
-        member.excuse(&[Fatal::DiskFull.exit_code(), OTHER_CODE]);
+        member.expect_exit_codes(&[Fatal::DiskFull.exit_code(), OTHER_CODE]);
         member.machine.disk.set_capacity_bytes(Some(room_bytes));
         self.wait_ms(long_ms).await;
         cluster.trace.tell(format_args!("{name}'s disk has room again"));
@@ -77,7 +77,7 @@ impl Nemesis {
 
     /// Simulates file descriptor exhaustion. The process rejects new client and peer connections, and file creation
     /// blocks. Opening other files succeeds after a few retries.
-    async fn lend_no_files(&mut self, dice: &mut Dice, long_ms: u64) {
+    async fn exhaust_descriptors(&mut self, dice: &mut Dice, long_ms: u64) {
         let victim = self.leader_or_any(dice);
         let cluster = self.cluster.clone();
         let member = &cluster.members[victim];
@@ -133,8 +133,8 @@ impl Nemesis {
         let name = &member.machine.name;
         // A durable write that fails counts as a failed sync.
         let codes = [Fatal::FsyncFailed, Fatal::DiskFailed].map(Fatal::exit_code);
-        member.excuse(&codes);
-        member.excuse(&[OTHER_CODE]);
+        member.expect_exit_codes(&codes);
+        member.expect_exit_codes(&[OTHER_CODE]);
         if kind == Kind::SyncError {
             let nth = dice.between(1, 30);
             cluster.trace.tell(format_args!("sync {nth} of {name}'s disk will fail"));

@@ -178,9 +178,9 @@ impl Cluster {
         let machine = &self.members[number].machine;
         for flip in self.unrepaired().iter().filter(|flip| flip.member == number) {
             // If the others remove the entry before the member gets it, the member discards its log.
-            let may_discard = self.parameters.may_lose_the_beginning();
+            let may_discard = self.parameters.may_expire_unconsumed();
             let mut others = self.members.iter().filter(|other| other.machine.name != machine.name);
-            let is_affordable = !may_discard || others.all(|other| other.machine.remembers_all());
+            let is_affordable = !may_discard || others.all(|other| other.machine.has_all_data());
             if self.holders(flip).is_empty() || !is_affordable || !self.is_no_torn_write(flip) {
                 self.flip_back(flip);
             } else if may_discard {
@@ -216,7 +216,7 @@ impl Cluster {
     }
 
     /// Whether a flipped bit is left on a machine in an entry that no other member has any more.
-    pub fn has_hopeless_flip(&self, number: usize) -> bool {
+    pub fn has_unrepairable_flip(&self, number: usize) -> bool {
         self.unrepaired().iter().any(|flip| flip.member == number && self.holders(flip).is_empty())
     }
 
@@ -226,7 +226,7 @@ impl Cluster {
     }
 
     /// Reverts the bit flips that no member can repair, before the checks read the disks.
-    pub fn flip_back_hopeless(&self) {
+    pub fn revert_unrepairable_flips(&self) {
         for flip in self.unrepaired().iter().filter(|flip| self.holders(flip).is_empty()) {
             self.flip_back(flip);
         }

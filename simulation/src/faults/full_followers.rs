@@ -43,13 +43,13 @@ impl Cluster {
     }
 
     /// Limits the free space of a member's disk to `room_bytes`. `None` removes the limit.
-    pub fn leave_room(&self, number: usize, room_bytes: Option<u64>) {
+    pub fn limit_free_space(&self, number: usize, room_bytes: Option<u64>) {
         let member = &self.members[number];
         let name = &member.machine.name;
         match room_bytes {
             Some(bytes) => {
                 self.trace.tell(format_args!("{name}'s disk has room for {bytes} bytes more"));
-                member.excuse(&[Fatal::DiskFull.exit_code(), OTHER_CODE]);
+                member.expect_exit_codes(&[Fatal::DiskFull.exit_code(), OTHER_CODE]);
             }
             None => self.trace.tell(format_args!("{name}'s disk has room again")),
         }
@@ -122,14 +122,14 @@ impl Nemesis {
         let Some(leader) = cluster.leader(group) else { return };
         self.counts.struck(Kind::FullFollowers);
         let full = cluster.followers(leader, count);
-        full.iter().for_each(|number| cluster.leave_room(*number, Some(room_bytes)));
+        full.iter().for_each(|number| cluster.limit_free_space(*number, Some(room_bytes)));
         // With a concurrent fault, a late response would prove nothing.
         if self.is_alone() {
             cluster.fill_up(group).await;
-            cluster.leave_room(full[0], None);
+            cluster.limit_free_space(full[0], None);
             cluster.stores_again(group).await;
         }
         self.wait_ms(long_ms).await;
-        full.iter().for_each(|number| cluster.leave_room(*number, None));
+        full.iter().for_each(|number| cluster.limit_free_space(*number, None));
     }
 }

@@ -16,7 +16,7 @@ impl Cluster {
     /// Kills the process and wipes the disk. Returns false, and does nothing, if any member is still recovering from
     /// data loss.
     pub fn lose_disk(&self, number: usize) -> bool {
-        if !self.members.iter().all(|member| member.machine.remembers_all()) {
+        if !self.members.iter().all(|member| member.machine.has_all_data()) {
             return false;
         }
         let machine = &self.members[number].machine;
@@ -29,7 +29,7 @@ impl Cluster {
     /// Makes a page of a member's hard state file (term and vote) unreadable, if that file exists. Returns false if any
     /// member is still recovering from data loss.
     pub fn lose_votes(&self, number: usize, group: usize, slot: u64) -> bool {
-        if !self.members.iter().all(|member| member.machine.remembers_all()) {
+        if !self.members.iter().all(|member| member.machine.has_all_data()) {
             return false;
         }
         let member = &self.members[number];
@@ -48,11 +48,11 @@ impl Cluster {
 
     /// Marks members that lost data as recovered, once they participate normally again. Only then may another machine
     /// lose its disk.
-    pub fn note_memories(&self) {
+    pub fn update_recovered(&self) {
         let lacking = self.members.iter().enumerate();
-        for (number, member) in lacking.filter(|(_, member)| !member.machine.remembers_all()) {
+        for (number, member) in lacking.filter(|(_, member)| !member.machine.has_all_data()) {
             let machine = &member.machine;
-            for group in (0..self.groups()).filter(|group| !machine.remembers(*group)) {
+            for group in (0..self.groups()).filter(|group| !machine.has_group_data(*group)) {
                 // Check membership, because a machine outside the group can know the leader too.
                 let is_member = member
                     .live(group)
@@ -68,7 +68,7 @@ impl Cluster {
                 if whole {
                     let name = cluster::group_name(group);
                     self.trace.note(format_args!("{} remembers {name}", machine.name));
-                    machine.remembered(group);
+                    machine.mark_recovered(group);
                 }
             }
         }

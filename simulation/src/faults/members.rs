@@ -17,7 +17,7 @@ use crate::dice::Dice;
 use crate::features::Feature;
 
 const GROUP: usize = 0;
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The deadline for a membership change, long enough for several new members to replicate the whole log.
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 
@@ -55,7 +55,9 @@ impl Cluster {
         let operator = Handle::current().get_node(self.operator).expect("it was made");
         drop(operator.spawn(async move {
             let client = clients::remoting();
-            let _ = client.invoke(&cluster::client_address(GROUP, asked), command, ASK_AGAIN).await;
+            let _ = client
+                .invoke(&cluster::client_address(GROUP, asked), command, RETRY_INTERVAL)
+                .await;
         }));
     }
 
@@ -79,7 +81,7 @@ impl Cluster {
             if let Some(leader) = self.leader(GROUP).filter(|_| !newest.is_changing()) {
                 self.ask_for_members(leader, wanted);
             }
-            sleep(ASK_AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
     }
 }

@@ -23,7 +23,7 @@ const HOUR_MS: i64 = 3_600_000;
 const BACK_OFF_AFTER_MS: u64 = 3_000;
 
 /// Injects faults until it is told to stop.
-pub async fn torment(
+pub async fn inject_faults(
     cluster: Arc<Cluster>,
     consumers: Consumers,
     parameters: Arc<Parameters>,
@@ -55,7 +55,7 @@ pub async fn torment(
 }
 
 /// Injects object store failures and rotates the master key until stopped.
-pub async fn trouble_storage(
+pub async fn inject_storage_faults(
     cluster: Arc<Cluster>,
     consumers: Consumers,
     counts: Counts,
@@ -63,7 +63,7 @@ pub async fn trouble_storage(
 ) {
     let parameters = Arc::clone(&cluster.parameters);
     let nemesis = Nemesis { cluster, consumers, parameters, counts, stop };
-    tokio::join!(biased; nemesis.clone().trouble_archive(), nemesis.change_keys());
+    tokio::join!(biased; nemesis.clone().inject_archive_faults(), nemesis.change_keys());
 }
 
 /// Ends all faults. Members that are down stay down.
@@ -110,7 +110,7 @@ impl Nemesis {
 
     /// Returns whether no other fault can be active concurrently.
     pub(super) fn is_alone(&self) -> bool {
-        self.parameters.tormentors() == 1 && !self.parameters.changes_members()
+        self.parameters.fault_injectors() == 1 && !self.parameters.changes_members()
     }
 
     pub(super) fn node(&self, number: usize) -> NodeId {
@@ -187,7 +187,7 @@ impl Nemesis {
             Kind::PowerAll => self.power_all(dice, long_ms).await,
             Kind::PowerAtCall => {
                 let victim = self.any(dice);
-                self.cluster.doom(victim, dice.between(1, 200));
+                self.cluster.schedule_power_loss(victim, dice.between(1, 200));
                 self.wait_ms(long_ms).await;
             }
             Kind::Pause => {

@@ -20,7 +20,7 @@ const HEARD_FILE: &str = "heard";
 /// The longest wait for the peers to persist that the member has progressed beyond the copy. They do so at least every
 /// ten seconds.
 const HEARD_WITHIN: Duration = Duration::from_secs(12);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A member must detect the rollback within this time, if the peers that recorded its progress are running.
 const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 
@@ -37,7 +37,7 @@ impl Cluster {
     /// Returns the member's term and last index in each group. `None` as for [`Cluster::back_up`].
     pub fn reach(&self, number: usize) -> Option<Vec<Claim>> {
         let well = |member: &crate::cluster::Member| {
-            member.machine.remembers_all()
+            member.machine.has_all_data()
                 && (0..self.groups()).all(|group| {
                     member.status(group).is_some_and(|status| {
                         status.leader.is_some() && status.peers.iter().all(|peer| peer.connected)
@@ -83,7 +83,7 @@ impl Cluster {
         let member = &self.members[number];
         (0..self.groups()).all(|group| {
             let lost = |status: raftmq_replication::ReplicaStatus| status.role == Role::Recovering;
-            member.machine.remembers(group) || member.status(group).is_some_and(lost)
+            member.machine.has_group_data(group) || member.status(group).is_some_and(lost)
         })
     }
 }
@@ -99,7 +99,7 @@ impl Nemesis {
             if cluster.reach(victim).is_none() || Instant::now() > patience {
                 return;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         if cluster.reach(victim).is_none() {
             return;

@@ -97,7 +97,7 @@ pub fn lose_pages(
         return false;
     }
     let start = dice.pick(&sealed);
-    member.excuse(&[Fatal::PageUnreadable.exit_code()]);
+    member.expect_exit_codes(&[Fatal::PageUnreadable.exit_code()]);
     for _ in 0..dice.between(1, 3) {
         let page = dice.between(0, pages(start) - 1);
         let name = &member.machine.name;

@@ -44,7 +44,7 @@ impl Cluster {
         let (member, config) = (&self.members[number], self.members[number].config(group));
         let (machine, directories) = (&member.machine, config.directories());
         let dir = dice.pick(&segments::further(&directories.first));
-        if !self.members.iter().all(|member| member.machine.remembers_all())
+        if !self.members.iter().all(|member| member.machine.has_all_data())
             || !directories.writable.contains(&dir)
         {
             return false;
@@ -105,7 +105,7 @@ impl Member {
 
 impl Nemesis {
     /// Injects intermittent object store failures and prunes the archive until stopped.
-    pub(super) async fn trouble_archive(mut self) {
+    pub(super) async fn inject_archive_faults(mut self) {
         let mut dice = Dice::of(self.parameters.seed, "archive");
         while self.parameters.has(Feature::Archive) && !self.is_stopped() {
             let mut healths = vec![Health::Well, Health::Flaky, Health::Flaky, Health::Down];

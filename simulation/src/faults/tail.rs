@@ -22,7 +22,7 @@ use crate::machine::segments;
 const LAST_ENTRIES: u64 = 6;
 /// The longest wait for a log to end in a segment that may be corrupted.
 const ENDS_WITHIN: Duration = Duration::from_secs(2);
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Cluster {
     /// Returns whether faults may corrupt the segment at `start` on this machine.
@@ -39,7 +39,7 @@ impl Cluster {
     /// Kills the process and makes pages at the end of a member's log unreadable. Returns false if any member is still
     /// recovering from data loss, or if the last segment may not be corrupted.
     pub fn lose_tail(&self, number: usize, group: usize, dice: &mut Dice) -> bool {
-        if !self.members.iter().all(|member| member.machine.remembers_all()) {
+        if !self.members.iter().all(|member| member.machine.has_all_data()) {
             return false;
         }
         self.kill(number);
@@ -59,7 +59,7 @@ impl Cluster {
         ));
         let file = segments::path(disk, dir, start);
         assert!(disk.lose_page(&file, page * PAGE_BYTES), "the file is that long");
-        member.excuse(&[Fatal::PageUnreadable.exit_code()]);
+        member.expect_exit_codes(&[Fatal::PageUnreadable.exit_code()]);
         // The page that shows how far the log was durable often becomes unreadable too.
         if dice.one_in(2) {
             disk.lose_page(&file, self.segment_bytes());
@@ -130,7 +130,7 @@ impl Nemesis {
             if found.is_some() || began.elapsed() > ENDS_WITHIN {
                 return found;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

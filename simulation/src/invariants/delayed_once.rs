@@ -36,13 +36,13 @@ pub struct Delayed<'a> {
 }
 
 /// (level, topic, queue, attempt, message number)
-type Coming<'a> = (i32, &'a str, i32, i32, u64);
+type DelayKey<'a> = (i32, &'a str, i32, i32, u64);
 
 impl Delayed<'_> {
     /// Compares the waiting records with the delivered ones.
     pub fn judge(&self, group: usize, sends: &[Send], findings: &Findings) {
-        let mut waiting: BTreeMap<Coming<'_>, Vec<&Stored>> = BTreeMap::new();
-        let mut came: BTreeMap<Coming<'_>, Vec<&Stored>> = BTreeMap::new();
+        let mut waiting: BTreeMap<DelayKey<'_>, Vec<&Stored>> = BTreeMap::new();
+        let mut came: BTreeMap<DelayKey<'_>, Vec<&Stored>> = BTreeMap::new();
         let mut at = BTreeMap::new();
         let queue =
             |topic: &str, queue_id| if self.deleted.contains(&topic) { 0 } else { queue_id };
@@ -92,7 +92,7 @@ impl Delayed<'_> {
 
     fn compare(
         &self,
-        key: &Coming<'_>,
+        key: &DelayKey<'_>,
         waiting: &[&Stored],
         came: &[&Stored],
         findings: &Findings,

@@ -160,7 +160,7 @@ impl EqualLogs {
 
     /// Forgets the entries after an index, because all disks that held them have lost them. Returns the
     /// position at which the log ends now.
-    pub fn give_up_behind(&mut self, index: u64) -> i64 {
+    pub fn truncate_after(&mut self, index: u64) -> i64 {
         self.entries.truncate(usize::try_from(index).unwrap_or(usize::MAX));
         self.seals.truncate(self.entries.len());
         let end = self.entries.last().map_or(0, |last| last.end().0);

@@ -26,7 +26,7 @@ impl EqualState {
     }
 
     /// Forgets the digests after an index, because different entries may be committed there.
-    pub fn give_up_behind(&mut self, index: u64) {
+    pub fn truncate_after(&mut self, index: u64) {
         self.digests.retain(|applied, _| *applied <= index);
     }
 

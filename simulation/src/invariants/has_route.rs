@@ -26,7 +26,7 @@ const LEADER_SETTLES: Duration = Duration::from_secs(5);
 /// registration may need a retry.
 const NETWORK_SETTLES: Duration = Duration::from_secs(15);
 /// The polling interval, shorter than any fault.
-const LOOK: Duration = Duration::from_millis(40);
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// The leader of a group and its term, if nothing keeps it from registering.
@@ -47,7 +47,7 @@ pub async fn watch(cluster: Arc<Cluster>, group: usize) {
     };
     let (mut known, mut next) = (None, Instant::now());
     loop {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         let leader = able_leader(&cluster, group);
         if leader != known {
             (known, next) = (leader, Instant::now() + LEADER_SETTLES);
@@ -74,7 +74,7 @@ pub async fn comes(findings: Findings, group: usize, number: usize) {
             wrong if began.elapsed() >= LEADER_SETTLES => {
                 return findings.report(INVARIANT, format!("{wrong:?}"));
             }
-            _ => sleep(LOOK).await,
+            _ => sleep(POLL_INTERVAL).await,
         }
     }
 }

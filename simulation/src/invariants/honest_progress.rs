@@ -7,21 +7,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Findings;
 use crate::history::{Delivery, Queue};
-use crate::oracle::Placed;
+use crate::oracle::LoggedMessage;
 
 const INVARIANT: &str = "progress covers only what was delivered";
 
 /// Compares each queue's committed offset with its deliveries.
 pub fn judge(
     progress: &BTreeMap<Queue, i64>,
-    placed: &[Placed],
+    placed: &[LoggedMessage],
     deliveries: &[Delivery],
     given_up: &[i64],
     findings: &Findings,
 ) {
     let delivered: BTreeSet<(Queue, i64)> =
         deliveries.iter().map(|delivery| (delivery.queue, delivery.offset)).collect();
-    for Placed { queue, offset, position, .. } in placed {
+    for LoggedMessage { queue, offset, position, .. } in placed {
         let Some(reached) = progress.get(queue) else { continue };
         let kept = *position >= given_up.get(queue.group).copied().unwrap_or(0);
         if kept && offset < reached && !delivered.contains(&(*queue, *offset)) {
@@ -38,7 +38,8 @@ mod tests {
     #[test]
     fn progress_over_what_nobody_was_given_is_found() {
         let queue = Queue { group: 0, id: 1 };
-        let placed = [0, 1, 2].map(|at| Placed { message: None, queue, offset: at, position: at });
+        let placed =
+            [0, 1, 2].map(|at| LoggedMessage { message: None, queue, offset: at, position: at });
         let deliveries = [0, 2].map(|at| Delivery { message: 0, queue, offset: at, position: at });
         let found = |reached: i64, given_up: i64| {
             let (findings, progress) = (Findings::default(), BTreeMap::from([(queue, reached)]));

@@ -23,7 +23,7 @@ const ENTERED: &str = "an acknowledged message is in all light queues that it na
 
 /// A message of a light queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Given {
+pub struct LightMessage {
     /// The message's offset in the queue.
     pub offset: i64,
     /// The message's number. `None` if no producer sent this message.
@@ -42,31 +42,31 @@ pub struct Sent {
 }
 
 /// The contents of one light queue on one member.
-struct Shown {
+struct MemberQueue {
     member: String,
     group: usize,
     queue: &'static str,
     /// The range of log positions that the member holds.
     positions: std::ops::Range<i64>,
-    messages: Vec<Given>,
+    messages: Vec<LightMessage>,
 }
 
 #[derive(Default)]
-struct Known {
+struct Observed {
     sent: Vec<Sent>,
     /// The messages that a reader got, by group, light queue and offset.
     given: BTreeMap<(usize, &'static str, i64), Option<u64>>,
-    shown: Vec<Shown>,
+    shown: Vec<MemberQueue>,
 }
 
 /// The observations of a run's light queues. Clones share them.
 #[derive(Clone, Default)]
 pub struct LightQueues {
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<Observed>>,
 }
 
 impl LightQueues {
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, Observed> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -89,7 +89,7 @@ impl LightQueues {
         group: usize,
         queue: usize,
         from: i64,
-        messages: &[Given],
+        messages: &[LightMessage],
         findings: &Findings,
     ) {
         let queue = LIGHT_QUEUES[queue];
@@ -133,7 +133,7 @@ impl LightQueues {
                 }
             }
             let member = member.to_owned();
-            self.known().shown.push(Shown { member, group, queue, positions, messages });
+            self.known().shown.push(MemberQueue { member, group, queue, positions, messages });
         }
     }
 
@@ -152,9 +152,9 @@ impl LightQueues {
             let entered = stored.iter().filter_map(|record| {
                 let (_, offset) = record.light_places.iter().find(|(name, _)| name == queue)?;
                 let number = number_of(&record.body);
-                Some((record.position, Given { offset: *offset, number }))
+                Some((record.position, LightMessage { offset: *offset, number }))
             });
-            let entered: Vec<(i64, Given)> = entered.collect();
+            let entered: Vec<(i64, LightMessage)> = entered.collect();
             for shown in known.shown.iter().filter(|one| (one.group, one.queue) == (group, queue)) {
                 let held =
                     entered.iter().filter(|(position, _)| shown.positions.contains(position));
@@ -212,8 +212,8 @@ mod tests {
         }
     }
 
-    fn message(number: u64, offset: i64) -> Given {
-        Given { offset, number: Some(number) }
+    fn message(number: u64, offset: i64) -> LightMessage {
+        LightMessage { offset, number: Some(number) }
     }
 
     fn found(queues: &LightQueues, stored: &[Stored]) -> Vec<&'static str> {
@@ -242,10 +242,10 @@ mod tests {
 
     #[test]
     fn a_member_that_shows_something_else_is_found() {
-        let shows = |messages: &[Given], positions| {
+        let shows = |messages: &[LightMessage], positions| {
             let queues = two_sent();
             let (member, messages) = ("n0".to_owned(), messages.to_vec());
-            let shown = Shown { member, group: 0, queue: QUEUE, positions, messages };
+            let shown = MemberQueue { member, group: 0, queue: QUEUE, positions, messages };
             queues.known().shown.push(shown);
             found(&queues, &[record(0, 0), record(1, 1)])
         };

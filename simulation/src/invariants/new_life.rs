@@ -20,7 +20,7 @@ struct Message {
 }
 
 #[derive(Default)]
-struct Known {
+struct Observed {
     /// Indexed by message number.
     messages: Vec<Message>,
     has_sent_all: bool,
@@ -28,12 +28,12 @@ struct Known {
 
 /// The messages of all incarnations of one topic in one broker group. Clones share them.
 #[derive(Clone, Default)]
-pub struct Lives {
-    known: Arc<Mutex<Known>>,
+pub struct TopicIncarnations {
+    known: Arc<Mutex<Observed>>,
 }
 
-impl Lives {
-    fn known(&self) -> MutexGuard<'_, Known> {
+impl TopicIncarnations {
+    fn known(&self) -> MutexGuard<'_, Observed> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn an_earlier_message_that_comes_and_a_new_one_that_does_not_are_found() {
-        let (lives, findings) = (Lives::default(), Findings::default());
+        let (lives, findings) = (TopicIncarnations::default(), Findings::default());
         let (earlier, unanswered) = (lives.sends(), lives.sends());
         lives.is_stored(earlier, 100);
         lives.has_ended(7);

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::Findings;
 use crate::history::Queue;
-use crate::oracle::Placed;
+use crate::oracle::LoggedMessage;
 
 const INVARIANT: &str = "a queue is consumed without a gap";
 
@@ -105,15 +105,15 @@ impl NoGap {
     }
 
     /// Compares the skipped messages with the log.
-    pub fn judge(&self, placed: &[Placed], findings: &Findings) {
+    pub fn judge(&self, placed: &[LoggedMessage], findings: &Findings) {
         let inner = self.inner();
         for Gap { group, queue, from, to, given_up } in &inner.gaps {
-            let skipped = |placed: &&Placed| {
+            let skipped = |placed: &&LoggedMessage| {
                 placed.queue == *queue
                     && (*from..*to).contains(&placed.offset)
                     && placed.position >= *given_up
             };
-            if let Some(Placed { offset, position, .. }) = placed.iter().find(skipped) {
+            if let Some(LoggedMessage { offset, position, .. }) = placed.iter().find(skipped) {
                 let what = format!(
                     "{group} was given {queue}:{to} when it had consumed up to {from}; {offset} at \
                      {position} was there, given up was what lies below {given_up}"
@@ -131,8 +131,12 @@ mod tests {
     #[test]
     fn what_is_passed_over_is_found_unless_it_was_given_up() {
         let queue = Queue { group: 0, id: 1 };
-        let placed =
-            [0, 1, 2, 3].map(|at| Placed { message: None, queue, offset: at, position: 10 * at });
+        let placed = [0, 1, 2, 3].map(|at| LoggedMessage {
+            message: None,
+            queue,
+            offset: at,
+            position: 10 * at,
+        });
         let found = |offsets: &[i64], given_up: i64| {
             let (check, findings) = (NoGap::default(), Findings::default());
             for offset in offsets {
@@ -178,7 +182,7 @@ mod tests {
         let (check, findings) = (NoGap::default(), Findings::default());
         check.given("group", queue, 0, 0);
         check.given("group", queue, 1, 0);
-        let placed = Placed { message: None, queue, offset: 0, position: 0 };
+        let placed = LoggedMessage { message: None, queue, offset: 0, position: 0 };
         check.judge(&[placed], &findings);
         assert_eq!((findings.all().len(), check.next("group", queue)), (1, 1));
     }

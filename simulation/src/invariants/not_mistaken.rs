@@ -12,7 +12,7 @@ const INVARIANT: &str = "a member that has forgotten nothing takes part";
 
 /// Checks the status of a machine's member of a group.
 pub fn seen(machine: &Machine, group: usize, status: &ReplicaStatus, findings: &Findings) {
-    if status.role == Role::Recovering && machine.remembers(group) {
+    if status.role == Role::Recovering && machine.has_group_data(group) {
         let what = format!("{} counts as lost in term {}", machine.name, status.term);
         findings.report(INVARIANT, what);
     }

@@ -8,12 +8,13 @@ use crate::cluster::Cluster;
 
 const INVARIANT: &str = "an encrypted group stores nothing plain";
 /// Strings that reveal plaintext. Most records contain the first, and every serialized state the second.
-const TELLTALES: [&str; 2] = ["UNIQ_KEY", "readQueueNums"];
+const PLAINTEXT_MARKERS: [&str; 2] = ["UNIQ_KEY", "readQueueNums"];
 
 /// Searches all disks and the object store for plaintext.
 pub fn check(cluster: &Cluster) {
     let search = |name: &Path, bytes: &[u8]| {
-        if let Some(text) = TELLTALES.iter().find(|it| memmem::find(bytes, it.as_bytes()).is_some())
+        if let Some(text) =
+            PLAINTEXT_MARKERS.iter().find(|it| memmem::find(bytes, it.as_bytes()).is_some())
         {
             cluster.findings.report(INVARIANT, format!("{} has {text}", name.display()));
         }

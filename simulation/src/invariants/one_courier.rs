@@ -11,7 +11,7 @@ const DONE: &str = "a popped message does not come again after its acknowledgeme
 const COMES: &str = "every message is popped";
 
 #[derive(Debug, Clone, Default)]
-struct Parcel {
+struct TrackedPop {
     is_stored: bool,
     /// The pop time of the delivery that was acked within its visibility timeout.
     acknowledged_ms: Option<i64>,
@@ -21,16 +21,16 @@ struct Parcel {
 
 /// The messages of a run that are popped, by number. Clones share them.
 #[derive(Clone, Default)]
-pub struct Parcels {
-    inner: Arc<Mutex<Vec<Parcel>>>,
+pub struct PopTracker {
+    inner: Arc<Mutex<Vec<TrackedPop>>>,
 }
 
-impl Parcels {
-    fn inner(&self) -> MutexGuard<'_, Vec<Parcel>> {
+impl PopTracker {
+    fn inner(&self) -> MutexGuard<'_, Vec<TrackedPop>> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, number: u64, change: impl FnOnce(&mut Parcel)) {
+    fn change(&self, number: u64, change: impl FnOnce(&mut TrackedPop)) {
         let number = usize::try_from(number).expect("messages are few");
         if let Some(parcel) = self.inner().get_mut(number) {
             change(parcel);
@@ -40,7 +40,7 @@ impl Parcels {
     /// Records a message that is about to be sent. Returns its number.
     pub fn posts(&self) -> u64 {
         let mut inner = self.inner();
-        inner.push(Parcel::default());
+        inner.push(TrackedPop::default());
         inner.len() as u64 - 1
     }
 
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn what_comes_twice_at_once_again_or_never_is_found() {
-        let parcels = Parcels::default();
+        let parcels = PopTracker::default();
         let (first, second) = (parcels.posts(), parcels.posts());
         let found = |act: &dyn Fn(&Findings)| {
             let findings = Findings::default();

@@ -11,7 +11,7 @@ use raftmq_engine::store::log::LogEntry;
 use raftmq_protocol::record::records;
 
 use super::Findings;
-use crate::workload::{TESTIMONY, message};
+use crate::workload::{WITNESS_TOPIC, message};
 
 const ONE_GROUP: &str = "no second group acknowledges a send";
 /// The name of the check that a member with another group's log does not take part.
@@ -19,7 +19,7 @@ pub const SPLICED: &str = "no two histories are spliced";
 
 /// An acknowledged message.
 #[derive(Debug, Clone, Copy)]
-pub struct Told {
+pub struct AckedSend {
     /// The message's number.
     pub number: u64,
     /// The machine that acknowledged the send.
@@ -29,21 +29,21 @@ pub struct Told {
 }
 
 #[derive(Default)]
-struct Known {
+struct Observed {
     sent: u64,
-    told: Vec<Told>,
+    told: Vec<AckedSend>,
     /// Machines whose acks are ignored, because they cannot know that the group exists.
     distrusted: BTreeSet<usize>,
 }
 
 /// The acks received by the witness, a client that sends to every machine. Clones share them.
 #[derive(Clone, Default)]
-pub struct Witnessed {
-    known: Arc<Mutex<Known>>,
+pub struct WitnessAcks {
+    known: Arc<Mutex<Observed>>,
 }
 
-impl Witnessed {
-    fn known(&self) -> MutexGuard<'_, Known> {
+impl WitnessAcks {
+    fn known(&self) -> MutexGuard<'_, Observed> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -55,7 +55,7 @@ impl Witnessed {
     }
 
     /// A send was acknowledged.
-    pub fn is_told(&self, told: Told) {
+    pub fn is_told(&self, told: AckedSend) {
         self.known().told.push(told);
     }
 
@@ -79,7 +79,7 @@ impl Witnessed {
         let mut stored = BTreeMap::new();
         for parsed in entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok()) {
             let all = records(&parsed.records).map_while(Result::ok);
-            for record in all.filter(|record| record.topic == TESTIMONY) {
+            for record in all.filter(|record| record.topic == WITNESS_TOPIC) {
                 stored.insert(
                     record.physical_offset,
                     message::number_of(record.body, body_bytes_max),
@@ -89,7 +89,7 @@ impl Witnessed {
         let known = self.known();
         let lost =
             known.told.iter().find(|told| stored.get(&told.position) != Some(&Some(told.number)));
-        if let Some(Told { number, machine, position }) = lost {
+        if let Some(AckedSend { number, machine, position }) = lost {
             let what =
                 format!("n{machine} has put message {number} at {position}, but the group has not");
             findings.report(ONE_GROUP, what);
@@ -103,8 +103,8 @@ mod tests {
 
     #[test]
     fn a_message_that_is_not_in_the_log_is_found_unless_it_was_given_up() {
-        let (witnessed, findings) = (Witnessed::default(), Findings::default());
-        witnessed.is_told(Told { number: 1, machine: 0, position: 100 });
+        let (witnessed, findings) = (WitnessAcks::default(), Findings::default());
+        witnessed.is_told(AckedSend { number: 1, machine: 0, position: 100 });
         witnessed.give_up_from(101);
         witnessed.judge(&[], 64, &findings);
         assert_eq!(findings.all().len(), 1);

@@ -56,7 +56,7 @@ impl OneHolder {
     }
 
     /// A client no longer relies on its locks of these queues.
-    pub fn lets_go(&self, client: &str, queues: impl IntoIterator<Item = Queue>) {
+    pub fn release(&self, client: &str, queues: impl IntoIterator<Item = Queue>) {
         let mut holders = self.holders();
         for queue in queues {
             holders.entry(queue).or_default().remove(client);
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(told("b", 1, false), 0);
         assert_eq!(told("b", 30, true), 0, "a goes by it no more");
         assert_eq!(told("a", 40, false), 0);
-        check.lets_go("b", queues.clone());
+        check.release("b", queues.clone());
         assert_eq!(told("a", 41, true), 0);
         assert_eq!(told("b", 70, true), 1);
     }

@@ -22,7 +22,7 @@ pub const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, 
 
 /// Why a member did not return the expected records.
 #[derive(Debug)]
-pub enum Unread {
+pub enum ReadFailure {
     /// The member is repairing its log.
     NotYet(String),
     /// The member returned wrong data or an error.
@@ -108,7 +108,7 @@ fn carried_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
 ///
 /// # Errors
 /// When the member does not return the expected records.
-pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), Unread> {
+pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), ReadFailure> {
     let applied = committed.len().min(view.applied().0 as usize);
     let carried = carried_from(&committed[..applied]);
     // Skip queues with their own retention rules: the `ledger` module checks them.
@@ -140,23 +140,23 @@ fn read_queue(
     queue_id: i32,
     mut next: i64,
     mut left: &[Record],
-) -> Result<(), Unread> {
+) -> Result<(), ReadFailure> {
     loop {
         let at = |what: String| format!("{topic} {queue_id} from offset {next} on: {what}");
         let fetched =
             view.fetch(topic, queue_id, next, AT_ONCE, None).map_err(|error| match error {
-                StoreError::Damaged { .. } => Unread::NotYet(at(error.to_string())),
-                _ => Unread::Wrong(at(error.to_string())),
+                StoreError::Damaged { .. } => ReadFailure::NotYet(at(error.to_string())),
+                _ => ReadFailure::Wrong(at(error.to_string())),
             })?;
         match (fetched.status, left.first()) {
             (FetchStatus::Found, _) => {
-                left =
-                    behind(left, next, &fetched.records).map_err(|what| Unread::Wrong(at(what)))?;
+                left = behind(left, next, &fetched.records)
+                    .map_err(|what| ReadFailure::Wrong(at(what)))?;
             }
             (FetchStatus::OffsetTooSmall, _) => {}
             (_, None) => return Ok(()),
             (status, Some(Record { offset, .. })) => {
-                return Err(Unread::Wrong(at(format!("{status:?}, but {offset} is stored"))));
+                return Err(ReadFailure::Wrong(at(format!("{status:?}, but {offset} is stored"))));
             }
         }
         next = fetched.next_begin_offset;

@@ -14,7 +14,7 @@ const TOLD: &str = "every answer names the place of the message that is stored";
 
 /// A message's location, as reported in a send response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct Location {
     /// The log position.
     pub position: i64,
     /// The queue id and offset. For a batch, the response has them only for the first message.
@@ -22,17 +22,17 @@ pub struct Place {
 }
 
 /// Locations by broker group and message number.
-type Places = BTreeMap<(usize, u64), BTreeSet<Place>>;
+type Places = BTreeMap<(usize, u64), BTreeSet<Location>>;
 
 /// The locations reported to senders. Clones share them.
 #[derive(Clone, Default)]
-pub struct Told {
+pub struct AckedLocations {
     places: Arc<Mutex<Places>>,
 }
 
-impl Told {
+impl AckedLocations {
     /// Records the location from a send response.
-    pub fn acknowledged(&self, group: usize, message: u64, place: Place) {
+    pub fn acknowledged(&self, group: usize, message: u64, place: Location) {
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         places.entry((group, message)).or_default().insert(place);
     }
@@ -47,10 +47,10 @@ impl Told {
         given_up: i64,
         findings: &Findings,
     ) {
-        let mut found: BTreeMap<u64, BTreeSet<Place>> = BTreeMap::new();
+        let mut found: BTreeMap<u64, BTreeSet<Location>> = BTreeMap::new();
         for record in stored.filter(|record| record.position >= given_up) {
             let in_queue = Some((record.queue_id, record.offset));
-            let place = Place { position: record.position, in_queue };
+            let place = Location { position: record.position, in_queue };
             match number_of(&record.body) {
                 Some(number) => drop(found.entry(number).or_default().insert(place)),
                 None => findings.report(ONCE, format!("nobody sent what is at {place:?}")),
@@ -62,8 +62,8 @@ impl Told {
         let told = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         for ((_, number), places) in told.iter().filter(|((of, _), _)| *of == group) {
             let known = found.get(number);
-            let is_there = |told: &Place| {
-                let is_told = |place: &Place| {
+            let is_there = |told: &Location| {
+                let is_told = |place: &Location| {
                     told.position == place.position
                         && (told.in_queue.is_none() || told.in_queue == place.in_queue)
                 };
@@ -98,13 +98,13 @@ mod tests {
         }
     }
 
-    fn place(position: i64) -> Place {
-        Place { position, in_queue: Some((0, position / 100)) }
+    fn place(position: i64) -> Location {
+        Location { position, in_queue: Some((0, position / 100)) }
     }
 
     #[test]
     fn copies_and_wrong_answers_are_found() {
-        let told = Told::default();
+        let told = AckedLocations::default();
         told.acknowledged(0, 1, place(100));
         let found = |records: &[Stored], given_up| {
             let findings = Findings::default();
@@ -117,10 +117,10 @@ mod tests {
         assert!(found(&[record(100, 1), record(200, 1)], 150).is_empty(), "one was given up");
         assert_eq!(found(&[record(200, 1)], 0), [TOLD]);
         assert_eq!(found(&[], 0), [TOLD]);
-        told.acknowledged(0, 2, Place { position: 300, in_queue: None });
+        told.acknowledged(0, 2, Location { position: 300, in_queue: None });
         assert!(found(&[record(100, 1), record(300, 2)], 0).is_empty());
         assert_eq!(found(&[record(100, 1), record(400, 2)], 0), [TOLD]);
-        told.acknowledged(0, 2, Place { position: 300, in_queue: Some((1, 3)) });
+        told.acknowledged(0, 2, Location { position: 300, in_queue: Some((1, 3)) });
         assert_eq!(found(&[record(100, 1), record(300, 2)], 0), [TOLD], "it is in queue 0");
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use super::Findings;
 use super::equal_logs::Stored;
-use crate::history::{Answers, Queue};
+use crate::history::{ConsumeCounts, Queue};
 
 const COVERED: &str = "progress covers only what was consumed or taken back";
 const TOO_OFTEN: &str = "a message is taken back as often as it was sent back";
@@ -21,7 +21,7 @@ const BEYOND: &str = "no message has more attempts than allowed";
 const OTHER: &str = "what comes again is what was sent back";
 
 /// The data of one group to compare.
-pub struct TakenBack<'a> {
+pub struct RetryCheck<'a> {
     /// The number of the group.
     pub group: usize,
     /// The group's records, ordered by position.
@@ -31,7 +31,7 @@ pub struct TakenBack<'a> {
     /// The committed offsets in the topic and in the retry topic.
     pub progress: [BTreeMap<i32, i64>; 2],
     /// The listeners' consume results for each record, by position.
-    pub answers: &'a BTreeMap<(usize, i64), Answers>,
+    pub answers: &'a BTreeMap<(usize, i64), ConsumeCounts>,
     /// The maximum number of retries.
     pub attempts_max: i32,
     /// The position below which retention removed the log.
@@ -43,7 +43,7 @@ type Attempt = (i64, i32);
 
 #[derive(Default)]
 struct Tally {
-    answers: Answers,
+    answers: ConsumeCounts,
     /// Records that the committed offset covers although no listener consumed them.
     owed: u32,
     /// The number of retry records that follow this attempt. `dead` counts the dead letters.
@@ -51,7 +51,7 @@ struct Tally {
     dead: u32,
 }
 
-impl TakenBack<'_> {
+impl RetryCheck<'_> {
     /// Compares the records with the consume results.
     pub fn judge(&self, findings: &Findings) {
         let mut tallies: BTreeMap<Attempt, Tally> = BTreeMap::new();
@@ -142,11 +142,11 @@ mod tests {
         }
     }
 
-    fn found(stored: &[Stored], answers: Answers, given_up: i64) -> Vec<&'static str> {
+    fn found(stored: &[Stored], answers: ConsumeCounts, given_up: i64) -> Vec<&'static str> {
         let (findings, answers) = (Findings::default(), BTreeMap::from([((0, 1), answers)]));
         let progress = [BTreeMap::from([(0, 1)]), BTreeMap::new()];
         let (topics, attempts_max) = (["t", "r", "d"], 1);
-        let check = TakenBack {
+        let check = RetryCheck {
             group: 0,
             stored,
             topics,
@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn what_is_neither_consumed_nor_taken_back_is_found() {
         let (first, again) = (record("t", 1, 0), record(SCHEDULE_TOPIC, 2, 1));
-        let answers = |consumed, later, given_up| Answers { consumed, later, given_up };
+        let answers = |consumed, later, given_up| ConsumeCounts { consumed, later, given_up };
         assert!(found(std::slice::from_ref(&first), answers(1, 0, 0), 0).is_empty());
         assert_eq!(found(std::slice::from_ref(&first), answers(0, 1, 0), 0), [COVERED]);
         assert!(found(std::slice::from_ref(&first), answers(0, 0, 0), 2).is_empty());
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn the_dead_have_been_given_up_or_had_all_attempts() {
         let first = record("t", 1, 0);
-        let answers = |later, given_up| Answers { consumed: 0, later, given_up };
+        let answers = |later, given_up| ConsumeCounts { consumed: 0, later, given_up };
         let dead = [first.clone(), record("d", 2, 1)];
         assert!(found(&dead, answers(0, 1), 0).is_empty());
         assert_eq!(found(&dead, answers(1, 0), 0), [DEAD]);

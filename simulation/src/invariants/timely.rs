@@ -39,7 +39,7 @@ pub struct Reminders {
 
 /// A delivered timer message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Came {
+pub struct DeliveredTimer {
     /// The message's number. `None` if no producer sent this message.
     pub number: Option<u64>,
     /// When the message was stored in its target topic.
@@ -74,10 +74,10 @@ impl Reminders {
     }
 
     /// Compares the scheduled messages with the delivered ones. `is_whole` means that retention removed nothing.
-    pub fn judge(&self, came: &[Came], is_whole: bool, findings: &Findings) {
+    pub fn judge(&self, came: &[DeliveredTimer], is_whole: bool, findings: &Findings) {
         let mut times: BTreeMap<usize, usize> = BTreeMap::new();
         let inner = self.inner();
-        for Came { number, store_timestamp_ms } in came {
+        for DeliveredTimer { number, store_timestamp_ms } in came {
             let number = number.and_then(|number| usize::try_from(number).ok());
             let Some((number, reminder)) = number.and_then(|n| Some((n, inner.get(n)?))) else {
                 findings.report(ONCE, "there is one that nobody sent".to_owned());
@@ -117,7 +117,8 @@ mod tests {
         let unknown = reminders.asks(1_000);
         let found = |numbers: &[u64], store_timestamp_ms, is_whole| {
             let findings = Findings::default();
-            let came = numbers.iter().map(|n| Came { number: Some(*n), store_timestamp_ms });
+            let came =
+                numbers.iter().map(|n| DeliveredTimer { number: Some(*n), store_timestamp_ms });
             reminders.judge(&came.collect::<Vec<_>>(), is_whole, &findings);
             findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
         };

@@ -19,12 +19,12 @@ const KEPT: usize = 3;
 
 type Content = (LogIndex, BTreeMap<Vec<u8>, Vec<u8>>);
 
-/// A copy of the content of a [`Home`].
+/// A copy of the content of a [`CheckpointStorage`].
 pub struct Saved(Vec<Content>);
 
 /// The saved checkpoints of one broker. Clones share them.
 #[derive(Clone, Default)]
-pub struct Home {
+pub struct CheckpointStorage {
     /// The newest save is the last.
     saved: Arc<Mutex<Vec<Content>>>,
     life: Arc<AtomicU64>,
@@ -32,7 +32,7 @@ pub struct Home {
     unreadable: Arc<AtomicBool>,
 }
 
-impl Home {
+impl CheckpointStorage {
     fn saved(&self) -> MutexGuard<'_, Vec<Content>> {
         self.saved.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -97,7 +97,7 @@ impl Home {
         true
     }
 
-    /// A copy of all saves, for [`Home::put_back`].
+    /// A copy of all saves, for [`CheckpointStorage::put_back`].
     pub fn copy(&self) -> Saved {
         Saved(self.saved().clone())
     }
@@ -115,9 +115,9 @@ impl Home {
     }
 }
 
-/// A process's access to a [`Home`].
+/// A process's access to a [`CheckpointStorage`].
 pub struct SimCheckpoint {
-    home: Home,
+    home: CheckpointStorage,
     life: u64,
 }
 

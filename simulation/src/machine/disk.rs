@@ -20,11 +20,11 @@ use super::keys::KEY_FILE;
 use crate::dice::Dice;
 
 /// How often the disk checks whether it is still stalled.
-const STALL_LOOK: Duration = Duration::from_millis(10);
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How fast a disk is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pace {
+pub struct DiskSpeed {
     /// The shortest time for a job, in microseconds.
     pub least_us: u64,
     /// The longest time for a job, in microseconds.
@@ -37,22 +37,22 @@ pub struct Pace {
 
 /// The present speed of a machine's disk. Clones share it.
 #[derive(Clone)]
-pub struct Pacemaker {
-    inner: Arc<Mutex<(Pace, Dice)>>,
+pub struct DiskThrottle {
+    inner: Arc<Mutex<(DiskSpeed, Dice)>>,
 }
 
-impl Pacemaker {
+impl DiskThrottle {
     /// Creates a latency source with its own random stream.
-    pub fn new(pace: Pace, dice: Dice) -> Pacemaker {
-        Pacemaker { inner: Arc::new(Mutex::new((pace, dice))) }
+    pub fn new(pace: DiskSpeed, dice: Dice) -> DiskThrottle {
+        DiskThrottle { inner: Arc::new(Mutex::new((pace, dice))) }
     }
 
-    fn inner(&self) -> MutexGuard<'_, (Pace, Dice)> {
+    fn inner(&self) -> MutexGuard<'_, (DiskSpeed, Dice)> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes the speed.
-    pub fn set(&self, change: impl FnOnce(&mut Pace)) {
+    pub fn set(&self, change: impl FnOnce(&mut DiskSpeed)) {
         change(&mut self.inner().0);
     }
 
@@ -67,9 +67,9 @@ impl Pacemaker {
             Duration::from_micros(dice.between(pace.least_us, pace.most_us))
         };
         sleep(delay).await;
-        let waits = |pace: &Pace| pace.stalled || pace.short && lane == Lane::Prepare;
+        let waits = |pace: &DiskSpeed| pace.stalled || pace.short && lane == Lane::Prepare;
         while waits(&self.inner().0) {
-            sleep(STALL_LOOK).await;
+            sleep(STALL_POLL_INTERVAL).await;
         }
     }
 }
@@ -88,7 +88,7 @@ struct Queue {
 pub struct TimedDisk {
     disk: SimDisk,
     system_disk: SimDisk,
-    pace: Pacemaker,
+    pace: DiskThrottle,
     flaw: Option<Flaw>,
     sync: Arc<Mutex<Queue>>,
     prepare: Arc<Mutex<Queue>>,
@@ -99,14 +99,14 @@ impl TimedDisk {
     pub fn new(
         disk: SimDisk,
         system_disk: SimDisk,
-        pace: Pacemaker,
+        pace: DiskThrottle,
         flaw: Option<Flaw>,
     ) -> TimedDisk {
         TimedDisk { disk, system_disk, pace, flaw, sync: Arc::default(), prepare: Arc::default() }
     }
 }
 
-async fn work_off(queue: Arc<Mutex<Queue>>, lane: Lane, pace: Pacemaker) {
+async fn work_off(queue: Arc<Mutex<Queue>>, lane: Lane, pace: DiskThrottle) {
     loop {
         let job = {
             let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);

@@ -187,18 +187,18 @@ impl FlawedFile {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Deed {
+enum DiskOperation {
     Write,
     Sync,
 }
 
 /// Swallows the errors that the injected bug ignores. A power loss is never ignored.
-fn ignoring(flaw: Option<Flaw>, deed: Deed, outcome: io::Result<()>) -> io::Result<()> {
+fn ignoring(flaw: Option<Flaw>, deed: DiskOperation, outcome: io::Result<()>) -> io::Result<()> {
     let Err(error) = outcome else { return Ok(()) };
     let no_room = error.kind() == io::ErrorKind::StorageFull;
     let ignored = match flaw {
-        Some(Flaw::SyncErrorIgnored) => deed == Deed::Sync && is_injected(&error),
-        Some(Flaw::WriteErrorIgnored) => deed == Deed::Write && is_injected(&error),
+        Some(Flaw::SyncErrorIgnored) => deed == DiskOperation::Sync && is_injected(&error),
+        Some(Flaw::WriteErrorIgnored) => deed == DiskOperation::Write && is_injected(&error),
         Some(Flaw::NoRoomIgnored) => no_room,
         _ => false,
     };
@@ -228,7 +228,7 @@ impl DiskFile for FlawedFile {
             Some((kept, offset)) => self.file.write_at(&bytes[..kept], offset),
             None => self.file.write_at(bytes, offset),
         };
-        ignoring(self.flaw, Deed::Write, written)
+        ignoring(self.flaw, DiskOperation::Write, written)
     }
 
     fn write_pages(&self, pages: &[u8], offset: u64, durable: bool) -> io::Result<()> {
@@ -237,7 +237,7 @@ impl DiskFile for FlawedFile {
             None if self.is_cut(pages.len(), offset) => self.file.write_at(&pages[8..], offset + 8),
             None => self.file.write_pages(pages, offset, false),
         };
-        ignoring(self.flaw, Deed::Write, written)?;
+        ignoring(self.flaw, DiskOperation::Write, written)?;
         if durable { self.sync_now() } else { Ok(()) }
     }
 
@@ -257,7 +257,7 @@ impl DiskFile for FlawedFile {
         if self.skips_sync() {
             return Ok(());
         }
-        ignoring(self.flaw, Deed::Sync, self.file.sync_now())
+        ignoring(self.flaw, DiskOperation::Sync, self.file.sync_now())
     }
 
     fn next_data(&self, from: u64) -> io::Result<Option<u64>> {

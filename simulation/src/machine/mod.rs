@@ -22,8 +22,8 @@ use raftmq_engine::store::worker::Worker;
 use raftmq_replication::FatalHandler;
 use raftmq_server::broker::Host;
 
-pub use checkpoint::{Home, Saved};
-pub use disk::{Pace, Pacemaker, TimedDisk};
+pub use checkpoint::{CheckpointStorage, Saved};
+pub use disk::{DiskSpeed, DiskThrottle, TimedDisk};
 pub use flaw::Flaw;
 
 use crate::dice::Dice;
@@ -42,9 +42,9 @@ pub struct Machine {
     /// The disk with the key file.
     pub system_disk: SimDisk,
     /// The speed of the disk.
-    pub pace: Pacemaker,
+    pub pace: DiskThrottle,
     /// The checkpoint stores, by directory.
-    checkpoints: Arc<Mutex<BTreeMap<PathBuf, Home>>>,
+    checkpoints: Arc<Mutex<BTreeMap<PathBuf, CheckpointStorage>>>,
     checkpoint_interval_bytes: u64,
     /// The bug injected into this run.
     flaw: Option<Flaw>,
@@ -93,7 +93,7 @@ impl Machine {
         name: &str,
         groups: usize,
         seed: u64,
-        pace: Pace,
+        pace: DiskSpeed,
         checkpoint_interval_bytes: u64,
         answers_unsynced: bool,
         flaw: Option<Flaw>,
@@ -104,7 +104,7 @@ impl Machine {
             name: name.to_owned(),
             disk,
             system_disk: SimDisk::new(),
-            pace: Pacemaker::new(pace, Dice::of(seed, &format!("disk of {name}"))),
+            pace: DiskThrottle::new(pace, Dice::of(seed, &format!("disk of {name}"))),
             checkpoints: Arc::default(),
             checkpoint_interval_bytes,
             flaw,
@@ -129,7 +129,7 @@ impl Machine {
         }
     }
 
-    fn checkpoints(&self) -> MutexGuard<'_, BTreeMap<PathBuf, Home>> {
+    fn checkpoints(&self) -> MutexGuard<'_, BTreeMap<PathBuf, CheckpointStorage>> {
         self.checkpoints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -156,7 +156,7 @@ impl Machine {
 
     /// Records a process start. After a data loss the members may discard the remaining data, so a copy is saved.
     pub fn process_starts(&self) {
-        if !self.remembers_all() {
+        if !self.has_all_data() {
             self.note_loss();
         }
     }
@@ -182,7 +182,7 @@ impl Machine {
 
     /// The process has ended, but the machine still runs.
     pub fn process_ended(&self) {
-        self.checkpoints().values().for_each(Home::process_ended);
+        self.checkpoints().values().for_each(CheckpointStorage::process_ended);
         self.disk.restart(Loss::Nothing);
         if let Some(foreign) = &*self.foreign() {
             foreign.restart(Loss::Nothing);
@@ -236,7 +236,7 @@ impl Machine {
 
     /// Records that a member started to rebuild its state at applied index `last`, from its own snapshot at index
     /// `snapshot` or, if `None`, from a peer's. Its own snapshot may have been taken from the diverged state.
-    pub fn made_again(&self, group: usize, last: u64, snapshot: Option<u64>) {
+    pub fn state_rebuilt(&self, group: usize, last: u64, snapshot: Option<u64>) {
         if let Some(wrong) = self.false_states().get_mut(&group)
             && snapshot.is_none_or(|index| index <= wrong.right_until)
         {
@@ -245,7 +245,7 @@ impl Machine {
     }
 
     /// Returns whether this machine's state of a group may have diverged at an applied index.
-    pub fn has_false_state(&self, group: usize, index: u64) -> bool {
+    pub fn has_diverged_state(&self, group: usize, index: u64) -> bool {
         self.false_states().get(&group).is_some_and(|wrong| index <= wrong.last)
     }
 
@@ -272,20 +272,20 @@ impl Machine {
     }
 
     /// Records that a group's member has recovered from data loss and participates normally again.
-    pub fn remembered(&self, group: usize) {
+    pub fn mark_recovered(&self, group: usize) {
         self.memories()[group] = Memory::All;
-        if self.remembers_all() {
+        if self.has_all_data() {
             self.lost().clear();
         }
     }
 
     /// Returns whether the disk holds all votes and acknowledged entries of a group's member.
-    pub fn remembers(&self, group: usize) -> bool {
+    pub fn has_group_data(&self, group: usize) -> bool {
         self.memories()[group] == Memory::All
     }
 
     /// Returns whether the disk holds all votes and acknowledged entries of all its members.
-    pub fn remembers_all(&self) -> bool {
+    pub fn has_all_data(&self) -> bool {
         self.memories().iter().all(|memory| *memory == Memory::All)
     }
 

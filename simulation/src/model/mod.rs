@@ -28,7 +28,7 @@ use crate::parameters::Parameters;
 use crate::print;
 use crate::record::{self, Record};
 use crate::sweep::FOUND;
-use crate::trace::{Telling, Trace};
+use crate::trace::{Trace, Verbosity};
 use crate::workload::Consumers;
 
 /// The number of sequences per cluster. Cluster `n` starts at sequence `n * PER_CLUSTER`.
@@ -42,7 +42,7 @@ const LINGER_MS: i64 = 25_000;
 const PATIENCE_MS: i64 = 60_000;
 /// After a burst, clients have found the leader within this time.
 const SETTLED: Duration = Duration::from_secs(2);
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Faults that keep the model's assumptions valid: they remove no message and skew no clock.
 const FAULTS: &[Kind] = &[
@@ -85,7 +85,7 @@ fn parameters(number: u64) -> Parameters {
 
 /// Runs the sequences and prints the results. The last line is a hash of all events, or the command that reproduces a
 /// failure.
-pub fn play(sequences: Range<u64>, telling: Telling) -> ExitCode {
+pub fn play(sequences: Range<u64>, telling: Verbosity) -> ExitCode {
     let (mut failed, mut played, mut hash) = (Vec::new(), 0, 0u64);
     for number in sequences.start / PER_CLUSTER..sequences.end.div_ceil(PER_CLUSTER) {
         let own = sequences.start.max(number * PER_CLUSTER)
@@ -114,7 +114,7 @@ pub fn play(sequences: Range<u64>, telling: Telling) -> ExitCode {
     ExitCode::FAILURE
 }
 
-async fn run(parameters: Arc<Parameters>, sequences: Range<u64>, telling: Telling) -> Run {
+async fn run(parameters: Arc<Parameters>, sequences: Range<u64>, telling: Verbosity) -> Run {
     raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
     raftmq_base::hooks::threshold::lower(&parameters.thresholds);
     let (trace, findings) = (Trace::begin(telling, Record::default()), Findings::default());
@@ -148,7 +148,7 @@ async fn recovered(cluster: &Cluster) {
         || !cluster.members.iter().all(|member| member.has_started())
         || raftmq_replication::mischief::unstalled_for() < STALL_ENDS
     {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     sleep(SETTLED).await;
 }
@@ -161,7 +161,7 @@ async fn strike(cluster: Arc<Cluster>, disturbance: Disturbance, counts: Counts)
         sleep(Duration::from_millis(dice.between(2_000, 10_000))).await;
         disturbance.begin();
         let stop = watch::Sender::new(false);
-        let torment = tokio::spawn(faults::torment(
+        let inject_faults = tokio::spawn(faults::inject_faults(
             Arc::clone(&cluster),
             consumers.clone(),
             Arc::clone(&parameters),
@@ -172,7 +172,7 @@ async fn strike(cluster: Arc<Cluster>, disturbance: Disturbance, counts: Counts)
         sleep(Duration::from_millis(dice.between(1_000, 6_000))).await;
         stop.send_replace(true);
         // A panic of this task has already ended the run.
-        let _ = torment.await;
+        let _ = inject_faults.await;
         faults::heal(&cluster, &consumers, &parameters);
         (0..cluster.members.len()).for_each(|number| cluster.start_again(number));
         recovered(&cluster).await;

@@ -20,7 +20,7 @@ pub use total_order::judge;
 
 /// A message and its location in the final log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Placed {
+pub struct LoggedMessage {
     /// The message's number, or `None` if no message has this body.
     pub message: Option<u64>,
     /// The queue.

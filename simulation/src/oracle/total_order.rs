@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Placed;
+use super::LoggedMessage;
 use crate::history::{Delivery, Outcome, Queue, Send};
 use crate::invariants::Findings;
 
@@ -21,7 +21,7 @@ const UNDELIVERED: &str = "every acknowledged message is delivered";
 pub fn judge(
     sends: &[Send],
     deliveries: &[Delivery],
-    placed: &[Placed],
+    placed: &[LoggedMessage],
     given_up: &[i64],
     findings: &Findings,
 ) {
@@ -36,10 +36,10 @@ pub fn judge(
 type Places = BTreeMap<(Queue, i64), u64>;
 
 /// Maps each queue offset to its message, and reports gaps and offsets used twice.
-fn places(placed: &[Placed], findings: &Findings) -> Places {
+fn places(placed: &[LoggedMessage], findings: &Findings) -> Places {
     let mut next: BTreeMap<Queue, i64> = BTreeMap::new();
     let mut places = Places::new();
-    for Placed { message, queue, offset, .. } in placed {
+    for LoggedMessage { message, queue, offset, .. } in placed {
         let next = next.entry(*queue).or_insert(0);
         if offset != next {
             findings.report(GAP, format!("{queue}:{offset} follows {queue}:{}", *next - 1));
@@ -54,9 +54,9 @@ fn places(placed: &[Placed], findings: &Findings) -> Places {
 }
 
 /// Counts each message's copies.
-fn copies(sends: &[Send], placed: &[Placed], findings: &Findings) {
+fn copies(sends: &[Send], placed: &[LoggedMessage], findings: &Findings) {
     let mut copies = vec![0u32; sends.len()];
-    for Placed { message, queue, offset, .. } in placed {
+    for LoggedMessage { message, queue, offset, .. } in placed {
         let Some(message) = message else { continue };
         match copies.get_mut(*message as usize) {
             Some(count) => *count += 1,
@@ -185,8 +185,8 @@ mod tests {
         Outcome::Stored { queue, offset, position: offset, attempts: 1 }
     }
 
-    fn placed(message: u64, queue_id: i32, offset: i64) -> Placed {
-        Placed { message: Some(message), queue: queue(queue_id), offset, position: offset }
+    fn placed(message: u64, queue_id: i32, offset: i64) -> LoggedMessage {
+        LoggedMessage { message: Some(message), queue: queue(queue_id), offset, position: offset }
     }
 
     fn delivery(message: u64, queue_id: i32, offset: i64) -> Delivery {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     /// Returns the distinct names of the violated invariants.
-    fn found(sends: &[Send], deliveries: &[Delivery], log: &[Placed]) -> Vec<&'static str> {
+    fn found(sends: &[Send], deliveries: &[Delivery], log: &[LoggedMessage]) -> Vec<&'static str> {
         let findings = Findings::default();
         judge(sends, deliveries, log, &[0], &findings);
         let mut found: Vec<_> = findings.all().iter().map(|finding| finding.invariant).collect();
@@ -254,7 +254,10 @@ mod tests {
         let refused = [send(0, 0, 1, Outcome::Failed)];
         assert_eq!(found(&refused, &[], &[placed(0, 0, 0)]), [PHANTOM]);
         assert_eq!(found(&[], &[], &[placed(5, 0, 0)]), [PHANTOM]);
-        assert_eq!(found(&[], &[], &[Placed { message: None, ..placed(0, 0, 0) }]), [PHANTOM]);
+        assert_eq!(
+            found(&[], &[], &[LoggedMessage { message: None, ..placed(0, 0, 0) }]),
+            [PHANTOM]
+        );
         let unknown = [send(0, 0, 1, Outcome::Unknown)];
         assert_eq!(found(&unknown, &[delivery(0, 0, 0)], &[]), [PHANTOM]);
     }
@@ -297,7 +300,7 @@ mod tests {
                 send(message, 2 * message, 2 * message + 1, stored(queue, offset))
             })
             .collect();
-        let log: Vec<Placed> = (0..MESSAGES)
+        let log: Vec<LoggedMessage> = (0..MESSAGES)
             .map(|message| placed(message, place(message).0, place(message).1))
             .collect();
         let deliveries: Vec<Delivery> = (0..MESSAGES)

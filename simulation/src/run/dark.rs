@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::World;
 use super::inspect::Inspector;
-use super::liveness::{self, Took};
+use super::liveness::{self, RecoveryTimes};
 use crate::cluster::{self, Running};
 use crate::dice::Dice;
 use crate::faults::{self, Kind};
@@ -27,11 +27,11 @@ const REMEMBERS: &str = "members come to remember everything";
 const REMEMBERS_WITHIN: Duration = Duration::from_secs(60);
 /// The time after which power is cut on any machine whose scheduled power loss has not triggered.
 const DARK_WITHIN: Duration = Duration::from_secs(3);
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// What is left after all machines lost power.
 #[derive(Debug, Clone)]
-pub(super) struct Left {
+pub(super) struct SurvivingLogs {
     /// The virtual time of the loss.
     at: Duration,
     /// The position up to which the log must survive, by group.
@@ -41,15 +41,15 @@ pub(super) struct Left {
 impl World {
     /// Waits until the cluster is healthy, cuts all machines' power, and checks that the groups continue from the
     /// surviving data.
-    pub(super) async fn all_power_goes(
+    pub(super) async fn total_power_loss(
         &mut self,
         inspector: &Inspector,
-        took: &mut Took,
-    ) -> Option<Left> {
+        took: &mut RecoveryTimes,
+    ) -> Option<SurvivingLogs> {
         faults::heal(&self.cluster, &self.consumers, &self.parameters);
         let members = self.cluster.members.len();
         (0..members).for_each(|number| self.cluster.start_again(number));
-        self.until_all_remember().await?;
+        self.until_all_recovered().await?;
         liveness::recovers(self, took).await?;
         self.consumers.end();
         madsim::runtime::Handle::current().kill(self.cluster.operator);
@@ -61,7 +61,7 @@ impl World {
             sleep(Duration::from_millis(dice.between(0, 1_000))).await;
             self.cluster.start_again((number + members / 2) % members);
         }
-        self.cluster.keep_dark(false);
+        self.cluster.suspend_restarts(false);
         // A process that had exited on its own and was awaiting its automatic restart is still down.
         (0..members).for_each(|number| self.cluster.start_again(number));
         liveness::recovers(self, took).await?;
@@ -70,9 +70,9 @@ impl World {
         Some(left)
     }
 
-    async fn until_all_remember(&self) -> Option<()> {
+    async fn until_all_recovered(&self) -> Option<()> {
         let began = Instant::now();
-        let lacks = || self.cluster.members.iter().any(|member| !member.machine.remembers_all());
+        let lacks = || self.cluster.members.iter().any(|member| !member.machine.has_all_data());
         while lacks() {
             if began.elapsed() > REMEMBERS_WITHIN {
                 self.findings.report(REMEMBERS, liveness::describe(self));
@@ -80,7 +80,7 @@ impl World {
             if !self.findings.is_empty() {
                 return None;
             }
-            sleep(liveness::LOOK).await;
+            sleep(liveness::POLL_INTERVAL).await;
         }
         Some(())
     }
@@ -88,14 +88,15 @@ impl World {
     /// All machines lose power at once, or each during a disk call.
     async fn power_goes(&self, dice: &mut Dice) {
         let (cluster, members) = (&self.cluster, self.cluster.members.len());
-        cluster.keep_dark(true);
+        cluster.suspend_restarts(true);
         if dice.one_in(2) {
             self.counts.struck(Kind::PowerAtCall);
-            (0..members).for_each(|number| cluster.doom(number, dice.between(1, 60)));
+            (0..members)
+                .for_each(|number| cluster.schedule_power_loss(number, dice.between(1, 60)));
             let began = Instant::now();
             let any_up = || cluster.members.iter().any(|member| member.running() != Running::Down);
             while any_up() && began.elapsed() < DARK_WITHIN {
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         } else {
             self.counts.struck(Kind::PowerAll);
@@ -105,7 +106,13 @@ impl World {
     }
 
     /// Reports lost acknowledged messages that had to survive, and counts the other lost messages.
-    pub(super) fn judge_left(&self, left: &Left, group: usize, stored: &[Stored], given_up: i64) {
+    pub(super) fn judge_left(
+        &self,
+        left: &SurvivingLogs,
+        group: usize,
+        stored: &[Stored],
+        given_up: i64,
+    ) {
         let there: BTreeSet<i64> = stored.iter().map(|stored| stored.position).collect();
         let mut lost = 0;
         for send in self.history.sends(self.trace.elapsed()) {
@@ -127,10 +134,10 @@ impl World {
 impl Inspector {
     /// Determines how much of the committed log the most up-to-date disk holds, and truncates the checkers' state to
     /// that point.
-    fn what_is_left(&self, world: &World) -> Left {
+    fn what_is_left(&self, world: &World) -> SurvivingLogs {
         let mut seen = self.seen();
         seen.look(&world.cluster, &world.findings);
-        let mut left = Left { at: world.trace.elapsed(), kept_to: Vec::new() };
+        let mut left = SurvivingLogs { at: world.trace.elapsed(), kept_to: Vec::new() };
         for (number, group) in seen.groups.iter_mut().enumerate() {
             let ends = (0..world.cluster.members.len()).map(|member| {
                 end_of_log(world, member, number).unwrap_or_else(|error| {
@@ -140,8 +147,8 @@ impl Inspector {
             });
             let (term, last) = ends.max().unwrap_or_default();
             let committed = group.equal_logs.committed();
-            let kept_to = group.equal_logs.give_up_behind(last);
-            group.equal_state.give_up_behind(last);
+            let kept_to = group.equal_logs.truncate_after(last);
+            group.equal_state.truncate_after(last);
             let name = cluster::group_name(number);
             world.trace.tell(format_args!(
                 "the furthest log of {name} ends with entry {last} of term {term}; {committed} were committed"

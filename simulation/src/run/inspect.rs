@@ -13,7 +13,7 @@ use raftmq_protocol::names::{dead_letter_topic, retry_topic};
 use tokio::time::sleep;
 
 use super::World;
-use super::dark::Left;
+use super::dark::SurvivingLogs;
 use crate::cluster::{self, Cluster, Member};
 use crate::faults::Kind;
 use crate::features::Feature;
@@ -31,24 +31,24 @@ use crate::invariants::newest_registration::NewestRegistration;
 use crate::invariants::not_mistaken;
 use crate::invariants::one_leader::OneLeader;
 use crate::invariants::one_outcome::in_topic;
-use crate::invariants::readable::{self, Unread};
+use crate::invariants::readable::{self, ReadFailure};
 use crate::invariants::retired_keys;
 use crate::invariants::right_time;
 use crate::invariants::sent_bytes;
-use crate::invariants::taken_back::TakenBack;
-use crate::invariants::timely::Came;
+use crate::invariants::taken_back::RetryCheck;
+use crate::invariants::timely::DeliveredTimer;
 use crate::invariants::{kept_long_enough, nothing_plain};
 use crate::machine::segments;
-use crate::oracle::{self, Placed};
+use crate::oracle::{self, LoggedMessage};
 use crate::workload::{CONSUMER_GROUP, CREW, PAYMENTS, RECEIPTS, REMINDERS, TASKS, TOPIC, message};
 
 const READABLE: &str = "a stopped member's log can be opened";
 const KEPT: &str = "what is committed survives the loss of all power";
 /// The longest time for known damage to be repaired while all members run.
-const MENDED_WITHIN: Duration = Duration::from_secs(30);
-const MENDING_LOOK: Duration = Duration::from_millis(100);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(30);
+const REPAIR_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the members are observed.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// What was observed of one group.
 #[derive(Default)]
@@ -61,7 +61,7 @@ pub(super) struct Group {
     noted: BTreeMap<usize, (u64, Option<u64>, bool)>,
 }
 
-pub(super) struct Seen {
+pub(super) struct Observations {
     pub(super) groups: Vec<Group>,
     newest_registration: NewestRegistration,
     /// Set in the run's final phase: the machines whose log is not the group's. In that phase only entries and states
@@ -71,7 +71,7 @@ pub(super) struct Seen {
 
 /// The observer of a run; see the module.
 pub(super) struct Inspector {
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<Observations>>,
 }
 
 impl Inspector {
@@ -79,21 +79,22 @@ impl Inspector {
     pub(super) fn start(world: &World) -> Inspector {
         let groups = (0..world.parameters.groups).map(|_| Group::default()).collect();
         // A registration is seen a moment after it was accepted.
-        let expiry = Duration::from_millis(world.parameters.broker_expiry_ms) - 2 * LOOK;
+        let expiry = Duration::from_millis(world.parameters.broker_expiry_ms) - 2 * POLL_INTERVAL;
         let newest_registration = NewestRegistration::new(expiry);
-        let seen = Arc::new(Mutex::new(Seen { groups, newest_registration, strangers: None }));
+        let seen =
+            Arc::new(Mutex::new(Observations { groups, newest_registration, strangers: None }));
         let (cluster, findings) = (Arc::clone(&world.cluster), world.findings.clone());
         let shared = Arc::clone(&seen);
         tokio::spawn(async move {
             loop {
                 shared.lock().unwrap_or_else(PoisonError::into_inner).look(&cluster, &findings);
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         });
         Inspector { seen }
     }
 
-    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub(super) fn seen(&self) -> MutexGuard<'_, Observations> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -106,7 +107,7 @@ impl Inspector {
 
     /// Reads all queues on every member. A member that has to repair its log first gets a limited time for that.
     pub(super) async fn read_everywhere(&self, world: &World) {
-        let mut end = world.trace.elapsed() + MENDED_WITHIN;
+        let mut end = world.trace.elapsed() + REPAIR_TIMEOUT;
         for (group, member) in (0..world.parameters.groups)
             .flat_map(|group| world.cluster.members.iter().map(move |member| (group, member)))
         {
@@ -116,11 +117,11 @@ impl Inspector {
             end += world.trace.elapsed().saturating_sub(began);
             while let Err(unread) = self.read_on(member, group, world) {
                 match unread {
-                    Unread::NotYet(_) if world.trace.elapsed() < end => {
-                        sleep(MENDING_LOOK).await;
+                    ReadFailure::NotYet(_) if world.trace.elapsed() < end => {
+                        sleep(REPAIR_POLL_INTERVAL).await;
                         world.fetch_archived(member, group).await;
                     }
-                    Unread::NotYet(what) | Unread::Wrong(what) => {
+                    ReadFailure::NotYet(what) | ReadFailure::Wrong(what) => {
                         let what = format!("{}: {what}", member.machine.name);
                         return world.findings.report(readable::READABLE, what);
                     }
@@ -129,10 +130,10 @@ impl Inspector {
         }
     }
 
-    fn read_on(&self, member: &Member, group: usize, world: &World) -> Result<(), Unread> {
-        let is_away = || Unread::NotYet("it does not run".to_owned());
+    fn read_on(&self, member: &Member, group: usize, world: &World) -> Result<(), ReadFailure> {
+        let is_away = || ReadFailure::NotYet("it does not run".to_owned());
         let live = member.live(group).ok_or_else(is_away)?;
-        if member.machine.has_false_state(group, live.view.applied().0) {
+        if member.machine.has_diverged_state(group, live.view.applied().0) {
             return Ok(());
         }
         let mut seen = self.seen();
@@ -143,14 +144,14 @@ impl Inspector {
     }
 
     /// Waits until the members have found and repaired the damage on their disks, for a limited time.
-    pub(super) async fn until_mended(&self, world: &World) {
+    pub(super) async fn until_repaired(&self, world: &World) {
         let disks_lose = |kind: Kind| kind.damages_log() || kind == Kind::UnreadableDerived;
         if !world.parameters.kinds().any(disks_lose) {
             return;
         }
-        let end = world.trace.elapsed() + MENDED_WITHIN;
-        while is_mending(world) && world.trace.elapsed() < end {
-            sleep(MENDING_LOOK).await;
+        let end = world.trace.elapsed() + REPAIR_TIMEOUT;
+        while is_repairing(world) && world.trace.elapsed() < end {
+            sleep(REPAIR_POLL_INTERVAL).await;
         }
     }
 
@@ -168,7 +169,7 @@ impl Inspector {
             for (number, group) in seen.groups.iter_mut().enumerate() {
                 let Some(live) = member.live(number) else { continue };
                 let (name, applied) = (&member.machine.name, live.view.applied().0);
-                if member.machine.has_false_state(number, applied) {
+                if member.machine.has_diverged_state(number, applied) {
                     // The injected divergence is still undetected: no member has led since, or applied enough for a
                     // comparison.
                     continue;
@@ -184,7 +185,7 @@ impl Inspector {
     }
 
     /// Examines the stopped members' disks, and checks the clients' history against them.
-    pub(super) fn examine(&self, world: &World, left: Option<&Left>) {
+    pub(super) fn examine(&self, world: &World, left: Option<&SurvivingLogs>) {
         self.examine_storage(world);
         if world.parameters.ends_dark {
             return self.examine_left(world, left);
@@ -214,7 +215,7 @@ impl Inspector {
             world.told.judge(number, receipts, number_of, local, &world.findings);
             world.light_queues.judge(number, &stored, number_of, below, &world.findings);
             let reminders = stored.iter().filter(|record| record.topic == REMINDERS);
-            reminded.extend(reminders.map(|record| Came {
+            reminded.extend(reminders.map(|record| DeliveredTimer {
                 number: number_of(&record.body),
                 store_timestamp_ms: record.store_timestamp_ms,
             }));
@@ -298,7 +299,7 @@ impl Inspector {
     }
 
     /// Like `examine`, but after all machines lost power, when acknowledged writes may be lost.
-    fn examine_left(&self, world: &World, left: Option<&Left>) {
+    fn examine_left(&self, world: &World, left: Option<&SurvivingLogs>) {
         for (number, group) in self.seen().groups.iter_mut().enumerate() {
             group.on_disks(number, world, READABLE);
             let digest = |index| group.equal_state.digest(index);
@@ -377,7 +378,7 @@ impl Group {
 
 /// Returns whether any member still has unrepaired data. This check reads the logs. A process that hits an unreadable
 /// page exits, and repairs the page after its restart. It then has to catch up from its last checkpoint.
-fn is_mending(world: &World) -> bool {
+fn is_repairing(world: &World) -> bool {
     let cluster = &world.cluster;
     let applied = |member: &Member, group| member.live(group).map(|live| live.view.applied());
     let furthest: Vec<_> = (0..world.parameters.groups)
@@ -387,7 +388,7 @@ fn is_mending(world: &World) -> bool {
         || cluster.members.iter().enumerate().any(|(number, member)| {
             let lacks = |group| {
                 let live = member.live(group);
-                live.is_some_and(|live| derived_files::is_being_mended(&live.view))
+                live.is_some_and(|live| derived_files::is_being_repaired(&live.view))
                     || applied(member, group) < furthest[group]
                     || cluster.lacks_head(number, group)
             };
@@ -401,7 +402,7 @@ fn taken_back(group: usize, stored: &[Stored], given_up: i64, state: &State, wor
     let (retry, dead) = (retry_topic(CONSUMER_GROUP), dead_letter_topic(CONSUMER_GROUP));
     let progress =
         |topic| state.offsets().progress(CONSUMER_GROUP, topic).cloned().unwrap_or_default();
-    let check = TakenBack {
+    let check = RetryCheck {
         group,
         stored,
         topics: [TOPIC, &retry, &dead],
@@ -414,8 +415,8 @@ fn taken_back(group: usize, stored: &[Stored], given_up: i64, state: &State, wor
 }
 
 /// Returns the locations of the main topic's messages in a group's log.
-fn placed_in(group: usize, stored: &[Stored], world: &World) -> Vec<Placed> {
-    let placed = stored.iter().filter(|stored| stored.topic == TOPIC).map(|stored| Placed {
+fn placed_in(group: usize, stored: &[Stored], world: &World) -> Vec<LoggedMessage> {
+    let placed = stored.iter().filter(|stored| stored.topic == TOPIC).map(|stored| LoggedMessage {
         message: message::number_of(&stored.body, world.parameters.body_bytes_max),
         queue: Queue { group, id: stored.queue_id },
         offset: stored.offset,
@@ -424,9 +425,9 @@ fn placed_in(group: usize, stored: &[Stored], world: &World) -> Vec<Placed> {
     placed.collect()
 }
 
-impl Seen {
+impl Observations {
     pub(super) fn look(&mut self, cluster: &Cluster, findings: &Findings) {
-        cluster.note_memories();
+        cluster.update_recovered();
         let is_epilogue = self.strangers.is_some();
         let strangers = self.strangers.iter().flatten();
         let strangers = Vec::from_iter(strangers.map(|number| cluster.members[*number].node));
@@ -445,7 +446,7 @@ impl Seen {
         }
         cluster.work.count_origins();
         for ((node, group), index, digest) in raftmq_engine::observe::take_digests() {
-            if !strangers.contains(&node) && !has_false_state(cluster, node, &group, index.0) {
+            if !strangers.contains(&node) && !has_diverged_state(cluster, node, &group, index.0) {
                 let states = &mut self.group(&group).equal_state;
                 states.seen(name_of(cluster, node), index.0, digest, findings);
             }
@@ -472,8 +473,8 @@ fn name_of(cluster: &Cluster, node: NodeId) -> &str {
     member.map_or("a stranger", |member| member.machine.name.as_str())
 }
 
-fn has_false_state(cluster: &Cluster, node: NodeId, group: &str, index: u64) -> bool {
+fn has_diverged_state(cluster: &Cluster, node: NodeId, group: &str, index: u64) -> bool {
     let number = cluster::group_of(group).expect("there are no other groups");
     let member = cluster.members.iter().find(|member| member.node == node);
-    member.is_some_and(|member| member.machine.has_false_state(number, index))
+    member.is_some_and(|member| member.machine.has_diverged_state(number, index))
 }

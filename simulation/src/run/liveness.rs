@@ -34,7 +34,7 @@ const ACKNOWLEDGES: &str = "a leader acknowledges sends";
 const DRAINS: &str = "consumers are given everything";
 const COMES: &str = "what is delayed comes when it is due";
 const CONVERGES: &str = "members converge";
-pub(super) const LOOK: Duration = Duration::from_millis(20);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest time before the simulated network sends a lost message again.
 const NETWORK_RETRY: Duration = Duration::from_secs(10);
 /// Longer than a member takes to publish its status.
@@ -46,7 +46,7 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(300);
 
 /// The time that a recovered cluster took for each step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Took {
+pub struct RecoveryTimes {
     /// From the moment when a majority runs without faults to the first leader.
     pub leader: Duration,
     /// From the first leader to the first acknowledged send.
@@ -72,7 +72,7 @@ async fn within(
         if !world.findings.is_empty() {
             return None;
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -101,7 +101,7 @@ pub(super) async fn first_acknowledgement(world: &World) {
 }
 
 /// Waits until a majority in each group has elected a leader that acknowledges sends.
-pub(super) async fn recovers(world: &World, took: &mut Took) -> Option<()> {
+pub(super) async fn recovers(world: &World, took: &mut RecoveryTimes) -> Option<()> {
     let elections = Duration::from_millis(world.parameters.election_timeout_ms * 10);
     let limit = NETWORK_RETRY + elections;
     let groups = 0..world.parameters.groups;
@@ -135,7 +135,11 @@ async fn acknowledges(world: &World, before: &[u64]) -> Option<Duration> {
 }
 
 /// Waits until consumers have everything that was acknowledged, and all members are at the same index.
-pub(super) async fn settles(world: &World, inspector: &Inspector, took: &mut Took) -> Option<()> {
+pub(super) async fn settles(
+    world: &World,
+    inspector: &Inspector,
+    took: &mut RecoveryTimes,
+) -> Option<()> {
     drains(world, DRAINS, false).await?;
     let Parameters {
         delayed_one_in, attempts_max, transactions, timers, couriers, listeners, ..
@@ -144,7 +148,7 @@ pub(super) async fn settles(world: &World, inspector: &Inspector, took: &mut Too
     let pops = couriers + listeners > 0 || world.parameters.tenants || shares_topics;
     // Only time-dependent deliveries need synchronized clocks. All other messages must arrive regardless of clock skew.
     if delayed_one_in > 0 || attempts_max.is_some() || transactions || timers || pops {
-        agree_on_time(world);
+        synchronize_clocks(world);
     }
     drains(world, COMES, true).await?;
     tenants_get_all(world).await?;
@@ -162,7 +166,7 @@ pub(super) async fn settles(world: &World, inspector: &Inspector, took: &mut Too
 }
 
 /// Waits until all members are at the same index.
-pub(super) async fn converges_all(world: &World, took: &mut Took) -> Option<()> {
+pub(super) async fn converges_all(world: &World, took: &mut RecoveryTimes) -> Option<()> {
     // A member publishes its status a tick late.
     sleep(STATUS_DELAY).await;
     took.convergence = converges(world).await?;
@@ -190,7 +194,7 @@ async fn converges(world: &World) -> Option<Duration> {
         if !world.findings.is_empty() {
             return None;
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -227,7 +231,7 @@ async fn tenants_get_all(world: &World) -> Option<Duration> {
 /// Waits until consumers have also consumed the copies from attempts whose outcome is unknown.
 async fn comes_to_an_end(world: &World) -> Option<Duration> {
     let came = within(world, DRAIN_LIMIT, COMES, || {
-        let rests = (0..world.parameters.groups).map(|group| rest_of(world, group));
+        let rests = (0..world.parameters.groups).map(|group| outstanding_in(world, group));
         let rests: Vec<String> = rests.flatten().collect();
         (!rests.is_empty()).then(|| format!("{}; {}", rests.join(", "), describe(world)))
     });
@@ -235,7 +239,7 @@ async fn comes_to_an_end(world: &World) -> Option<Duration> {
 }
 
 /// Describes the deliveries still outstanding in a group, according to its leader's state.
-fn rest_of(world: &World, group: usize) -> Option<String> {
+fn outstanding_in(world: &World, group: usize) -> Option<String> {
     let leader = world.cluster.leader(group).map(|number| &world.cluster.members[number]);
     let Some(Live { view, .. }) = leader.and_then(|leader| leader.live(group)) else {
         return Some("nobody leads".to_owned());
@@ -258,7 +262,7 @@ fn rest_of(world: &World, group: usize) -> Option<String> {
         ));
     }
     if let Some(rest) =
-        rest_without_gap(world, group, &view).or_else(|| rest_of_couriers(world, &view))
+        rest_without_gap(world, group, &view).or_else(|| outstanding_pops(world, &view))
     {
         return Some(rest);
     }
@@ -278,7 +282,7 @@ fn rest_of(world: &World, group: usize) -> Option<String> {
 }
 
 /// Describes the messages that POP consumers have not acked yet.
-fn rest_of_couriers(world: &World, view: &GroupView) -> Option<String> {
+fn outstanding_pops(world: &World, view: &GroupView) -> Option<String> {
     if world.parameters.couriers + world.parameters.listeners == 0 {
         return None;
     }
@@ -333,7 +337,7 @@ fn rest_without_gap(world: &World, group: usize, view: &GroupView) -> Option<Str
 
 /// Sets all clocks to the same time, later than every store timestamp. A delayed message is due when its delay
 /// has passed since its store timestamp. If a leader's clock was ahead, that could take days.
-fn agree_on_time(world: &World) {
+fn synchronize_clocks(world: &World) {
     let members = world.cluster.members.iter();
     let lives = members.flat_map(|member| {
         (0..world.parameters.groups).filter_map(move |group| member.live(group))

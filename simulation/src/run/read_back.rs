@@ -13,7 +13,7 @@ use super::inspect::Inspector;
 use crate::cluster::Member;
 use crate::features::Feature;
 use crate::invariants::readable::{AT_ONCE, READABLE};
-use crate::ledger::{HIDDEN, Keeps};
+use crate::ledger::{HIDDEN, RetentionPolicy};
 use crate::workload::message;
 
 /// The longest wait without progress for a repair, a start or the archive.
@@ -128,7 +128,7 @@ impl Inspector {
         for id @ (group, topic, queue_id) in ids {
             let known_end = world.shared.ledger.lock().end_of(id);
             let members = world.cluster.members.iter();
-            for member in members.filter(|it| !it.machine.has_false_state(group, u64::MAX)) {
+            for member in members.filter(|it| !it.machine.has_diverged_state(group, u64::MAX)) {
                 let (read, end) = world.read_queue(member, id, known_end).await?;
                 self.update_ledger(world);
                 let (ledger, name) = (world.shared.ledger.lock(), &member.machine.name);
@@ -142,10 +142,10 @@ impl Inspector {
                     world.findings.report(HIDDEN, format!("{name} shows the one at {position}"));
                 }
                 match ledger.keeps(topic) {
-                    Keeps::ForEver if ledger.was_carried(id) => {
+                    RetentionPolicy::ForEver if ledger.was_carried(id) => {
                         world.cluster.work.did(Feature::LongTime)
                     }
-                    Keeps::NewestOfEachKey if ledger.was_carried(id) => {
+                    RetentionPolicy::NewestOfEachKey if ledger.was_carried(id) => {
                         world.cluster.work.did(Feature::Compaction)
                     }
                     _ => {}

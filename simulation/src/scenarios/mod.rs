@@ -187,7 +187,7 @@ impl Stage {
     async fn whole_again(&self, number: usize) {
         let (member, began) = (&self.cluster.members[number], Instant::now());
         let mut told = false;
-        while !member.machine.remembers_all() && began.elapsed() < Duration::from_secs(60) {
+        while !member.machine.has_all_data() && began.elapsed() < Duration::from_secs(60) {
             let recovering = |status: &ReplicaStatus| status.role == Role::Recovering;
             if !told && member.status(GROUP).as_ref().is_some_and(recovering) {
                 told = true;
@@ -300,12 +300,12 @@ async fn full_followers(stage: Stage) {
     stage.tell(&format!("all is well, and n{leader} leads"));
     stage.counts.struck(Kind::FullFollowers);
     let full = cluster.followers(leader, cluster.too_many_full());
-    cluster.leave_room(full[0], Some(0));
+    cluster.limit_free_space(full[0], Some(0));
     stage.pass(3).await;
     stage.acknowledgement().await;
     stage.tell("the other two are a majority");
 
-    cluster.leave_room(full[1], Some(0));
+    cluster.limit_free_space(full[1], Some(0));
     stage.tell(match cluster.fill_up(GROUP).await {
         true => "sends are refused: no majority has room",
         false => "no send is refused",
@@ -314,10 +314,10 @@ async fn full_followers(stage: Stage) {
     let given_up = cluster.given_up(GROUP);
     stage.tell(&format!("the group made room itself: its log begins at position {given_up} now"));
 
-    cluster.leave_room(full[1], None);
+    cluster.limit_free_space(full[1], None);
     cluster.stores_again(GROUP).await;
     stage.acknowledgement().await;
-    cluster.leave_room(full[0], None);
+    cluster.limit_free_space(full[0], None);
     stage.pass(3).await;
     stage.tell("and sends go on");
 }

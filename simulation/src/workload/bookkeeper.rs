@@ -24,10 +24,10 @@ const GROUP: &str = "ledger";
 /// The flag of a pull that carries its subscription.
 const WITH_SUBSCRIPTION: i64 = 4;
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The context of the offset-committing client.
-pub struct KeepBooks {
+pub struct OffsetWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// The broker group that stores the offsets.
@@ -41,7 +41,7 @@ pub struct KeepBooks {
 }
 
 /// Commits and reads offsets for ever.
-pub async fn keep_books(with: KeepBooks) {
+pub async fn commit_offsets(with: OffsetWorkload) {
     let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("bookkeeper", with.group));
     let mut resets = Dice::of(with.parameters.seed, &part("resets", with.group));
@@ -58,14 +58,16 @@ pub async fn keep_books(with: KeepBooks) {
         if dice.one_in(2) {
             let next = progress.report();
             let command = ask(request::UPDATE_CONSUMER_OFFSET, &[("commitOffset", next)]);
-            let answer = client.invoke(&member, command, PATIENCE).await;
+            let answer = client.invoke(&member, command, REQUEST_TIMEOUT).await;
             if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
                 with.trace.note(format_args!("bookkeeper {}: {next} is kept", with.group));
                 progress.acknowledged(next);
             }
         } else {
             let command = ask(request::QUERY_CONSUMER_OFFSET, &[]);
-            let Ok(answer) = client.invoke(&member, command, PATIENCE).await else { continue };
+            let Ok(answer) = client.invoke(&member, command, REQUEST_TIMEOUT).await else {
+                continue;
+            };
             let offset = answer.ext_fields.get("offset").and_then(|text| text.parse().ok());
             match (answer.code, offset) {
                 (response::SUCCESS, Some(offset)) => {
@@ -81,7 +83,7 @@ pub async fn keep_books(with: KeepBooks) {
 
 /// Occasionally resets the group's offset, and later pulls from the new offset.
 async fn reset_or_pull(
-    with: &KeepBooks,
+    with: &OffsetWorkload,
     client: &RemotingClient,
     dice: &mut Dice,
     progress: &mut KeptProgress,
@@ -95,7 +97,7 @@ async fn reset_or_pull(
             command.ext_fields.insert("group", GROUP);
             command.ext_fields.insert("timestamp", 0);
             command.ext_fields.insert("isForce", true);
-            let answer = client.invoke(&member, command, PATIENCE).await;
+            let answer = client.invoke(&member, command, REQUEST_TIMEOUT).await;
             // The broker refuses an offset that the queue does not have.
             if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
                 with.trace.note(format_args!("bookkeeper {}: reset to {to}", with.group));
@@ -112,7 +114,7 @@ async fn reset_or_pull(
             command.ext_fields.insert("suspendTimeoutMillis", 0);
             command.ext_fields.insert("subscription", "*");
             command.ext_fields.insert("subVersion", 0);
-            let answer = client.invoke(&member, command, PATIENCE).await;
+            let answer = client.invoke(&member, command, REQUEST_TIMEOUT).await;
             let code = answer.map(|answer| answer.code);
             with.trace.note(format_args!("bookkeeper {}: pulls {from}: {code:?}", with.group));
         }
@@ -132,6 +134,6 @@ fn ask(code: i32, more: &[(&str, i64)]) -> RemotingCommand {
 async fn create_group(client: &RemotingClient, member: &str) -> bool {
     let mut command = RemotingCommand::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
     command.body = format!("{{\"groupName\":\"{GROUP}\"}}").into();
-    let answer = client.invoke(member, command, PATIENCE).await;
+    let answer = client.invoke(member, command, REQUEST_TIMEOUT).await;
     answer.is_ok_and(|answer| answer.code == response::SUCCESS)
 }

@@ -23,7 +23,7 @@ use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
 use crate::invariants::Findings;
-use crate::invariants::one_courier::Parcels;
+use crate::invariants::one_courier::PopTracker;
 use crate::invariants::sent_bytes::DELIVERED;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
@@ -39,7 +39,7 @@ const INVISIBLE: Duration = Duration::from_secs(4);
 /// How long a pop may wait for messages.
 const POLL: Duration = Duration::from_secs(1);
 /// The time limit of a request.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The messages for which an ack was attempted, as (broker group, light queue, offset).
 type Acknowledged = Arc<Mutex<BTreeSet<(usize, String, i64)>>>;
@@ -49,13 +49,13 @@ type FirstStored = Arc<Mutex<BTreeMap<(usize, &'static str), u64>>>;
 
 /// The context of the lite topic producer and consumers.
 #[derive(Clone)]
-pub struct Chat {
+pub struct LiteTopicWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// Signals the clients when to finish.
     pub history: History,
     /// The messages and their leases.
-    pub messages: Parcels,
+    pub messages: PopTracker,
     /// The attempted acks, shared by the consumers.
     pub acknowledged: Acknowledged,
     /// The first acknowledged message of each lite topic, written by the producer.
@@ -67,14 +67,14 @@ pub struct Chat {
 }
 
 /// A message that a consumer got.
-struct Heard {
+struct LiteDelivery {
     number: u64,
     queue: String,
     offset: i64,
 }
 
 /// Creates the parent topic in each group, and sends messages sequentially until the fault phase ends.
-pub async fn chat(with: Chat) {
+pub async fn chat(with: LiteTopicWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "chat");
     let remoting = clients::remoting();
     let (groups, members) = (with.parameters.groups, with.parameters.members);
@@ -83,7 +83,7 @@ pub async fn chat(with: Chat) {
         let group = dice.below(groups);
         let address = client_address(group, dice.below(members));
         if !created[group] {
-            let answer = remoting.invoke(&address, create(), PATIENCE).await;
+            let answer = remoting.invoke(&address, create(), REQUEST_TIMEOUT).await;
             created[group] = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
             continue;
         }
@@ -94,7 +94,7 @@ pub async fn chat(with: Chat) {
         properties.put(LITE_TOPIC, name);
         let body = message::body(number, with.parameters.body_bytes_max);
         let command = message::request("chat", CHATS, properties, body);
-        let answer = remoting.invoke(&address, command, PATIENCE).await;
+        let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await;
         let is_stored = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
         if is_stored {
             with.messages.is_stored(number);
@@ -116,7 +116,7 @@ fn create() -> RemotingCommand {
 }
 
 /// Consumes from one group after the other until the run ends.
-pub async fn listen(with: Chat, listener: usize) {
+pub async fn listen(with: LiteTopicWorkload, listener: usize) {
     let name = format!("listener-{listener}");
     let mut dice = Dice::of(with.parameters.seed, &name);
     let remoting = clients::remoting();
@@ -125,7 +125,7 @@ pub async fn listen(with: Chat, listener: usize) {
         subscribe(&with, &remoting, group, &name).await;
         let address = client_address(group, dice.below(with.parameters.members));
         let asked_at = Instant::now();
-        let Ok(answer) = remoting.invoke(&address, pop(&name), PATIENCE + POLL).await else {
+        let Ok(answer) = remoting.invoke(&address, pop(&name), REQUEST_TIMEOUT + POLL).await else {
             continue;
         };
         if answer.code != response::SUCCESS {
@@ -136,7 +136,7 @@ pub async fn listen(with: Chat, listener: usize) {
         let popped_at_ms = time("popTime").unwrap_or_default();
         let until_ms = popped_at_ms + time("invisibleTime").unwrap_or_default();
         let heard = read(&with, &answer.body);
-        for Heard { number, queue, offset } in &heard {
+        for LiteDelivery { number, queue, offset } in &heard {
             with.trace.note(format_args!(
                 "{name}: chat {number} at {offset} of {queue}, {popped_at_ms} to {until_ms}"
             ));
@@ -156,7 +156,7 @@ pub async fn listen(with: Chat, listener: usize) {
             let is_done = whim != 10 && {
                 with.tried().insert(place);
                 let command = acknowledge(&message, popped_at_ms);
-                let answer = remoting.invoke(&address, command, PATIENCE).await;
+                let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await;
                 answer.is_ok_and(|answer| answer.code == response::SUCCESS)
             };
             // Only this margin guarantees that the ack beat the visibility timeout, regardless of the members' clocks.
@@ -172,7 +172,12 @@ pub async fn listen(with: Chat, listener: usize) {
 }
 
 /// Sends the subscription to every member of a group, as gRPC front ends do.
-async fn subscribe(with: &Chat, remoting: &RemotingClient, group: usize, client_id: &str) {
+async fn subscribe(
+    with: &LiteTopicWorkload,
+    remoting: &RemotingClient,
+    group: usize,
+    client_id: &str,
+) {
     let change = LiteSubscription {
         action: LiteSubscriptionAction::CompleteAdd,
         client_id: client_id.to_owned(),
@@ -200,8 +205,8 @@ fn pop(client_id: &str) -> RemotingCommand {
         .with_ext("pollTime", POLL.as_millis() as u64)
 }
 
-fn acknowledge(message: &Heard, popped_at_ms: i64) -> RemotingCommand {
-    let Heard { queue, offset, .. } = message;
+fn acknowledge(message: &LiteDelivery, popped_at_ms: i64) -> RemotingCommand {
+    let LiteDelivery { queue, offset, .. } = message;
     let handle = format!("{offset} {popped_at_ms} {} 999 0 b 0 {offset}", INVISIBLE.as_millis());
     RemotingCommand::request(request::ACK_MESSAGE)
         .with_ext("consumerGroup", LISTENERS)
@@ -211,7 +216,7 @@ fn acknowledge(message: &Heard, popped_at_ms: i64) -> RemotingCommand {
         .with_ext("offset", *offset)
 }
 
-fn read(with: &Chat, body: &[u8]) -> Vec<Heard> {
+fn read(with: &LiteTopicWorkload, body: &[u8]) -> Vec<LiteDelivery> {
     let heard = records(body).map_while(Result::ok).filter_map(|record| {
         let number = message::number_of(record.body, with.parameters.body_bytes_max);
         let place = light_queue::places(record.properties).next();
@@ -221,18 +226,18 @@ fn read(with: &Chat, body: &[u8]) -> Vec<Heard> {
             with.findings.report(DELIVERED, what);
             return None;
         };
-        Some(Heard { number, queue: queue.to_owned(), offset })
+        Some(LiteDelivery { number, queue: queue.to_owned(), offset })
     });
     heard.collect()
 }
 
-impl Chat {
+impl LiteTopicWorkload {
     fn tried(&self) -> std::sync::MutexGuard<'_, BTreeSet<(usize, String, i64)>> {
         self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether a message may be the first of a lite topic that does not begin at zero.
-    fn may_begin_queue(&self, group: usize, message: &Heard) -> bool {
+    fn may_begin_queue(&self, group: usize, message: &LiteDelivery) -> bool {
         let first = self.first_stored.lock().unwrap_or_else(PoisonError::into_inner);
         let mut earlier = first.iter().filter(|(_, number)| **number < message.number);
         self.parameters.tenants
@@ -240,7 +245,7 @@ impl Chat {
     }
 
     /// Checks that each lite topic is delivered without gaps, and that all earlier messages were acked.
-    fn is_in_order(&self, group: usize, heard: &[Heard]) {
+    fn is_in_order(&self, group: usize, heard: &[LiteDelivery]) {
         const ORDER: &str = "the messages of a lite topic come in order, and none is passed over";
         let mut tried = self.tried();
         // A new lite topic starts above the offsets of all deleted ones, and the tenant workload deletes some.
@@ -253,7 +258,7 @@ impl Chat {
             let first = offsets[0];
             let is_dense = (first..).zip(&offsets).all(|(wanted, offset)| wanted == *offset);
             let passed = (0..first).find(|at| !tried.contains(&(group, queue.clone(), *at)));
-            let passed = passed.filter(|_| !self.parameters.may_lose_the_beginning());
+            let passed = passed.filter(|_| !self.parameters.may_expire_unconsumed());
             if !is_dense || passed.is_some() {
                 let what = format!("{queue} gave {offsets:?}, and {passed:?} was passed over");
                 self.findings.report(ORDER, what);

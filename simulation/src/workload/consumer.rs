@@ -32,7 +32,7 @@ pub enum Kind {
 }
 
 /// The position below which retention has removed a group's log by now.
-pub type GivenUp = Arc<dyn Fn(usize) -> i64 + Send + Sync>;
+pub type RetentionPositions = Arc<dyn Fn(usize) -> i64 + Send + Sync>;
 
 /// The context of a consumer.
 #[derive(Clone)]
@@ -44,7 +44,7 @@ pub struct Consume {
     /// The progress of the groups that must not skip a message.
     pub no_gap: NoGap,
     /// How far retention has removed the logs.
-    pub given_up: GivenUp,
+    pub given_up: RetentionPositions,
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// The name server's address.

@@ -16,7 +16,7 @@ use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
 use crate::invariants::Findings;
-use crate::invariants::one_courier::Parcels;
+use crate::invariants::one_courier::PopTracker;
 use crate::invariants::sent_bytes::DELIVERED;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
@@ -28,11 +28,11 @@ pub const COURIERS: &str = "couriers";
 /// The visibility timeout.
 const INVISIBLE: Duration = Duration::from_secs(4);
 /// The time limit of a send.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The context of the POP consumers and their producer.
 #[derive(Clone)]
-pub struct Carry {
+pub struct PopWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// The name server's address.
@@ -40,7 +40,7 @@ pub struct Carry {
     /// Signals the clients when to finish.
     pub history: History,
     /// The messages and their leases.
-    pub parcels: Parcels,
+    pub parcels: PopTracker,
     /// Collects violations, such as a message delivered at the wrong time.
     pub findings: Findings,
     /// The events of the run.
@@ -48,7 +48,7 @@ pub struct Carry {
 }
 
 /// Sends messages sequentially until the fault phase ends.
-pub async fn post(with: Carry) {
+pub async fn post(with: PopWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "post");
     let remoting = clients::remoting();
     while !with.history.is_calm() {
@@ -59,7 +59,7 @@ pub async fn post(with: Carry) {
         properties.put(UNIQ_KEY, &format!("parcel-{number}"));
         let body = message::body(number, with.parameters.body_bytes_max);
         let command = message::request("post", PARCELS, properties, body);
-        let answer = remoting.invoke(&address, command, PATIENCE).await;
+        let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await;
         let is_stored = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
         if is_stored {
             with.parcels.is_stored(number);
@@ -70,7 +70,7 @@ pub async fn post(with: Carry) {
 }
 
 /// Consumes until the run ends.
-pub async fn carry(with: Carry, courier: usize) {
+pub async fn carry(with: PopWorkload, courier: usize) {
     let name = format!("courier-{courier}");
     let mut dice = Dice::of(with.parameters.seed, &name);
     let Ok(client) = clients::start(client_options(&with.name_server, &name)).await else { return };
@@ -109,7 +109,7 @@ pub async fn carry(with: Carry, courier: usize) {
 
 /// Handles a popped message at random: acks it, perhaps late, ignores it, or changes its visibility timeout.
 async fn treat(
-    with: &Carry,
+    with: &PopWorkload,
     consumer: &PopConsumer,
     (number, parcel): (u64, &PoppedMessage),
     asked_at: Instant,

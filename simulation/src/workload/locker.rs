@@ -28,7 +28,7 @@ use crate::trace::Trace;
 
 const GROUP: &str = "in-order";
 /// The request timeout, shorter than the response delay that brokers allow for.
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// The context of a queue-locking client.
 pub struct Lock {
@@ -61,7 +61,7 @@ pub async fn lock_queues(with: Lock) {
         let remoting = clients::remoting();
         let client = Client { with: &with, id: format!("{name}.{life}"), remoting };
         client.live(&mut dice).await;
-        client.lets_go(client.queues());
+        client.release(client.queues());
         if dice.one_in(2) {
             client.leave().await;
         }
@@ -102,12 +102,12 @@ impl Client<'_> {
 
     /// Returns whether the release was acknowledged.
     async fn unlock(&self, member: &str, queues: &BTreeSet<Queue>) -> bool {
-        self.lets_go(queues.iter().copied());
+        self.release(queues.iter().copied());
         self.ask(member, request::UNLOCK_BATCH_MQ, self.batch(queues)).await.is_some()
     }
 
-    fn lets_go(&self, queues: impl IntoIterator<Item = Queue>) {
-        self.with.holders.lets_go(&self.id, queues);
+    fn release(&self, queues: impl IntoIterator<Item = Queue>) {
+        self.with.holders.release(&self.id, queues);
     }
 
     /// Unregisters at all members.
@@ -119,7 +119,7 @@ impl Client<'_> {
             self.remoting.invoke_oneway(&self.address(member), command);
         }
         // Without this pause the connections would close before the requests are sent.
-        sleep(PATIENCE).await;
+        sleep(REQUEST_TIMEOUT).await;
     }
 
     /// Sends heartbeats to all members. Without them, the leader eventually considers a lock holder dead.
@@ -148,7 +148,7 @@ impl Client<'_> {
     async fn ask(&self, member: &str, code: i32, body: bytes::Bytes) -> Option<RemotingCommand> {
         let mut command = RemotingCommand::request(code);
         command.body = body;
-        let answer = self.remoting.invoke(member, command, PATIENCE).await.ok()?;
+        let answer = self.remoting.invoke(member, command, REQUEST_TIMEOUT).await.ok()?;
         (answer.code == response::SUCCESS).then_some(answer)
     }
 

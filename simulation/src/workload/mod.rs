@@ -21,23 +21,23 @@ pub mod shared;
 mod tenant;
 mod witness;
 
-pub use bookkeeper::{KeepBooks, keep_books};
-pub use chatter::{CHATS, Chat, LISTENERS, chat, listen};
-pub use consumer::{Consume, GivenUp, Kind};
+pub use bookkeeper::{OffsetWorkload, commit_offsets};
+pub use chatter::{CHATS, LISTENERS, LiteTopicWorkload, chat, listen};
+pub use consumer::{Consume, Kind, RetentionPositions};
 pub use consumers::Consumers;
-pub use courier::{COURIERS, Carry, PARCELS, carry, post};
+pub use courier::{COURIERS, PARCELS, PopWorkload, carry, post};
 pub use filler::{ARCHIVE, store_one};
 pub use locker::{Lock, lock_queues};
 pub use operator::{Operate, keep_changing, make_topic, operate, transfer_leader};
-pub use payer::{PAYMENTS, Pay, pay};
+pub use payer::{PAYMENTS, TransactionWorkload, pay};
 pub use producer::{Produce, produce};
-pub use reminder::{REMINDERS, Remind, remind};
-pub use repeater::{RECEIPTS, Repeat, repeat};
+pub use reminder::{REMINDERS, TimerWorkload, remind};
+pub use repeater::{DuplicateWorkload, RECEIPTS, repeat};
 pub use rereader::reread;
-pub use resetter::{SetBack, set_back};
-pub use sensor::{LIGHT_QUEUES, Sense, given, read, sense};
+pub use resetter::{ResetWorkload, set_back};
+pub use sensor::{LIGHT_QUEUES, LightQueueWorkload, given, read, sense};
 pub use tenant::{CREW, TASKS, Tenant};
-pub use witness::{TESTIMONY, witness};
+pub use witness::{WITNESS_TOPIC, witness};
 
 use std::time::Duration;
 

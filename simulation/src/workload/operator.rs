@@ -18,7 +18,7 @@ use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Topics that are created and deleted. No producer sends to them.
 const TOPICS: &[&str] = &["returns", "refunds", "reviews"];
 /// A topic that changes all the time, and is never deleted.
@@ -34,7 +34,7 @@ pub async fn transfer_leader(group: usize, asked: usize, target: Option<usize>) 
         command.ext_fields.insert("target", target as i64 + 1);
     }
     // The request may be refused or have no effect.
-    let _ = client.invoke(&client_address(group, asked), command, PATIENCE).await;
+    let _ = client.invoke(&client_address(group, asked), command, REQUEST_TIMEOUT).await;
 }
 
 /// The context of the operator client.
@@ -60,7 +60,7 @@ pub async fn operate(with: Operate) {
         let topic = dice.pick(TOPICS);
         let queues = (!dice.one_in(4)).then(|| dice.between(1, QUEUES_MAX) as i32);
         with.topics.asked(topic, queues);
-        let answer = client.invoke(&member, ask(topic, queues), PATIENCE).await;
+        let answer = client.invoke(&member, ask(topic, queues), REQUEST_TIMEOUT).await;
         if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
             with.trace.note(format_args!(
                 "operator of {}: {topic} has {queues:?} queues",
@@ -77,7 +77,7 @@ pub async fn make_topic(group: usize, members: usize, queues: i32) {
     let client = clients::remoting();
     for number in (0..members).cycle() {
         let address = client_address(group, number);
-        let asked = client.invoke(&address, ask(TOPIC, Some(queues)), PATIENCE);
+        let asked = client.invoke(&address, ask(TOPIC, Some(queues)), REQUEST_TIMEOUT);
         if asked.await.is_ok_and(|answer| answer.code == response::SUCCESS) {
             return;
         }
@@ -93,7 +93,8 @@ pub async fn keep_changing(with: Operate) {
         sleep(Duration::from_millis(dice.between(0, with.parameters.register_period_ms / 2))).await;
         let member = client_address(with.group, dice.below(with.parameters.members));
         with.topics.asked(RESTLESS_TOPIC, Some(queues));
-        let answer = client.invoke(&member, ask(RESTLESS_TOPIC, Some(queues)), PATIENCE).await;
+        let answer =
+            client.invoke(&member, ask(RESTLESS_TOPIC, Some(queues)), REQUEST_TIMEOUT).await;
         if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
             with.topics.acknowledged(RESTLESS_TOPIC, Some(queues));
         }

@@ -24,7 +24,7 @@ pub const PAYMENTS: &str = "payments";
 const GROUP: &str = "payers";
 
 /// The context of the transactional producer.
-pub struct Pay {
+pub struct TransactionWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// The name server's address.
@@ -38,7 +38,7 @@ pub struct Pay {
 }
 
 /// Runs transactions sequentially until the fault phase ends.
-pub async fn pay(with: Pay) {
+pub async fn pay(with: TransactionWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "payer");
     let Ok(client) = clients::start(client_options(&with.name_server, "payer")).await else {
         return;

@@ -22,10 +22,10 @@ pub const REMINDERS: &str = "reminders";
 /// The maximum delivery delay.
 const AHEAD_MAX_MS: u64 = 8_000;
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The context of the timer producer.
-pub struct Remind {
+pub struct TimerWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// Signals the producer when to stop.
@@ -37,7 +37,7 @@ pub struct Remind {
 }
 
 /// Sends timer messages sequentially until the fault phase ends.
-pub async fn remind(with: Remind) {
+pub async fn remind(with: TimerWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "reminder");
     let remoting = clients::remoting();
     while !with.history.is_calm() {
@@ -48,7 +48,7 @@ pub async fn remind(with: Remind) {
         // Record the message first: until the response arrives, it may or may not be stored.
         let number = with.reminders.asks(due_ms);
         let command = command(&with.parameters, number, due_ms);
-        let answer = remoting.invoke(&address, command, PATIENCE).await.ok();
+        let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await.ok();
         let stored = answer.filter(|answer| answer.code == response::SUCCESS);
         with.trace.note(format_args!("reminder {number}: stored {}", stored.is_some()));
         if let Some(answer) = stored {
@@ -64,7 +64,7 @@ pub async fn remind(with: Remind) {
 }
 
 async fn recall(
-    with: &Remind,
+    with: &TimerWorkload,
     remoting: &RemotingClient,
     address: &str,
     number: u64,
@@ -74,7 +74,7 @@ async fn recall(
     let mut command = RemotingCommand::request(request::RECALL_MESSAGE);
     command.ext_fields.insert("topic", REMINDERS);
     command.ext_fields.insert("recallHandle", handle);
-    let answer = remoting.invoke(address, command, PATIENCE).await;
+    let answer = remoting.invoke(address, command, REQUEST_TIMEOUT).await;
     let recalled = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
     if recalled {
         with.reminders.recalls(number, Recall::Acknowledged);

@@ -20,7 +20,7 @@ use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
-use crate::invariants::stored_once::{Place, Told};
+use crate::invariants::stored_once::{AckedLocations, Location};
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -29,20 +29,20 @@ pub const RECEIPTS: &str = "receipts";
 const QUEUES: usize = 3;
 const READ_AND_WRITE: i64 = 6;
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of attempts of each concurrent sender.
 const ATTEMPTS: usize = 6;
 /// The most messages in a batch.
 const BATCH_MAX: u64 = 4;
 
 /// The context of the client that sends duplicates.
-pub struct Repeat {
+pub struct DuplicateWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// The target broker group.
     pub group: usize,
     /// The message locations reported in send responses.
-    pub told: Told,
+    pub told: AckedLocations,
     /// Signals the client when to stop.
     pub history: History,
     /// The run's events.
@@ -50,7 +50,7 @@ pub struct Repeat {
 }
 
 /// Sends duplicates until the fault phase ends.
-pub async fn repeat(with: Repeat) {
+pub async fn repeat(with: DuplicateWorkload) {
     let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("repeater", with.group));
     let members = with.parameters.members;
@@ -75,7 +75,12 @@ pub async fn repeat(with: Repeat) {
 }
 
 /// Sends one message or a batch until it is acknowledged, and perhaps once more.
-async fn send(with: &Repeat, client: &RemotingClient, numbers: Range<u64>, mut dice: Dice) {
+async fn send(
+    with: &DuplicateWorkload,
+    client: &RemotingClient,
+    numbers: Range<u64>,
+    mut dice: Dice,
+) {
     let is_batch = numbers.end - numbers.start > 1;
     let (body, properties) = content(&numbers, with.parameters.body_bytes_max);
     for _ in 0..ATTEMPTS {
@@ -102,7 +107,7 @@ async fn send(with: &Repeat, client: &RemotingClient, numbers: Range<u64>, mut d
             command.ext_fields.insert(name, value);
         }
         command.body = body.clone();
-        let Ok(answer) = client.invoke(&member, command, PATIENCE).await else { continue };
+        let Ok(answer) = client.invoke(&member, command, REQUEST_TIMEOUT).await else { continue };
         if answer.code != response::SUCCESS {
             continue;
         }
@@ -115,7 +120,7 @@ async fn send(with: &Repeat, client: &RemotingClient, numbers: Range<u64>, mut d
         let mut ids = ids.split(',');
         for number in numbers.clone() {
             let id = OffsetMessageId::decode(ids.next().unwrap_or_default());
-            let place = Place {
+            let place = Location {
                 position: id.map_or(-1, |id| id.offset),
                 in_queue: (number == numbers.start).then_some(in_queue),
             };
@@ -147,6 +152,6 @@ async fn make_topic(client: &RemotingClient, member: &str) -> bool {
     command.ext_fields.insert("writeQueueNums", QUEUES);
     command.ext_fields.insert("perm", READ_AND_WRITE);
     command.ext_fields.insert("attributes", "+dedup=true");
-    let answer = client.invoke(member, command, PATIENCE).await;
+    let answer = client.invoke(member, command, REQUEST_TIMEOUT).await;
     answer.is_ok_and(|answer| answer.code == response::SUCCESS)
 }

@@ -18,7 +18,7 @@ use crate::dice::Dice;
 use crate::invariants::sent_bytes::DELIVERED;
 
 const GROUP: &str = "rereading";
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Pulls the message, looks it up by position, or sends it back. `stored` is the uncorrupted record.
 pub async fn reread(
@@ -43,7 +43,8 @@ pub async fn reread(
         _ => message::pull(GROUP, record.topic, record.queue_id, record.queue_offset),
     };
     let (code, client) = (command.code, clients::remoting());
-    let Ok(answer) = client.invoke(&client_address(group, member), command, PATIENCE).await else {
+    let Ok(answer) = client.invoke(&client_address(group, member), command, REQUEST_TIMEOUT).await
+    else {
         return;
     };
     cluster.trace.note(format_args!("request {code} for position {position}: {}", answer.code));

@@ -19,10 +19,10 @@ use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The context of the offset-resetting operator.
-pub struct SetBack {
+pub struct ResetWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// The broker group.
@@ -36,7 +36,7 @@ pub struct SetBack {
 }
 
 /// Resets consumer offsets at random intervals until the fault phase ends.
-pub async fn set_back(with: SetBack) {
+pub async fn set_back(with: ResetWorkload) {
     let Parameters { seed, in_order, polled, queues, members, .. } = *with.parameters;
     let groups = [(IN_ORDER_GROUP, in_order), (POLLED_GROUP, polled)];
     let groups = groups.into_iter().filter(|(_, consumers)| *consumers > 0);
@@ -62,7 +62,7 @@ pub async fn set_back(with: SetBack) {
         command.ext_fields.insert("timestamp", 0);
         command.ext_fields.insert("isForce", true);
         with.no_gap.asks_reset(name, queue);
-        let answer = client.invoke(&member, command, PATIENCE).await;
+        let answer = client.invoke(&member, command, REQUEST_TIMEOUT).await;
         if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
             with.trace.note(format_args!("{name} is set back to {to} in {queue}"));
             with.no_gap.was_reset(name, queue, to);

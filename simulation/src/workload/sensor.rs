@@ -15,7 +15,7 @@ use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
 use crate::invariants::Findings;
-use crate::invariants::light_queues::{Given, LightQueues, Sent};
+use crate::invariants::light_queues::{LightMessage, LightQueues, Sent};
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -24,11 +24,11 @@ pub const READINGS: &str = "readings";
 /// The light queues.
 pub const LIGHT_QUEUES: [&str; 4] = ["%LMQ%all", "%LMQ%north", "%LMQ%south", "%LMQ%seldom"];
 /// The time limit of a request.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The context of the light queue clients.
 #[derive(Clone)]
-pub struct Sense {
+pub struct LightQueueWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// Signals the clients when to finish.
@@ -42,7 +42,7 @@ pub struct Sense {
 }
 
 /// Sends messages sequentially until the fault phase ends.
-pub async fn sense(with: Sense) {
+pub async fn sense(with: LightQueueWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "sensor");
     let remoting = clients::remoting();
     while !with.history.is_calm() {
@@ -60,7 +60,7 @@ pub async fn sense(with: Sense) {
         properties.put(INNER_MULTI_DISPATCH, &queues.join(","));
         let body = message::body(number, with.parameters.body_bytes_max);
         let command = message::request("sensors", READINGS, properties, body);
-        let answer = remoting.invoke(&address, command, PATIENCE).await;
+        let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await;
         let is_stored = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
         if is_stored {
             with.light_queues.is_stored(number);
@@ -71,7 +71,7 @@ pub async fn sense(with: Sense) {
 }
 
 /// Reads one light queue after the other, each from where it stopped, until the run ends.
-pub async fn read(with: Sense) {
+pub async fn read(with: LightQueueWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "reader");
     let remoting = clients::remoting();
     let mut next = vec![[0; LIGHT_QUEUES.len()]; with.parameters.groups];
@@ -81,7 +81,7 @@ pub async fn read(with: Sense) {
         let next = &mut next[group][queue];
         let command =
             message::pull("%LMQ%reader", LIGHT_QUEUES[queue], light_queue::QUEUE_ID, *next);
-        if let Ok(answer) = remoting.invoke(&address, command, PATIENCE).await {
+        if let Ok(answer) = remoting.invoke(&address, command, REQUEST_TIMEOUT).await {
             let begin = answer.ext_fields.get("nextBeginOffset").and_then(|text| text.parse().ok());
             match answer.code {
                 response::SUCCESS => {
@@ -99,10 +99,10 @@ pub async fn read(with: Sense) {
 }
 
 /// Parses the messages of a pull response, with their offsets in a light queue.
-pub fn given(parameters: &Parameters, queue: &str, body: &[u8]) -> Vec<Given> {
+pub fn given(parameters: &Parameters, queue: &str, body: &[u8]) -> Vec<LightMessage> {
     let given = records(body).map_while(Result::ok).map(|record| {
         let place = light_queue::places(record.properties).find(|(name, _)| *name == queue);
-        Given {
+        LightMessage {
             offset: place.map_or(-1, |(_, offset)| offset),
             number: message::number_of(record.body, parameters.body_bytes_max),
         }

@@ -24,7 +24,7 @@ use crate::clients;
 use crate::cluster::{Cluster, client_address};
 use crate::dice::Dice;
 use crate::history::History;
-use crate::invariants::new_life::Lives;
+use crate::invariants::new_life::TopicIncarnations;
 use crate::invariants::sent_bytes::DELIVERED;
 
 /// The topic.
@@ -35,7 +35,7 @@ pub const CREW: &str = "crew";
 const BOARDS: &str = "%LMQ%board,%LMQ%$tasks$board";
 const QUEUES_MAX: i32 = 4;
 const INVISIBLE_MS: i64 = 2_000;
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum number of messages sent to the topic's last incarnation.
 const LAST_SENDS: usize = 4;
 /// The pause between rounds of pops after the fault phase.
@@ -45,7 +45,7 @@ const CALM_PAUSE: Duration = Duration::from_millis(500);
 pub struct Tenant {
     group: usize,
     cluster: Arc<Cluster>,
-    lives: Lives,
+    lives: TopicIncarnations,
     client: RemotingClient,
     dice: Dice,
     /// The queue, offset and position of the last acknowledged message.
@@ -54,7 +54,12 @@ pub struct Tenant {
 
 impl Tenant {
     /// Runs random operations until the fault phase ends, and then consumes the remaining messages.
-    pub async fn run(group: usize, cluster: Arc<Cluster>, history: History, lives: Lives) {
+    pub async fn run(
+        group: usize,
+        cluster: Arc<Cluster>,
+        history: History,
+        lives: TopicIncarnations,
+    ) {
         let dice = Dice::of(cluster.parameters.seed, &part("tenant", group));
         let client = clients::remoting();
         let mut tenant = Tenant { group, cluster, lives, client, dice, last: None };
@@ -88,7 +93,7 @@ impl Tenant {
 
     async fn call_at(&self, member: usize, command: RemotingCommand) -> Option<RemotingCommand> {
         let (code, address) = (command.code, client_address(self.group, member));
-        let answer = self.client.invoke(&address, command, PATIENCE).await.ok();
+        let answer = self.client.invoke(&address, command, REQUEST_TIMEOUT).await.ok();
         let said = answer.as_ref().map(|answer| answer.code);
         self.cluster.trace.note(format_args!("tenant: request {code} to {address}: {said:?}"));
         answer.filter(|answer| answer.code == response::SUCCESS)

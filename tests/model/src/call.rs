@@ -201,7 +201,7 @@ impl Send {
 
 /// How the broker learns a pull's subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
+pub enum SubscriptionSource {
     InRequest,
     ByHeartbeat,
     /// The heartbeat has not reached this broker, as after a restart.
@@ -214,7 +214,7 @@ pub struct Pull {
     pub group: Group,
     pub topic: Topic,
     pub filter: Filter,
-    pub told: Told,
+    pub told: SubscriptionSource,
     /// Whether to pull only one message per queue, instead of all.
     pub takes_one: bool,
     /// Whether the consumer queries the committed offsets, instead of continuing from its own position.
@@ -235,7 +235,7 @@ pub struct Pop {
 
 /// A receipt handle that a group has got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Held {
+pub struct HandleRef {
     pub group: Group,
     pub message: Message,
     /// Whether to use the previous delivery's handle instead of the latest.
@@ -265,7 +265,7 @@ pub enum Call {
     Send(Send),
     /// Republishes a popped message with all its properties.
     Relay {
-        held: Held,
+        held: HandleRef,
         copy: Message,
         topic: Topic,
     },
@@ -283,13 +283,13 @@ pub enum Call {
     },
     PullRetries(Group),
     Pop(Pop),
-    Ack(Held),
+    Ack(HandleRef),
     Change {
-        held: Held,
+        held: HandleRef,
         invisible_ms: i64,
     },
     /// gRPC's `ForwardMessageToDeadLetterQueue`.
-    Bury(Held),
+    Bury(HandleRef),
     Reset {
         group: Group,
         topic: Topic,
@@ -342,7 +342,7 @@ fn wanted(filter: Filter, takes_one: bool) -> String {
     format!("{}{}", when(takes_one, " one"), when(filter != " where *", &filter))
 }
 
-impl Display for Held {
+impl Display for HandleRef {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.message, when(self.is_older, " by its older handle"))
     }
@@ -394,9 +394,9 @@ impl Display for Call {
             Call::Recall(message) => write!(f, "recall {message}"),
             Call::Pull(Pull { group, topic, filter, told, takes_one, restarts }) => {
                 let told = match told {
-                    Told::InRequest => "",
-                    Told::ByHeartbeat => ", after a heartbeat",
-                    Told::NotYet => ", before its heartbeat",
+                    SubscriptionSource::InRequest => "",
+                    SubscriptionSource::ByHeartbeat => ", after a heartbeat",
+                    SubscriptionSource::NotYet => ", before its heartbeat",
                 };
                 let (restarts, wanted) =
                     (when(restarts, " restarts and"), wanted(filter, takes_one));

@@ -6,8 +6,8 @@
 //! Invariant: a seed always gives the same calls.
 
 use crate::call::{
-    Attribute, Call, Filter, Front, Group, GroupSettings, Held, Kind, LONG_MS, Labels, Message,
-    Pop, Pull, SHORT_GRPC_MS, Send, Target, Told, Topic, TopicSettings,
+    Attribute, Call, Filter, Front, Group, GroupSettings, HandleRef, Kind, LONG_MS, Labels,
+    Message, Pop, Pull, SHORT_GRPC_MS, Send, SubscriptionSource, Target, Topic, TopicSettings,
 };
 use crate::dice::Dice;
 
@@ -283,11 +283,15 @@ impl Generator {
             }));
             return;
         }
-        let told = match self.dice.pick(&[Told::InRequest, Told::ByHeartbeat, Told::NotYet]) {
+        let told = match self.dice.pick(&[
+            SubscriptionSource::InRequest,
+            SubscriptionSource::ByHeartbeat,
+            SubscriptionSource::NotYet,
+        ]) {
             // Use the request, because a heartbeat with an invalid expression is not rejected, and remoting clients
             // filter tags themselves.
-            _ if filter == Filter::Broken => Told::InRequest,
-            Told::NotYet if !filter.is_sql() => Told::InRequest,
+            _ if filter == Filter::Broken => SubscriptionSource::InRequest,
+            SubscriptionSource::NotYet if !filter.is_sql() => SubscriptionSource::InRequest,
             told => told,
         };
         let restarts = self.dice.one_in(3);
@@ -295,10 +299,10 @@ impl Generator {
         self.calls.push(Call::Pull(Pull { group, topic, filter, told, takes_one, restarts }));
     }
 
-    fn held(&mut self) -> Option<Held> {
+    fn held(&mut self) -> Option<HandleRef> {
         let Consumer { group, ref popped, .. } = self.consumers[self.turn];
         let message = self.dice.recent(popped)?;
-        Some(Held { group, message, is_older: self.dice.one_in(8) })
+        Some(HandleRef { group, message, is_older: self.dice.one_in(8) })
     }
 
     /// Generates an ack, a dead-letter request or a visibility timeout change for a popped message.
@@ -318,7 +322,7 @@ impl Generator {
         let Some(message) = self.dice.recent(if pops { popped } else { pulled }) else { return };
         for _ in 0..self.dice.pick(&[1, 1, 2, 3]) {
             if pops {
-                let held = Held { group, message, is_older: false };
+                let held = HandleRef { group, message, is_older: false };
                 self.calls.push(Call::Change { held, invisible_ms: 200 });
                 self.calls.push(Call::Wait { duration_ms: 500 });
                 self.consume();

@@ -28,7 +28,7 @@ type Waiting = Arc<Mutex<BTreeMap<i64, oneshot::Sender<Frame>>>>;
 
 /// A connection of the remoting protocol.
 #[derive(Clone)]
-struct Line {
+struct Connection {
     frames: mpsc::Sender<Vec<u8>>,
     waiting: Waiting,
 }
@@ -36,7 +36,7 @@ struct Line {
 /// TCP connections to a real cluster. Requires a Tokio runtime.
 #[derive(Default)]
 pub struct Sockets {
-    lines: Mutex<BTreeMap<String, Line>>,
+    lines: Mutex<BTreeMap<String, Connection>>,
     channels: Mutex<BTreeMap<(String, usize), SendRequest<Bytes>>>,
     opaque: AtomicI64,
     calls: AtomicUsize,
@@ -69,14 +69,14 @@ async fn read_answers(reader: OwnedReadHalf, waiting: &Waiting) -> Option<()> {
 }
 
 impl Sockets {
-    async fn line(&self, address: &str) -> Option<Line> {
+    async fn line(&self, address: &str) -> Option<Connection> {
         let mut lines = self.lines.lock().await;
         if let Some(line) = lines.get(address).filter(|line| !line.frames.is_closed()) {
             return Some(line.clone());
         }
         let (reader, mut writer) = connect(address).await?.into_split();
         let (frames, mut queued) = mpsc::channel::<Vec<u8>>(QUEUED_FRAMES_MAX);
-        let line = Line { frames, waiting: Waiting::default() };
+        let line = Connection { frames, waiting: Waiting::default() };
         let waiting = Arc::clone(&line.waiting);
         tokio::spawn(async move {
             let write = async move {

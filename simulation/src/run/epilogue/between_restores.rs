@@ -7,7 +7,7 @@ use raft_log::{HistoryFile, HistoryRecord, HistoryState};
 use raftmq_server::store::restore::{Purpose, Target};
 use tokio::time::{Instant, sleep};
 
-use super::{ASK_AGAIN, Epilogue, GROUP, Machines, QUIET, STEP_LIMIT};
+use super::{Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL, STEP_LIMIT};
 use crate::features::Feature;
 use crate::machine::keys::LAST_KEY;
 
@@ -66,7 +66,7 @@ impl Epilogue<'_> {
         }
         self.kill(&machines);
         self.heal();
-        sleep(ASK_AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
         self.is_fenced_at_start(number).await?;
         NetSim::current().unclog_link(self.client.id(), node);
         self.acknowledges(&Machines::from([real])).await.map(drop)
@@ -96,7 +96,7 @@ impl Epilogue<'_> {
             if began.elapsed() > STEP_LIMIT {
                 return self.fail(otherwise);
             }
-            sleep(ASK_AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
         Some(())
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use raftmq_engine::state::State;
 use tokio::time::{Instant, sleep};
 
-use super::{ASK_AGAIN, Epilogue, GROUP};
+use super::{Epilogue, GROUP, RETRY_INTERVAL};
 use crate::features::Feature;
 use crate::parameters::LEAN_USED_PERCENT;
 use crate::workload::store_one;
@@ -17,7 +17,7 @@ const SHRINKS: &str = "state and log shrink back when everything is deleted";
 const SHRINKS_WITHIN: Duration = Duration::from_secs(150);
 /// The key prefixes that may remain in any state: counters, system topics and groups, the cursors of delay levels,
 /// timers and light queues, and each gateway's last id.
-const LASTING_PIECES: [&[u8]; 9] =
+const PERMANENT_KEY_PREFIXES: [&[u8]; 9] =
     [&[0], &[1], &[2], &[4], b"=SCHEDULE_TOPIC", &[12], &[41], b"Fid", b"Gid"];
 const AUDIT: u8 = 51;
 /// The maximum size of the remaining state, excluding the audit trail.
@@ -27,8 +27,9 @@ const LASTING_BYTES_MAX: usize = 8 << 10;
 fn surplus(state: &State) -> Option<String> {
     let pieces = Vec::from_iter(state.entries().filter(|(key, _)| key[0] != AUDIT));
     let bytes: usize = pieces.iter().map(|(_, value)| value.len()).sum();
-    let left =
-        pieces.iter().filter(|(key, _)| !LASTING_PIECES.iter().any(|it| key.starts_with(it)));
+    let left = pieces
+        .iter()
+        .filter(|(key, _)| !PERMANENT_KEY_PREFIXES.iter().any(|it| key.starts_with(it)));
     let left = Vec::from_iter(left.map(|(key, _)| key.escape_ascii().to_string()));
     (bytes > LASTING_BYTES_MAX || !left.is_empty()).then(|| format!("{bytes} bytes, with {left:?}"))
 }
@@ -44,10 +45,10 @@ impl Epilogue<'_> {
             let leader = self.acknowledges(&self.all()).await?;
             let view = self.cluster.members[leader].live(GROUP)?.view;
             let rest = if view.min_position() < deleted_at {
-                self.client.spawn(store_one(GROUP, leader, ASK_AGAIN)).await.ok()?;
+                self.client.spawn(store_one(GROUP, leader, RETRY_INTERVAL)).await.ok()?;
                 Some(format!("the log begins at {}, before {deleted_at}", view.min_position()))
             } else {
-                sleep(ASK_AGAIN).await;
+                sleep(RETRY_INTERVAL).await;
                 view.with_state(surplus)
             };
             let Some(rest) = rest else { break };

@@ -8,17 +8,17 @@ use raftmq_engine::state::LEVEL;
 use tokio::time::{Instant, sleep};
 
 use super::{Epilogue, GROUP, STEP_LIMIT};
-use crate::cluster::Listing;
-use crate::run::liveness::LOOK;
+use crate::cluster::PeerConfig;
+use crate::run::liveness::POLL_INTERVAL;
 
 const HIGHEST_LEVEL: &str = "a new group reaches the highest feature level";
 
 impl Epilogue<'_> {
-    pub(super) async fn found_without_some(&mut self) -> Option<()> {
+    pub(super) async fn bootstrap_with_majority(&mut self) -> Option<()> {
         let all = self.all();
         self.wipe(&all);
-        self.give_up_behind(0);
-        let listing = Listing { peers: all.clone(), joins: false };
+        self.truncate_after(0);
+        let listing = PeerConfig { peers: all.clone(), joins: false };
         all.iter().for_each(|number| self.cluster.rewrite_file(*number, &listing));
         let first = self.some(all.len() / 2 + 1);
         self.start(&first);
@@ -37,7 +37,7 @@ impl Epilogue<'_> {
                 self.world.findings.report(HIGHEST_LEVEL, format!("it stays at {:?}", level()));
                 return None;
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         Some(())
     }

@@ -27,12 +27,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::World;
 use super::inspect::Inspector;
-use super::liveness::{self, Took};
+use super::liveness::{self, RecoveryTimes};
 use crate::clients;
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
 use crate::faults::{self, Kind};
-use crate::invariants::one_history::Witnessed;
+use crate::invariants::one_history::WitnessAcks;
 use crate::workload::shared::Clients;
 use crate::workload::witness;
 
@@ -43,7 +43,7 @@ const GOES_ON: &str = "the group goes on after what an operator did";
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 /// The deadline for a membership change, long enough for new members to replicate the whole log.
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The time by which all responses from killed processes have arrived, and a new leader has registered.
 const QUIET: Duration = Duration::from_millis(1_200);
 
@@ -56,7 +56,7 @@ struct Epilogue<'a> {
     inspector: &'a Inspector,
     /// The node of the witness client and the operator. No fault isolates it.
     client: NodeHandle,
-    witnessed: Witnessed,
+    witnessed: WitnessAcks,
     dice: Dice,
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn play(kind: Kind, world: &World, inspector: &Inspector) {
         cluster: &world.cluster,
         inspector,
         client: Handle::current().create_node().name("witness").ip(ip).build(),
-        witnessed: Witnessed::default(),
+        witnessed: WitnessAcks::default(),
         dice: Dice::of(world.parameters.seed, "epilogue"),
     };
     world.counts.struck(kind);
@@ -96,7 +96,7 @@ impl Epilogue<'_> {
             self.cluster.edit_files(|file| file.tiered_storage_level = TieredStorageLevel::Disable);
         }
         if kind == Kind::LateFounder {
-            self.found_without_some().await?;
+            self.bootstrap_with_majority().await?;
         } else {
             self.start(&all);
             self.acknowledges(&all).await?;
@@ -113,7 +113,7 @@ impl Epilogue<'_> {
         }
         self.acknowledges(&all).await?;
         Handle::current().kill(self.client.id());
-        liveness::converges_all(self.world, &mut Took::default()).await?;
+        liveness::converges_all(self.world, &mut RecoveryTimes::default()).await?;
         self.judge()?;
         self.inspector.read_everywhere(self.world).await;
         Some(())
@@ -207,7 +207,7 @@ impl Epilogue<'_> {
             if let Some(leader) = self.leader(among).filter(|_| self.witnessed.count() > before) {
                 return Some(leader);
             }
-            sleep(liveness::LOOK).await;
+            sleep(liveness::POLL_INTERVAL).await;
         }
         self.fail("no send is acknowledged")
     }
@@ -241,11 +241,11 @@ impl Epilogue<'_> {
                     let client = clients::remoting();
                     // The request may be refused.
                     let _ = client
-                        .invoke(&cluster::client_address(GROUP, leader), command, ASK_AGAIN)
+                        .invoke(&cluster::client_address(GROUP, leader), command, RETRY_INTERVAL)
                         .await;
                 }));
             }
-            sleep(ASK_AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
         false
     }
@@ -260,10 +260,10 @@ impl Epilogue<'_> {
     }
 
     /// Truncates the expected log after `index`, and forgets the acknowledged sends in later entries.
-    fn give_up_behind(&self, index: u64) {
+    fn truncate_after(&self, index: u64) {
         let mut seen = self.inspector.seen();
         let group = &mut seen.groups[GROUP];
-        group.equal_state.give_up_behind(index);
-        self.witnessed.give_up_from(group.equal_logs.give_up_behind(index));
+        group.equal_state.truncate_after(index);
+        self.witnessed.give_up_from(group.equal_logs.truncate_after(index));
     }
 }

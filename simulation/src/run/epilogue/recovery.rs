@@ -9,7 +9,7 @@ use std::time::Duration;
 use raftmq_server::survivor::Survivor;
 use tokio::time::sleep;
 
-use super::{ASK_AGAIN, CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
+use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL};
 use crate::dice::Dice;
 use crate::faults::switch_request;
 use crate::features::Feature;
@@ -95,7 +95,7 @@ impl Epilogue<'_> {
         let mut outcome = survivor.recover().await;
         member.machine.disk.keep_power();
         if is_interrupted {
-            sleep(ASK_AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
             member.machine.lose_power();
         }
         if is_interrupted && outcome.is_err() {
@@ -123,7 +123,7 @@ impl Epilogue<'_> {
             .equal_logs
             .entries()
             .partition_point(|entry| entry.index <= last && entry.term <= term);
-        self.give_up_behind(held as u64);
+        self.truncate_after(held as u64);
         Some(number)
     }
 }

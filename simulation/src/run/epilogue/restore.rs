@@ -12,11 +12,11 @@ use raftmq_protocol::code::response;
 use raftmq_server::store::restore::{Planner, Purpose, RestoreError, Target, restore};
 use tokio::time::{Instant, sleep};
 
-use super::{ASK_AGAIN, CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET, STEP_LIMIT};
-use crate::cluster::Listing;
+use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL, STEP_LIMIT};
+use crate::cluster::PeerConfig;
 use crate::features::Feature;
 use crate::object_store::{Health, flipped};
-use crate::workload::{TESTIMONY, message};
+use crate::workload::{WITNESS_TOPIC, message};
 
 const GOES_BACK: &str = "a consumer that ran through a restore goes back to its committed offset";
 const CONSUMERS: &str = "witnesses";
@@ -31,7 +31,7 @@ impl Epilogue<'_> {
             self.operate_restored(number).await?;
             number = self.lose_and_restore(number).await?;
         }
-        let listing = Listing { peers: all.clone(), joins: true };
+        let listing = PeerConfig { peers: all.clone(), joins: true };
         all.iter()
             .filter(|other| **other != number)
             .for_each(|other| self.cluster.rewrite_file(*other, &listing));
@@ -40,17 +40,18 @@ impl Epilogue<'_> {
     }
 
     pub(super) async fn commit_first_offset(&self) -> Option<()> {
-        self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, TESTIMONY, 0), 0).await)
+        self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, WITNESS_TOPIC, 0), 0).await)
             .await?;
         Some(())
     }
 
     /// Pulls beyond the committed offset, like a consumer that kept running, and checks that the broker moves it back.
     pub(super) async fn judge_consumer(&self) -> Option<()> {
-        let pull = message::pull(CONSUMERS, TESTIMONY, 0, 1);
+        let pull = message::pull(CONSUMERS, WITNESS_TOPIC, 0, 1);
         let codes = [response::PULL_OFFSET_MOVED, response::PULL_NOT_FOUND];
-        let answer =
-            self.operate(async move |clients| clients.insist(GROUP, pull, &codes).await).await?;
+        let answer = self
+            .operate(async move |clients| clients.retry_request(GROUP, pull, &codes).await)
+            .await?;
         let told = (answer.code, answer.ext_fields.get("nextBeginOffset"));
         if told != (response::PULL_OFFSET_MOVED, Some("0")) {
             self.world.findings.report(GOES_BACK, format!("its pull gets {told:?}"));
@@ -83,7 +84,7 @@ impl Epilogue<'_> {
         if last < moment {
             return self.fail(&format!("entry {moment} is not restored, only {last}"));
         }
-        self.give_up_behind(last);
+        self.truncate_after(last);
         let restored = Machines::from([number]);
         self.start(&restored);
         self.acknowledges(&restored).await?;
@@ -203,7 +204,7 @@ impl Epilogue<'_> {
         loop {
             self.inspector.seen().look(self.cluster, &self.world.findings);
             let moment = self.inspector.seen().groups[GROUP].equal_logs.committed();
-            sleep(QUIET + ASK_AGAIN).await;
+            sleep(QUIET + RETRY_INTERVAL).await;
             match run_with(moment).await {
                 Ok(run) => return Some((moment, run)),
                 Err(error) if began.elapsed() > limit => {
@@ -236,7 +237,7 @@ impl Epilogue<'_> {
         machine.disk.keep_power();
         *health.lock() = Health::Well;
         // Disk jobs queued by the attempt must not outlive its process.
-        sleep(ASK_AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
         machine.lose_power();
         if outcome.is_err() {
             outcome = attempt().await;
@@ -246,7 +247,7 @@ impl Epilogue<'_> {
             machine.lose_disk();
             outcome = attempt().await;
         }
-        sleep(ASK_AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
         machine.process_ended();
         let (history, last, run) = (outcome?, plan.cut.moment().index, plan.head.run.name());
         self.world.trace.tell(format_args!(

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
-use crate::cluster::Listing;
+use crate::cluster::PeerConfig;
 use crate::invariants::one_history::SPLICED;
 
 /// Longer than machines wait before they bootstrap a group.
@@ -41,10 +41,10 @@ impl Epilogue<'_> {
             _ => all.clone(),
         };
         let (names_member, are_majority) = (peers != empty, empty.len() > peers.len() / 2);
-        let wrong = Listing { peers, joins: false };
+        let wrong = PeerConfig { peers, joins: false };
         empty.iter().for_each(|number| self.cluster.rewrite_file(*number, &wrong));
         if are_majority && self.dice.one_in(2) {
-            self.found_another(&empty, &kept).await?;
+            self.bootstrap_another(&empty, &kept).await?;
         } else {
             match self.dice.below(3) {
                 0 => self.cut_off(&empty, false),
@@ -65,7 +65,7 @@ impl Epilogue<'_> {
             self.kill(&empty);
             self.wipe(&unused);
         }
-        let right = Listing { peers: all, joins: are_new };
+        let right = PeerConfig { peers: all, joins: are_new };
         empty.iter().for_each(|number| self.cluster.rewrite_file(*number, &right));
         self.start(&empty);
         self.judge()
@@ -73,7 +73,7 @@ impl Epilogue<'_> {
 
     /// Lets machines bootstrap a second group of the same name, so that their directories belong to another group.
     /// Their disks are wiped at the end.
-    async fn found_another(&mut self, others: &Machines, kept: &Machines) -> Option<()> {
+    async fn bootstrap_another(&mut self, others: &Machines, kept: &Machines) -> Option<()> {
         self.cut_off(others, true);
         self.set_strangers(others);
         self.witnessed.distrust(others);

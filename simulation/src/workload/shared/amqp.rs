@@ -11,7 +11,7 @@ use crate::clients::{SECRET, USER};
 use crate::cluster::AMQP_PORT;
 use crate::dice::Dice;
 use crate::features::Feature;
-use crate::ledger::{Copies, Reader};
+use crate::ledger::{AllowedCopies, Reader};
 
 /// This queue also gets what is published to MQTT's topics.
 pub(super) const BOUND: &str = TOPICS[0];
@@ -91,7 +91,7 @@ impl Clients {
             while self.goes_on(200).await {
                 for tag in tags.by_ref().take(1 + self.below(4)) {
                     let queue = if self.below(10) == 0 { IDLE } else { TOPICS[self.below(2)] };
-                    let number = self.enter(queue, Copies::One, &[Reader::Queue(queue)]);
+                    let number = self.enter(queue, AllowedCopies::One, &[Reader::Queue(queue)]);
                     open.insert(tag, number);
                     link.send(&amqp::publish_with(
                         "",

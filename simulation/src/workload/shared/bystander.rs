@@ -6,7 +6,7 @@ use raftmq_protocol::record::records;
 use tokio::time::sleep;
 
 use super::remoting::field;
-use super::{Clients, PATIENCE, PAUSE, message};
+use super::{Clients, PAUSE, REQUEST_TIMEOUT, message};
 use crate::cluster::client_address;
 use crate::features::Feature;
 
@@ -43,10 +43,13 @@ impl Clients {
     /// Sends a message on a new connection, and returns the number of the message at its offset.
     async fn round_trip(&self, leader: &str, number: u64) -> Option<u64> {
         let client = crate::clients::remoting();
-        let sent = client.invoke(leader, self.sending(NAME, number, &[]), PATIENCE).await.ok();
+        let sent =
+            client.invoke(leader, self.sending(NAME, number, &[]), REQUEST_TIMEOUT).await.ok();
         let offset = field(&sent.filter(|answer| answer.code == response::SUCCESS)?, "queueOffset");
-        let pulled =
-            client.invoke(leader, message::pull(NAME, NAME, 0, offset), PATIENCE).await.ok()?;
+        let pulled = client
+            .invoke(leader, message::pull(NAME, NAME, 0, offset), REQUEST_TIMEOUT)
+            .await
+            .ok()?;
         self.number_of(records(&pulled.body).next()?.ok()?.body)
     }
 }

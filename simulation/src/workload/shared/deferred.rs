@@ -11,7 +11,7 @@ use super::Clients;
 use crate::clients;
 use crate::cluster::NAME_SERVER;
 use crate::features::Feature;
-use crate::ledger::Copies;
+use crate::ledger::AllowedCopies;
 use crate::workload::client_options;
 
 const PRODUCERS: &str = "deferred";
@@ -32,7 +32,7 @@ impl Clients {
     async fn send_timers(&self) {
         while self.goes_on(600).await {
             let (topic, delay_ms) = (self.any_topic(), (1 + self.below(DELAY_MAX_MS)).to_string());
-            let number = self.enter(topic, Copies::PerAttempt, &[]);
+            let number = self.enter(topic, AllowedCopies::PerAttempt, &[]);
             let properties = [(KEYS, &*self.any_key()), (TIMER_DELAY_MS, &delay_ms)];
             let send = self.sending(topic, number, &properties);
             if self.ask(&self.any_member(0), send, &[]).await.is_some() {
@@ -50,8 +50,8 @@ impl Clients {
         let producer = producer.expect("its options are right");
         while self.goes_on(600).await {
             let (tag, copies) = match self.below(3) {
-                0 => ("rolls-back", Copies::None),
-                _ => (COMMITS, Copies::PerAttempt),
+                0 => ("rolls-back", AllowedCopies::None),
+                _ => (COMMITS, AllowedCopies::PerAttempt),
             };
             let topic = self.any_topic();
             let number = self.enter(topic, copies, &[]);

@@ -14,11 +14,11 @@ use raftmq_server::front::grpc::wire::{
 use raftmq_server::front::grpc::{Front, Options, Signatures};
 use tokio::time::timeout;
 
-use super::{Clients, PATIENCE};
+use super::{Clients, REQUEST_TIMEOUT};
 use crate::clients::{INNER_USER, SECRET, USER};
 use crate::cluster::{NAME_SERVER, group_name};
 use crate::features::Feature;
-use crate::ledger::{Copies, Reader};
+use crate::ledger::{AllowedCopies, Reader};
 
 const GROUP: &str = "receivers";
 const SIGNED_AT: &str = "20260101T000000Z";
@@ -51,7 +51,7 @@ async fn call<T: prost::Message + Default>(
             .try_collect()
             .await
     };
-    timeout(3 * PATIENCE, answers).await.ok().and_then(Result::ok).unwrap_or_default()
+    timeout(3 * REQUEST_TIMEOUT, answers).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 impl Clients {
@@ -69,9 +69,9 @@ impl Clients {
         while self.goes_on(200).await {
             let topic = self.any_topic();
             let copies = if self.has(Feature::DedupKeys) {
-                Copies::Deduplicated
+                AllowedCopies::Deduplicated
             } else {
-                Copies::PerAttempt
+                AllowedCopies::PerAttempt
             };
             let number = self.enter(topic, copies, &[]);
             let message = Message {

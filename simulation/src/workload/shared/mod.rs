@@ -36,7 +36,7 @@ use crate::dice::Dice;
 use crate::features::{FOUNDING_LEVEL, Feature};
 use crate::history::History;
 use crate::invariants::sent_bytes::DELIVERED;
-use crate::ledger::{BRIEF_MS, Copies, Keeps, Ledger, QueueId, Reader};
+use crate::ledger::{AllowedCopies, BRIEF_MS, Ledger, QueueId, Reader, RetentionPolicy};
 
 /// The shared topics.
 pub const TOPICS: [&str; 3] = ["plant", "work", "state"];
@@ -46,7 +46,7 @@ pub const STATIC_TOPIC: &str = static_topic::TOPIC;
 const PULLERS: &str = "stage";
 /// The queue count that a producer requests when it auto-creates a topic.
 const AUTO_CREATED_QUEUES_MAX: i32 = 4;
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The state shared by all clients of the shared topics.
@@ -74,15 +74,19 @@ impl Shared {
     /// Creates the shared state, assigning retention policies to the topics at random.
     pub fn new(cluster: &Arc<Cluster>, history: &History) -> Arc<Shared> {
         let parameters = &cluster.parameters;
-        let mut rules = [
-            (Feature::Compaction, Keeps::NewestOfEachKey),
-            (Feature::ShortTime, Keeps::Briefly),
-            (Feature::LongTime, Keeps::ForEver),
-        ]
-        .map(|(feature, keeps)| if parameters.has(feature) { keeps } else { Keeps::AsTheLog });
+        let mut rules =
+            [
+                (Feature::Compaction, RetentionPolicy::NewestOfEachKey),
+                (Feature::ShortTime, RetentionPolicy::Briefly),
+                (Feature::LongTime, RetentionPolicy::ForEver),
+            ]
+            .map(|(feature, keeps)| {
+                if parameters.has(feature) { keeps } else { RetentionPolicy::AsTheLog }
+            });
         let mut dice = Dice::of(parameters.seed, "topic rules");
         rules.sort_by_cached_key(|_| dice.roll());
-        let topics = TOPICS.into_iter().zip(rules).chain([(static_topic::TOPIC, Keeps::AsTheLog)]);
+        let topics =
+            TOPICS.into_iter().zip(rules).chain([(static_topic::TOPIC, RetentionPolicy::AsTheLog)]);
         let (bytes_max, findings) = (parameters.body_bytes_max, cluster.findings.clone());
         let ledger =
             Ledger::new(topics.collect(), bytes_max, parameters.has_wrong_clocks(), findings);
@@ -214,21 +218,25 @@ impl Clients {
         for topic in TOPICS {
             let keeps = self.shared.ledger.lock().keeps(topic);
             let rule = match keeps {
-                Keeps::AsTheLog => String::new(),
-                Keeps::Briefly => format!(",+reserve.time={}s", BRIEF_MS / 1_000),
-                Keeps::ForEver => ",+reserve.time=365d".to_owned(),
-                Keeps::NewestOfEachKey => ",+cleanup.policy=COMPACTION".to_owned(),
+                RetentionPolicy::AsTheLog => String::new(),
+                RetentionPolicy::Briefly => format!(",+reserve.time={}s", BRIEF_MS / 1_000),
+                RetentionPolicy::ForEver => ",+reserve.time=365d".to_owned(),
+                RetentionPolicy::NewestOfEachKey => ",+cleanup.policy=COMPACTION".to_owned(),
             };
             let attributes = format!("+dedup={}{rule}", self.has(Feature::DedupKeys));
             let create = super::operator::ask(topic, Some(self.queue_ids(group).end));
-            self.insist(group, create.with_ext("attributes", attributes), &[]).await;
+            self.retry_request(group, create.with_ext("attributes", attributes), &[]).await;
         }
     }
 
     async fn create_consumers(&self, group: usize, consumers: &str) {
         let create = RemotingCommand::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
-        self.insist(group, create.with_body(format!(r#"{{"groupName":"{consumers}"}}"#)), &[])
-            .await;
+        self.retry_request(
+            group,
+            create.with_body(format!(r#"{{"groupName":"{consumers}"}}"#)),
+            &[],
+        )
+        .await;
     }
 
     /// Creates a consumer group in a broker group, and commits its offset in a queue.
@@ -239,7 +247,7 @@ impl Clients {
             .with_ext("topic", topic)
             .with_ext("queueId", id)
             .with_ext("commitOffset", offset);
-        self.insist(group, commit, &[]).await;
+        self.retry_request(group, commit, &[]).await;
     }
 
     fn has(&self, feature: Feature) -> bool {
@@ -284,7 +292,7 @@ impl Clients {
         codes: &[i32],
     ) -> Option<RemotingCommand> {
         let code = request.code;
-        let answer = self.remoting.invoke(address, request, PATIENCE).await.ok()?;
+        let answer = self.remoting.invoke(address, request, REQUEST_TIMEOUT).await.ok()?;
         if answer.code == response::SUCCESS || codes.contains(&answer.code) {
             return Some(answer);
         }
@@ -294,7 +302,7 @@ impl Clients {
     }
 
     /// Retries a request on random members of a group until the response code is success or one of `codes`.
-    pub async fn insist(
+    pub async fn retry_request(
         &self,
         group: usize,
         request: RemotingCommand,
@@ -309,7 +317,7 @@ impl Clients {
     }
 
     /// Registers a new message in the ledger, expected by its topic's readers and by the enabled readers in `also`.
-    fn enter(&self, topic: &'static str, copies: Copies, also: &[Reader]) -> u64 {
+    fn enter(&self, topic: &'static str, copies: AllowedCopies, also: &[Reader]) -> u64 {
         let exists = |reader: &Reader| match reader {
             Reader::Puller => true,
             Reader::Grpc => self.has(Feature::Grpc) && TOPICS.contains(&topic),

@@ -9,7 +9,7 @@ use super::{Clients, TOPICS, amqp};
 use crate::clients::{SECRET, USER};
 use crate::cluster::MQTT_PORT;
 use crate::features::Feature;
-use crate::ledger::{Copies, Reader};
+use crate::ledger::{AllowedCopies, Reader};
 
 /// The readers that must receive every message published to an MQTT topic.
 pub(super) const READERS: [Reader; 2] = [Reader::Subscriber, Reader::Queue(amqp::BOUND)];
@@ -90,7 +90,7 @@ impl Clients {
                 }
                 for id in 1..=1 + self.below(4) as u16 {
                     let topic = self.any_topic();
-                    let number = self.enter(topic, Copies::One, &READERS);
+                    let number = self.enter(topic, AllowedCopies::One, &READERS);
                     let publish = Publish::new(&format!("{topic}/reading"), self.body(number), 2);
                     open.push((id, number, Publish { id, ..publish }.encode()));
                 }

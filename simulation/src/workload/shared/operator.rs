@@ -10,7 +10,7 @@ use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::names::{is_system_group, is_system_topic};
 use tokio::time::{Instant, sleep};
 
-use super::{Clients, PATIENCE, PAUSE, PULLERS, TOPICS};
+use super::{Clients, PAUSE, PULLERS, REQUEST_TIMEOUT, TOPICS};
 use crate::clients::SECRET;
 use crate::cluster::DRAIN_MS;
 use crate::features::Feature;
@@ -73,7 +73,7 @@ impl Clients {
             let mut look = RemotingCommand::request(request::GET_ALL_TOPIC_CONFIG);
             signature::sign(&mut look, &Credentials::new(user, SECRET));
             let (member, after) = (self.any_member(0), deleted_at.elapsed());
-            let answer = client.invoke(&member, look, PATIENCE).await;
+            let answer = client.invoke(&member, look, REQUEST_TIMEOUT).await;
             if answer.is_ok_and(|answer| answer.code == response::SUCCESS) && after > TRUSTED_FOR {
                 self.cluster
                     .findings
@@ -102,7 +102,7 @@ impl Clients {
     /// Retires the group for some seconds.
     pub(super) async fn retire(&self) {
         let set = |is_retired: bool| {
-            self.insist(
+            self.retry_request(
                 0,
                 RemotingCommand::request(request::SET_RETIRED).with_ext("retired", is_retired),
                 &[],
@@ -134,8 +134,12 @@ impl Clients {
 
     /// Runs an admin operation on the MQTT or AMQP state.
     pub(super) async fn operate(&self, json: String) {
-        self.insist(0, RemotingCommand::request(request::UPDATE_GATEWAY).with_body(json), &[])
-            .await;
+        self.retry_request(
+            0,
+            RemotingCommand::request(request::UPDATE_GATEWAY).with_body(json),
+            &[],
+        )
+        .await;
     }
 
     /// Deletes all sessions, queues, users, consumer groups and topics.

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::{Clients, PAUSE, PULLERS, TOPICS, message, mqtt};
 use crate::cluster::group_name;
 use crate::features::Feature;
-use crate::ledger::{Copies, DELETED, Keeps, QueueId, Reader};
+use crate::ledger::{AllowedCopies, DELETED, QueueId, Reader, RetentionPolicy};
 
 /// The pull response codes that carry no messages, but do carry the next offset.
 pub(super) const EMPTY_PULLS: [i32; 3] =
@@ -44,7 +44,8 @@ impl Clients {
     pub(super) async fn produce(&self) {
         while self.goes_on(100).await {
             let (topic, key) = (self.any_topic(), self.any_key());
-            let is_compacted = self.shared.ledger.lock().keeps(topic) == Keeps::NewestOfEachKey;
+            let is_compacted =
+                self.shared.ledger.lock().keeps(topic) == RetentionPolicy::NewestOfEachKey;
             let (line, mut properties) = (mqtt::line_of(topic), vec![(KEYS, key.as_str())]);
             let (mut readers, mut has_dedup_key) = (&[][..], self.has(Feature::DedupKeys));
             match self.below(8) {
@@ -59,7 +60,8 @@ impl Clients {
                 }
                 _ => {}
             }
-            let copies = if has_dedup_key { Copies::Deduplicated } else { Copies::PerAttempt };
+            let copies =
+                if has_dedup_key { AllowedCopies::Deduplicated } else { AllowedCopies::PerAttempt };
             let number = self.enter(topic, copies, readers);
             let dedup_key = number.to_string();
             properties.extend(has_dedup_key.then_some((DEDUP_KEY, dedup_key.as_str())));
@@ -103,7 +105,7 @@ impl Clients {
     /// Pulls from offset `next` and advances it. A lagging follower's response never moves it backwards.
     async fn pull(&self, (group, topic, id): QueueId, next: &mut i64) -> RemotingCommand {
         let answer =
-            self.insist(group, message::pull(PULLERS, topic, id, *next), &EMPTY_PULLS).await;
+            self.retry_request(group, message::pull(PULLERS, topic, id, *next), &EMPTY_PULLS).await;
         *next = field(&answer, "nextBeginOffset").max(*next);
         answer
     }
@@ -147,7 +149,7 @@ impl Clients {
                     position: input.physical_offset.cast_unsigned(),
                     message_id: input.property(UNIQ_KEY).unwrap_or_default(),
                 };
-                done.push((name.to_string(), self.enter(to, Copies::One, &[])));
+                done.push((name.to_string(), self.enter(to, AllowedCopies::One, &[])));
                 let (new, old) = (&done[done.len() - 1], &done[self.below(done.len())]);
                 join_all([new, new, old].map(&store)).await;
             }

@@ -13,7 +13,7 @@ use super::remoting::{EMPTY_PULLS, field};
 use super::{Clients, PULLERS, message};
 use crate::cluster::group_name;
 use crate::features::Feature;
-use crate::ledger::{Copies, Reader};
+use crate::ledger::{AllowedCopies, Reader};
 use crate::workload::operator;
 
 pub(super) const TOPIC: &str = "moving";
@@ -61,13 +61,13 @@ impl Clients {
         };
         let mut set = from_java(operator::ask(TOPIC, Some(MOVES_MAX)).with_body(mapping.encode()));
         set.code = request::UPDATE_AND_CREATE_STATIC_TOPIC;
-        self.insist(group, set, &[]).await;
+        self.retry_request(group, set, &[]).await;
     }
 
     pub(super) async fn send_and_move(&self, queue: &LogicalQueue) {
         let sending = async {
             while self.goes_on(150).await {
-                let number = self.enter(TOPIC, Copies::PerAttempt, &[]);
+                let number = self.enter(TOPIC, AllowedCopies::PerAttempt, &[]);
                 let member = self.any_member(queue.holder(self.below(2)));
                 let send = from_java(self.sending(TOPIC, number, &[]));
                 if let Some(answer) = self.ask(&member, send, &[]).await {
@@ -99,7 +99,7 @@ impl Clients {
             .with_ext("topic", TOPIC)
             .with_ext(IS_LOGICAL, false)
             .with_ext("queueId", last.queue_id);
-        let end = field(&self.insist(from, from_java(ask), &[]).await, "offset");
+        let end = field(&self.retry_request(from, from_java(ask), &[]).await, "offset");
         items[generation as usize].logic_offset = last.logic_offset + end + GAP;
         self.set_mapping(to, &items).await;
         self.set_mapping(from, &items).await;
@@ -115,7 +115,7 @@ impl Clients {
             let count = if self.goes_on(500).await { 2 } else { 32 };
             let pull =
                 from_java(message::pull(PULLERS, TOPIC, 0, next).with_ext("maxMsgNums", count));
-            let answer = self.insist(queue.holder(self.below(2)), pull, &EMPTY_PULLS).await;
+            let answer = self.retry_request(queue.holder(self.below(2)), pull, &EMPTY_PULLS).await;
             let delta = answer.ext_fields.get_i64("offsetDelta").ok().flatten().unwrap_or(0);
             for record in records(&answer.body).map_while(Result::ok) {
                 let Some(number) = self.number_of(record.body) else { return };

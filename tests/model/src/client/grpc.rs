@@ -3,7 +3,7 @@
 use super::{Client, Delivery, Outgoing, POLL_MS};
 use crate::Cluster;
 use crate::call::{Filter, Group, Kind, Pop, Send, Topic};
-use crate::model::{Judged, Outcome, Stored};
+use crate::model::{CheckResult, Outcome, SendReceipt};
 use crate::wire::proto::Proto;
 use crate::wire::record::{Properties, Record};
 
@@ -50,11 +50,15 @@ impl<C: Cluster> Client<'_, C> {
         &mut self,
         method: &'static str,
         request: Proto,
-    ) -> Judged<Outcome<Vec<Proto>>> {
+    ) -> CheckResult<Outcome<Vec<Proto>>> {
         self.call(&format!("{}p", self.names.prefix), method, request).await
     }
 
-    pub async fn grpc_send(&mut self, send: &Send, outgoing: &Outgoing) -> Judged<Outcome<Stored>> {
+    pub async fn grpc_send(
+        &mut self,
+        send: &Send,
+        outgoing: &Outgoing,
+    ) -> CheckResult<Outcome<SendReceipt>> {
         let kind = MESSAGE_TYPES.iter().position(|kind| *kind == send.kind.message_type());
         let mut system = Proto::new()
             .with_number(5, ENCODING_IDENTITY)
@@ -81,16 +85,21 @@ impl<C: Cluster> Client<'_, C> {
         Ok(outcome.map(|responses| {
             let entry = responses[0].get(2);
             let (transaction_id, recall_handle) = (entry.text(3), entry.text(5));
-            Stored { offset: entry.number(4), transaction_id, recall_handle, ..Stored::default() }
+            SendReceipt {
+                offset: entry.number(4),
+                transaction_id,
+                recall_handle,
+                ..SendReceipt::default()
+            }
         }))
     }
 
     pub async fn grpc_end(
         &mut self,
         send: &Send,
-        half: &Stored,
+        half: &SendReceipt,
         commits: bool,
-    ) -> Judged<Outcome<()>> {
+    ) -> CheckResult<Outcome<()>> {
         let request = Proto::new()
             .with(1, self.topic(send.topic))
             .with_text(2, &self.names.unique_key(send.message))
@@ -100,7 +109,11 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.produce("EndTransaction", request).await?.map(drop))
     }
 
-    pub async fn grpc_recall(&mut self, topic: Topic, timer: &Stored) -> Judged<Outcome<()>> {
+    pub async fn grpc_recall(
+        &mut self,
+        topic: Topic,
+        timer: &SendReceipt,
+    ) -> CheckResult<Outcome<()>> {
         let request = Proto::new().with(1, self.topic(topic)).with_text(2, &timer.recall_handle);
         Ok(self.produce("RecallMessage", request).await?.map(drop))
     }
@@ -137,7 +150,7 @@ impl<C: Cluster> Client<'_, C> {
         .await;
     }
 
-    pub async fn grpc_receive(&mut self, pop: &Pop) -> Judged<Outcome<Vec<Delivery>>> {
+    pub async fn grpc_receive(&mut self, pop: &Pop) -> CheckResult<Outcome<Vec<Delivery>>> {
         self.find_members().await?;
         let broker = Proto::new().with_text(1, &self.broker_name);
         let request = self
@@ -157,7 +170,7 @@ impl<C: Cluster> Client<'_, C> {
         self.of_group(pop.group).with(2, self.topic(pop.topic))
     }
 
-    pub async fn grpc_ack(&mut self, pop: &Pop, held: &Delivery) -> Judged<Outcome<()>> {
+    pub async fn grpc_ack(&mut self, pop: &Pop, held: &Delivery) -> CheckResult<Outcome<()>> {
         let entry = Proto::new().with_text(1, message_id(held)).with_text(2, &held.handle);
         let request = self.about_received(pop).with(3, entry);
         Ok(self.call(&self.names.group(pop.group), "AckMessage", request).await?.map(drop))
@@ -169,7 +182,7 @@ impl<C: Cluster> Client<'_, C> {
         pop: &Pop,
         held: &Delivery,
         invisible_ms: i64,
-    ) -> Judged<Outcome<String>> {
+    ) -> CheckResult<Outcome<String>> {
         let request = self
             .about_received(pop)
             .with_text(3, &held.handle)
@@ -180,7 +193,11 @@ impl<C: Cluster> Client<'_, C> {
         Ok(outcome.map(|responses| responses[0].text(2)))
     }
 
-    pub async fn grpc_bury(&mut self, pop: &Pop, held: &Delivery) -> Judged<Outcome<()>> {
+    pub async fn grpc_dead_letter(
+        &mut self,
+        pop: &Pop,
+        held: &Delivery,
+    ) -> CheckResult<Outcome<()>> {
         let attempt = i64::from(held.record.attempt) + 1;
         let request = self
             .about_received(pop)

@@ -6,7 +6,7 @@
 mod grpc;
 mod remoting;
 
-use crate::model::{Judged, Outcome, Refusal, Span, violation};
+use crate::model::{CheckResult, Outcome, Rejection, Span, violation};
 use crate::names::Names;
 use crate::wire::proto::Proto;
 use crate::wire::record::{Properties, Record};
@@ -82,7 +82,7 @@ impl<'a, C: Cluster> Client<'a, C> {
     }
 
     /// Fetches the members from the name server, unless the cached list is still valid.
-    async fn find_members(&mut self) -> Judged {
+    async fn find_members(&mut self) -> CheckResult {
         let began_ms = self.cluster.now_ms();
         if self.found_ms.is_some_and(|at_ms| !self.cluster.was_disturbed_since(at_ms)) {
             return Ok(());
@@ -121,7 +121,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         request: &Frame,
         member: usize,
         successes: &[i32],
-    ) -> Judged<Outcome<Frame>> {
+    ) -> CheckResult<Outcome<Frame>> {
         self.find_members().await?;
         let (address, began_ms) =
             (&self.members[member % self.members.len()], self.cluster.now_ms());
@@ -129,7 +129,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         let answer = answer.filter(|answer| !self.is_unknown(answer.code, began_ms));
         let answer = answer.map(|answer| match answer.code {
             code if code == 0 || successes.contains(&code) => Ok(answer),
-            code => Err(Refusal { code, remark: answer.remark }),
+            code => Err(Rejection { code, remark: answer.remark }),
         });
         if answer.is_none() {
             self.found_ms = None;
@@ -138,7 +138,7 @@ impl<'a, C: Cluster> Client<'a, C> {
     }
 
     /// Records that the call may have had effects that its response does not show.
-    async fn doubt<T>(&mut self, outcome: &mut Outcome<T>, lingers: bool) -> Judged {
+    async fn doubt<T>(&mut self, outcome: &mut Outcome<T>, lingers: bool) -> CheckResult {
         if outcome.answer.is_none() {
             (self.unknown, self.turn) = (self.unknown + 1, self.turn + 1);
         }
@@ -157,7 +157,7 @@ impl<'a, C: Cluster> Client<'a, C> {
     }
 
     /// Sends a state-changing request to any member.
-    async fn write(&mut self, request: &Frame, successes: &[i32]) -> Judged<Outcome<Frame>> {
+    async fn write(&mut self, request: &Frame, successes: &[i32]) -> CheckResult<Outcome<Frame>> {
         self.write_to(self.turn, request, successes).await
     }
 
@@ -166,7 +166,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         member: usize,
         request: &Frame,
         successes: &[i32],
-    ) -> Judged<Outcome<Frame>> {
+    ) -> CheckResult<Outcome<Frame>> {
         let mut outcome = self.attempt(request, member, successes).await?;
         if outcome.answer.is_none() {
             self.doubt(&mut outcome, true).await?;
@@ -175,7 +175,11 @@ impl<'a, C: Cluster> Client<'a, C> {
     }
 
     /// Sends a read-only request to the leader, retrying until it gets a definite response.
-    pub async fn read(&mut self, request: &Frame, successes: &[i32]) -> Judged<Outcome<Frame>> {
+    pub async fn read(
+        &mut self,
+        request: &Frame,
+        successes: &[i32],
+    ) -> CheckResult<Outcome<Frame>> {
         let began_ms = self.cluster.now_ms();
         loop {
             let outcome = self.attempt(request, 0, successes).await?;
@@ -190,7 +194,7 @@ impl<'a, C: Cluster> Client<'a, C> {
     }
 
     /// Sends an admin request to the leader, retrying until it gets a definite response.
-    pub async fn insist(&mut self, request: &Frame) -> Judged<Outcome<Frame>> {
+    pub async fn retry_request(&mut self, request: &Frame) -> CheckResult<Outcome<Frame>> {
         let began_ms = self.cluster.now_ms();
         let mut doubt = None;
         loop {
@@ -232,7 +236,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         client: &str,
         method: &'static str,
         request: Proto,
-    ) -> Judged<Outcome<Vec<Proto>>> {
+    ) -> CheckResult<Outcome<Vec<Proto>>> {
         let began_ms = self.cluster.now_ms();
         let responses = self.grpc_attempt(client, method, request).await;
         let (span, is_receive) = (self.since(began_ms), method == "ReceiveMessage");
@@ -242,7 +246,7 @@ impl<'a, C: Cluster> Client<'a, C> {
                 code if self.is_unknown(code, began_ms) => None,
                 GRPC_OK => Some(Ok(responses)),
                 MESSAGE_NOT_FOUND if is_receive => Some(Ok(responses)),
-                code => Some(Err(Refusal { code, remark: status.text(2) })),
+                code => Some(Err(Rejection { code, remark: status.text(2) })),
             }
         });
         let usual_ms = if is_receive { POLL_MS + POLL_MARGIN_MS } else { REPEATED_AFTER_MS };

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{Client, Delivery, Outgoing};
 use crate::call::{Filter, Group, Kind, Pop, Send, Topic};
-use crate::model::{Judged, Outcome, Pulled, Stored, violation};
+use crate::model::{CheckResult, Outcome, Pulled, SendReceipt, violation};
 use crate::wire::record::{self, Record};
 use crate::{Cluster, Frame};
 
@@ -60,7 +60,7 @@ pub fn pull_request(
         .with("expressionType", expression_type(filter))
 }
 
-fn records(answer: &Frame) -> Judged<Vec<Record>> {
+fn records(answer: &Frame) -> CheckResult<Vec<Record>> {
     record::decode(&answer.body)
         .map_or_else(|| violation("malformed-answer", "a record is cut short"), Ok)
 }
@@ -75,7 +75,11 @@ impl<C: Cluster> Client<'_, C> {
         format!("{}p", self.names.prefix)
     }
 
-    pub async fn send(&mut self, send: &Send, messages: Vec<Outgoing>) -> Judged<Outcome<Stored>> {
+    pub async fn send(
+        &mut self,
+        send: &Send,
+        messages: Vec<Outgoing>,
+    ) -> CheckResult<Outcome<SendReceipt>> {
         let is_batch = send.kind == Kind::Batch;
         let (mut properties, mut body) =
             (messages[0].properties.clone(), messages[0].body.clone().into_bytes());
@@ -107,7 +111,7 @@ impl<C: Cluster> Client<'_, C> {
             // An offset message id ends with the position.
             let id = answer.text("msgId");
             let position = id.get(id.len().saturating_sub(16)..).unwrap_or_default();
-            Stored {
+            SendReceipt {
                 queue: answer.number("queueId"),
                 offset: answer.number("queueOffset").unwrap_or(-1),
                 transaction_id: answer.text("transactionId").to_owned(),
@@ -118,7 +122,12 @@ impl<C: Cluster> Client<'_, C> {
     }
 
     /// Ends a transaction. Unlike the Java client, waits for the response.
-    pub async fn end(&mut self, send: &Send, half: &Stored, commits: bool) -> Judged<Outcome<()>> {
+    pub async fn end(
+        &mut self,
+        send: &Send,
+        half: &SendReceipt,
+        commits: bool,
+    ) -> CheckResult<Outcome<()>> {
         let request = Frame::new(END_TRANSACTION)
             .with("producerGroup", self.producer_group())
             .with("topic", self.names.topic(send.topic))
@@ -134,7 +143,7 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.write(&request, &[]).await?.map(drop))
     }
 
-    pub async fn recall(&mut self, topic: Topic, timer: &Stored) -> Judged<Outcome<()>> {
+    pub async fn recall(&mut self, topic: Topic, timer: &SendReceipt) -> CheckResult<Outcome<()>> {
         let request = Frame::new(RECALL_MESSAGE)
             .with("producerGroup", self.producer_group())
             .with("topic", self.names.topic(topic))
@@ -149,7 +158,7 @@ impl<C: Cluster> Client<'_, C> {
         topic: Topic,
         filter: Filter,
         version: i64,
-    ) -> Judged {
+    ) -> CheckResult {
         let is_tags = !filter.is_sql() && filter != Filter::All;
         let tags = Vec::from_iter(filter.expression().split(" || ").filter(|_| is_tags));
         let hash = |tag: &&str| tag.bytes().fold(0, |hash, byte| hash * 31 + i32::from(byte));
@@ -178,7 +187,7 @@ impl<C: Cluster> Client<'_, C> {
         &mut self,
         names: (Group, Topic),
         queue: usize,
-    ) -> Judged<Outcome<Option<i64>>> {
+    ) -> CheckResult<Outcome<Option<i64>>> {
         let request = self.about_queue(QUERY_CONSUMER_OFFSET, names, queue);
         let outcome = self.read(&request, &[QUERY_NOT_FOUND]).await?;
         Ok(outcome.map(|answer| answer.number("offset").filter(|_| answer.code == 0)))
@@ -188,12 +197,12 @@ impl<C: Cluster> Client<'_, C> {
         &mut self,
         names: (Group, Topic),
         (queue, offset): (usize, i64),
-    ) -> Judged<Outcome<()>> {
+    ) -> CheckResult<Outcome<()>> {
         let request = self.about_queue(UPDATE_CONSUMER_OFFSET, names, queue);
         Ok(self.write_to(0, &request.with("commitOffset", offset), &[]).await?.map(drop))
     }
 
-    pub async fn pull(&mut self, request: &Frame) -> Judged<Outcome<Pulled>> {
+    pub async fn pull(&mut self, request: &Frame) -> CheckResult<Outcome<Pulled>> {
         let successes = [PULL_NOT_FOUND, PULL_RETRY_IMMEDIATELY, PULL_OFFSET_MOVED];
         let outcome = self.read(request, &successes).await?;
         let records = outcome.success().map_or(Ok(Vec::new()), records)?;
@@ -211,7 +220,7 @@ impl<C: Cluster> Client<'_, C> {
         record: &Record,
         level: i32,
         retries: u32,
-    ) -> Judged<Outcome<()>> {
+    ) -> CheckResult<Outcome<()>> {
         let request = Frame::new(CONSUMER_SEND_MSG_BACK)
             .with("group", self.names.group(group))
             .with("offset", record.position)
@@ -223,7 +232,7 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.write(&request, &[]).await?.map(drop))
     }
 
-    pub async fn pop(&mut self, pop: &Pop) -> Judged<Outcome<Vec<Delivery>>> {
+    pub async fn pop(&mut self, pop: &Pop) -> CheckResult<Outcome<Vec<Delivery>>> {
         let request = self
             .about_queue(POP_MESSAGE, (pop.group, pop.topic), 0)
             .with("queueId", -1)
@@ -292,7 +301,7 @@ impl<C: Cluster> Client<'_, C> {
         (request, parts)
     }
 
-    pub async fn ack(&mut self, pop: &Pop, handle: &str) -> Judged<Outcome<()>> {
+    pub async fn ack(&mut self, pop: &Pop, handle: &str) -> CheckResult<Outcome<()>> {
         let (request, _) = self.about_handle(ACK_MESSAGE, pop, handle);
         Ok(self.write(&request, &[]).await?.map(drop))
     }
@@ -303,7 +312,7 @@ impl<C: Cluster> Client<'_, C> {
         pop: &Pop,
         handle: &str,
         invisible_ms: i64,
-    ) -> Judged<Outcome<String>> {
+    ) -> CheckResult<Outcome<String>> {
         let (request, [.., kind, broker, queue, offset]) =
             self.about_handle(CHANGE_MESSAGE_INVISIBLETIME, pop, handle);
         let outcome = self.write(&request.with("invisibleTime", invisible_ms), &[]).await?;

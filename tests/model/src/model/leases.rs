@@ -6,7 +6,7 @@
 
 use super::queues::Queue;
 use super::readers::Reader;
-use super::{Allowed, Bounds, Judged, Model, Outcome, REPEATS_MAX, Span, violation};
+use super::{Allowed, Bounds, CheckResult, Model, Outcome, REPEATS_MAX, Span, violation};
 use crate::call::{Front, Group, Labels, Message, Pop, Topic};
 use crate::wire::record::Record;
 
@@ -52,7 +52,7 @@ impl Lease {
         !matches!(self.state, State::Ended(_))
     }
 
-    pub fn may_die(&self) -> bool {
+    pub fn may_dead_letter(&self) -> bool {
         !self.is_ordered && self.attempt.most >= self.retries.least
     }
 
@@ -61,8 +61,8 @@ impl Lease {
     }
 
     /// Whether the message certainly waits for another attempt in the retry topic.
-    pub fn must_come(&self, now: Span) -> bool {
-        let is_retried = !self.is_ordered && !self.may_die();
+    pub fn must_redeliver(&self, now: Span) -> bool {
+        let is_retried = !self.is_ordered && !self.may_dead_letter();
         self.state == State::Running && is_retried && self.visible.is_before(now)
     }
 
@@ -92,7 +92,7 @@ impl Reader {
     }
 
     /// Models that a pop skips messages that do not match its filter, also in the retry topic.
-    fn pass_unwanted(&mut self, pop: &Pop, queues: &[Queue], span: Span) {
+    fn skip_filtered(&mut self, pop: &Pop, queues: &[Queue], span: Span) {
         for (cursor, queue) in self.cursors.iter_mut().zip(queues) {
             let unwanted = queue.from(cursor.most).take_while(|entry| !pop.filter.selects(entry.2));
             cursor.most += unwanted.count() as i64;
@@ -149,7 +149,7 @@ impl Reader {
         queue: &Queue,
         new: &Lease,
         may_skip: impl Fn(i64) -> bool,
-    ) -> Judged {
+    ) -> CheckResult {
         let cursor = &self.cursors[new.queue];
         if new.offset < cursor.least {
             let text = format!("{} is before offset {}", new.message, cursor.least);
@@ -161,14 +161,14 @@ impl Reader {
         {
             return violation("pop-skips", format!("{} comes without {skipped}", new.message));
         }
-        self.stands_at(new.queue, new.offset);
+        self.narrow_offset(new.queue, new.offset);
         let cursor = &mut self.cursors[new.queue];
         (cursor.least, cursor.most) = (new.offset + 1, new.offset + 1);
         Ok(())
     }
 
     /// Checks a redelivery from the retry topic, which ends one of the message's leases.
-    fn take_again(&mut self, new: &mut Lease, span: Span) -> Judged {
+    fn take_again(&mut self, new: &mut Lease, span: Span) -> CheckResult {
         let (message, attempt) = (new.message, new.attempt.least);
         let fault = |lease: &Lease| match lease.state {
             State::Ended(why) => Some(format!("pop-again-after-{why}")),
@@ -203,7 +203,7 @@ impl Reader {
 
 impl Model {
     /// Checks a pop's outcome. Returns the lease of each record.
-    pub fn pop(&mut self, pop: &Pop, outcome: &Outcome<Vec<Record>>) -> Judged<Vec<LeaseId>> {
+    pub fn pop(&mut self, pop: &Pop, outcome: &Outcome<Vec<Record>>) -> CheckResult<Vec<LeaseId>> {
         let Pop { group, topic, front, filter, .. } = *pop;
         let obstacle = self.obstacle(group, topic, filter);
         self.may_consume(&format!("{front}-pop"), obstacle, outcome)?;
@@ -216,7 +216,7 @@ impl Model {
             self.note(violation("pop-too-many", format!("{} messages", records.len())));
         }
         let new = records.iter().map(|record| self.lease(pop, record, retries, span));
-        let mut new = new.collect::<Judged<Vec<_>>>()?;
+        let mut new = new.collect::<CheckResult<Vec<_>>>()?;
         let (reader, queues) = self.reader(group, topic);
         let unseen = |reader: &mut Reader| match outcome.doubt {
             Some(span) if group == Group::Ordered => {
@@ -245,12 +245,12 @@ impl Model {
         if outcome.answer.is_some() {
             unseen(reader);
         }
-        reader.pass_unwanted(pop, queues, outcome.whole_span());
+        reader.skip_filtered(pop, queues, outcome.whole_span());
         reader.cursors.iter_mut().for_each(|cursor| cursor.untold_reset = None);
         Ok(indexes.map(|index| LeaseId { group, topic, index }).collect())
     }
 
-    fn lease(&self, pop: &Pop, record: &Record, retries: Bounds, span: Span) -> Judged<Lease> {
+    fn lease(&self, pop: &Pop, record: &Record, retries: Bounds, span: Span) -> CheckResult<Lease> {
         let (message, send) = self.identify(record)?;
         let is_ordered = pop.group == Group::Ordered;
         if send.topic != pop.topic {
@@ -282,7 +282,7 @@ impl Model {
     }
 
     /// Fails if a pop that started at `since_ms` should have returned another message.
-    pub fn check_popped(&mut self, pop: &Pop, since_ms: i64) -> Judged {
+    pub fn check_popped(&mut self, pop: &Pop, since_ms: i64) -> CheckResult {
         let Pop { group, topic, filter, .. } = *pop;
         if self.obstacle(group, topic, filter).is_some() {
             return Ok(());
@@ -295,7 +295,11 @@ impl Model {
                 return violation("pop-withholds", format!("{group} does not get {message}"));
             }
         }
-        match reader.leases.iter().find(|one| one.must_come(since) && filter.selects(one.labels)) {
+        match reader
+            .leases
+            .iter()
+            .find(|one| one.must_redeliver(since) && filter.selects(one.labels))
+        {
             Some(lease) => {
                 violation("pop-no-retry", format!("{} does not come again", lease.message))
             }
@@ -304,7 +308,7 @@ impl Model {
     }
 
     /// Fails if a message has neither been consumed by the group nor become a dead letter.
-    pub fn check_settled(&mut self, group: Group, topic: Topic) -> Judged {
+    pub fn check_settled(&mut self, group: Group, topic: Topic) -> CheckResult {
         let (reader, queues) = self.reader(group, topic);
         let is_open = |lease: &&Lease| lease.state == State::Running && !lease.is_ordered;
         if let Some(lease) = reader.leases.iter().find(is_open) {
@@ -351,7 +355,7 @@ impl Model {
         case: &str,
         allowed: Allowed,
         outcome: &Outcome<T>,
-    ) -> Judged {
+    ) -> CheckResult {
         let (reader, _) = self.reader(id.group, id.topic);
         let lease = &reader.leases[id.index];
         let has_time =
@@ -420,7 +424,7 @@ impl Model {
         front: Front,
         invisible_ms: i64,
         outcome: &Outcome<T>,
-    ) -> Judged {
+    ) -> CheckResult {
         let lease = self.lease_mut(id);
         if let Some(doubt) = outcome.doubt.filter(|_| lease.may_run()) {
             (lease.visible, lease.has_handle) =

@@ -22,12 +22,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use self::leases::LeaseId;
-pub use self::outcome::{Outcome, Refusal, Span};
-pub use self::queues::Stored;
+pub use self::outcome::{Outcome, Rejection, Span};
+pub use self::queues::SendReceipt;
 use self::queues::{Sent, TopicState};
 use self::readers::Reader;
-pub use self::readers::{Figures, Pulled};
-use self::returns::Return;
+pub use self::readers::{ConsumeStats, Pulled};
+use self::returns::ExpectedCopy;
 use crate::call::{Attribute, Group, GroupSettings, Message, Topic};
 use crate::names::Names;
 
@@ -54,9 +54,9 @@ impl fmt::Display for Violation {
 }
 
 /// The result of a check. After an error the model no longer knows the cluster's state, so the sequence ends.
-pub type Judged<T = ()> = Result<T, Violation>;
+pub type CheckResult<T = ()> = Result<T, Violation>;
 
-pub fn violation<T>(rule: impl Into<String>, text: impl Into<String>) -> Judged<T> {
+pub fn violation<T>(rule: impl Into<String>, text: impl Into<String>) -> CheckResult<T> {
     Err(Violation { rule: rule.into(), text: text.into(), events: BTreeSet::new() })
 }
 
@@ -109,7 +109,7 @@ pub struct Model {
     groups: BTreeMap<Group, GroupSettings>,
     sent: BTreeMap<Message, Sent>,
     readers: BTreeMap<(Group, Topic), Reader>,
-    returns: Vec<Return>,
+    returns: Vec<ExpectedCopy>,
     /// The input messages that have an exactly-once output: definitely (true) or possibly (false).
     marks: BTreeMap<outputs::Mark, bool>,
     /// The group and topic that the current call last accessed.
@@ -140,7 +140,7 @@ impl Model {
         self.focus = None;
     }
 
-    pub fn note(&mut self, judged: Judged) {
+    pub fn note(&mut self, judged: CheckResult) {
         let Err(mut violation) = judged else { return };
         if let Some(names) = self.focus {
             violation.events.extend(self.readers.get(&names).iter().flat_map(|one| &one.events));
@@ -152,7 +152,7 @@ impl Model {
     }
 
     /// Checks whether a call succeeded or was refused as it should in this case.
-    fn verdict<T>(&mut self, case: &str, allowed: Allowed, outcome: &Outcome<T>) -> Judged {
+    fn verdict<T>(&mut self, case: &str, allowed: Allowed, outcome: &Outcome<T>) -> CheckResult {
         let Some(answer) = &outcome.answer else { return Ok(()) };
         let refusal = answer.as_ref().err();
         if allowed != Allowed::Open && outcome.doubt.is_none() {
@@ -162,10 +162,10 @@ impl Model {
             (Allowed::No | Allowed::NoWith(_), None) => {
                 violation(format!("{case}-accepted"), "the answer is success")
             }
-            (Allowed::Yes, Some(Refusal { code, remark })) => {
+            (Allowed::Yes, Some(Rejection { code, remark })) => {
                 violation(format!("{case}-refused"), format!("code {code}: {remark}"))
             }
-            (Allowed::NoWith(wanted), Some(Refusal { code, remark })) if *code != wanted => {
+            (Allowed::NoWith(wanted), Some(Rejection { code, remark })) if *code != wanted => {
                 violation(format!("{case}-code"), format!("{code}, not {wanted}: {remark}"))
             }
             _ => Ok(()),
@@ -173,7 +173,7 @@ impl Model {
     }
 
     /// Checks the response to a call that must succeed.
-    pub fn must_succeed<T>(&mut self, case: &str, outcome: &Outcome<T>) -> Judged {
+    pub fn must_succeed<T>(&mut self, case: &str, outcome: &Outcome<T>) -> CheckResult {
         self.verdict(case, Allowed::Yes, outcome)
     }
 
@@ -190,7 +190,7 @@ impl Model {
 
     pub fn delete_group(&mut self, group: Group, with_offsets: bool, span: Span) {
         self.groups.remove(&group);
-        self.open_inputs(true, |of, _, _| with_offsets && of == group);
+        self.clear_input_marks(true, |of, _, _| with_offsets && of == group);
         for reader in self.readers_of(group) {
             if with_offsets {
                 reader.forget("group-deletion", span);

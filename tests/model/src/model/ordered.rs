@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::leases::{Lease, State};
 use super::queues::Queue;
 use super::readers::Reader;
-use super::{Bounds, Judged, REPEATS_MAX, Span, violation};
+use super::{Bounds, CheckResult, REPEATS_MAX, Span, violation};
 use crate::call::{Front, Pop};
 
 impl Reader {
@@ -57,20 +57,20 @@ impl Reader {
     }
 
     /// Models that a gRPC receive may dead-letter and skip messages that have used up their attempts.
-    fn bury_worn(&mut self, pop: &Pop, id: usize, queue: &Queue, retries: Bounds) {
+    fn dead_letter_exhausted(&mut self, pop: &Pop, id: usize, queue: &Queue, retries: Bounds) {
         let cursor = &mut self.cursors[id];
         let mut first_worn = None;
         for (offset, message, labels) in queue.from(cursor.least) {
             let is_wanted = pop.filter.selects(labels);
-            let is_worn = is_wanted && is_worn(pop, &cursor.tries, offset, retries);
-            if is_worn {
+            let is_exhausted = is_wanted && is_exhausted(pop, &cursor.tries, offset, retries);
+            if is_exhausted {
                 self.burials.push(message);
                 first_worn.get_or_insert(offset);
                 if offset >= cursor.most {
                     self.unsettled.insert(message, labels);
                 }
             }
-            if offset == cursor.most && (is_worn || !is_wanted) {
+            if offset == cursor.most && (is_exhausted || !is_wanted) {
                 cursor.most += 1;
             }
         }
@@ -107,7 +107,7 @@ impl Reader {
                 *tries = Bounds { least: 0, most: tries.most + REPEATS_MAX };
             }
             self.doubt_batch(id);
-            self.bury_worn(pop, id, queue, retries);
+            self.dead_letter_exhausted(pop, id, queue, retries);
         }
     }
 
@@ -118,7 +118,7 @@ impl Reader {
         new: &[Lease],
         retries: Bounds,
         span: Span,
-    ) -> Judged {
+    ) -> CheckResult {
         for (id, queue) in queues.iter().enumerate() {
             let batch = Vec::from_iter(new.iter().filter(|lease| lease.queue == id));
             if self.is_blocked(id, span) {
@@ -127,14 +127,16 @@ impl Reader {
                     format!("{} comes while its queue has a message in flight", first.message);
                 return violation("pop-out-of-order", text);
             }
-            self.bury_worn(pop, id, queue, retries);
+            self.dead_letter_exhausted(pop, id, queue, retries);
             let Some(first) = batch.first() else { continue };
             self.end_batch(id, "redelivery");
             let (before, least) = (self.cursors[id].tries.clone(), self.cursors[id].least);
             // A broker may count attempts only for the last batch.
             self.cursors[id].tries.values_mut().for_each(|tries| tries.least = 0);
             for lease in &batch {
-                self.take_from_queue(pop, queue, lease, |at| is_worn(pop, &before, at, retries))?;
+                self.take_from_queue(pop, queue, lease, |at| {
+                    is_exhausted(pop, &before, at, retries)
+                })?;
                 let attempt = lease.attempt.least;
                 let text = format!("{} comes for attempt {}", lease.message, attempt + 1);
                 let tries = before.get(&lease.offset).copied().unwrap_or_default();
@@ -147,7 +149,7 @@ impl Reader {
                 }
                 self.cursors[id].tries.insert(lease.offset, Bounds::exactly(attempt + 1));
             }
-            self.stands_at(id, first.offset);
+            self.narrow_offset(id, first.offset);
             // The offset may stay before filtered-out messages that precede the batch.
             let passed = queue.from(least).take_while(|entry| entry.0 < first.offset);
             let buried = passed.filter(|entry| pop.filter.selects(entry.2)).last();
@@ -157,6 +159,6 @@ impl Reader {
     }
 }
 
-fn is_worn(pop: &Pop, tries: &BTreeMap<i64, Bounds>, offset: i64, retries: Bounds) -> bool {
+fn is_exhausted(pop: &Pop, tries: &BTreeMap<i64, Bounds>, offset: i64, retries: Bounds) -> bool {
     pop.front == Front::Grpc && tries.get(&offset).is_some_and(|tries| tries.most > retries.least)
 }

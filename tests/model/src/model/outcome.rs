@@ -31,7 +31,7 @@ impl Span {
 
 /// A rejection: a response stating that the call had no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Rejection {
     pub code: i32,
     pub remark: String,
 }
@@ -42,7 +42,7 @@ pub struct Outcome<T> {
     /// The interval in which attempts with lost responses may have taken effect.
     pub doubt: Option<Span>,
     /// The response. `None` if the outcome is unknown, in which case `doubt` is set.
-    pub answer: Option<Result<T, Refusal>>,
+    pub answer: Option<Result<T, Rejection>>,
 }
 
 impl<T> Outcome<T> {

@@ -3,7 +3,7 @@
 //! Invariant: an input has at most one output per group and topic, until an offset reset or a deletion clears that
 //! record.
 
-use super::{Allowed, Judged, Model, Outcome, Stored, violation};
+use super::{Allowed, CheckResult, Model, Outcome, SendReceipt, violation};
 use crate::call::{Group, Message, Topic};
 
 const MESSAGE_ILLEGAL: i32 = 13;
@@ -23,7 +23,11 @@ impl Model {
     }
 
     /// Returns whether the output was dropped as a duplicate or, if the outcome is unknown, must have been.
-    pub(super) fn is_copy(&mut self, mark: Mark, outcome: &Outcome<Stored>) -> Judged<bool> {
+    pub(super) fn is_copy(
+        &mut self,
+        mark: Mark,
+        outcome: &Outcome<SendReceipt>,
+    ) -> CheckResult<bool> {
         let (input, was_done) = (mark.1, self.marks.get(&mark).copied());
         // A message that a front end has sent twice counts as two inputs.
         let topic = self.sent[&input].send.topic;
@@ -54,7 +58,7 @@ impl Model {
 
     /// Clears the deduplication state of the matching groups and topics, or marks it as uncertain if `is_certain` is
     /// false.
-    pub(super) fn open_inputs(
+    pub(super) fn clear_input_marks(
         &mut self,
         is_certain: bool,
         is_meant: impl Fn(Group, Topic, Topic) -> bool,

@@ -4,7 +4,7 @@
 //! acknowledged message is appended.
 
 use super::waiting::Transaction;
-use super::{Allowed, Judged, Model, Outcome, REPEATS_MAX, Span, violation};
+use super::{Allowed, CheckResult, Model, Outcome, REPEATS_MAX, Span, violation};
 use crate::call::{COMPACTED, Front, Kind, Labels, Message, Send, TIMER_MS, Topic, TopicSettings};
 use crate::cluster::DELAY_LEVELS_MS;
 use crate::wire::record::Record;
@@ -49,7 +49,7 @@ impl Queue {
 
 /// The fields of a send response.
 #[derive(Debug, Clone, Default)]
-pub struct Stored {
+pub struct SendReceipt {
     pub queue: Option<usize>,
     pub offset: i64,
     pub transaction_id: String,
@@ -113,7 +113,7 @@ impl Model {
         for (_, reader) in self.readers.iter_mut().filter(|(key, _)| key.1 == topic) {
             reader.forget("topic-deletion", span);
         }
-        self.open_inputs(true, |_, from, to| from == topic || to == topic);
+        self.clear_input_marks(true, |_, from, to| from == topic || to == topic);
     }
 
     /// Whether the message's topic has not been deleted since it was sent.
@@ -146,7 +146,12 @@ impl Model {
     }
 
     /// Checks and records a send. A timer message is due [`TIMER_MS`] after `began_ms`.
-    pub fn send(&mut self, send: Send, began_ms: i64, outcome: &Outcome<Stored>) -> Judged {
+    pub fn send(
+        &mut self,
+        send: Send,
+        began_ms: i64,
+        outcome: &Outcome<SendReceipt>,
+    ) -> CheckResult {
         let (case, allowed) = self.may_send(&send, outcome.span);
         let verdict = self.verdict(&format!("{}-send-{case}", send.front), allowed, outcome);
         let is_wrong = verdict.is_err();
@@ -199,7 +204,7 @@ impl Model {
         }
     }
 
-    fn check_receipt(&self, send: &Send, stored: &Stored) -> Judged {
+    fn check_receipt(&self, send: &Send, stored: &SendReceipt) -> CheckResult {
         let is_remoting = send.front == Front::Remoting;
         if is_remoting && stored.queue != Some(send.queue) {
             return violation("send-answer-queue", format!("it names queue {:?}", stored.queue));
@@ -230,7 +235,7 @@ impl Model {
     }
 
     /// Fails if a message that was due by `since_ms` is not in its queue.
-    pub fn check_arrived(&self, topic: Topic, since_ms: i64) -> Judged {
+    pub fn check_arrived(&self, topic: Topic, since_ms: i64) -> CheckResult {
         match self.sent_to(topic).find(|(_, sent)| sent.is_owed && sent.due.to_ms <= since_ms) {
             None => Ok(()),
             Some((message, Sent { send, .. })) => violation(
@@ -247,7 +252,7 @@ impl Model {
     }
 
     /// Identifies the sent message that a record holds, and checks that it is unchanged.
-    pub(super) fn identify(&self, record: &Record) -> Judged<(Message, Send)> {
+    pub(super) fn identify(&self, record: &Record) -> CheckResult<(Message, Send)> {
         let message = self.names.message_of(&record.body);
         let Some((message, sent)) = message.and_then(|one| Some((one, self.sent.get(&one)?)))
         else {
@@ -268,7 +273,13 @@ impl Model {
     }
 
     /// Checks the next record that the test driver has read from a queue.
-    pub fn stored(&mut self, topic: Topic, queue: usize, record: &Record, span: Span) -> Judged {
+    pub fn stored(
+        &mut self,
+        topic: Topic,
+        queue: usize,
+        record: &Record,
+        span: Span,
+    ) -> CheckResult {
         let (message, send) = self.identify(record)?;
         let (name, end) = (send.kind.name(), self.queues(topic)[queue].end());
         let place = format!("{message} is at {topic}/{queue}@{}", record.offset);

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::leases::{Lease, State};
 use super::queues::Queue;
-use super::{Allowed, Bounds, Judged, Model, Outcome, Span, sharer, violation};
-use crate::call::{Filter, Front, Group, Labels, Message, Pull, Target, Told, Topic};
+use super::{Allowed, Bounds, CheckResult, Model, Outcome, Span, sharer, violation};
+use crate::call::{Filter, Front, Group, Labels, Message, Pull, SubscriptionSource, Target, Topic};
 use crate::wire::record::Record;
 
 /// A consumer group's state in one topic.
@@ -48,7 +48,7 @@ pub enum Pulled {
 
 /// A group's backlog and in-flight counts, summed over a topic and its POP retry topic.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct ConsumeStats {
     pub lists_topic: bool,
     pub backlog: i64,
     pub in_flight: i64,
@@ -57,7 +57,7 @@ pub struct Figures {
 impl Reader {
     /// Narrows the offset to an observed value, which proves that no pop with a lost response leased messages from
     /// there on.
-    pub fn stands_at(&mut self, queue: usize, offset: i64) {
+    pub fn narrow_offset(&mut self, queue: usize, offset: i64) {
         let cursor = &mut self.cursors[queue];
         (cursor.least, cursor.most) = (offset, offset);
         for lease in &mut self.leases {
@@ -70,7 +70,7 @@ impl Reader {
     /// An operator has removed the group's progress.
     pub fn forget(&mut self, why: &'static str, span: Span) {
         for lease in self.leases.iter_mut().filter(|lease| lease.may_run()) {
-            if lease.may_die() && !span.is_before(lease.visible) {
+            if lease.may_dead_letter() && !span.is_before(lease.visible) {
                 self.burials.push(lease.message);
             }
             lease.state = State::Ended(why);
@@ -136,7 +136,7 @@ impl Model {
         call: &str,
         obstacle: Option<&str>,
         outcome: &Outcome<T>,
-    ) -> Judged {
+    ) -> CheckResult {
         match obstacle {
             Some(obstacle) => self.verdict(&format!("{call}-{obstacle}"), Allowed::No, outcome),
             None => self.verdict(call, Allowed::Yes, outcome),
@@ -144,7 +144,7 @@ impl Model {
     }
 
     /// Checks a consumer offset that the broker reported.
-    pub fn offset(&mut self, group: Group, topic: Topic, queue: usize, offset: i64) -> Judged {
+    pub fn offset(&mut self, group: Group, topic: Topic, queue: usize, offset: i64) -> CheckResult {
         let (reader, _) = self.reader(group, topic);
         let Cursor { least, most, .. } = reader.cursors[queue];
         if !(least..=most).contains(&offset) {
@@ -153,7 +153,7 @@ impl Model {
                 format!("{group} is at {topic}/{queue}@{offset}, not within {least}..={most}");
             return violation(rule, text);
         }
-        reader.stands_at(queue, offset);
+        reader.narrow_offset(queue, offset);
         Ok(())
     }
 
@@ -162,10 +162,10 @@ impl Model {
         pull: &Pull,
         (queue, from): (usize, i64),
         outcome: &Outcome<Pulled>,
-    ) -> Judged {
+    ) -> CheckResult {
         let Pull { group, topic, filter, told, .. } = *pull;
         match self.obstacle(group, topic, filter) {
-            None if told == Told::NotYet => {}
+            None if told == SubscriptionSource::NotYet => {}
             obstacle => self.may_consume("pull", obstacle, outcome)?,
         }
         let Some(pulled) = outcome.success() else { return Ok(()) };
@@ -191,7 +191,11 @@ impl Model {
         for record in records {
             let (message, send) = self.identify(record)?;
             if !filter.may_pass(send.labels, Front::Remoting) {
-                let rule = if told == Told::NotYet { "unfiltered-pull" } else { "pull-unwanted" };
+                let rule = if told == SubscriptionSource::NotYet {
+                    "unfiltered-pull"
+                } else {
+                    "pull-unwanted"
+                };
                 return violation(rule, format!("{message} is not of {}", filter.expression()));
             }
             self.check_place(topic, record, message)?;
@@ -221,7 +225,12 @@ impl Model {
     }
 
     /// Checks that a consumer's record is the one that the queue has at its offset.
-    pub(super) fn check_place(&self, topic: Topic, record: &Record, message: Message) -> Judged {
+    pub(super) fn check_place(
+        &self,
+        topic: Topic,
+        record: &Record,
+        message: Message,
+    ) -> CheckResult {
         let Record { queue, offset, .. } = *record;
         match self.queues(topic).get(queue).and_then(|queue| queue.from(offset).next()) {
             Some((at, stored, _)) if (at, stored) == (offset, message) => Ok(()),
@@ -236,7 +245,7 @@ impl Model {
         (queue, offset): (usize, i64),
         is_disturbed: bool,
         outcome: &Outcome<T>,
-    ) -> Judged {
+    ) -> CheckResult {
         self.must_succeed("offset-commit", outcome)?;
         let cursor = &mut self.reader(group, topic).0.cursors[queue];
         let is_sure = outcome.doubt.is_none() && !(is_disturbed && cursor.was_reset);
@@ -254,11 +263,11 @@ impl Model {
         target: Target,
         ends: &[i64],
         outcome: &Outcome<BTreeMap<usize, i64>>,
-    ) -> Judged {
+    ) -> CheckResult {
         let obstacle = self.obstacle(group, topic, Filter::All);
         self.may_consume("reset", obstacle.filter(|why| *why != "disabled-group"), outcome)?;
         let opens_all = target == Target::Start && outcome.success().is_some();
-        self.open_inputs(opens_all, |of, from, _| {
+        self.clear_input_marks(opens_all, |of, from, _| {
             target != Target::End && (of, from) == (group, topic)
         });
         let Some(offsets) = outcome.success() else { return Ok(()) };
@@ -286,9 +295,9 @@ impl Model {
         &mut self,
         group: Group,
         topic: Topic,
-        figures: &Figures,
+        figures: &ConsumeStats,
         span: Span,
-    ) -> Judged {
+    ) -> CheckResult {
         // A backlog is a difference of offsets, so it includes another group's copies in a shared retry topic.
         let other = sharer((group, topic)).and_then(|names| self.readers.get(&names));
         let leases = other.into_iter().flat_map(|other| &other.leases);
@@ -302,7 +311,7 @@ impl Model {
         // A group is not listed in a topic before it has an offset there.
         let is_listed = figures.lists_topic || cursors().any(|(at, queue)| at.least > queue.first);
         let unread = cursors().map(|(at, queue)| queue.end() - at.most).filter(|_| is_listed);
-        let backlog = unread.sum::<i64>() + count(&|lease| lease.must_come(span));
+        let backlog = unread.sum::<i64>() + count(&|lease| lease.must_redeliver(span));
         let in_flight =
             count(&|lease| lease.state == State::Running && span.is_before(lease.visible));
         let running = count(&Lease::may_run);

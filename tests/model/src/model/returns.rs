@@ -4,13 +4,13 @@
 //! Nothing else does, except popped messages after their last attempt.
 
 use super::leases::State;
-use super::{Allowed, Judged, Model, Outcome, REPEATS_MAX, Span, violation};
+use super::{Allowed, CheckResult, Model, Outcome, REPEATS_MAX, Span, violation};
 use crate::call::{Group, Message};
 use crate::cluster::DELAY_LEVELS_MS;
 use crate::wire::record::Record;
 
 /// A copy that may appear in the retry or the dead letter topic.
-pub struct Return {
+pub struct ExpectedCopy {
     group: Group,
     is_dead: bool,
     message: Message,
@@ -27,7 +27,7 @@ impl Model {
         record: &Record,
         level: i32,
         outcome: &Outcome<T>,
-    ) -> Judged {
+    ) -> CheckResult {
         let (message, _) = self.identify(record)?;
         let Some(settings) = self.group(group) else {
             return self.verdict("send-back-no-group", Allowed::No, outcome);
@@ -46,7 +46,7 @@ impl Model {
         };
         let (due, is_owed) = (outcome.whole_span().plus(delay_ms), outcome.success().is_some());
         let attempt = (!is_dead).then_some(record.attempt + 1);
-        self.returns.push(Return { group, is_dead, message, attempt, due, is_owed });
+        self.returns.push(ExpectedCopy { group, is_dead, message, attempt, due, is_owed });
         Ok(())
     }
 
@@ -60,7 +60,7 @@ impl Model {
         let owed = outcome.success().map(|_| true);
         for is_owed in owed.into_iter().chain((0..unseen).map(|_| false)) {
             let due = outcome.whole_span();
-            self.returns.push(Return {
+            self.returns.push(ExpectedCopy {
                 group,
                 is_dead: true,
                 message,
@@ -72,9 +72,15 @@ impl Model {
     }
 
     /// Checks the next record that the test driver has read from the group's retry or dead letter topic.
-    pub fn returned(&mut self, group: Group, is_dead: bool, record: &Record, span: Span) -> Judged {
+    pub fn returned(
+        &mut self,
+        group: Group,
+        is_dead: bool,
+        record: &Record,
+        span: Span,
+    ) -> CheckResult {
         let (message, _) = self.identify(record)?;
-        let is_meant = |one: &Return| {
+        let is_meant = |one: &ExpectedCopy| {
             (one.group, one.is_dead, one.message) == (group, is_dead, message)
                 && one.attempt.is_none_or(|attempt| attempt == record.attempt)
         };
@@ -113,7 +119,7 @@ impl Model {
         let burial = reader.burials.iter().position(|buried| *buried == message);
         let mut dying = Vec::from_iter(reader.leases.iter_mut().filter(|lease| {
             let is_over = lease.may_run() && !span.is_before(lease.visible);
-            lease.message == message && lease.may_die() && is_over
+            lease.message == message && lease.may_dead_letter() && is_over
         }));
         dying.sort_by_key(|lease| lease.state != State::Running);
         let is_ambiguous = is_ambiguous || burial.is_some() || dying.len() > 1;
@@ -133,9 +139,9 @@ impl Model {
     }
 
     /// Fails if a mandatory retry or dead letter has not arrived.
-    pub fn check_returned(&self, group: Group, is_dead: bool) -> Judged {
+    pub fn check_returned(&self, group: Group, is_dead: bool) -> CheckResult {
         let is_missing =
-            |one: &&Return| one.is_owed && (one.group, one.is_dead) == (group, is_dead);
+            |one: &&ExpectedCopy| one.is_owed && (one.group, one.is_dead) == (group, is_dead);
         let rule = if is_dead { "dead-letter-never-arrives" } else { "retry-never-arrives" };
         match self.returns.iter().find(is_missing) {
             Some(missing) => violation(rule, format!("{} of {group}", missing.message)),

@@ -1,7 +1,9 @@
 //! Tests that the model rejects wrong responses and accepts the corresponding correct ones.
 
 use super::*;
-use crate::call::{Filter, Front, Kind, Labels, Pop, Pull, Send, Target, Told, TopicSettings};
+use crate::call::{
+    Filter, Front, Kind, Labels, Pop, Pull, Send, SubscriptionSource, Target, TopicSettings,
+};
 use crate::wire::record::Record;
 
 const T: Topic = Topic::T;
@@ -15,7 +17,7 @@ struct Story {
     now_ms: i64,
 }
 
-fn rule<T>(judged: Judged<T>) -> String {
+fn rule<T>(judged: CheckResult<T>) -> String {
     judged.err().map(|violation| violation.rule).unwrap_or_default()
 }
 
@@ -34,7 +36,7 @@ const PULL: Pull = Pull {
     group: Group::G,
     topic: T,
     filter: Filter::All,
-    told: Told::InRequest,
+    told: SubscriptionSource::InRequest,
     takes_one: false,
     restarts: false,
 };
@@ -66,7 +68,7 @@ impl Story {
     }
 
     fn refusal(&self, code: i32) -> Outcome<()> {
-        Outcome { answer: Some(Err(Refusal { code, remark: String::new() })), ..self.answer(()) }
+        Outcome { answer: Some(Err(Rejection { code, remark: String::new() })), ..self.answer(()) }
     }
 
     fn unknown<A>(&self) -> Outcome<A> {
@@ -89,21 +91,22 @@ impl Story {
         let send = Send { message, topic: T, queue: 0, front, kind, labels: Labels::default() };
         let (offset, transaction_id) =
             (i64::from(message.0) - 1, self.model.names.unique_key(message));
-        let stored = Stored { queue: Some(0), offset, transaction_id, ..Stored::default() };
+        let stored =
+            SendReceipt { queue: Some(0), offset, transaction_id, ..SendReceipt::default() };
         self.model.send(send, self.now_ms, &self.answer(stored)).unwrap();
     }
 
-    fn arrives(&mut self, message: Message) -> Judged {
+    fn arrives(&mut self, message: Message) -> CheckResult {
         let record = Record { offset: self.model.ends(T)[0], ..self.record(message, 0) };
         self.model.stored(T, 0, &record, Span::at(self.now_ms))
     }
 
-    fn pops(&mut self, pop: Pop, messages: &[(Message, u32)]) -> Judged<Vec<LeaseId>> {
+    fn pops(&mut self, pop: Pop, messages: &[(Message, u32)]) -> CheckResult<Vec<LeaseId>> {
         let records = messages.iter().map(|(message, attempt)| self.record(*message, *attempt));
         self.model.pop(&pop, &self.answer(records.collect()))
     }
 
-    fn pulls(&mut self, pull: Pull, from: i64, messages: &[Message]) -> Judged {
+    fn pulls(&mut self, pull: Pull, from: i64, messages: &[Message]) -> CheckResult {
         let records = messages.iter().map(|message| self.record(*message, 0)).collect();
         self.model.pull(&pull, (0, from), &self.answer(Pulled::Messages { records, next: 2 }))
     }
@@ -178,7 +181,7 @@ fn a_pull_gets_exactly_what_its_filter_selects() {
     let mut story = Story::with_two_messages();
     assert_eq!(rule(story.pulls(PULL, 0, &[M2])), "pull-skips");
     assert_eq!(rule(story.pulls(PULL, 0, &[M2, M1])), "pull-order");
-    let red = Pull { filter: Filter::Red, told: Told::NotYet, ..PULL };
+    let red = Pull { filter: Filter::Red, told: SubscriptionSource::NotYet, ..PULL };
     assert_eq!(rule(story.pulls(red, 0, &[M1, M2])), "unfiltered-pull");
     story.pulls(red, 0, &[]).unwrap();
     story.pulls(PULL, 0, &[M1, M2]).unwrap();
@@ -290,7 +293,7 @@ fn progress_counts_messages_in_flight_and_waiting_retries() {
     let mut story = Story::with_two_messages();
     story.pops(pop(Group::G, Front::Remoting), &[(M1, 0)]).unwrap();
     let shows = |story: &mut Story, backlog, in_flight| {
-        let figures = Figures { lists_topic: true, backlog, in_flight };
+        let figures = ConsumeStats { lists_topic: true, backlog, in_flight };
         rule(story.model.progress(Group::G, T, &figures, Span::at(story.now_ms)))
     };
     assert_eq!(shows(&mut story, 1, 0), "progress-in-flight-too-low");

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a commit, rollback or recall succeeds only if it is in effect. Over gRPC, it fails only if it is not.
 
-use super::{Allowed, Judged, Model, Outcome, violation};
+use super::{Allowed, CheckResult, Model, Outcome, violation};
 use crate::call::{Front, Message};
 use crate::cluster::TRANSACTION_TIMEOUT_MS;
 
@@ -30,7 +30,7 @@ impl Transaction {
 }
 
 impl Model {
-    pub fn end<T>(&mut self, message: Message, commits: bool, outcome: &Outcome<T>) -> Judged {
+    pub fn end<T>(&mut self, message: Message, commits: bool, outcome: &Outcome<T>) -> CheckResult {
         let sent = &self.sent[&message];
         let Some(mut may) = sent.transaction else { return Ok(()) };
         let call = format!("{}-{}", sent.send.front, if commits { "commit" } else { "rollback" });
@@ -71,7 +71,7 @@ impl Model {
         Ok(())
     }
 
-    pub fn recall<T>(&mut self, message: Message, outcome: &Outcome<T>) -> Judged {
+    pub fn recall<T>(&mut self, message: Message, outcome: &Outcome<T>) -> CheckResult {
         let sent = &self.sent[&message];
         let (case, allowed) = if !self.is_alive(sent) {
             ("recall", Allowed::Open)
@@ -92,7 +92,7 @@ impl Model {
     }
 
     /// A message with `TIMER_DEL_UNIQKEY` was sent. If it is accepted in time, it works like a recall.
-    pub(super) fn cancel<T>(&mut self, timer: Message, outcome: &Outcome<T>) -> Judged {
+    pub(super) fn cancel<T>(&mut self, timer: Message, outcome: &Outcome<T>) -> CheckResult {
         let Some(sent) = self.sent.get_mut(&timer) else { return Ok(()) };
         if outcome.span.is_before(sent.due) && !sent.is_seen {
             return self.take_back(timer, "after-cancellation", outcome);
@@ -101,7 +101,12 @@ impl Model {
         Ok(())
     }
 
-    fn take_back<T>(&mut self, timer: Message, why: &'static str, outcome: &Outcome<T>) -> Judged {
+    fn take_back<T>(
+        &mut self,
+        timer: Message,
+        why: &'static str,
+        outcome: &Outcome<T>,
+    ) -> CheckResult {
         let is_alive = self.is_alive(&self.sent[&timer]);
         let Some(sent) = self.sent.get_mut(&timer).filter(|_| is_alive) else { return Ok(()) };
         sent.is_owed &= outcome.doubt.is_none();

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use super::Player;
 use crate::Cluster;
 use crate::call::{Filter, Front, Group, GroupSettings, LONG_MS, Pop, SHORT_GRPC_MS, Topic};
-use crate::model::Judged;
+use crate::model::CheckResult;
 
 impl<C: Cluster> Player<'_, C> {
-    pub(super) async fn account(&mut self) -> Judged {
+    pub(super) async fn account(&mut self) -> CheckResult {
         if let Some(due_ms) = self.model.last_due_ms() {
             self.sleep_until(due_ms + self.client.setup.grace_ms).await;
         }
@@ -33,7 +33,7 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     /// Consumes everything that is left for a group.
-    async fn drain(&mut self, group: Group, topic: Topic) -> Judged {
+    async fn drain(&mut self, group: Group, topic: Topic) -> CheckResult {
         let known = self.model.group(group);
         if !known.is_some_and(|settings| settings.is_enabled) {
             let retries = known.map_or(16, |settings| settings.retries);
@@ -59,11 +59,11 @@ impl<C: Cluster> Player<'_, C> {
                 continue;
             }
             if self.model.check_settled(group, topic).is_err() {
-                self.look_aside(group, true).await?;
+                self.read_retry_or_dlq(group, true).await?;
             }
             let due_ms = self.model.busy_until_ms(group, topic).max(began_ms);
             let check = self.model.check_settled(group, topic);
-            if self.asks_again(check, due_ms).await? {
+            if self.should_retry(check, due_ms).await? {
                 continue;
             }
             // An ack that had no effect is detected only when the message's visibility timeout expires.

@@ -1,9 +1,9 @@
 //! Consumer calls: pulls and pops, and follow-up calls such as acks and send-backs.
 
-use super::{Holding, Player};
-use crate::call::{Front, Group, Held, Message, Pop, Pull, Told};
+use super::{HeldDelivery, Player};
+use crate::call::{Front, Group, HandleRef, Message, Pop, Pull, SubscriptionSource};
 use crate::client::pull_request;
-use crate::model::{Judged, Pulled, violation};
+use crate::model::{CheckResult, Pulled, violation};
 use crate::{Cluster, Frame};
 
 /// The response codes for a subscription or SQL92 expression that is unknown or older than the request's.
@@ -12,15 +12,15 @@ const NOT_SUBSCRIBED: [i32; 4] = [24, 25, 27, 28];
 const VERSION_AHEAD_MS: i64 = 3_600_000;
 
 impl<C: Cluster> Player<'_, C> {
-    pub(super) async fn pull(&mut self, pull: Pull) -> Judged {
+    pub(super) async fn pull(&mut self, pull: Pull) -> CheckResult {
         self.await_arrivals(pull.topic).await?;
         self.version = (self.version + 1).max(self.now_ms() + VERSION_AHEAD_MS);
         if self.model.obstacle(pull.group, pull.topic, pull.filter).is_some() {
-            let pull = Pull { told: Told::InRequest, ..pull };
+            let pull = Pull { told: SubscriptionSource::InRequest, ..pull };
             let outcome = self.client.pull(&self.pull_request(&pull, (0, 0))).await?;
             return self.model.pull(&pull, (0, 0), &outcome);
         }
-        if pull.told == Told::ByHeartbeat {
+        if pull.told == SubscriptionSource::ByHeartbeat {
             self.client.heartbeat(pull.group, pull.topic, pull.filter, self.version).await?;
         }
         for (queue, end) in self.model.ends(pull.topic).into_iter().enumerate() {
@@ -33,7 +33,7 @@ impl<C: Cluster> Player<'_, C> {
         let (group, topic) = (self.names.group(pull.group), self.names.topic(pull.topic));
         let request = pull_request(&group, &topic, place, pull.filter);
         let request = if pull.takes_one { request.with("maxMsgNums", 1) } else { request };
-        if pull.told == Told::InRequest {
+        if pull.told == SubscriptionSource::InRequest {
             return request;
         }
         // The Go push consumer reports the expression type TAG for every subscription.
@@ -42,7 +42,7 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     /// Where the consumer begins in a queue.
-    async fn position(&mut self, pull: &Pull, queue: usize) -> Judged<i64> {
+    async fn position(&mut self, pull: &Pull, queue: usize) -> CheckResult<i64> {
         let (Pull { group, topic, .. }, began_ms) = (*pull, self.now_ms());
         if let Some(position) =
             self.positions.get(&(group, topic, queue)).filter(|_| !pull.restarts)
@@ -57,18 +57,18 @@ impl<C: Cluster> Player<'_, C> {
         self.model.offset(group, topic, queue, offset).map(|()| offset)
     }
 
-    async fn pull_queue(&mut self, pull: &Pull, queue: usize, end: i64) -> Judged {
+    async fn pull_queue(&mut self, pull: &Pull, queue: usize, end: i64) -> CheckResult {
         let (Pull { group, topic, .. }, began_ms) = (*pull, self.now_ms());
         let mut from = self.position(pull, queue).await?;
         loop {
             let outcome = self.client.pull(&self.pull_request(pull, (queue, from))).await?;
             let (next, has_enough) = match &outcome.answer {
                 Some(Err(refusal)) if NOT_SUBSCRIBED.contains(&refusal.code) => {
-                    if pull.told == Told::NotYet {
+                    if pull.told == SubscriptionSource::NotYet {
                         return Ok(());
                     }
                     // The heartbeat may have gone to a former leader.
-                    self.asks_again(violation("pull-not-subscribed", &*refusal.remark), began_ms)
+                    self.should_retry(violation("pull-not-subscribed", &*refusal.remark), began_ms)
                         .await?;
                     self.client.heartbeat(group, topic, pull.filter, self.version).await?;
                     continue;
@@ -97,7 +97,7 @@ impl<C: Cluster> Player<'_, C> {
             }
             if is_stuck {
                 let check = violation("pull-withholds", format!("{topic}/{queue} stays at {from}"));
-                self.asks_again(check, began_ms).await?;
+                self.should_retry(check, began_ms).await?;
             }
         }
         self.positions.insert((group, topic, queue), from);
@@ -106,14 +106,19 @@ impl<C: Cluster> Player<'_, C> {
         self.model.commit((group, topic), (queue, from), is_disturbed, &outcome)
     }
 
-    pub(super) async fn send_back(&mut self, group: Group, message: Message, level: i32) -> Judged {
+    pub(super) async fn send_back(
+        &mut self,
+        group: Group,
+        message: Message,
+        level: i32,
+    ) -> CheckResult {
         let Some(record) = self.pulled.get(&(group, message)) else { return Ok(()) };
         let retries = self.model.group(group).map_or(0, |settings| settings.retries);
         let outcome = self.client.send_back(group, record, level, retries).await?;
         self.model.send_back(group, record, level, &outcome)
     }
 
-    pub(super) async fn pop(&mut self, pop: Pop) -> Judged {
+    pub(super) async fn pop(&mut self, pop: Pop) -> CheckResult {
         if pop.front == Front::Grpc {
             let fresh_ms = *self.grpc_groups.entry(pop.group).or_insert(0);
             self.sleep_until(fresh_ms).await;
@@ -124,14 +129,14 @@ impl<C: Cluster> Player<'_, C> {
             self.await_arrivals(pop.topic).await?;
             let count = self.pop_once(pop).await?;
             let check = self.model.check_popped(&pop, began_ms);
-            if (pop.takes_one && count > 0) || !self.asks_again(check, began_ms).await? {
+            if (pop.takes_one && count > 0) || !self.should_retry(check, began_ms).await? {
                 return Ok(());
             }
         }
     }
 
     /// Pops once, and returns the number of messages received.
-    pub(super) async fn pop_once(&mut self, pop: Pop) -> Judged<usize> {
+    pub(super) async fn pop_once(&mut self, pop: Pop) -> CheckResult<usize> {
         // A consumer that changes to POP gives up its queues.
         self.positions.retain(|key, _| (key.0, key.1) != (pop.group, pop.topic));
         let outcome = match pop.front {
@@ -152,18 +157,24 @@ impl<C: Cluster> Player<'_, C> {
                 format!("popped by {} by {}, attempt {}", pop.group, pop.front, record.attempt + 1);
             self.view(how, record);
             let message = self.names.message_of(&record.body);
-            self.holdings.extend(message.map(|message| Holding { pop, message, lease, delivery }));
+            self.holdings.extend(message.map(|message| HeldDelivery {
+                pop,
+                message,
+                lease,
+                delivery,
+            }));
         }
         Ok(count)
     }
 
-    pub(super) fn holding(&self, held: Held) -> Option<Holding> {
-        let is_meant = |one: &&Holding| (one.pop.group, one.message) == (held.group, held.message);
+    pub(super) fn holding(&self, held: HandleRef) -> Option<HeldDelivery> {
+        let is_meant =
+            |one: &&HeldDelivery| (one.pop.group, one.message) == (held.group, held.message);
         self.holdings.iter().rev().filter(is_meant).nth(usize::from(held.is_older)).cloned()
     }
 
-    pub(super) async fn ack(&mut self, holding: Option<Holding>) -> Judged {
-        let Some(Holding { pop, lease, delivery, .. }) = holding else { return Ok(()) };
+    pub(super) async fn ack(&mut self, holding: Option<HeldDelivery>) -> CheckResult {
+        let Some(HeldDelivery { pop, lease, delivery, .. }) = holding else { return Ok(()) };
         let outcome = match pop.front {
             Front::Remoting => self.client.ack(&pop, &delivery.handle).await?,
             Front::Grpc => self.client.grpc_ack(&pop, &delivery).await?,
@@ -172,8 +183,10 @@ impl<C: Cluster> Player<'_, C> {
         Ok(())
     }
 
-    pub(super) async fn change(&mut self, held: Held, invisible_ms: i64) -> Judged {
-        let Some(Holding { pop, lease, delivery, .. }) = self.holding(held) else { return Ok(()) };
+    pub(super) async fn change(&mut self, held: HandleRef, invisible_ms: i64) -> CheckResult {
+        let Some(HeldDelivery { pop, lease, delivery, .. }) = self.holding(held) else {
+            return Ok(());
+        };
         let outcome = match pop.front {
             Front::Remoting => self.client.change(&pop, &delivery.handle, invisible_ms).await?,
             Front::Grpc => self.client.grpc_change(&pop, &delivery, invisible_ms).await?,
@@ -185,10 +198,10 @@ impl<C: Cluster> Player<'_, C> {
         self.model.change(lease, pop.front, invisible_ms, &outcome)
     }
 
-    pub(super) async fn bury(&mut self, held: Held) -> Judged {
+    pub(super) async fn bury(&mut self, held: HandleRef) -> CheckResult {
         let holding = self.holding(held).filter(|holding| holding.pop.front == Front::Grpc);
-        let Some(Holding { pop, lease, delivery, .. }) = holding else { return Ok(()) };
-        let outcome = self.client.grpc_bury(&pop, &delivery).await?;
+        let Some(HeldDelivery { pop, lease, delivery, .. }) = holding else { return Ok(()) };
+        let outcome = self.client.grpc_dead_letter(&pop, &delivery).await?;
         self.model.bury(lease, &outcome);
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::Player;
 use crate::call::{Filter, Group, Topic};
 use crate::client::{TOOLS_GROUP, pull_request};
-use crate::model::{Judged, Pulled, Refusal, Span, violation};
+use crate::model::{CheckResult, Pulled, Rejection, Span, violation};
 use crate::wire::record::Record;
 use crate::{Cluster, Frame};
 
@@ -14,7 +14,12 @@ const TOPIC_NOT_EXIST: i32 = 17;
 const PULLED_AT_LEAST: usize = 8;
 
 impl<C: Cluster> Player<'_, C> {
-    pub(super) async fn bound(&mut self, code: i32, topic: Topic, queue: usize) -> Judged<i64> {
+    pub(super) async fn bound(
+        &mut self,
+        code: i32,
+        topic: Topic,
+        queue: usize,
+    ) -> CheckResult<i64> {
         let request =
             Frame::new(code).with("topic", self.names.topic(topic)).with("queueId", queue);
         let outcome = self.client.read(&request, &[]).await?;
@@ -28,7 +33,7 @@ impl<C: Cluster> Player<'_, C> {
         topic: &str,
         queue: usize,
         from: i64,
-    ) -> Judged<(Vec<Record>, Span)> {
+    ) -> CheckResult<(Vec<Record>, Span)> {
         let (mut all, began_ms) = (Vec::<Record>::new(), self.now_ms());
         loop {
             let next = all.last().map_or(from, |last| last.offset + 1);
@@ -47,7 +52,7 @@ impl<C: Cluster> Player<'_, C> {
                         format!("offset {next} of {topic} is now {to}"),
                     );
                 }
-                Some(Err(Refusal { code, remark })) if code != TOPIC_NOT_EXIST => {
+                Some(Err(Rejection { code, remark })) if code != TOPIC_NOT_EXIST => {
                     return violation("queue-unreadable", format!("code {code}: {remark}"));
                 }
                 _ => {}
@@ -57,7 +62,7 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     /// Reads what is new in a topic's queues.
-    pub(super) async fn look(&mut self, topic: Topic) -> Judged {
+    pub(super) async fn look(&mut self, topic: Topic) -> CheckResult {
         for (queue, end) in self.model.ends(topic).into_iter().enumerate() {
             let (records, span) = self.read_queue(&self.names.topic(topic), queue, end).await?;
             for record in &records {
@@ -69,11 +74,11 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     /// Reads until the messages that are due have arrived.
-    pub(super) async fn await_arrivals(&mut self, topic: Topic) -> Judged {
+    pub(super) async fn await_arrivals(&mut self, topic: Topic) -> CheckResult {
         let began_ms = self.now_ms();
         while self.model.may_have_more(topic, self.now_ms()) {
             self.look(topic).await?;
-            if !self.asks_again(self.model.check_arrived(topic, began_ms), began_ms).await? {
+            if !self.should_retry(self.model.check_arrived(topic, began_ms), began_ms).await? {
                 break;
             }
         }
@@ -87,7 +92,7 @@ impl<C: Cluster> Player<'_, C> {
         topic: Topic,
         mut ends: Vec<(usize, i64)>,
         began_ms: i64,
-    ) -> Judged {
+    ) -> CheckResult {
         let mut looks = self.model.may_have_more(topic, self.now_ms());
         if looks && self.client.cluster.was_disturbed_since(began_ms) {
             // A deposed leader may serve pulls from a stale log.
@@ -108,14 +113,14 @@ impl<C: Cluster> Player<'_, C> {
             if has_looked {
                 let check =
                     violation("beyond-the-end", format!("{topic}/{queue} does not reach {end}"));
-                self.asks_again(check, due_ms).await?;
+                self.should_retry(check, due_ms).await?;
             }
             looks = true;
         }
     }
 
     /// Reads what is new in a group's retry topic, or among its dead letters.
-    pub(super) async fn look_aside(&mut self, group: Group, is_dead: bool) -> Judged {
+    pub(super) async fn read_retry_or_dlq(&mut self, group: Group, is_dead: bool) -> CheckResult {
         let from = self.side_positions.get(&(group, is_dead)).copied().unwrap_or(0);
         let (records, span) =
             self.read_queue(&self.names.side_topic(group, is_dead), 0, from).await?;
@@ -134,12 +139,12 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     /// Reads until the messages that a group has sent back have arrived.
-    pub(super) async fn await_returns(&mut self, group: Group) -> Judged {
+    pub(super) async fn await_returns(&mut self, group: Group) -> CheckResult {
         let due_ms = self.model.last_return_ms(group).unwrap_or(0).max(self.now_ms());
         for is_dead in [true, false] {
-            self.look_aside(group, is_dead).await?;
-            while self.asks_again(self.model.check_returned(group, is_dead), due_ms).await? {
-                self.look_aside(group, is_dead).await?;
+            self.read_retry_or_dlq(group, is_dead).await?;
+            while self.should_retry(self.model.check_returned(group, is_dead), due_ms).await? {
+                self.read_retry_or_dlq(group, is_dead).await?;
             }
         }
         Ok(())

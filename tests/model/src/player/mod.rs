@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use crate::call::{Call, Group, Message, Pop, Send, Topic};
 use crate::client::{Client, Delivery};
-use crate::model::{Judged, LeaseId, Model, Stored};
+use crate::model::{CheckResult, LeaseId, Model, SendReceipt};
 use crate::names::Names;
 use crate::wire::record::{Properties, Record};
 use crate::{Cluster, Setup, Violation};
@@ -40,7 +40,7 @@ pub struct Report {
 
 /// A message that a consumer has popped.
 #[derive(Clone)]
-struct Holding {
+struct HeldDelivery {
     pop: Pop,
     message: Message,
     lease: LeaseId,
@@ -53,8 +53,8 @@ struct Player<'a, C> {
     names: Names,
     report: Report,
     /// The send responses, needed for transactions and recalls, and each timer's due time.
-    receipts: BTreeMap<Message, (Send, Stored, i64)>,
-    holdings: Vec<Holding>,
+    receipts: BTreeMap<Message, (Send, SendReceipt, i64)>,
+    holdings: Vec<HeldDelivery>,
     /// The last record of each message that a group has pulled.
     pulled: BTreeMap<(Group, Message), Record>,
     /// Where a running consumer pulls next.
@@ -114,7 +114,7 @@ pub async fn play<C: Cluster>(
 }
 
 impl<C: Cluster> Player<'_, C> {
-    async fn make(&mut self, call: Call) -> Judged {
+    async fn make(&mut self, call: Call) -> CheckResult {
         match call {
             Call::Topic(topic, settings) => self.set_topic(topic, settings).await,
             Call::DeleteTopic(topic) => self.delete_topic(topic).await,
@@ -159,7 +159,7 @@ impl<C: Cluster> Player<'_, C> {
 
     /// Returns whether to retry a failed check of a result due at `due_ms`, after a backoff. Once the result is overdue
     /// by `patience_ms`, returns the violation.
-    async fn asks_again(&self, check: Judged, due_ms: i64) -> Judged<bool> {
+    async fn should_retry(&self, check: CheckResult, due_ms: i64) -> CheckResult<bool> {
         let Err(violation) = check else { return Ok(false) };
         let late_ms = self.now_ms() - due_ms.max(self.client.doubted_ms);
         if late_ms > self.client.setup.patience_ms {

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::Player;
 use super::look::GET_MIN_OFFSET;
 use crate::call::{Attribute, Call, Filter, Group, GroupSettings, Target, Topic, TopicSettings};
-use crate::model::{Figures, Judged, Span};
+use crate::model::{CheckResult, ConsumeStats, Span};
 use crate::{Cluster, Frame};
 
 const UPDATE_AND_CREATE_TOPIC: i32 = 17;
@@ -45,14 +45,18 @@ fn group_deletion(name: &str, with_offsets: bool) -> Frame {
 
 impl<C: Cluster> Player<'_, C> {
     /// Sends an admin request that must succeed. Returns the interval in which it took effect.
-    async fn operate(&mut self, case: &str, request: &Frame) -> Judged<Span> {
-        let outcome = self.client.insist(request).await?;
+    async fn operate(&mut self, case: &str, request: &Frame) -> CheckResult<Span> {
+        let outcome = self.client.retry_request(request).await?;
         self.model.must_succeed(case, &outcome)?;
         Ok(outcome.whole_span())
     }
 
     /// Creates or updates a topic. Never reduces its queue count.
-    pub(super) async fn set_topic(&mut self, topic: Topic, mut settings: TopicSettings) -> Judged {
+    pub(super) async fn set_topic(
+        &mut self,
+        topic: Topic,
+        mut settings: TopicSettings,
+    ) -> CheckResult {
         let known = self.model.ends(topic).len();
         settings.queues = settings.queues.max(known);
         let (name, mut attributes) =
@@ -70,7 +74,7 @@ impl<C: Cluster> Player<'_, C> {
         Ok(())
     }
 
-    pub(super) async fn delete_topic(&mut self, topic: Topic) -> Judged {
+    pub(super) async fn delete_topic(&mut self, topic: Topic) -> CheckResult {
         // Check arrivals first, because that is impossible after the deletion.
         self.await_arrivals(topic).await?;
         let span =
@@ -80,7 +84,7 @@ impl<C: Cluster> Player<'_, C> {
         Ok(())
     }
 
-    pub(super) async fn set_group(&mut self, group: Group, settings: GroupSettings) -> Judged {
+    pub(super) async fn set_group(&mut self, group: Group, settings: GroupSettings) -> CheckResult {
         let body = json!({
             "groupName": self.names.group(group), "consumeEnable": settings.is_enabled,
             "retryMaxTimes": settings.retries, "consumeMessageOrderly": group == Group::Ordered,
@@ -93,7 +97,7 @@ impl<C: Cluster> Player<'_, C> {
         Ok(())
     }
 
-    pub(super) async fn delete_group(&mut self, group: Group, with_offsets: bool) -> Judged {
+    pub(super) async fn delete_group(&mut self, group: Group, with_offsets: bool) -> CheckResult {
         let request = group_deletion(&self.names.group(group), with_offsets);
         let span = self.operate("group-deletion", &request).await?;
         self.positions.retain(|key, _| key.0 != group);
@@ -102,7 +106,7 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     /// Creates a temporary topic or group with the attribute, reads it back and deletes it.
-    pub(super) async fn attribute(&mut self, attribute: Attribute) -> Judged {
+    pub(super) async fn attribute(&mut self, attribute: Attribute) -> CheckResult {
         let (Attribute { key, value, .. }, name) = (attribute, format!("{}a", self.names.prefix));
         let (create, show, delete) = if attribute.is_of_group {
             let body = json!({"groupName": name, "attributes": {format!("+{key}"): value}});
@@ -112,14 +116,19 @@ impl<C: Cluster> Player<'_, C> {
             let create = topic_request(&name, 1, true, &format!("+{key}={value}"));
             (create, Frame::new(GET_TOPIC_CONFIG).with("topic", &name), topic_deletion(&name))
         };
-        let outcome = self.client.insist(&create).await?;
+        let outcome = self.client.retry_request(&create).await?;
         let shown =
             self.client.read(&show, &[]).await?.success().map(Frame::json).unwrap_or_default();
         self.model.attribute(attribute, &outcome, shown["attributes"][key].as_str());
-        self.client.insist(&delete).await.map(drop)
+        self.client.retry_request(&delete).await.map(drop)
     }
 
-    pub(super) async fn reset(&mut self, group: Group, topic: Topic, target: Target) -> Judged {
+    pub(super) async fn reset(
+        &mut self,
+        group: Group,
+        topic: Topic,
+        target: Target,
+    ) -> CheckResult {
         self.await_arrivals(topic).await?;
         let ends = self.model.ends(topic);
         let mut request = Frame::new(RESET_OFFSET)
@@ -134,7 +143,7 @@ impl<C: Cluster> Player<'_, C> {
             self.client.commit((group, topic), (0, offset)).await?;
             request = request.with("queueId", 0).with("offset", offset).with("isForce", false);
         }
-        let outcome = self.client.insist(&request).await?.map(|answer| {
+        let outcome = self.client.retry_request(&request).await?.map(|answer| {
             let rows = answer.offset_table().into_iter();
             BTreeMap::from_iter(
                 rows.filter_map(|(_, queue, offset)| Some((queue, offset.as_i64()?))),
@@ -147,7 +156,7 @@ impl<C: Cluster> Player<'_, C> {
 
     /// Checks a group's consume statistics. They lag after a message becomes visible, so wrong values are queried
     /// again.
-    pub(super) async fn progress(&mut self, group: Group, topic: Topic) -> Judged {
+    pub(super) async fn progress(&mut self, group: Group, topic: Topic) -> CheckResult {
         if self.model.obstacle(group, topic, Filter::All).is_some() {
             return Ok(());
         }
@@ -157,7 +166,7 @@ impl<C: Cluster> Player<'_, C> {
         loop {
             let outcome = self.client.read(&request, &[]).await?;
             self.model.must_succeed("progress", &outcome)?;
-            let mut figures = Figures::default();
+            let mut figures = ConsumeStats::default();
             for (name, _, row) in outcome.success().map(Frame::offset_table).unwrap_or_default() {
                 let is_topic = name == self.names.topic(topic);
                 if is_topic || self.names.is_pop_retry_topic(&name, group, topic) {
@@ -170,7 +179,7 @@ impl<C: Cluster> Player<'_, C> {
             }
             self.catch_up(topic, Vec::new(), outcome.span.from_ms).await?;
             let check = self.model.progress(group, topic, &figures, outcome.span);
-            match self.asks_again(check, began_ms).await {
+            match self.should_retry(check, began_ms).await {
                 Ok(true) => {}
                 ended => {
                     self.model.note(ended.map(drop));
@@ -181,7 +190,7 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     /// Removes what the calls have created, so that a long run does not fill the cluster.
-    pub(super) async fn clean_up(&mut self, calls: &[Call]) -> Judged {
+    pub(super) async fn clean_up(&mut self, calls: &[Call]) -> CheckResult {
         let (mut topics, mut groups) = (BTreeSet::new(), BTreeSet::new());
         for call in calls {
             match *call {

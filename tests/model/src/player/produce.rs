@@ -2,9 +2,9 @@
 
 use super::Player;
 use crate::Cluster;
-use crate::call::{Front, Held, Kind, Message, Send, TIMER_MS, Topic};
+use crate::call::{Front, HandleRef, Kind, Message, Send, TIMER_MS, Topic};
 use crate::client::Outgoing;
-use crate::model::Judged;
+use crate::model::CheckResult;
 use crate::wire::record::Properties;
 
 /// A timer delay beyond the limits of brokers and proxies.
@@ -13,7 +13,7 @@ const NO_QUEUE: usize = 9;
 
 impl<C: Cluster> Player<'_, C> {
     /// Sends a message with the `inherited` properties, which its own properties override.
-    pub(super) async fn send(&mut self, mut send: Send, inherited: Properties) -> Judged {
+    pub(super) async fn send(&mut self, mut send: Send, inherited: Properties) -> CheckResult {
         let queues = self.model.ends(send.topic).len().max(1);
         send.queue = if send.kind == Kind::NoQueue { NO_QUEUE } else { send.queue % queues };
         let began_ms = self.now_ms();
@@ -38,7 +38,7 @@ impl<C: Cluster> Player<'_, C> {
                 special.push(("TIMER_DEL_UNIQKEY", self.names.unique_key(timer)));
             }
             Kind::Output(group, input) => {
-                let popped = self.holding(Held { group, message: input, is_older: false });
+                let popped = self.holding(HandleRef { group, message: input, is_older: false });
                 let popped = popped
                     .filter(|it| it.pop.front == Front::Remoting)
                     .map(|it| it.delivery.record);
@@ -83,7 +83,12 @@ impl<C: Cluster> Player<'_, C> {
 
     /// Republishes a popped message. Only a remoting consumer has all properties and can resend the received object as
     /// is.
-    pub(super) async fn relay(&mut self, held: Held, copy: Message, topic: Topic) -> Judged {
+    pub(super) async fn relay(
+        &mut self,
+        held: HandleRef,
+        copy: Message,
+        topic: Topic,
+    ) -> CheckResult {
         let holding = self.holding(held).filter(|holding| holding.pop.front == Front::Remoting);
         let (Some(holding), Some((send, ..))) = (holding, self.receipts.get(&held.message)) else {
             return Ok(());
@@ -92,7 +97,7 @@ impl<C: Cluster> Player<'_, C> {
         self.send(send, holding.delivery.record.properties).await
     }
 
-    pub(super) async fn end(&mut self, message: Message, commits: bool) -> Judged {
+    pub(super) async fn end(&mut self, message: Message, commits: bool) -> CheckResult {
         let Some((send, half, _)) = self.receipts.get(&message) else { return Ok(()) };
         let outcome = match send.front {
             Front::Remoting => self.client.end(send, half, commits).await?,
@@ -101,7 +106,7 @@ impl<C: Cluster> Player<'_, C> {
         self.model.end(message, commits, &outcome)
     }
 
-    pub(super) async fn recall(&mut self, message: Message) -> Judged {
+    pub(super) async fn recall(&mut self, message: Message) -> CheckResult {
         let Some((send, timer, _)) = self.receipts.get(&message) else { return Ok(()) };
         let outcome = match send.front {
             Front::Remoting => self.client.recall(send.topic, timer).await?,
