@@ -183,6 +183,11 @@ impl RepairServer {
     pub async fn keep(&self, listener: &TcpListener) {
         accept::run(Arc::clone(&self.acceptor), listener, &self.tasks).await;
     }
+
+    /// Waits until no connection holds the source, and with it the log's lock: the caller may reopen the log at once.
+    pub async fn close(self) {
+        self.tasks.shut_down().await;
+    }
 }
 
 impl Drop for RepairServer {

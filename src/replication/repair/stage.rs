@@ -160,7 +160,7 @@ impl<D: Disk> StartupRepair<D> {
         source: Arc<dyn EntrySource>,
         repair: impl Future<Output = T>,
     ) -> Result<T, LogError> {
-        let door = RepairServer::new(&self.identity, source);
+        let server = RepairServer::new(&self.identity, source);
         let follow_members = async {
             loop {
                 self.identity.roster.wakeup.notified().await;
@@ -172,13 +172,15 @@ impl<D: Disk> StartupRepair<D> {
                 }
             }
         };
-        tokio::select! {
+        let result = tokio::select! {
             biased;
             // Polled first, because a repair may remove the entries that changed the membership.
             error = follow_members => Err(error),
             repaired = repair => Ok(repaired),
-            () = door.keep(listener) => unreachable!("a door is kept until it is dropped"),
-        }
+            () = server.keep(listener) => unreachable!("the server accepts until it is dropped"),
+        };
+        server.close().await;
+        result
     }
 
     /// Returns whether `peers` is still the full peer set. Their responses may have revealed a newer membership.
