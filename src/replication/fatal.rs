@@ -18,9 +18,10 @@ pub(super) enum MemberError {
     Apply(#[from] ApplyError),
     /// The group continued without an entry that this member knows to be committed.
     #[error(
-        "entry {index} is committed here with term {own_term}, and leader {leader} has it with \
+        "entry {index} is committed here with term {own_term}, and leader {} has it with \
          term {leader_term}: the group has lost an entry that this member still has, because \
-         machines lost power with ASYNC_FLUSH, or directories were replaced"
+         machines lost power with ASYNC_FLUSH, or directories were replaced",
+        MemberName(*.leader)
     )]
     Contradicted { index: u64, own_term: u64, leader: u64, leader_term: u64 },
 }

@@ -54,7 +54,7 @@ pub(crate) enum DialError {
     Refused(String),
     #[error("the peer speaks protocol version {0}, this member speaks {SUPPORTED}")]
     Version(Versions),
-    #[error("member {0} answered there: check the addresses in dLegerPeers")]
+    #[error("member {} answered there: check the addresses in dLegerPeers", MemberName(*.0))]
     OtherMember(u64),
     #[error("{0}")]
     History(String),

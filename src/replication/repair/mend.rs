@@ -182,7 +182,8 @@ impl<D: Disk> Repairer<D> {
                     if let RepairError::Mend(MendError::GivenUp(_)) = problem {
                         round.note_hopeless(&damaged);
                     }
-                    problems.push(format!("entry {index}, peer {}: {problem}", peer.id));
+                    let peer = MemberName(peer.id);
+                    problems.push(format!("entry {index}, peer {peer}: {problem}"));
                 }
             }
         }
