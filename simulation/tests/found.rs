@@ -176,6 +176,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
          deferred-writes,bystander,cleanup",
         "a member did not start with damage in a sealed segment that retention had removed from all others",
     ),
+    (
+        8_006_175,
+        "turnover,tuning,compaction,dedup-keys,deferred-writes,amqp,bystander",
+        "a peer's connection kept a repaired log locked, and the checks did not expect that log to be discarded",
+    ),
 ];
 
 #[test]

@@ -169,7 +169,11 @@ impl Cluster {
             let dice = Dice::of(dice.roll(), "reread");
             drop(operator.spawn(reread(Arc::clone(self), (group, flip.member), record, dice)));
         }
+        let number = flip.member;
         self.flips.all().push(flip);
+        if self.may_discard_in_process(number, group) {
+            member.machine.forgot(group);
+        }
         true
     }
 
@@ -187,6 +191,14 @@ impl Cluster {
                 machine.forgot(flip.group);
             }
         }
+    }
+
+    /// Returns whether a member may still discard its log without a new process. A member with a diverged state
+    /// restarts within its process, and by then its peers may have removed an entry in which a bit has flipped.
+    pub(super) fn may_discard_in_process(&self, number: usize, group: usize) -> bool {
+        self.parameters.may_expire_unconsumed()
+            && self.members[number].machine.has_diverged_state(group, u64::MAX)
+            && self.unrepaired().iter().any(|flip| (flip.member, flip.group) == (number, group))
     }
 
     /// Whether something on the disk shows that the damaged entry was durable.
