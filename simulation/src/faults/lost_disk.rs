@@ -58,8 +58,11 @@ impl Cluster {
                     .live(group)
                     .is_some_and(|live| live.members.borrow().is_member(number as u64 + 1));
                 // During a restart within the process, the status is still that of the stopped member.
-                let is_running = member.live(group).is_some_and(|live| live.status.has_changed().is_ok());
-                let whole = is_member && is_running && !self.may_discard_in_process(number, group)
+                let is_running =
+                    member.live(group).is_some_and(|live| live.status.has_changed().is_ok());
+                let whole = is_member
+                    && is_running
+                    && !self.may_discard_in_process(number, group)
                     && !self.lacks_head(number, group)
                     && member.status(group).is_some_and(|status| {
                         // A new member's status is updated after its member list, and has term 0 until then.

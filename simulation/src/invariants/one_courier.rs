@@ -2,6 +2,7 @@
 //!
 //! All times are those of the broker group's clock.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::Findings;
@@ -82,10 +83,11 @@ impl PopTracker {
         self.change(number, |parcel| parcel.acknowledged_ms = Some(from_ms));
     }
 
-    /// Reports messages that were never delivered. `is_whole` means that retention removed nothing.
-    pub fn judge(&self, is_whole: bool, findings: &Findings) {
+    /// Reports messages that were never delivered, except those that retention has `removed`.
+    pub fn judge(&self, removed: &BTreeSet<u64>, findings: &Findings) {
         for (number, parcel) in self.inner().iter().enumerate() {
-            if is_whole && parcel.is_stored && parcel.held_ms.is_empty() {
+            if parcel.is_stored && parcel.held_ms.is_empty() && !removed.contains(&(number as u64))
+            {
                 findings.report(COMES, format!("parcel {number} never came"));
             }
         }
@@ -112,9 +114,12 @@ mod tests {
         assert_eq!(found(&|findings| parcels.is_given(first, (49, 60), findings)), [ONE]);
         parcels.is_acknowledged(first, 29);
         assert_eq!(found(&|findings| parcels.is_given(first, (70, 80), findings)), [DONE]);
-        assert!(found(&|findings| parcels.judge(true, findings)).is_empty(), "it was not stored");
+        assert!(
+            found(&|findings| parcels.judge(&[first].into(), findings)).is_empty(),
+            "it was not stored"
+        );
         parcels.is_stored(second);
-        assert_eq!(found(&|findings| parcels.judge(true, findings)), [COMES]);
-        assert!(found(&|findings| parcels.judge(false, findings)).is_empty());
+        assert_eq!(found(&|findings| parcels.judge(&[first].into(), findings)), [COMES]);
+        assert!(found(&|findings| parcels.judge(&[second].into(), findings)).is_empty());
     }
 }

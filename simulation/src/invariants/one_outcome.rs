@@ -1,7 +1,7 @@
 //! A transaction has the outcome that its producer gave it, and only once. A committed message is in its topic
 //! once, a rolled back one never, and no transaction stays open.
 //!
-//! Checked at the end, in the logs. Messages that retention has removed need not be there.
+//! Checked at the end against all committed entries, including those that retention has removed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -51,9 +51,8 @@ impl Ledger {
     }
 
     /// Compares the committed messages with those in the topic. `numbers` are the numbers of the topic's
-    /// messages in all groups, with `None` for a message that no producer sent. `is_whole` says that retention
-    /// has removed nothing.
-    pub fn judge(&self, numbers: &[Option<u64>], is_whole: bool, findings: &Findings) {
+    /// messages in all groups, with `None` for a message that no producer sent.
+    pub fn judge(&self, numbers: &[Option<u64>], findings: &Findings) {
         let mut stored: BTreeMap<Option<u64>, usize> = BTreeMap::new();
         for number in numbers {
             *stored.entry(*number).or_default() += 1;
@@ -64,8 +63,7 @@ impl Ledger {
             match stored.remove(&Some(*number)) {
                 Some(1) => {}
                 Some(times) => findings.report(ONCE, format!("payment {number}: {times} times")),
-                None if is_whole => findings.report(LOST, format!("payment {number} is missing")),
-                None => {}
+                None => findings.report(LOST, format!("payment {number} is missing")),
             }
         }
         for (number, times) in stored {
@@ -91,16 +89,15 @@ mod tests {
         ledger.ends("b".to_owned(), 2, TransactionState::Rollback);
         assert_eq!(ledger.ended("b"), TransactionState::Rollback);
         assert_eq!(ledger.ended("c"), TransactionState::Rollback, "it never began");
-        let found = |numbers: &[Option<u64>], is_whole| {
+        let found = |numbers: &[Option<u64>]| {
             let findings = Findings::default();
-            ledger.judge(numbers, is_whole, &findings);
+            ledger.judge(numbers, &findings);
             findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
         };
-        assert!(found(&[Some(1)], true).is_empty());
-        assert!(found(&[], false).is_empty(), "it was given up");
-        assert_eq!(found(&[], true), [LOST]);
-        assert_eq!(found(&[Some(1), Some(1)], false), [ONCE]);
-        assert_eq!(found(&[Some(1), Some(2)], false), [ONCE]);
-        assert_eq!(found(&[Some(1), None], false), [ONCE]);
+        assert!(found(&[Some(1)]).is_empty());
+        assert_eq!(found(&[]), [LOST]);
+        assert_eq!(found(&[Some(1), Some(1)]), [ONCE]);
+        assert_eq!(found(&[Some(1), Some(2)]), [ONCE]);
+        assert_eq!(found(&[Some(1), None]), [ONCE]);
     }
 }

@@ -1,7 +1,6 @@
 //! Checks that a timer message is delivered exactly once, never early, and never after an acknowledged recall.
 //!
-//! Checked against the logs at the end. Messages that retention has removed may be absent: they were delivered first,
-//! because retention keeps pending timers.
+//! Checked at the end against all committed entries, including those that retention has removed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -73,8 +72,8 @@ impl Reminders {
         self.change(number, |reminder| reminder.recall = recall);
     }
 
-    /// Compares the scheduled messages with the delivered ones. `is_whole` means that retention removed nothing.
-    pub fn judge(&self, came: &[DeliveredTimer], is_whole: bool, findings: &Findings) {
+    /// Compares the scheduled messages with the delivered ones.
+    pub fn judge(&self, came: &[DeliveredTimer], findings: &Findings) {
         let mut times: BTreeMap<usize, usize> = BTreeMap::new();
         let inner = self.inner();
         for DeliveredTimer { number, store_timestamp_ms } in came {
@@ -91,7 +90,7 @@ impl Reminders {
         }
         for (number, reminder) in inner.iter().enumerate() {
             let times = times.get(&number).copied().unwrap_or(0);
-            let must_come = reminder.is_stored && reminder.recall == Recall::Never && is_whole;
+            let must_come = reminder.is_stored && reminder.recall == Recall::Never;
             if times > 1 || (times == 0 && must_come) {
                 findings.report(ONCE, format!("reminder {number} came {times} times"));
             }
@@ -115,20 +114,19 @@ mod tests {
         reminders.is_stored(recalled);
         reminders.recalls(recalled, Recall::Acknowledged);
         let unknown = reminders.asks(1_000);
-        let found = |numbers: &[u64], store_timestamp_ms, is_whole| {
+        let found = |numbers: &[u64], store_timestamp_ms| {
             let findings = Findings::default();
             let came =
                 numbers.iter().map(|n| DeliveredTimer { number: Some(*n), store_timestamp_ms });
-            reminders.judge(&came.collect::<Vec<_>>(), is_whole, &findings);
+            reminders.judge(&came.collect::<Vec<_>>(), &findings);
             findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
         };
-        assert!(found(&[stored], 1_000, true).is_empty());
-        assert!(found(&[stored, unknown], 1_000, true).is_empty());
-        assert!(found(&[], 1_000, false).is_empty(), "it was given up");
-        assert_eq!(found(&[], 1_000, true), [ONCE]);
-        assert_eq!(found(&[stored, stored], 1_000, true), [ONCE]);
-        assert_eq!(found(&[stored], 999, true), [EARLY]);
-        assert_eq!(found(&[stored, recalled], 1_000, true), [RECALLED]);
-        assert_eq!(found(&[stored, 99], 1_000, true), [ONCE]);
+        assert!(found(&[stored], 1_000).is_empty());
+        assert!(found(&[stored, unknown], 1_000).is_empty());
+        assert_eq!(found(&[], 1_000), [ONCE]);
+        assert_eq!(found(&[stored, stored], 1_000), [ONCE]);
+        assert_eq!(found(&[stored], 999), [EARLY]);
+        assert_eq!(found(&[stored, recalled], 1_000), [RECALLED]);
+        assert_eq!(found(&[stored, 99], 1_000), [ONCE]);
     }
 }

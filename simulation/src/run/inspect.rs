@@ -40,7 +40,9 @@ use crate::invariants::timely::DeliveredTimer;
 use crate::invariants::{kept_long_enough, nothing_plain};
 use crate::machine::segments;
 use crate::oracle::{self, LoggedMessage};
-use crate::workload::{CONSUMER_GROUP, CREW, PAYMENTS, RECEIPTS, REMINDERS, TASKS, TOPIC, message};
+use crate::workload::{
+    CHATS, CONSUMER_GROUP, CREW, PARCELS, PAYMENTS, RECEIPTS, REMINDERS, TASKS, TOPIC, message,
+};
 
 const READABLE: &str = "a stopped member's log can be opened";
 const KEPT: &str = "what is committed survives the loss of all power";
@@ -195,6 +197,7 @@ impl Inspector {
         let elapsed_ms = world.trace.elapsed().as_millis() as i64;
         let began_ms = raftmq_base::clock::now_ms() - elapsed_ms;
         let mut reminded = Vec::new();
+        let (mut removed_parcels, mut removed_chats) = (BTreeSet::new(), BTreeSet::new());
         let mut progress = BTreeMap::new();
         for (number, group) in seen.groups.iter_mut().enumerate() {
             group.on_disks(number, world, READABLE);
@@ -209,6 +212,9 @@ impl Inspector {
             let bytes_max = world.parameters.body_bytes_max;
             let number_of = |body: &[u8]| message::number_of(body, bytes_max);
             paid.extend(in_topic(&stored, PAYMENTS).map(number_of));
+            let removed = &stored[..stored.partition_point(|record| record.position < below)];
+            removed_parcels.extend(in_topic(removed, PARCELS).filter_map(number_of));
+            removed_chats.extend(in_topic(removed, CHATS).filter_map(number_of));
             let receipts = stored.iter().filter(|record| record.topic == RECEIPTS);
             // Deduplication covers only the part of the log that is on local disks.
             let local = state.local_position().0.cast_signed();
@@ -238,11 +244,10 @@ impl Inspector {
         oracle::judge(&sends, &deliveries, &placed, &given_up, &world.findings);
         honest_progress::judge(&progress, &placed, &deliveries, &given_up, &world.findings);
         world.no_gap.judge(&placed, &world.findings);
-        let is_whole = given_up.iter().all(|below| *below == 0);
-        world.ledger.judge(&paid, is_whole, &world.findings);
-        world.reminders.judge(&reminded, is_whole, &world.findings);
-        world.parcels.judge(is_whole, &world.findings);
-        world.chats.judge(is_whole, &world.findings);
+        world.ledger.judge(&paid, &world.findings);
+        world.reminders.judge(&reminded, &world.findings);
+        world.parcels.judge(&removed_parcels, &world.findings);
+        world.chats.judge(&removed_chats, &world.findings);
         if world.parameters.flush_async {
             return;
         }
