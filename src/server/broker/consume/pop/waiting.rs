@@ -5,7 +5,8 @@
 //!
 //! Invariant: a pop that was woken looks for messages, or another one of its group is woken in its place.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -63,8 +64,8 @@ struct Waiters {
 struct Table {
     /// The groups that wait for each topic.
     topics: HashMap<String, BTreeMap<String, Waiters>>,
-    /// Maps each retry topic's name to its group and original topic.
-    retry_topics: HashMap<String, GroupTopic>,
+    /// Maps each retry topic's name to its groups and their original topics. Names with `_` can share one.
+    retry_topics: HashMap<String, BTreeSet<GroupTopic>>,
     next: u64,
 }
 
@@ -118,7 +119,11 @@ impl WaitingPops {
         }
         if known.is_none() {
             let place = (interest.group.clone(), interest.topic.clone());
-            table.retry_topics.insert(retry_topic(&interest.group, &interest.topic), place);
+            table
+                .retry_topics
+                .entry(retry_topic(&interest.group, &interest.topic))
+                .or_default()
+                .insert(place);
         }
         let number = table.next;
         table.next += 1;
@@ -135,7 +140,7 @@ impl WaitingPops {
             return;
         }
         let mut table = self.table.lock();
-        if let Some((group, named)) = table.retry_topics.get(topic).cloned() {
+        for (group, named) in table.retry_topics.get(topic).cloned().unwrap_or_default() {
             self.wake(&mut table, &named, Some(&group), None);
         }
         self.wake(&mut table, topic, None, Some(queue_id));
@@ -147,7 +152,8 @@ impl WaitingPops {
             return;
         }
         let mut table = self.table.lock();
-        let named = table.retry_topics.get(topic).map(|(_, named)| named.clone());
+        let mut sharing = table.retry_topics.get(topic).into_iter().flatten();
+        let named = sharing.find(|(of, _)| of == group).map(|(_, named)| named.clone());
         self.wake(&mut table, named.as_deref().unwrap_or(topic), Some(group), None);
     }
 
@@ -246,7 +252,15 @@ impl Table {
         let Some(groups) = self.topics.get_mut(topic) else { return };
         if groups.get(group).is_some_and(|waiters| waiters.lanes.is_empty()) {
             groups.remove(group);
-            self.retry_topics.remove(&retry_topic(group, topic));
+            if let Entry::Occupied(mut sharing) = self.retry_topics.entry(retry_topic(group, topic))
+            {
+                sharing
+                    .get_mut()
+                    .retain(|(of, named)| (of.as_str(), named.as_str()) != (group, topic));
+                if sharing.get().is_empty() {
+                    sharing.remove();
+                }
+            }
         }
         if groups.is_empty() {
             self.topics.remove(topic);
@@ -324,6 +338,19 @@ mod tests {
         assert!(is_woken(&mut entered[0]), "whatever queue of the topic it wants");
         pops.wake_one("a", "%RETRY%a_t");
         assert!(is_woken(&mut entered[2]));
+    }
+
+    #[test]
+    fn a_shared_retry_topic_wakes_each_of_its_groups() {
+        let pops = WaitingPops::new(9, 9);
+        let [mut first, mut second, gone] =
+            [("a", "b_c_t"), ("a_b", "c_t"), ("a_b_c", "t")].map(|(group, topic)| {
+                pops.enter(Interest { topic: topic.into(), ..interest(group, -1, true) })
+            });
+        drop(gone);
+        pops.arrived("%RETRY%a_b_c_t", 0);
+        assert!(is_woken(&mut first) && is_woken(&mut second));
+        assert!(pops.table.lock().retry_topics.is_empty());
     }
 
     #[test]
