@@ -71,8 +71,9 @@ async fn one(
     };
     check(core, topic, &settings)?;
     let quota = settings.lite_subscriptions_max();
-    let known = if is_addition { subscriptions.queues(client_id).len() } else { 0 };
-    if known + queues.len() > quota {
+    let wanted =
+        if is_addition { subscriptions.count_with(client_id, &queues) } else { queues.len() };
+    if wanted > quota {
         let remark = format!(
             "a client of group {group} may subscribe to {quota} lite topics: unsubscribe from others, or change the \
              group's attribute lite.sub.client.quota"

@@ -80,7 +80,7 @@ impl LiteSubscriptions {
     /// If the limit on subscriptions or clients would be exceeded. Nothing is changed then.
     pub fn add(&self, who: &SubscriberRef<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
-        table.check_capacity(who.client_id, queues.len())?;
+        table.check_capacity(who.client_id, table.count_new(who.client_id, &queues))?;
         table.heard(who);
         let mut evicted = Vec::new();
         for queue in queues {
@@ -105,7 +105,10 @@ impl LiteSubscriptions {
     /// If the limit on subscriptions or clients would be exceeded. Nothing is changed then.
     pub fn set(&self, who: &SubscriberRef<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
-        table.check_capacity(who.client_id, queues.len())?;
+        table.check_capacity(
+            who.client_id,
+            queues.len().saturating_sub(table.count_of(who.client_id)),
+        )?;
         table.heard(who);
         let queues: BTreeSet<Arc<str>> =
             queues.into_iter().map(|queue| table.name_of(queue)).collect();
@@ -173,6 +176,12 @@ impl LiteSubscriptions {
         self.table.lock().queues_of(client_id)
     }
 
+    /// Returns how many subscriptions a client would have after adding `queues`.
+    pub fn count_with(&self, client_id: &str, queues: &[String]) -> usize {
+        let table = self.table.lock();
+        table.count_of(client_id) + table.count_new(client_id, queues)
+    }
+
     /// Tells the subscribers of a light queue that it may have messages for them.
     pub fn arrived(&self, queue: &str) {
         if self.count.load(Ordering::Acquire) == 0 {
@@ -229,6 +238,18 @@ impl Table {
     fn queues_of(&self, client_id: &str) -> Vec<Arc<str>> {
         let client = self.clients.get(client_id);
         client.into_iter().flat_map(|client| client.queues.iter().cloned()).collect()
+    }
+
+    fn count_of(&self, client_id: &str) -> usize {
+        self.clients.get(client_id).map_or(0, |client| client.queues.len())
+    }
+
+    fn count_new(&self, client_id: &str, queues: &[String]) -> usize {
+        let client = self.clients.get(client_id);
+        queues
+            .iter()
+            .filter(|queue| client.is_none_or(|it| !it.queues.contains(queue.as_str())))
+            .count()
     }
 
     /// The other subscribers of a queue in the same group.
@@ -392,5 +413,18 @@ mod tests {
         let many = (0..=SUBSCRIPTIONS_MAX).map(|number| number.to_string()).collect();
         assert_eq!(subscriptions.add(&who, many).err(), Some(Full));
         assert_eq!(shown(&subscriptions, "a"), "");
+    }
+
+    #[tokio::test]
+    async fn subscribing_is_idempotent_at_the_limit() {
+        let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
+        let who =
+            SubscriberRef { client_id: "a", group: "g", channel: &channel, is_exclusive: false };
+        subscriptions.add(&who, names(&["x", "y"])).unwrap();
+        assert_eq!(subscriptions.count_with("a", &names(&["y", "z"])), 3);
+        subscriptions.table.lock().subscriptions = SUBSCRIPTIONS_MAX;
+        subscriptions.add(&who, names(&["x"])).unwrap();
+        subscriptions.set(&who, names(&["x", "z"])).unwrap();
+        assert_eq!(subscriptions.add(&who, names(&["y"])).err(), Some(Full));
     }
 }
