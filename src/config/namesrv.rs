@@ -107,6 +107,7 @@ pub const RESTART_KEYS: &[&str] = &[
     "bindAddress",
     "serverChannelMaxIdleTimeSeconds",
     "serverConnectionsMax",
+    "clientConnectionsMax",
     "scanNotActiveBrokerInterval",
     "brokerExpiredTimeoutMillis",
     "authenticationEnabled",

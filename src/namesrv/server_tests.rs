@@ -261,6 +261,7 @@ async fn its_configuration_changes_at_run_time_and_in_the_file() {
         ("kvConfigPath=/x", response::NO_PERMISSION),
         ("enableTopicList=maybe", response::SYSTEM_ERROR),
         ("listenPort=1", response::SYSTEM_ERROR),
+        ("clientConnectionsMax=77", response::SYSTEM_ERROR),
         ("noSuchKey=1", response::SYSTEM_ERROR),
         ("enableTopicList=false\nrouteGraceMillis=5", response::SUCCESS),
     ] {
