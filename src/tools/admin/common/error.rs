@@ -49,6 +49,8 @@ pub enum AdminError {
     List { file: String, source: serde_json::Error },
     #[error("consumer group {0} has no connected member: start a consumer first")]
     NoMembers(String),
+    #[error("producer group {0} has no connected member: start a producer first")]
+    NoProducers(String),
     #[error(
         "{0} is not a push consumer: only a consumer with a listener can be told to consume a \
          message"

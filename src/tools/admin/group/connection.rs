@@ -96,7 +96,7 @@ pub async fn producers(
     found.sort_by(|a, b| a.client_id.cmp(&b.client_id));
     found.dedup_by(|a, b| a.client_id == b.client_id);
     if found.is_empty() {
-        return Err(AdminError::NoMembers(arguments.group.clone()));
+        return Err(AdminError::NoProducers(arguments.group.clone()));
     }
     let line = |(number, client): (usize, &ClientConnection)| {
         format!(
