@@ -23,7 +23,8 @@ use tokio::time::timeout;
 
 use super::{
     Client, ClientError, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions,
-    LitePullConsumer, LitePullOptions, Message, Producer, ProducerOptions, PushConsumer,
+    LitePullConsumer, LitePullOptions, Message, PopConsumer, PopOptions, Producer, ProducerOptions,
+    PushConsumer,
 };
 
 const TOPIC: &str = "T";
@@ -502,4 +503,23 @@ async fn a_lookup_passes_name_servers_that_are_silent_or_cut_off() {
     let client = Client::start(options).await.unwrap();
     let route = timeout(LIMIT, client.shared.routes.for_reading(TOPIC)).await.unwrap().unwrap();
     assert_eq!(route.subscribe.len(), 1);
+}
+
+#[tokio::test]
+async fn a_pop_without_readable_queues_does_not_block_its_thread() {
+    let names = server(|_| {
+        let write_only = QueueData {
+            broker_name: "b".into(),
+            perm: 2,
+            write_queue_nums: 1,
+            ..QueueData::default()
+        };
+        let route = TopicRouteData { queue_datas: vec![write_only], ..TopicRouteData::default() };
+        Some(RemotingCommand::response(response::SUCCESS).with_body(route.encode()))
+    })
+    .await;
+    let options = PopOptions::new("g").subscribe(TOPIC, "*");
+    let consumer = PopConsumer::start(&client(&names).await, options).await.unwrap();
+    assert!(consumer.pop(Duration::ZERO).await.unwrap().is_empty());
+    assert!(timeout(Duration::from_millis(10), consumer.pop(LIMIT)).await.is_err());
 }

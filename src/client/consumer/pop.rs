@@ -170,8 +170,9 @@ impl PopConsumer {
             match failed {
                 Some(error) if left.is_zero() => return Err(error),
                 None if left.is_zero() => return Ok(Vec::new()),
-                Some(_) => sleep(PAUSE_MAX.min(left)).await,
-                None => {}
+                // The brokers' long polls have already waited.
+                None if !places.is_empty() => {}
+                _ => sleep(PAUSE_MAX.min(left)).await,
             }
         }
     }
