@@ -523,3 +523,34 @@ async fn a_pop_without_readable_queues_does_not_block_its_thread() {
     assert!(consumer.pop(Duration::ZERO).await.unwrap().is_empty());
     assert!(timeout(Duration::from_millis(10), consumer.pop(LIMIT)).await.is_err());
 }
+
+#[tokio::test]
+async fn buffered_messages_are_dropped_when_the_broker_moves_the_offset_back() {
+    let (at_end, mut reached_end) = mpsc::channel(1);
+    let broker = server(move |command| {
+        let success = RemotingCommand::response(response::SUCCESS);
+        Some(
+            match command.ext_fields.get("queueOffset").map(|offset| offset.parse::<i64>().unwrap())
+            {
+                None => success.with_ext("offset", 10i64),
+                Some(offset @ (5 | 10)) => success
+                    .with_ext("nextBeginOffset", offset + 1)
+                    .with_body(record(offset, "A", "body")),
+                Some(11) => RemotingCommand::response(response::PULL_OFFSET_MOVED)
+                    .with_ext("nextBeginOffset", 5i64),
+                Some(_) => {
+                    let _ = at_end.try_send(());
+                    RemotingCommand::error(response::FLOW_CONTROL, "nothing more")
+                }
+            },
+        )
+    })
+    .await;
+    let names = name_server(Arc::new(Mutex::new(Some(broker.local_addr())))).await;
+    let queue = MessageQueue { broker_name: "b".into(), queue_id: 0, topic: TOPIC.into() };
+    let (client, options) = (client(&names).await, LitePullOptions::new("g"));
+    let consumer =
+        LitePullConsumer::start_assigned(&client, options, [queue].into()).await.unwrap();
+    timeout(LIMIT, reached_end.recv()).await.unwrap();
+    assert_eq!(consumer.poll(LIMIT).await[0].queue_offset, 5);
+}

@@ -46,6 +46,13 @@ impl Buffer {
         self.content.lock().waiting.retain(|(of, _)| !Arc::ptr_eq(of, puller));
     }
 
+    /// Drops a queue's messages after the broker moved its offset. A restore assigns their offsets to other messages,
+    /// which must not count as consumed in their place.
+    pub(super) fn offset_moved(&self, puller: &Arc<Puller>) {
+        self.forget(puller);
+        self.content.lock().handed_out.retain(|(of, ..)| !Arc::ptr_eq(of, puller));
+    }
+
     /// Marks all returned messages as consumed.
     pub(super) fn consumed(&self) {
         let handed_out = std::mem::take(&mut self.content.lock().handed_out);

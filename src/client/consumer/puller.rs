@@ -335,6 +335,7 @@ fn handle_pull_response(
     if answer.code() == response::PULL_OFFSET_MOVED {
         tracing::warn!(queue = ?puller.queue, asked, next, "the broker moved the offset");
         puller.state.lock().moved(next);
+        shared.buffer.iter().for_each(|buffer| buffer.offset_moved(puller));
         puller.line.iter().for_each(OrderedQueue::clear);
         puller.progress.notify_waiters();
         return Ok(());
