@@ -1,23 +1,31 @@
 //! Decides when a repeated problem is logged again.
 //!
-//! Invariant: consecutive identical lines are at least [`REPEAT_LOG`] apart.
+//! Invariant: identical lines are at least [`REPEAT_LOG`] apart, while at most [`TEXTS_MAX`] problems alternate.
+
+use std::collections::VecDeque;
 
 use tokio::time::{Duration, Instant};
 
 /// The same problem is logged again after this long.
 const REPEAT_LOG: Duration = Duration::from_secs(60);
+/// The number of different texts that are remembered.
+const TEXTS_MAX: usize = 32;
 
-/// The problem that was logged last, and when.
+/// The problems that were logged recently, and when; oldest first.
 #[derive(Default)]
-pub struct LogThrottle(Option<(String, Instant)>);
+pub struct LogThrottle(VecDeque<(String, Instant)>);
 
 impl LogThrottle {
     /// Returns whether `text` should be logged now, and if so records it as logged.
     pub fn is_due(&mut self, text: String) -> bool {
-        if self.0.as_ref().is_some_and(|(said, at)| *said == text && at.elapsed() < REPEAT_LOG) {
+        self.0.retain(|(_, at)| at.elapsed() < REPEAT_LOG);
+        if self.0.iter().any(|(logged, _)| *logged == text) {
             return false;
         }
-        self.0 = Some((text, Instant::now()));
+        if self.0.len() == TEXTS_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back((text, Instant::now()));
         true
     }
 }
@@ -32,6 +40,7 @@ mod tests {
         assert!(throttle.is_due("a".to_owned()));
         assert!(!throttle.is_due("a".to_owned()));
         assert!(throttle.is_due("b".to_owned()));
+        assert!(!throttle.is_due("a".to_owned()), "problems that alternate are throttled too");
         tokio::time::advance(REPEAT_LOG).await;
         assert!(throttle.is_due("b".to_owned()));
     }
