@@ -2,8 +2,9 @@
 //! report it.
 
 use futures_util::future::join_all;
+use raftmq_config::Properties;
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::code::request;
+use raftmq_protocol::code::{request, response};
 use tokio::time::{Duration, sleep};
 
 use crate::broker::core::Core;
@@ -29,8 +30,18 @@ pub async fn discover(core: &Core) {
 async fn name_if_serving(core: &Core, broker: &str) -> Option<String> {
     let ask = RemotingCommand::request(request::GET_BROKER_CONFIG);
     let answer = core.client.invoke(broker, ask, ANSWER_TIMEOUT).await.ok()?;
-    let config = str::from_utf8(&answer.body).ok()?;
-    let value = |key| config.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    if answer.code != response::SUCCESS {
+        if core.gateways.unserved.lock().is_due(broker.to_owned()) {
+            tracing::warn!(
+                broker,
+                reason = answer.remark,
+                "cannot learn whether another group serves MQTT or AMQP: create this group's inner user there"
+            );
+        }
+        return None;
+    }
+    let config = Properties::parse(str::from_utf8(&answer.body).ok()?).ok()?;
+    let value = |key| config.get(key);
     let has_port = ["mqttPort", "amqpPort"].into_iter().filter_map(value).any(|port| port != "0");
     value("brokerName").filter(|_| has_port).map(str::to_owned)
 }
