@@ -77,6 +77,23 @@ fn damage_in_any_page_hides_no_message_and_no_key() {
 }
 
 #[test]
+fn a_key_is_found_once_when_its_extent_closes_during_the_search() {
+    let mut node = Node::new();
+    node.create_topic("t");
+    node.offer("t", 0, &[message("body", "", "key")]);
+    node.settle();
+    let (view, mut visits) = (node.group.view.clone(), 0);
+    let mut visit = |_| {
+        (0..2 * EXTENT_BYTES as usize / long("").len())
+            .for_each(|_| drop(node.send("t", 0, &long(""))));
+        visits += 1;
+        true
+    };
+    view.shared.extents.find_key("t", "key", (0, i64::MAX), &mut visit).unwrap();
+    assert_eq!(visits, 1);
+}
+
+#[test]
 fn a_file_that_is_damaged_while_it_is_closed_hides_no_message() {
     let mut node = Node::new();
     node.create_topic("t");

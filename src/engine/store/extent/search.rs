@@ -186,6 +186,9 @@ impl Extents {
     ) -> Result<(), StoreError> {
         let hash = key_hash(topic_seed(topic), key);
         let in_open = self.open.read().find_key(hash);
+        // The open extent may close before the closed ones are listed.
+        let oldest_visited = in_open.first().copied();
+        let is_new = |position: &Position| oldest_visited.is_none_or(|oldest| *position < oldest);
         if !in_open.into_iter().rev().all(&mut *visit) {
             return Ok(());
         }
@@ -197,7 +200,7 @@ impl Extents {
                 continue;
             }
             let positions = self.look_up(extent, |index| index.find_key(hash))?;
-            if !positions.into_iter().rev().all(&mut *visit) {
+            if !positions.into_iter().rev().filter(is_new).all(&mut *visit) {
                 return Ok(());
             }
         }
