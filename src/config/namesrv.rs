@@ -23,21 +23,21 @@ settings_with_tls! {
             Between(1, 86_400),
             "A connection without any traffic for this long is closed.";
         server_connections_max: usize = "serverConnectionsMax", "20000", "", Between(16, 1_000_000),
-            "The most connections. Further ones are refused, and so are those for which the limit \
-             on open files leaves no room. (Not a key of RocketMQ.)";
+            "Maximum number of connections. Connections above this limit, or above what the open file limit allows, \
+             are rejected. (Not a key of RocketMQ.)";
         client_connections_max: usize = "clientConnectionsMax", "0", "", Between(0, 1_000_000),
-            "The most connections of one address. Further ones are closed. 0: no limit. (Not a key of RocketMQ.)";
+            "Maximum number of connections from one address. Further connections are closed. 0: no limit. (Not a key \
+             of RocketMQ.)";
     }
 
     "Brokers" => {
         broker_expired_timeout_ms: u64 = "brokerExpiredTimeoutMillis", "120000", "ms",
             Between(1_000, 3_600_000),
-            "A broker that sends nothing for this long is removed, unless its registration gives \
-             another time. A broker whose connection closes is removed at once. (Not a key of \
-             RocketMQ, where it is fixed.)";
+            "A broker that sends nothing for this long is removed, unless its registration sets another timeout. A \
+             broker whose connection closes is removed immediately. (Not a key of RocketMQ, where it is fixed.)";
         scan_not_active_broker_interval_ms: u64 = "scanNotActiveBrokerInterval", "5000", "ms",
             Between(10, 600_000),
-            "How often the name server looks for such brokers.";
+            "Interval between scans for expired brokers.";
         delete_topic_with_broker_registration: bool = "deleteTopicWithBrokerRegistration", "false",
             "", Any,
             "Whether a leader's registration also removes its topics that it no longer lists.";
@@ -45,29 +45,29 @@ settings_with_tls! {
 
     "Routes after a start" => {
         route_grace_ms: u64 = "routeGraceMillis", "30000", "ms", Between(0, 600_000),
-            "For at most this long after a start, a request for an unknown topic gets `name server \
-             not ready` instead of `no such topic`, so that clients keep the route they have. One \
-             registration period. (Not a key of RocketMQ.)";
+            "For at most this long after startup, a request for an unknown topic gets `name server not ready` instead \
+             of `no such topic`, so that clients keep their cached route. The default is one registration period. (Not \
+             a key of RocketMQ.)";
         route_settle_ms: u64 = "routeSettleMillis", "2000", "ms", Between(0, 600_000),
-            "This period ends early when a broker has registered and no further one follows within \
-             this time. For this long after a start, new members also wait before they found a \
-             group, because one of that name may be about to register. (Not a key of RocketMQ.)";
+            "The period of routeGraceMillis ends early when a broker has registered and no other follows within this \
+             time. For this long after the name server starts, new members also wait before they bootstrap a group, \
+             because an existing group of that name may be about to register. (Not a key of RocketMQ.)";
         need_wait_for_service: bool = "needWaitForService", "false", "", Any,
-            "Whether no route at all is answered until waitSecondsForService after a start.";
+            "Whether all route requests are rejected for the first waitSecondsForService after startup.";
         wait_seconds_for_service: u64 = "waitSecondsForService", "45", "s", Between(0, 3_600),
             "See needWaitForService.";
     }
 
     "Topics" => {
         order_message_enable: bool = "orderMessageEnable", "false", "", Any,
-            "Whether a route carries the queues that ORDER_TOPIC_CONFIG fixes for its topic.";
+            "Whether a route includes the queues configured for its topic in ORDER_TOPIC_CONFIG.";
         return_order_topic_config_to_broker: bool = "returnOrderTopicConfigToBroker", "true", "",
             Any,
-            "Whether a registration is answered with ORDER_TOPIC_CONFIG.";
+            "Whether the response to a broker's registration includes ORDER_TOPIC_CONFIG.";
         enable_all_topic_list: bool = "enableAllTopicList", "true", "", Any,
-            "Whether the list of all topics may be asked for.";
+            "Whether requests for the list of all topics are allowed.";
         enable_topic_list: bool = "enableTopicList", "true", "", Any,
-            "Whether the other topic lists may be asked for.";
+            "Whether requests for the other topic lists are allowed.";
         kv_config_path: PathBuf = "kvConfigPath", "", "", Any,
             "The file that keeps the key-value settings made by tools. Default: \
             namesrv/kvConfig.json under the home directory.";
@@ -75,13 +75,13 @@ settings_with_tls! {
 
     "Access" => {
         authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
-            "Whether clients, tools and brokers have to sign their requests: see docs/security.md. The \
-             brokers say who the users are and what they may do.";
+            "Whether clients, tools and brokers have to sign their requests: see docs/security.md. Users and their \
+             permissions come from the brokers.";
         init_authentication_user: Option<Credentials> = "initAuthenticationUser", "", "", Any,
-            "The first user, as in the brokers' files.";
+            "The initial super user, the same as in the brokers' files.";
         inner_client_authentication_credentials: Option<Credentials> =
             "innerClientAuthenticationCredentials", "", "", Any,
-            "What brokers and name servers sign with when they ask each other, \
+            "The credentials with which brokers and name servers sign requests to each other, \
              {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}, the same in all their files. Default: \
              initAuthenticationUser.";
         authentication_whitelist: BTreeSet<i32> = "authenticationWhitelist", "", "", Any,
@@ -94,7 +94,7 @@ settings_with_tls! {
             and namesrv-PORT.log, a link to the newest. Default: standard error. The environment's RUST_LOG \
             says what is logged, such as info or raftmq=debug. (Not a key of RocketMQ.)";
         log_files_max: usize = "logFilesMax", "10", "", Between(1, 10_000),
-            "How many of these files are kept. (Not a key of RocketMQ.)";
+            "Number of daily log files kept in logDir. (Not a key of RocketMQ.)";
     }
 }
 

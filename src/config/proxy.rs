@@ -19,33 +19,34 @@ settings_with_tls! {
         namesrv_addr: Vec<String> = "namesrvAddr", "", "", Any,
             "The name servers, host:port;host:port. Default: the environment's NAMESRV_ADDR.";
         grpc_server_port: u16 = "grpcServerPort", "8081", "", Between(0, 65_535),
-            "The port for clients that speak gRPC, in plain text and with TLS. 0 takes any free port.";
+            "The port for gRPC clients, both plaintext and TLS. 0 picks any free port.";
         bind_address: IpAddr = "bindAddress", "0.0.0.0", "", Any,
             "The local address to listen on. (Not a key of RocketMQ.)";
         server_connections_max: usize = "serverConnectionsMax", "20000", "", Between(16, 1_000_000),
-            "The most connections. Further ones wait. (Not a key of RocketMQ.)";
+            "Maximum number of connections. Further connections wait. (Not a key of RocketMQ.)";
         client_connections_max: usize = "clientConnectionsMax", "0", "", Between(0, 1_000_000),
-            "The most connections of one address. Further ones are closed. 0: no limit. (Not a key of RocketMQ.)";
+            "Maximum number of connections from one address. Further connections are closed. 0: no limit. (Not a key \
+             of RocketMQ.)";
         tls_cert_path: PathBuf = "tlsCertPath", "", "", Any,
-            "The certificate of this port, in PEM, with those that signed it. Default: that of tls.server.certPath.";
+            "The certificate chain for the gRPC port, in PEM. Default: tls.server.certPath.";
         tls_key_path: PathBuf = "tlsKeyPath", "", "", Any,
-            "The private key of this certificate, in PEM.";
+            "The private key for tlsCertPath, in PEM.";
         tls_key_password: Secret = "tlsKeyPassword", "", "", Any,
-            "The password of this key, if it has one. (Not a key of RocketMQ.)";
+            "The password of the key in tlsKeyPath, if it is encrypted. (Not a key of RocketMQ.)";
     }
 
     "Access" => {
         authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
-            "Whether clients have to sign their calls. The brokers check the signatures and rights.";
+            "Whether clients have to sign their calls. The brokers verify signatures and permissions.";
         inner_client_authentication_credentials: Option<Credentials> =
             "innerClientAuthenticationCredentials", "", "", Any,
-            "What this proxy signs with when it asks brokers and name servers, as in their files, \
-             {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}.";
+            "The credentials with which this proxy signs requests to brokers and name servers, the same as in their \
+             files, {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}.";
     }
 
     "Messages" => {
         max_message_size: usize = "maxMessageSize", "4194304", "bytes", Between(1_024, 128 << 20),
-            "The largest body of a message. Give it the value of the brokers.";
+            "Maximum body size of a message. Use the same value as on the brokers.";
     }
 
     "Log of the process" => {
@@ -54,7 +55,7 @@ settings_with_tls! {
              link to the newest. Default: standard error. The environment's RUST_LOG says what is logged, such as info \
              or raftmq=debug. (Not a key of RocketMQ.)";
         log_files_max: usize = "logFilesMax", "10", "", Between(1, 10_000),
-            "How many of these files are kept. (Not a key of RocketMQ.)";
+            "Number of daily log files kept in logDir. (Not a key of RocketMQ.)";
     }
 }
 

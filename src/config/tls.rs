@@ -135,23 +135,23 @@ macro_rules! settings_with_tls {
 
             "TLS" => {
                 [Equal] tls_server_mode: $crate::TlsMode = "tls.server.mode", "permissive", "", Any,
-                    "What this server's ports for clients take: disabled only plain text, permissive both, enforcing \
-                     only TLS.";
+                    "What this server's client ports accept: disabled (plaintext only), permissive (plaintext and TLS) \
+                     or enforcing (TLS only).";
                 [Member] tls_server_cert_path: std::path::PathBuf = "tls.server.certPath", "", "", Any,
-                    "This server's certificate, in PEM, with those that signed it. Certificates and keys are read \
-                     again when their files change. Default: one that is made at every start; clients that check \
-                     certificates refuse it.";
+                    "This server's certificate chain, in PEM. Certificates and keys are reloaded when their files \
+                     change. Default: a certificate generated at every startup, which clients that verify certificates \
+                     reject.";
                 [Member] tls_server_key_path: std::path::PathBuf = "tls.server.keyPath", "", "", Any,
-                    "The private key of this certificate, in PEM.";
+                    "The private key for tls.server.certPath, in PEM.";
                 [Member] tls_server_key_password: raftmq_protocol::credentials::Secret = "tls.server.keyPassword",
                     "", "", Any,
-                    "The password of this key, if it has one.";
+                    "The password of the key in tls.server.keyPath, if it is encrypted.";
                 [Equal] tls_server_need_client_auth: $crate::ClientAuth = "tls.server.need.client.auth", "none",
                     "", Any,
-                    "Whether clients need a certificate: none, optional or require. With optional, a client may have \
-                     none, but not one of another authority.";
+                    "Whether clients need a certificate: none, optional or require. With optional, a client without a \
+                     certificate is accepted, but a certificate from an untrusted CA is rejected.";
                 [Member] tls_server_trust_cert_path: std::path::PathBuf = "tls.server.trustCertPath", "", "", Any,
-                    "The certificates of the authorities that sign those of clients, in PEM.";
+                    "The CA certificates used to verify client certificates, in PEM.";
                 [Equal] tls_protocols: $crate::TlsProtocols = "tls.protocols", "TLSv1.2,TLSv1.3", "", Any,
                     "The versions of TLS that this server speaks.";
                 [Equal] tls_ciphers: String = "tls.ciphers", "", "", Any,
@@ -161,7 +161,7 @@ macro_rules! settings_with_tls {
                     "Whether this process connects to name servers and brokers with TLS. Default: true if \
                      tls.server.mode is enforcing. (RocketMQ's default is false.)";
                 [Member] tls_client_trust_cert_path: std::path::PathBuf = "tls.client.trustCertPath", "", "", Any,
-                    "The certificates of the authorities that sign those of name servers and brokers, in PEM.";
+                    "The CA certificates used to verify name servers and brokers, in PEM.";
                 [Equal] tls_client_auth_server: Option<bool> = "tls.client.authServer", "", "", Any,
                     "Whether this process checks the certificates of name servers and brokers. Default: true if \
                      tls.client.trustCertPath is set. (RocketMQ's default is false.)";
@@ -169,13 +169,13 @@ macro_rules! settings_with_tls {
                     "Whether the certificates of name servers and brokers must also have the host name or address at \
                      which this process reaches them. (Not a key of RocketMQ.)";
                 [Member] tls_client_cert_path: std::path::PathBuf = "tls.client.certPath", "", "", Any,
-                    "The certificate that this process shows to name servers and brokers that ask for one, in PEM. \
-                     Default: that of tls.server.certPath.";
+                    "The client certificate that this process presents to name servers and brokers that request one, \
+                     in PEM. Default: tls.server.certPath.";
                 [Member] tls_client_key_path: std::path::PathBuf = "tls.client.keyPath", "", "", Any,
-                    "The private key of this certificate, in PEM.";
+                    "The private key for tls.client.certPath, in PEM.";
                 [Member] tls_client_key_password: raftmq_protocol::credentials::Secret = "tls.client.keyPassword",
                     "", "", Any,
-                    "The password of this key, if it has one.";
+                    "The password of the key in tls.client.keyPath, if it is encrypted.";
             }
         }
 
