@@ -8,11 +8,11 @@ use raftmq_fuzz::within;
 use raftmq_gateway::testing::play;
 use raftmq_model::amqp::{self, AUTO_DELETE, DURABLE, EXCLUSIVE};
 
-/// The rig keeps every message, and all that clients were sent.
+/// Memory allowed per input byte. The test rig keeps every message and all output to clients.
 const GROWTH: usize = 8 << 10;
 const ROOM_BYTES: usize = 1 << 20;
 
-/// Frames are hard to guess, so each opening goes on with some that use a queue.
+/// Returns a handshake followed by frames that use a queue, because the fuzzer rarely guesses valid frames.
 fn opening(choice: u8) -> Vec<u8> {
     let dying =
         [("x-dead-letter-exchange", "amq.fanout"), ("x-message-ttl", "500"), ("x-max-length", "2")];

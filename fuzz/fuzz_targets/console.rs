@@ -1,12 +1,12 @@
-//! Arbitrary bytes as a call of the console: its name, a blank, and its body. Reading it, down to a command's flags,
-//! ends without a panic and within a cap on memory.
+//! Fuzzes console API calls: the input is a call name, a space and a body. Parsing, including a command's flags, must
+//! not panic or exceed the memory cap.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use raftmq_fuzz::within;
 use raftmq_tools::console::requests;
 
-/// For the parser of all commands.
+/// Fixed memory allowance, for the parser of all admin commands.
 const ROOM_BYTES: usize = 4 << 20;
 const GROWTH: usize = 128;
 

@@ -1,11 +1,11 @@
-//! Arbitrary bytes as stored entries and as a snapshot: decoding is total, what it accepts encodes
-//! back to the same bytes, and walking a run of entries always ends.
+//! Fuzzes the decoding of log entries and snapshots: decoding never panics, accepted input re-encodes to the same
+//! bytes, and iterating over entries always terminates.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use raft_log::entry::{EntryHeader, EntryKind, decode_entry};
 
-/// The fuzzer cannot guess checksums: the first byte says whether to put them right first.
+/// Fixes up the checksums, which the fuzzer cannot guess, if the first input byte selects that.
 fn with_checksums(input: &[u8]) -> Vec<u8> {
     let Some((&how, bytes)) = input.split_first() else { return Vec::new() };
     let mut bytes = bytes.to_vec();
@@ -39,7 +39,7 @@ fuzz_target!(|input: &[u8]| {
     while let Ok((header, header_crc, payload)) = decode_entry(rest) {
         let (encoded, encoded_crc) = header.encode();
         let mut stored = encoded;
-        // The reserved byte is not kept, so only a header without it encodes to itself.
+        // Decoding drops the reserved byte, so a header round-trips exactly only if that byte is zero.
         if rest[7] == 0 {
             assert_eq!(&stored[..], &rest[..48]);
             assert_eq!(encoded_crc, header_crc);

@@ -1,6 +1,6 @@
-//! Arbitrary bytes, in arbitrary pieces, as what a peer sends: cutting frames is total, bounded in
-//! memory and the same whatever the pieces; what decodes comes back from both header forms; typed
-//! fields and bodies are read without a panic and come back too.
+//! Fuzzes the remoting decoder with arbitrary bytes in arbitrary chunks. Framing never panics, uses bounded memory and
+//! does not depend on the chunking. Decoded commands round-trip in both header formats. Typed headers and bodies parse
+//! without a panic and round-trip too.
 #![no_main]
 
 use std::io::Write as _;
@@ -25,17 +25,17 @@ use raftmq_protocol::route::{ClusterInfo, TopicList, TopicRouteData};
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_protocol::{batch, message_id, names, properties, sysflag, tags};
 
-/// Small, so that the fuzzer reaches both sides of it.
+/// A small frame limit, so that the fuzzer produces frames both below and above it.
 const LIMITS: FrameLimits = FrameLimits { frame_bytes_max: 64 << 10 };
-/// Escaping makes a text six times as long at most.
+/// Limit for re-encoded frames. Escaping makes a string at most six times as long.
 const LIMITS_WRITTEN: FrameLimits = FrameLimits { frame_bytes_max: 8 * (64 << 10) };
-/// What reading frames may take beside what was sent: the room for the next read, doubled by the
-/// buffer's own growth, and the ranges of a header's fields.
+/// Memory allowed in addition to the input: space for the next read, doubled by buffer growth, and the ranges of a
+/// header's fields.
 const ROOM_BYTES: usize = 2 * READ_BUFFER_BYTES_MAX + (64 << 10);
-/// Unescaped text of another encoding is replaced by three bytes for one, in a copy.
+/// Memory allowed per input byte. Invalid UTF-8 is copied, with three replacement bytes per invalid byte.
 const GROWTH: usize = 8;
 
-/// What stands in a command, comparable.
+/// The contents of a command, in comparable form.
 type Content = (i32, &'static str, i32, i32, i32, Option<String>, Vec<(String, String)>, Bytes);
 
 fn content(command: &RemotingCommand) -> Content {
@@ -52,7 +52,7 @@ fn content(command: &RemotingCommand) -> Content {
     )
 }
 
-/// Feeds `stream` in pieces whose sizes `pieces` names in turn; none means all at once.
+/// Decodes `stream` in chunks, cycling through the sizes in `pieces`, or in one chunk if `pieces` is empty.
 fn cut(stream: &[u8], pieces: &[u8]) -> (Vec<RemotingCommand>, Option<FrameError>) {
     let mut buffer = BytesMut::new();
     let mut commands = Vec::new();
@@ -73,7 +73,7 @@ fn cut(stream: &[u8], pieces: &[u8]) -> (Vec<RemotingCommand>, Option<FrameError
     (commands, None)
 }
 
-/// Puts a right prefix before a header and a body, which the fuzzer finds only by luck.
+/// Prepends a valid length prefix, which the fuzzer rarely guesses, to a header and body.
 fn framed(form: u8, header_bytes: usize, bytes: &[u8]) -> Vec<u8> {
     let header_bytes = header_bytes.min(bytes.len());
     let mut out = (4 + bytes.len() as u32).to_be_bytes().to_vec();
@@ -82,7 +82,7 @@ fn framed(form: u8, header_bytes: usize, bytes: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Names that headers know; the first byte of a field chooses among them.
+/// Known header field names. The first input byte of a field selects one.
 const NAMES: &[&str] = &[
     "a",
     "b",
@@ -176,7 +176,7 @@ fn comes_back_in_both_forms(command: &RemotingCommand) {
         let mut sent = command.clone();
         sent.serialize_type = form;
         if form == SerializeType::RocketMq {
-            // The binary form has 16 bits for these, and for the length of a name.
+            // The binary format has 16 bits each for the code, the version and the length of a field name.
             let fits = |number: i32| i16::try_from(number).is_ok();
             let short = sent.ext_fields.iter().all(|(key, _)| i16::try_from(key.len()).is_ok());
             if !fits(sent.code) || !fits(sent.version) || !short {
@@ -198,7 +198,7 @@ fn comes_back_in_both_forms(command: &RemotingCommand) {
     }
 }
 
-/// Reads the fields as each typed header; one that can be read comes back from what it writes.
+/// Decodes the fields as each typed header, and checks that every header that decodes round-trips.
 macro_rules! typed {
     ($command:ident: $($header:ident)*) => {
         $(if let Ok(header) = $header::decode(&$command.ext_fields) {
@@ -280,7 +280,7 @@ fn read_records(body: &[u8]) {
     }
 }
 
-/// A body that can be read means the same after it was written.
+/// Checks that every body that decodes round-trips.
 macro_rules! json_bodies {
     ($body:ident: $($kind:ident)*) => {
         $(if let Ok(read) = $kind::decode($body) {
@@ -293,7 +293,7 @@ fn read_json(body: &[u8]) {
     json_bodies!(body: HeartbeatData RegisterBrokerBody TopicConfigSerializeWrapper TopicRouteData
         ClusterInfo TopicList ConsumeStats TopicStatsTable ResetOffsetBody ConsumerConnection
         SubscriptionGroupWrapper LockBatchRequest KvTable TopicConfig SubscriptionGroupConfig);
-    // Nested deeper than is allowed is an error for either reader, at different depths.
+    // Both parsers reject excessive nesting, but at different depths.
     if let (Ok(strict), Ok(normal)) =
         (serde_json::from_slice::<serde_json::Value>(body), fastjson::normalize(body))
     {
@@ -334,7 +334,7 @@ fuzz_target!(|input: (u8, u16, [u8; 3], &[u8])| {
         comes_back_in_both_forms(command);
         typed_headers(command);
     }
-    // Bodies are read without a frame around them too, which the fuzzer finds first.
+    // Also parse the raw input as a body, which the fuzzer reaches sooner than a framed body.
     let bodies = commands.iter().map(|command| command.body.clone());
     for body in bodies.chain([Bytes::copy_from_slice(bytes)]).take(4) {
         read_batch(&body);

@@ -1,5 +1,5 @@
-//! Arbitrary bytes as the request of a gRPC method. The check of its limits takes no memory, and what passes the check
-//! decodes within a cap, however often a part of it is repeated.
+//! Fuzzes gRPC requests. The limit check allocates no memory, and a request that passes it decodes within the memory
+//! cap, however often its fields are repeated.
 #![no_main]
 
 use bytes::Bytes;
@@ -9,12 +9,12 @@ use raftmq_fuzz::within;
 use raftmq_server::front::grpc::limits::METHODS;
 use raftmq_server::front::grpc::wire::*;
 
-/// For the text of a refusal.
+/// Memory that the limit check may use, for its error message.
 const CHECK_BYTES_MAX: usize = 1 << 10;
-/// The longest lists, whatever their entries: a list doubles its room as it grows.
+/// Memory for the longest allowed lists of any element type. A list doubles its capacity as it grows.
 const LISTS_BYTES_MAX: usize = 10 << 20;
 const GROWTH: usize = 32;
-/// A list without a limit would take more than the cap at this size.
+/// Size up to which the input is repeated. An unbounded list would exceed the memory cap at this size.
 const REPEATED_BYTES: usize = 400_000;
 
 fn decode<M: Message + Default>(request: Bytes) {

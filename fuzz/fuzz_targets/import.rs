@@ -28,7 +28,7 @@ const FILES: [&str; 11] = [
     "dledger-n0/data/00000000000000000000",
     "dledger-n0/currterm",
 ];
-/// Those whose messages the import reads to learn what waits.
+/// Topics that the import reads to find pending messages.
 const STORED_TOPICS: [&str; 6] = [
     "T",
     "SCHEDULE_TOPIC_XXXX",
@@ -38,7 +38,7 @@ const STORED_TOPICS: [&str; 6] = [
     "rmq_sys_REVIVE_LOG_DefaultCluster",
 ];
 
-/// The fuzzer cannot guess checksums, so it also gets to fill a record that is right.
+/// Wraps fuzzer input in a valid record, because the fuzzer cannot guess checksums.
 fn record(topic: &str, content: &[u8]) -> Vec<u8> {
     let (body, properties) =
         content.split_at(content.iter().position(|byte| *byte == 0).unwrap_or(content.len()));

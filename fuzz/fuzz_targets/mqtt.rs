@@ -8,7 +8,7 @@ use raftmq_gateway::testing::play;
 use raftmq_model::mqtt::{Connect, subscribe};
 use raftmq_mqtt::{Settings, load};
 
-/// The rig keeps every message, and all that clients were sent.
+/// Memory allowed per input byte. The test rig keeps every message and all output to clients.
 const GROWTH: usize = 8 << 10;
 const ROOM_BYTES: usize = 1 << 20;
 

@@ -1,12 +1,12 @@
-//! Arbitrary text as an SQL92 expression, and the bytes behind its first zero as a message's properties. Parsing and
-//! selecting end without a panic, within a cap on memory, and an error names a place in the text.
+//! Fuzzes SQL92 filters: the input is an expression, a zero byte and a message's properties. Parsing and matching must
+//! not panic or exceed the memory cap, and an error must point to a position in the expression.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use raftmq_fuzz::within;
 use raftmq_protocol::filter::PropertyFilter;
 
-/// A token or an operator for each byte.
+/// Memory allowed per input byte, each of which may become a token or an operator.
 const GROWTH: usize = 256;
 const ROOM_BYTES: usize = 64 << 10;
 

@@ -3,7 +3,7 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// Counts what is allocated, so that a bound on memory is a check like any other.
+/// An allocator that counts allocated bytes, so that targets can assert a memory bound.
 struct Counting;
 
 static LIVE: AtomicUsize = AtomicUsize::new(0);

@@ -16,7 +16,7 @@ use raftmq_protocol::record::{RecordView, records};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// Longer than any answer may take.
+/// Request timeout, longer than any response may take.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Sends single requests and keeps no state between them, unlike a real client.
@@ -52,7 +52,7 @@ impl Ask {
         self.request(address, send_command(topic, 0, body, "")).await
     }
 
-    /// Sends a message, again and again while the group has no leader.
+    /// Sends a message, retrying while the group has no leader.
     pub async fn send_in_the_end(&self, address: &str, topic: &str, body: &str) {
         let sends = async {
             loop {
@@ -174,7 +174,7 @@ pub fn bodies_of(body: &[u8]) -> Vec<String> {
     records_of(body).into_iter().map(text).collect()
 }
 
-/// A client's handler. It passes on the names of the groups for which the broker asks for a rebalance.
+/// A client-side handler that forwards the group name of each rebalance notification to a channel.
 pub struct Told(pub mpsc::Sender<String>);
 
 impl RequestHandler for Told {

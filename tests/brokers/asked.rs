@@ -1,4 +1,4 @@
-//! What operators find out about a consumer group: its offsets, times and subscriptions.
+//! Admin queries about a consumer group: its offsets, timestamps and subscriptions.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use raftmq_protocol::queue::{MessageQueue, QueueMap};
 use super::ask::{Ask, heartbeat};
 use super::cluster::{Cluster, LIMIT};
 
-/// A consumer that says how far it is, if it has an offset.
+/// A mock consumer that reports its offset, if it has one.
 struct Consumer(Option<i64>);
 
 fn queue(topic: &str) -> MessageQueue {

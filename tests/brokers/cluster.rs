@@ -83,8 +83,7 @@ impl Cluster {
             numbers.map(|(n, port)| format!("n{n}-127.0.0.1:{port}")).collect();
         let peers = peers.join(";");
         let directories: Vec<_> = (0..members).map(|_| TempDir::new().unwrap()).collect();
-        // A cluster name of its own, because members of an earlier test may still call a port that is used
-        // again.
+        // Use a unique cluster name, because members of an earlier test may still connect to a reused port.
         let unique = directories[0].path().file_name().unwrap().to_string_lossy();
         let name = format!("TestCluster{}", unique.trim_start_matches('.'));
         let config = |n: usize, directory: &TempDir| {
@@ -113,7 +112,7 @@ impl Cluster {
         self.restart(n).await;
     }
 
-    /// Sets how full a member finds its disk after its next start.
+    /// Sets the disk usage that a member sees after its next start.
     pub fn set_disk_use(&mut self, n: usize, used_percent: u8) {
         self.machines[n].used_percent = used_percent;
     }
@@ -176,7 +175,7 @@ impl Cluster {
         end(node.runtime);
     }
 
-    /// Stops a member in order, as SIGTERM would.
+    /// Shuts a member down gracefully, as SIGTERM would.
     pub async fn stop(&mut self, n: usize) {
         let node = self.nodes[n].take().unwrap();
         node.runtime.spawn(node.broker.shutdown()).await.unwrap();
@@ -190,7 +189,7 @@ impl Cluster {
     }
 }
 
-/// The member that all running members name as leader, if it serves.
+/// Returns the leader that all running members agree on, if it is serving.
 fn agreed(members: &[ReplicaStatus]) -> Option<usize> {
     let leader = members.first()?.leader?;
     let serves = members.iter().any(|status| status.member == leader && status.serving);
@@ -207,8 +206,7 @@ fn end(runtime: Runtime) {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // The members end before their directories are removed. A member that fails to write ends its process,
-        // which runs all these tests.
+        // Stop the members before removing their directories. A failed write would exit the whole test process.
         for node in self.nodes.drain(..).flatten() {
             end(node.runtime);
         }

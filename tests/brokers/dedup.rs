@@ -1,4 +1,4 @@
-//! Topics that store each message once: what the attribute takes, and which messages are copies.
+//! Deduplicating topics: valid values of the attribute, and which messages count as duplicates.
 
 use bytes::BytesMut;
 use raftmq_net::remoting::RemotingCommand;
@@ -23,7 +23,7 @@ async fn set_attributes(ask: &Ask, at: &str, topic: &str, attributes: &str) -> R
     ask.fields(at, request::UPDATE_AND_CREATE_TOPIC, &fields).await
 }
 
-/// Creates a topic that deduplicates. A new group can have one as soon as all of its members are there.
+/// Creates a deduplicating topic. A new group accepts that once all its members are up.
 async fn create_topic(ask: &Ask, at: &str, topic: &str) {
     let creates = async {
         loop {
@@ -71,7 +71,7 @@ async fn copies_are_answered_with_the_first_place_whatever_they_are() {
     let first = place(&ask.request(at, keyed(1, "a", "")).await);
     assert_eq!(place(&ask.request(at, keyed(2, "a", "")).await), first);
 
-    // A batch of which one message is stored, and then the same batch.
+    // Send a batch with one already stored message, then the same batch again.
     let batch = place(&ask.request(at, batch_of(3, &["a", "b", "c"])).await);
     assert_eq!((batch.0, batch.1), (first.0, first.1), "it begins with the place of a");
     assert_eq!(batch.2.split(',').next(), Some(first.2.as_str()));
@@ -79,7 +79,7 @@ async fn copies_are_answered_with_the_first_place_whatever_they_are() {
     let pulled = ask.request(at, pull_command("Orders", 3, 0, 0)).await;
     assert_eq!(bodies_of(&pulled.body), ["b", "c"]);
 
-    // A delayed message is recognised while it waits, and after its delivery.
+    // A duplicate of a delayed message is detected both before and after delivery.
     let delay = "DELAY\u{1}1\u{2}";
     let delayed = place(&ask.request(at, keyed(0, "late", delay)).await);
     assert_eq!(place(&ask.request(at, keyed(2, "late", delay)).await), delayed);
@@ -129,7 +129,7 @@ async fn an_attribute_that_means_nothing_is_refused() {
         assert_eq!(answer.code, response::INVALID_PARAMETER, "{answer:?}");
         assert!(answer.remark.as_ref().is_some_and(|text| text.contains(remark)), "{answer:?}");
     }
-    // Without the attribute each send counts.
+    // Without the attribute, duplicates are stored.
     assert_eq!(set_attributes(&ask, at, "Orders", "-dedup").await.code, response::SUCCESS);
     let offsets = [
         place(&ask.request(at, keyed(0, "a", "")).await).1,

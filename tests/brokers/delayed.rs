@@ -1,4 +1,4 @@
-//! Delayed messages and messages that consumers send back, on one broker and across the death of a leader.
+//! Delayed messages and consumer retries (send-back), on one broker and across a failover.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The leader dies or is stopped: acknowledged messages stay, and any member that clients ask goes on serving.
+//! The leader is killed or shut down: acknowledged messages survive, and the remaining members keep serving clients.
 
 use raftmq_protocol::code::request;
 

@@ -11,7 +11,7 @@ use super::machine::Machine;
 
 #[tokio::test]
 async fn a_group_makes_room_for_the_followers_that_it_needs() {
-    // At 86 % full segments are removed at once, whatever their age.
+    // At 86 % disk usage, full segments are deleted immediately, regardless of age.
     let machines = [50, 86, 86].map(|used_percent| Machine { used_percent, ..Machine::default() });
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";
     let cluster = Cluster::start_on_each(machines.to_vec(), "", lines).await;
@@ -46,7 +46,7 @@ async fn without_forced_cleaning_a_full_disk_costs_no_message() {
         Cluster::start_on(machine, 1, "", &format!("{lines}cleanFileForciblyEnable=false")).await;
     let (ask, filler) = (Ask::new(), "-".repeat(100_000));
     let [keeping_at, forcing_at] = [&keeping, &forcing].map(|cluster| &*cluster.node(0).address);
-    // The member that deletes by force shows that the other one has had the time to do so, three times.
+    // The broker with forced cleaning is the control: its three deletions show that the other had time to delete.
     for topic in ["First", "Second", "Third"] {
         ask.send_in_the_end(keeping_at, topic, "kept").await;
         ask.send_in_the_end(forcing_at, topic, "deleted").await;

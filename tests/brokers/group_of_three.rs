@@ -1,4 +1,4 @@
-//! Three members: every member answers for the group.
+//! A group of three, in which any member serves requests on behalf of the group.
 
 use raftmq_protocol::code::{request, response};
 use tokio::time::timeout;
@@ -96,7 +96,7 @@ async fn leadership_moves_on_request_and_waiting_pulls_survive() {
     let answer = waiting.await.unwrap();
     match answer.code {
         0 => assert_eq!(bodies_of(&answer.body), ["after"]),
-        // The request waited for a new leader until its time was over.
+        // The request timed out waiting for a new leader.
         response::SERVICE_NOT_AVAILABLE => {}
         code => {
             assert_eq!(code, response::PULL_NOT_FOUND);

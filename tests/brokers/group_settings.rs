@@ -1,4 +1,4 @@
-//! Settings that belong to the group: one member's file does not decide, and an operator's change lasts.
+//! Group-wide settings: a single member's file does not override them, and an operator's change persists.
 
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
@@ -67,7 +67,7 @@ async fn a_group_moves_to_other_name_servers_until_its_files_change() {
         let change = RemotingCommand::request(request::UPDATE_BROKER_CONFIG)
             .with_body(format!("namesrvAddr={list}"));
         let answer = ask.request(&cluster.node(follower).address, change).await;
-        // A new group has its feature level after a moment.
+        // A new group takes a moment to raise its feature level.
         if answer.code != response::REQUEST_CODE_NOT_SUPPORTED {
             return answer.code;
         }

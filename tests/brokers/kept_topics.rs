@@ -1,4 +1,4 @@
-//! Topics that outlive a log which a full disk keeps short.
+//! Topics whose messages are retained even though a full disk forces the deletion of old log segments.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ async fn create(ask: &Ask, at: &str, topic: &str, attributes: &str) {
     timeout(LIMIT, creates).await.expect("the attribute is taken");
 }
 
-/// Sends until all that the log has now is removed.
+/// Sends filler until retention has deleted everything that is now in the log.
 async fn turn_over(ask: &Ask, at: &str) {
     let filler = "-".repeat(100_000);
     let first = number(&ask.send(at, "Filler", &filler).await, "queueOffset");
@@ -55,7 +55,7 @@ async fn read(ask: &Ask, at: &str, topic: &str, end: i64) -> Vec<(i64, String)> 
 
 #[tokio::test]
 async fn kept_messages_outlive_retention_and_failovers() {
-    // At 86 % full segments are removed at once, whatever their age.
+    // At 86 % disk usage, full segments are deleted immediately, regardless of age.
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\ncompactionDeletionReservedMs=0\n";
     let (mut cluster, ask) = (Cluster::start_on(machine, 3, "", lines).await, Ask::new());
@@ -92,7 +92,7 @@ async fn kept_messages_outlive_retention_and_failovers() {
     state.sort();
     for member in 0..3 {
         let at = &cluster.node(member).address;
-        // Only a member that has applied the last removal has no old values.
+        // A member serves superseded values until it has applied the last removal.
         let has_state = async { while read(&ask, at, "State", state_end).await != state {} };
         timeout(LIMIT, has_state).await.expect("each key has its last value, and no other");
         assert_eq!(read(&ask, at, "Audit", audit.len() as i64).await, audit);

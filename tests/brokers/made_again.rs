@@ -1,4 +1,4 @@
-//! Topics and groups that are deleted and made again serve each new message, and nothing of their former life.
+//! Deleted and recreated topics and groups serve every new message, and nothing from their previous incarnation.
 
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::body::ConsumeStats;
@@ -77,7 +77,7 @@ impl Broker {
         bodies_of(&self.request(pull_command(topic, queue_id, offset, HOLD_MS)).await.body)
     }
 
-    /// The bodies that a pop gets. It waits for some.
+    /// Pops with long polling and returns the message bodies.
     async fn pop(&self, invisible_ms: &str) -> Vec<String> {
         let born_ms = raftmq_base::clock::now_ms().to_string();
         let pop = [
@@ -92,7 +92,7 @@ impl Broker {
         bodies_of(&self.done(request::POP_MESSAGE, &pop).await.body)
     }
 
-    /// Has the group pop a message and fail, and waits until the message is stored for its next attempt.
+    /// Pops a message without acking it, and waits until it is stored in the retry topic.
     async fn fail_once(&self, body: &str) {
         self.send(0, body, "").await;
         assert_eq!(self.pop(SOON).await, [body]);

@@ -1,4 +1,5 @@
-//! A new group reaches the highest feature level however its first minutes go, and is not founded too early.
+//! A new group reaches the highest feature level whatever happens in its first minutes, and does not bootstrap too
+//! early.
 
 use raftmq_protocol::code::response;
 use raftmq_server::config::{Configuration as _, NamesrvConfig};

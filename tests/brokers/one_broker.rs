@@ -1,4 +1,4 @@
-//! A group of one member: requests of every kind, right and wrong.
+//! A single-member group: valid and invalid requests of every kind.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A group's progress: commits that arrive late, commits that go back on purpose, and resets by an operator.
+//! Consumer offsets: late commits, deliberate rewinds, and resets by an operator.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ impl Progress<'_> {
         number(&by.fields(self.at, request::QUERY_CONSUMER_OFFSET, &queue).await, "offset")
     }
 
-    /// The answer's code and the offset at which to go on.
+    /// Pulls, and returns the response code and the next offset.
     async fn pull(&self, by: &Ask, offset: i64) -> (i32, i64) {
         let queue = self.queue.parse().unwrap();
         let answer = by.request(self.at, pull_command("Orders", queue, offset, 0)).await;
@@ -130,8 +130,7 @@ async fn a_commit_goes_back_no_more_when_its_client_has_closed_the_connection() 
         }
         goes.client.shutdown();
         hear().await;
-        // The broker answers commits that go back in order, so this answer shows that the earlier one was
-        // handled.
+        // The broker handles rewinding commits in order, so this response shows that the earlier commit was handled.
         assert_eq!(second.keep(&ask, 5).await, response::SUCCESS);
         assert_eq!(first.known(&ask).await, then, "said that it goes: {takes_leave}");
     }

@@ -18,7 +18,7 @@ use super::cluster::{Cluster, LIMIT};
 
 /// The pause between two requests to a name server, which does not announce changes.
 const AGAIN: Duration = Duration::from_millis(10);
-/// More topics than every registration lists.
+/// A topic count too large for every registration to list all topics.
 const MANY: usize = 300;
 
 /// Starts a name server. Returns it with its address and its data directory.
@@ -181,12 +181,12 @@ async fn a_name_server_that_dropped_a_group_or_its_many_topics_gets_them_again()
     let route =
         ask.fields(&name_server, request::GET_ROUTEINFO_BY_TOPIC, &[("topic", "Many0")]).await;
     let name = TopicRouteData::decode(&route.body).unwrap().broker_datas.remove(0).broker_name;
-    // By the second round the leader has sent its whole list before.
+    // In the second round the leader has already sent its full topic list once.
     for _ in 0..2 {
         let member = [("brokerName", &*name), ("brokerAddr", &*at)];
         assert_eq!(ask.fields(&name_server, request::UNREGISTER_BROKER, &member).await.code, 0);
         wait_for_leader(&ask, &name_server, "Many0", &at).await;
-        // No heartbeat shows this loss, as at RocketMQ's name server.
+        // As with RocketMQ's name server, heartbeats do not reveal that these topics are missing.
         for topic in ["Many0", "SCHEDULE_TOPIC_XXXX"] {
             let deleted = ask
                 .fields(&name_server, request::DELETE_TOPIC_IN_NAMESRV, &[("topic", topic)])

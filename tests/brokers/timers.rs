@@ -20,7 +20,7 @@ fn timed(queue_id: i32, body: &str, when: &str, more: &str) -> RemotingCommand {
     send_command("Orders", queue_id, body, &properties)
 }
 
-/// Sends a message. A new group takes some with a delivery time as soon as all of its members are there.
+/// Sends a message with retries. A new group accepts timer messages once all its members are up.
 async fn send(ask: &Ask, address: &str, command: &RemotingCommand) -> RemotingCommand {
     let sends = async {
         loop {
@@ -43,7 +43,7 @@ async fn a_message_comes_at_its_time_and_as_it_was_sent() {
     let sent = send(&ask, at, &timed(2, "x", &when, "")).await;
     assert_eq!(sent.code, 0, "{sent:?}");
     assert_eq!(number(&sent, "queueId"), 2, "the queue it will go to");
-    // Both come earlier, and the second is due already.
+    // Both messages are due before the first one, and the second of them is already overdue.
     send(&ask, at, &timed(2, "soon", "TIMER_DELAY_MS\u{1}700", "")).await;
     send(&ask, at, &timed(2, "late", "TIMER_DELIVER_MS\u{1}5", "")).await;
     let mut bodies = Vec::new();
@@ -104,7 +104,7 @@ async fn a_recalled_message_never_comes_whoever_leads() {
     let handle = RecallHandle::decode(&handles[1]).unwrap();
     assert_eq!((&*handle.topic, &*handle.broker_name), ("Orders", "broker-a"));
     assert_eq!((handle.due_ms, &*handle.unique_key), (due_ms, "U-recalled"));
-    // A follower passes it on, and who hears no answer asks again.
+    // A follower forwards the recall. Send it twice, like a client that retries after a lost response.
     let other = cluster.node(cluster.follower().await).address.clone();
     for _ in 0..2 {
         let recalled = recall(&ask, &other, "Orders", &handles[1]).await;
@@ -146,7 +146,7 @@ async fn recalls_are_an_operators_choice() {
 #[tokio::test]
 async fn timers_outlive_their_segments_and_their_leader() {
     const COUNT: usize = 30;
-    // Segments go as soon as they are full, whatever their age.
+    // Segments are deleted as soon as they are full, regardless of age.
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let lines =
         "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\nrecallMessageEnable=true\n";

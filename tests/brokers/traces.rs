@@ -32,7 +32,7 @@ async fn stored_messages_name_their_region() {
         .iter()
         .map(|record| record.property(properties::MSG_REGION).unwrap_or_default().to_owned())
         .collect();
-    // The last one has no room for it.
+    // The last message's properties have no space left for the region.
     assert_eq!(regions, ["DefaultRegion", "DefaultRegion", "north", ""]);
 }
 
@@ -46,7 +46,7 @@ async fn the_trace_topic_is_the_one_that_is_configured() {
         let cluster = Cluster::start_with(1, "", lines).await;
         cluster.leader().await;
         let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
-        // They are created together, and a send is in the log behind them.
+        // The system topics are created together, and precede any send in the log.
         let topics = loop {
             let answer = ask.fields(at, request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER, &[]).await;
             let topics = TopicList::decode(&answer.body).unwrap().topic_list;

@@ -26,7 +26,7 @@ const ROLLBACK: &str = "12";
 /// Short times, so that the broker soon asks producers about open transactions.
 const SOON: &str = "transactionTimeOut=300\ntransactionCheckInterval=300\ntransactionCheckMax=3\n";
 
-/// The place of a half message, as its producer knows it.
+/// The location of a half message, as its producer knows it.
 #[derive(Clone)]
 struct Half {
     offset: String,
@@ -87,7 +87,7 @@ async fn end(ask: &Ask, address: &str, half: &Half, outcome: &str) -> i32 {
     ask.request(address, half.end(outcome)).await.code
 }
 
-/// A producer that passes on the broker's checks.
+/// A mock producer that forwards the broker's transaction checks to the test.
 struct Producer {
     client: RemotingClient,
     questions: mpsc::Receiver<RemotingCommand>,
@@ -237,7 +237,7 @@ async fn a_transaction_nobody_knows_is_given_up_and_can_be_resumed_once() {
     }
     let given_up = async {
         loop {
-            // The topic exists only after the first transaction was given up.
+            // The topic exists only after the broker has abandoned its first transaction.
             let pulled = ask.pull(at, GIVEN_UP, 0, HOLD_MS).await;
             if pulled.code == 0 {
                 return pulled;

@@ -1,4 +1,4 @@
-//! A send or a setting has its effect, or is refused.
+//! A send or a setting either takes effect or is rejected. It is never silently ignored.
 
 use raftmq_protocol::code::{request, response};
 

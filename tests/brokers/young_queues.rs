@@ -10,7 +10,7 @@ use super::cluster::{Cluster, LIMIT};
 use super::machine::Machine;
 use super::routes::{name_server, wait_for_leader};
 
-/// 40 % of this memory is the reach within which a message counts as recent.
+/// A message counts as recent while its distance from the log's end is within 40 % of this memory size.
 const MACHINE: Machine = Machine { memory_bytes: 1 << 20, used_percent: 50 };
 
 /// Sends so much to another topic that earlier messages no longer count as recent.
@@ -29,7 +29,7 @@ async fn set_queues(ask: &Ask, at: &str, topic: &str, queues: &str) {
     assert_eq!(set.code, response::SUCCESS);
 }
 
-/// The offset at which the broker lets a group begin. `None` leaves that to its clients.
+/// Returns the start offset that the broker gives a group, or `None` if the client decides.
 async fn begins(ask: &Ask, at: &str, group: &str, (topic, queue): (&str, &str)) -> Option<i64> {
     let queue = [("consumerGroup", group), ("topic", topic), ("queueId", queue)];
     let answer = ask.fields(at, request::QUERY_CONSUMER_OFFSET, &queue).await;
@@ -90,7 +90,7 @@ async fn a_group_begins_at_the_first_message_of_a_queue_by_which_its_topic_grew(
     assert_eq!(begins(&ask, at, "new", ("Orders", "1")).await, None);
 }
 
-/// A group without an offset in a queue that is older than the group is not given the queue's whole past.
+/// A group with no offset in a queue that predates the group does not receive the queue's whole backlog.
 #[tokio::test]
 async fn a_group_that_is_younger_than_a_queue_is_not_given_all_of_it() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;

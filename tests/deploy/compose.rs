@@ -14,7 +14,7 @@ const SERVICES: [&str; 6] = ["namesrv", "broker-0", "broker-1", "broker-2", "bro
 const BALANCER: &str = "balancer";
 /// Where ports are published: on loopback, unless the user names an address.
 const ADDRESS_VARIABLE: &str = "${RAFTMQ_ADDRESS:-127.0.0.1}";
-/// Stands for the user's address, so that a place without the variable is noticed. Nothing connects to it.
+/// Substitute for the user's address, to detect any place that omits the variable. Nothing connects to it.
 const ADDRESS: &str = "127.0.0.2";
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 const TOP_KEYS: &str = "name x-broker services volumes configs";
@@ -70,7 +70,7 @@ pub fn check(file: &str) -> Problems {
     problems
 }
 
-/// Checks one service and returns the configuration in force.
+/// Checks one service and returns its effective configuration.
 fn check_service(
     document: &Yaml,
     service: &Yaml,
@@ -138,7 +138,7 @@ fn check_ports(document: &Yaml, namesrv: &InForce, brokers: &[InForce], problems
     }
 }
 
-/// The balancer takes the clients' ports, and asks every member whether it leads and whether it is ready.
+/// Checks that the load balancer publishes the client ports, and probes every member for leadership and readiness.
 fn check_balancer(document: &Yaml, broker: &InForce, problems: &mut Problems) {
     let service = at(document, &format!("services/{BALANCER}"));
     let (ports, published) = (client_ports(broker), texts(service, "ports"));

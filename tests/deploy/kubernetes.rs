@@ -14,7 +14,7 @@ const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 const SETS: [&str; 2] = ["raftmq-namesrv", "raftmq-broker"];
 /// The Service that clients use.
 const GROUP: &str = "raftmq-group";
-/// The ConfigMap has files for so many more brokers than the manifest starts.
+/// Number of extra brokers that have a file in the `ConfigMap` but that the manifest does not start.
 const SPARE_BROKERS: i64 = 2;
 const KEYS: &str = "\
     accessModes affinity allowPrivilegeEscalation apiVersion args automountServiceAccountToken \
@@ -171,7 +171,7 @@ fn check_set(objects: &Objects, name: &str, problems: &mut Problems) -> Vec<(Str
     members
 }
 
-/// The configuration in force of a pod: its argument names a file of the mounted ConfigMap.
+/// Returns a pod's effective configuration. The pod's argument names a file of the mounted `ConfigMap`.
 fn configuration_of(
     pod: &str,
     set: &Yaml,

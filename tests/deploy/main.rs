@@ -1,7 +1,7 @@
 //! The files in conf/deploy/ fit the built program: its commands, keys, ports, exit codes and sources. No
 //! container engine and no cluster is started; the files are parsed and compared.
 //!
-//! Invariant: each check fails when it should. The second test puts mistakes into the files to prove that.
+//! Invariant: each check fails when it should. The second test injects errors into the files to prove that.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
 
@@ -26,10 +26,11 @@ const FILES: &[&str] = &[
     "kubernetes.yaml",
 ];
 
-/// A leader that stops tries twice to hand over, for up to 12 s each time, and drains its clients for 35 s.
+/// Minimum stop timeout. A stopping leader tries two leadership transfers of up to 12 s each, and drains its clients
+/// for 35 s.
 const STOP_SECONDS_MIN: i64 = 65;
 
-/// (file, text in it, the text with a mistake)
+/// Errors to inject: (file, original text, faulty replacement).
 const MISTAKES: &[(&str, &str, &str)] = &[
     ("raftmq-broker@.service", "Restart=on-failure", "Restart=allways"),
     ("raftmq-broker@.service", "RestartSec=", "RestartSecs="),

@@ -1,4 +1,4 @@
-//! The configuration in force, as the built program prints it, and the rules for a whole group.
+//! The effective configuration, as the built program prints it, and consistency checks for a whole group.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -11,10 +11,10 @@ use super::{Problems, expect, root};
 pub const PATH: &str = env!("CARGO_BIN_EXE_raftmq");
 /// The keys in which members of one group may differ.
 const OWN_KEYS: &[&str] = &["dLegerSelfId", "storePathDLedgerCommitLog"];
-/// So many members found a group. Further ones join it.
+/// Number of members that bootstrap a group. Further members join it.
 const FOUNDERS: usize = 3;
 
-/// Every key with its value in force.
+/// Every key with its effective value.
 pub type InForce = BTreeMap<String, String>;
 
 /// A temporary file with this text.
@@ -24,8 +24,8 @@ pub fn in_file(text: &str) -> tempfile::NamedTempFile {
     file
 }
 
-/// Runs the program with `arguments`, the file at `path` in place of the one after `-c`, and returns the
-/// configuration in force. The error holds what the program refuses or warns about.
+/// Runs the program with `arguments`, substituting `path` for the file after `-c`. Returns the effective configuration,
+/// or the program's errors and warnings.
 pub fn in_force(arguments: &[&str], path: &Path) -> Result<InForce, String> {
     let at = arguments.iter().position(|word| *word == "-c").map(|at| at + 1);
     let Some(at) = at.filter(|at| *at < arguments.len()) else {

@@ -89,7 +89,7 @@ pub fn check(name: &str, text: &str) -> Problems {
     let line = of_service("ExecStart");
     let words: Vec<&str> = line.split(' ').collect();
     expect(&mut problems, words[0] == PROGRAM, || format!("ExecStart: {}", words[0]));
-    // The unit's comments name this file as the one to begin with.
+    // The unit's comments recommend this file as a template.
     let example = if is_broker { "conf/dledger/broker-n0.conf" } else { "conf/namesrv.conf" };
     expect(&mut problems, text.contains(example), || format!("does not name {example}"));
     match program::in_force(&words[1..], &root().join(example)) {

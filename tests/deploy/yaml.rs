@@ -4,7 +4,7 @@ use yaml_rust2::{Yaml, YamlLoader};
 
 use super::{Problems, expect};
 
-/// Below these keys users choose the names.
+/// Keys whose child keys are user-defined.
 const NAMED: &[&str] = &["data", "labels", "matchLabels", "selector", "ulimits"];
 
 /// Parses all documents of a text.
@@ -50,7 +50,7 @@ pub fn keys<'a>(value: &'a Yaml, path: &str) -> Vec<&'a str> {
     found.into_iter().flat_map(|entries| entries.keys()).filter_map(Yaml::as_str).collect()
 }
 
-/// Checks that every key is one of the words of `known`. A parser takes a mistyped key for another, unset one.
+/// Checks that every key is listed in `known`. A YAML parser would silently accept a mistyped key.
 pub fn check_keys(value: &Yaml, known: &str, problems: &mut Problems) {
     if let Some(items) = value.as_vec() {
         items.iter().for_each(|item| check_keys(item, known, problems));

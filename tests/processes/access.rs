@@ -1,5 +1,5 @@
-//! Accounts, rights and signatures, with real processes: who is let in, what each request needs, and that a failover
-//! changes neither.
+//! Authentication and authorization with real processes: who is admitted, which permission each request needs, and that
+//! a failover changes neither.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -69,7 +69,7 @@ fn rights_are_in_force_on_every_member_and_survive_a_failover() {
     check(&cluster);
     cluster.restart(leader);
 
-    // A follower checks rights by itself.
+    // A follower checks permissions locally.
     let (leader, _) = cluster.await_leader(None);
     let follower = cluster.address((leader + 1) % 3).to_string();
     let ask = |user| run_as(user, &["raftStatus", "-b", &follower]);
@@ -170,8 +170,8 @@ fn fields() -> Value {
     })
 }
 
-/// A row for each request that the server answers: what it says to an unsigned request, to a wrong signature, to a user
-/// without the right, and to one who may do everything. With `RAFTMQ_ACCESS_TABLE` the table is written to that file.
+/// Builds a table of the responses to each request type: unsigned, with a bad signature, from a user without
+/// permission, and from a super user. If `RAFTMQ_ACCESS_TABLE` is set, the table is written to that file.
 #[test]
 fn each_request_is_answered_only_to_whom_it_may() {
     let cluster = Cluster::start_with(SETTINGS);
@@ -182,7 +182,7 @@ fn each_request_is_answered_only_to_whom_it_may() {
     for (server, address) in [("broker", cluster.address(leader)), ("name server", name_server)] {
         for code in request::ALL {
             let name = request::name(*code).unwrap();
-            // Clients and members answer these, not servers. The test itself needs the open one.
+            // This request is whitelisted, because the test needs it to find the leader.
             let is_open = *code == request::GET_BROKER_CLUSTER_INFO;
             let ask = |signer: Option<(&str, &str)>| {
                 let mut wire = Wire::connect(address).unwrap();
@@ -204,7 +204,7 @@ fn each_request_is_answered_only_to_whom_it_may() {
             }
             assert_eq!([unsigned, wrong], [NO_PERMISSION; 2], "{server}: {name}");
             assert_ne!(with, NO_PERMISSION, "{server}: {name}");
-            // An empty body is refused before the rights that it would need are known.
+            // An empty body is rejected before the required permissions can be determined.
             assert_eq!(without, NO_PERMISSION, "{server}: {name}");
             if [request::TRANSFER_LEADER, request::DELETE_TOPIC_IN_BROKER].contains(code) {
                 cluster.await_leader(None);

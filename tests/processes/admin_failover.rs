@@ -1,5 +1,5 @@
-//! Commands that only read do not hang while a node is dead or paused, even if it led a group: each answers, or
-//! says what is missing. The time does not grow with the number of silent brokers.
+//! Read-only admin commands do not hang while a node is dead or paused, even if it led a group: each succeeds or
+//! reports what is missing. Their duration does not grow with the number of unresponsive brokers.
 //!
 //! The test runs every reading command of `admin` on three nodes with three groups, while all nodes work and
 //! again right after one was killed or paused. The limit for a command is its time before the fault plus a
@@ -21,11 +21,11 @@ use raftmq_client::{
 
 const TOPIC: &str = "ReadTopic";
 const PRODUCERS: &str = "ReadProducers";
-/// Several, so that a command that waited for a silent broker once for each consumer would exceed the limit.
+/// Several consumers, so that a command that waits for an unresponsive broker once per consumer exceeds the limit.
 const CONSUMERS: usize = 5;
 const LIMIT: Duration = Duration::from_secs(60);
-/// Longer than the 3 s for which a command waits for a silent broker, shorter than two of RocketMQ's timeouts
-/// of 5 s.
+/// Extra time that counts as a hang: more than a command's 3 s timeout for an unresponsive broker, less than two of
+/// RocketMQ's 5 s timeouts.
 const HANGS: Duration = Duration::from_secs(8);
 /// A command may take this many times as long as before the fault, because the machine is busier afterwards.
 const SLOWER: u32 = 5;

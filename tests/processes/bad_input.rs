@@ -1,5 +1,5 @@
-//! Wrong requests of every kind that a client can send. Each gets RocketMQ's code for the mistake, or loses its
-//! connection if the frame itself is broken. The broker goes on serving.
+//! Invalid client requests of every kind. Each gets RocketMQ's error code, or a closed connection if the frame itself
+//! is malformed. The broker keeps serving.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 const TOPIC: &str = "Input";
 const QUEUES: i32 = 4;
 
-/// For a new name server to be sure of its routes, and for a broken connection to be closed.
+/// Timeout for a new name server to become ready, and for a broken connection to be closed.
 const LIMIT: Duration = Duration::from_secs(60);
 
 const NOT_READY: i32 = 1;

@@ -1,4 +1,4 @@
-//! Members as a balancer uses them: each client reaches any one of them. tests/machines has the real balancer.
+//! Members behind a load balancer, where a client may reach any member. tests/machines uses a real balancer.
 
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
@@ -27,7 +27,7 @@ fn start(settings: &str) -> (Cluster, [usize; 3]) {
     (cluster, [0, 1, 2].map(|step| (leader + step) % 3))
 }
 
-/// Like `Wire::call`, for a consumer, which also gets notices.
+/// Like `Wire::call`, but skips the notifications that a consumer receives.
 fn call(wire: &mut Wire, code: i32, ext: Value, body: &str) -> Answer {
     let opaque = wire.request(code, ext, body.as_bytes()).unwrap();
     std::iter::repeat_with(|| wire.receive().unwrap()).find(|it| it.opaque == opaque).unwrap()
@@ -163,7 +163,7 @@ fn header(client: &str) -> String {
     format!("PROXY TCP4 {client} 192.0.2.100 4711 1\r\n")
 }
 
-/// The connection, if the port answers these first bytes.
+/// Sends `header` and `opening`, and returns the connection if the server responds.
 fn serves(address: SocketAddr, header: &str, opening: &[u8]) -> Option<Link<u8>> {
     let mut link =
         Link::over(TcpStream::connect(address).unwrap(), |bytes| Some((*bytes.first()?, 1)));

@@ -8,7 +8,7 @@ use crate::support::cluster::{Cluster, GRPC_PORT};
 use crate::support::poll;
 use serde_json::{Value, json};
 
-/// For commands of the test that take less time than this.
+/// Upper bound on the duration of the test's short commands.
 const QUICK: Duration = Duration::from_secs(5);
 
 fn bench(cluster: &Cluster, arguments: &[&str]) -> Output {
@@ -79,7 +79,7 @@ fn what_is_sent_is_pushed_to_a_listener_while_many_are_connected() {
     assert!((1..=1001).contains(&received.as_u64().unwrap()), "{measured}");
     let ms = |latency: &Value, name: &str| latency[name].as_f64().unwrap();
     let send = &measured["send"]["latency"];
-    // Each of these takes at least the time to store the message.
+    // Push and send latency both include the time to store the message.
     assert!(ms(push, "p50_ms") > 0.05, "{measured}");
     assert!(ms(send, "p50_ms") > 0.05, "{measured}");
 
@@ -105,7 +105,7 @@ fn messages_are_sent_by_grpc_and_each_is_popped_and_acknowledged() {
     assert_eq!(measured["connections_lost"], 0, "{measured}");
     let sent = measured["sent"].as_u64().unwrap();
     assert!(sent > 0, "{measured}");
-    // Both read everything: a run does not take anything from the next.
+    // Pop and pull runs both read everything: one run does not affect the next.
     for how in [&["--pop"][..], &[], &["--pop", "-m", "5"]] {
         let measured = json(&bench(&cluster, &[&["consume", "--json"][..], how].concat()));
         assert!(measured["messages"].as_u64().unwrap() >= sent, "{how:?}: {measured}");
@@ -139,7 +139,7 @@ fn a_subscription_pulls_the_messages_with_its_tags() {
 fn a_load_ends_in_time_when_its_brokers_are_dead() {
     /// Enough for the run, an election and a busy machine.
     const IN_TIME: Duration = Duration::from_secs(30);
-    /// The load's default. It sends a further message only after an answer.
+    /// The load generator's default limit on in-flight sends.
     const WINDOW: u64 = 64;
     let mut cluster = Cluster::start();
     let load = ["produce", "-d", "4", "--warmup", "0", "--json", "-n"];

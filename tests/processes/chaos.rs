@@ -1,4 +1,4 @@
-//! `raftmq chaos`: its faults are real, its verdict can fail, and it leaves nothing behind.
+//! `raftmq chaos` injects real faults, can detect a failure, and cleans up after itself.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use crate::support::poll;
 use crate::support::process::{Process, signal};
 
 const LIMIT: Duration = Duration::from_secs(240);
-/// Stores are small, damage is found soon, and a busy disk causes no handover.
+/// Keeps stores small, detects corruption quickly, and disables leadership transfer on a slow disk.
 const SETTINGS: &str =
     "mappedFileSizeCommitLog=1048576\nlogScrubIntervalMs=500\nraftSlowSyncMs=0\n";
 
@@ -23,7 +23,7 @@ struct Chaos {
 }
 
 impl Chaos {
-    /// Each fault is its time, action and target, and perhaps its length and its delay.
+    /// Starts a run. Each fault lists its time, action and target, and optionally its duration and delay.
     fn start(settings: &str, duration: &str, faults: &[&str], more: &[&str]) -> Chaos {
         let home = tempfile::tempdir().unwrap();
         let row = |fault: &&str| {
@@ -102,7 +102,7 @@ fn each_fault_strikes_and_nothing_that_the_users_file_names_is_touched() {
     }
     let logs = [0, 1, 2]
         .map(|it| std::fs::read_to_string(chaos.own.join(format!("broker-n{it}.log"))).unwrap());
-    // On a busy machine a member may answer too late to count as whole.
+    // On a busy machine a member may respond too late to count as healthy.
     assert!(
         logs.concat().contains("is damaged") || story.contains("flip-bit is left out"),
         "{story}"

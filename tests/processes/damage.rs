@@ -1,5 +1,5 @@
-//! Damage in durable data. A member that finds it at its start repairs it from its peers before it takes part
-//! again. A running member repairs it while it runs. The group loses nothing and goes on serving.
+//! Corruption of durable data. A member that detects it at startup repairs it from its peers before rejoining. A
+//! running member repairs it online. The group loses nothing and keeps serving.
 
 mod flipped_bits;
 mod waiting;

@@ -1,5 +1,5 @@
-//! A topic with the attribute `dedup=true` stores each message once, though it is sent over several connections while
-//! leaders are killed. Every answer names the same place.
+//! A topic with the attribute `dedup=true` stores each message once, even if it is sent over several connections while
+//! leaders are killed. Every response reports the same location.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +19,7 @@ const QUEUES: i32 = 4;
 /// Connections that send the same messages.
 const SENDERS: usize = 3;
 const STRIKES: usize = 3;
-/// Messages between two strikes.
+/// Number of messages between two leader kills.
 const MESSAGES_EACH: u64 = 300;
 const LIMIT: Duration = Duration::from_secs(90);
 const SEND_MESSAGE_V2: i32 = 310;
@@ -27,7 +27,7 @@ const SEND_MESSAGE_V2: i32 = 310;
 /// Queue, queue offset and position in the log.
 type Place = (i32, i64, i64);
 
-/// Sends the messages from number 0 on, each until it is acknowledged, and returns their places.
+/// Sends messages numbered from 0, retrying each until it is acknowledged, and returns their locations.
 fn send_all(
     members: &[SocketAddr],
     sender: usize,
@@ -82,7 +82,7 @@ fn create_topic(cluster: &Cluster, attributes: &str) {
         "-a",
         attributes,
     ];
-    // A new group has its feature level as soon as all of its members are there.
+    // A new group raises its feature level once all its members are up.
     poll::until("the topic is created", LIMIT, || {
         let answer = cluster.ask_admin(&create);
         assert!(answer.success() || answer.problem.contains("feature level"), "{answer:?}");
@@ -115,7 +115,7 @@ fn each_message_is_stored_once_though_it_is_sent_three_times_and_leaders_die() {
     }
     until.store(counts().max().unwrap() + MESSAGES_EACH, Ordering::Relaxed);
     let places: Vec<Vec<Place>> = running.into_iter().map(|task| task.join().unwrap()).collect();
-    // A sender may have passed the mark before it was set.
+    // A sender may have passed the stop count before it was set.
     let messages = places.iter().map(Vec::len).min().unwrap();
     for number in 0..messages {
         let told: Vec<Place> = places.iter().map(|places| places[number]).collect();

@@ -1,5 +1,4 @@
-//! Pages of derived data (checkpoint and indexes) are damaged. No member ends because of that, and none assigns
-//! a queue offset twice.
+//! Corrupts pages of derived data (checkpoint and indexes). No member crashes or assigns a queue offset twice.
 //!
 //! For more damage and more topics: `RAFTMQ_DERIVED_DAMAGES=200 RAFTMQ_DERIVED_TOPICS=6000 cargo test --release
 //! --test processes derived:: -- --nocapture`
@@ -180,8 +179,8 @@ fn a_damaged_page_ends_nobody_and_gives_no_offset_twice() {
     assert!(rebuilt > 0, "all pages were damaged once");
 }
 
-/// Removes topics from the checkpoint and seals it again, as if memory had failed before it was sealed. The
-/// file itself looks whole.
+/// Removes topics from the checkpoint and reseals it, simulating memory corruption before the write. The file passes
+/// its integrity check.
 fn forget_topics(store: &Path) {
     let dir = store.join("checkpoint");
     let mut checkpoint = SledCheckpoint::open(&dir).unwrap();

@@ -9,7 +9,7 @@ use crate::support::cluster::{Cluster, built};
 use crate::support::{accounts, admin, poll};
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// Without it, there is a note that the ports are open.
+/// Without this setting, `doctor` reports that the ports are exposed.
 const LOOPBACK: &str = "bindAddress=127.0.0.1";
 const UPDATE_CONSUMER_OFFSET: i32 = 15;
 const LOCK_BATCH_MQ: i32 = 41;
@@ -73,11 +73,11 @@ fn members_that_are_configured_differently_are_told() {
     std::fs::write(&file, text).unwrap();
     cluster.restart(follower);
     let told = format!("fileReservedTime=48 on n{follower}");
-    // No other finding: two lines for this one, and the sum.
+    // No other finding: two lines for this one, plus the summary line.
     comes_to(&cluster, 1, |said| said.contains(&told) && said.lines().count() == 3);
 }
 
-/// Locks queue 0 of a topic as a consumer in order does, and never gets past its first message.
+/// Locks queue 0 of a topic like an orderly consumer that is stuck on its first message.
 pub fn hold_queue(cluster: &Cluster, group: &str, topic: &str) {
     cluster.admin(&["updateSubGroup", "-c", "RaftCluster", "-g", group]);
     let mut wire = cluster.connect(cluster.await_leader(None).0);
@@ -108,7 +108,7 @@ fn a_queue_that_is_stuck_in_order_is_named_with_its_message_until_it_moves() {
 fn with_accounts_each_cause_of_silence_is_told_from_the_others() {
     let mut cluster = Cluster::start_with(accounts::SETTINGS);
     accounts::create_user(("nobody", "secret"), |words| cluster.ask_admin(words));
-    // Other tests find the leader without a signature.
+    // Remove the whitelist that lets other tests find the leader without a signature.
     let file = cluster.directory().join("namesrv.conf");
     let guarded =
         std::fs::read_to_string(&file).unwrap().replace("authenticationWhitelist=106", "");
@@ -123,7 +123,7 @@ fn with_accounts_each_cause_of_silence_is_told_from_the_others() {
     cluster.process_mut(one).pause();
     comes_to(&cluster, 1, |said| said.contains("its process is frozen"));
 
-    // It is started on the directory of another member.
+    // Start one member on another member's directory.
     cluster.kill(one);
     cluster.kill(other);
     let [own, wrong] = [one, other]
@@ -139,7 +139,7 @@ fn with_accounts_each_cause_of_silence_is_told_from_the_others() {
     comes_to(&cluster, 2, |said| said.contains("runs, but has no broker that can check"));
     let said = admin::run_at(&cluster.name_servers(), Some(("members", "m-secret")), &["doctor"]);
     assert!(said.printed.contains("no member is left") && said.printed.contains(cause), "{said:?}");
-    // After a start it has never confirmed its accounts.
+    // The restarted member cannot confirm that its accounts are current.
     cluster.restart(leader);
     comes_to(&cluster, 2, |said| said.contains("a majority is missing: sends are refused"));
 }
@@ -149,7 +149,7 @@ fn members_that_do_not_reach_each_other_are_named() {
     let mut cluster = Cluster::start_with(LOOPBACK);
     let follower = (cluster.await_leader(None).0 + 1) % 3;
     cluster.kill(follower);
-    // Only this member wants certificates.
+    // Only this member requires peer certificates.
     let authority = Authority::new(cluster.directory(), "authority");
     let lines = certificates::lines("tls.peer", &authority.sign("member"), &authority);
     let file = cluster.directory().join(format!("broker-n{follower}.conf"));

@@ -1,4 +1,4 @@
-//! Leaves data of each feature of levels 7 to 12 in a group, and finds it again after an upgrade.
+//! Writes data for each feature of feature levels 7 to 12, and verifies it after an upgrade.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -126,7 +126,7 @@ impl Leader {
         });
     }
 
-    /// Acknowledges nothing, so it can be repeated.
+    /// Verifies the written data. Acks nothing, so the check can be repeated.
     pub fn check(&self) {
         let status = self.admin("brokerStatus");
         assert!(["tieredBytes", "AES-256-GCM"].iter().all(|it| status.contains(it)), "{status}");

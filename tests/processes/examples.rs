@@ -13,7 +13,7 @@ fn every_example_of_the_client_gets_its_message() {
     // With the whole workspace, cargo has nothing to do after it has built the tests.
     let mut build = Command::new(env!("CARGO"));
     build.args(["build", "--locked", "--workspace", "--examples", "--message-format=json"]);
-    // What cargo tells a test of its package would make it run the build scripts of dependencies again.
+    // Remove the package variables that cargo sets for tests. They would make it rerun dependencies' build scripts.
     let is_own = |name: &String| {
         name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") || name == "OUT_DIR"
     };

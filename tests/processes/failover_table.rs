@@ -33,7 +33,7 @@ const HEAP_MIB: usize = 256;
 const HEAP_MIB_A_TIME: usize = 32;
 
 type Figures = BTreeMap<String, u64>;
-/// By fault and settings.
+/// The statistics of each round, by fault and client settings.
 type Rounds = BTreeMap<(&'static str, String), Vec<Figures>>;
 
 #[test]
@@ -79,7 +79,7 @@ fn all_nodes_are_replaced_while_leaders_die() {
     for side in SIDES {
         fleet.order(&format!("updateTopic -c RaftCluster -t FailoverTable-{side} -r 2 -w 2"));
     }
-    // A producer whose route names only one machine has nowhere to send again.
+    // Spread the leaders: a producer whose route lists only one machine has nowhere to retry.
     for (machine, group) in GROUPS.iter().enumerate() {
         fleet.order(&format!("transferLeader -g {group} -m n{machine}"));
     }
@@ -139,7 +139,7 @@ fn replace(fleet: &mut Fleet, old: usize) {
     let commands = GROUPS.map(|group| {
         format!("replaceMember -g {group} -m n{old} --with {}", fleet.peers(group, [new]))
     });
-    // The group of the killed leader begins last, so that its change has not ended.
+    // The killed leader's group starts last, so that its membership change is still in progress.
     let leader = fleet.await_leader(GROUPS[old]);
     for later in 1..=3 {
         fleet.order(&format!("{} --noWait", commands[(old + later) % 3]));
@@ -156,7 +156,7 @@ fn replace(fleet: &mut Fleet, old: usize) {
     fleet.kill(old);
 }
 
-/// Starts the clients with memory for so many times of three faults.
+/// Starts the clients with enough heap for the given number of repetitions of the three faults.
 fn start_clients(
     home: &Path,
     directory: &Path,

@@ -1,4 +1,4 @@
-//! A follower that lags behind does not deny what the leader has acknowledged.
+//! A lagging follower never reports as missing what the leader has acknowledged.
 
 use std::time::Duration;
 

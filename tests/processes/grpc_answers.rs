@@ -1,4 +1,4 @@
-//! The gRPC front end answers OK only for what happened, and hands out only what was asked for.
+//! The gRPC front end returns OK only for operations that took effect, and delivers only the requested messages.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::support::wire::Wire;
 
 const TOPIC: &str = "Answers";
 const GROUP: &str = "askers";
-/// The least that the protocol allows.
+/// The shortest visibility timeout that the protocol allows.
 const INVISIBLE: Duration = Duration::from_secs(10);
 const BAD_REQUEST: i32 = 40_000;
 const INVALID_RECEIPT_HANDLE: i32 = 40_013;
@@ -60,7 +60,7 @@ impl Session {
         self.runtime.block_on(self.channel.call(method, request, LIMIT))
     }
 
-    /// Goes on at another member. The former connection ends when the result is dropped.
+    /// Reconnects to another member. The old connection closes when the result is dropped.
     fn move_to(&mut self, member: usize) -> (Runtime, Channel) {
         let runtime = Runtime::new().unwrap();
         let channel = runtime.block_on(Channel::connect(self.cluster.grpc_addresses()[member % 3]));

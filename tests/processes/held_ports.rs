@@ -6,10 +6,10 @@ use tokio::net::TcpSocket;
 
 use crate::support::ports::HeldPorts;
 
-/// So many of about 14,000 ports that some are the same, unless they are kept apart.
+/// Enough ports, out of about 14,000, that collisions occur unless they are prevented.
 const COUNT: usize = 400;
 
-/// Sockets like those of the tests of rights, whose clients have an address of their own.
+/// Binds sockets like those of the authorization tests, whose clients use their own loopback address.
 fn sockets_at_another_address() -> Vec<TcpSocket> {
     let bound = |_| {
         let socket = TcpSocket::new_v4().unwrap();

@@ -1,4 +1,5 @@
-//! A group has one history: wrong files found no second group, and a lost majority is recovered by a command.
+//! A group has one history: misconfigured members do not bootstrap a second group, and a command recovers from quorum
+//! loss.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -66,7 +67,7 @@ pub fn lose_disk(fleet: &mut Fleet, machine: usize) {
     std::fs::remove_dir_all(store(fleet, machine)).unwrap();
 }
 
-/// Settings that make a member one of these first members.
+/// Returns settings that make a member bootstrap a group with these initial members.
 fn founders(fleet: &Fleet, machines: &[usize]) -> String {
     format!("dLegerPeers={}\nraftJoinsGroup=false\n", fleet.peers(GROUP, machines.iter().copied()))
 }
@@ -80,7 +81,7 @@ pub fn run(fleet: &Fleet, words: &str, machines: &[usize], typed: &str) -> (bool
     }
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
-    // A command that asks nothing may have ended already.
+    // A command that does not prompt may have exited already.
     let _ = child.stdin.take().unwrap().write_all(typed.as_bytes());
     let output = child.wait_with_output().unwrap();
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
@@ -110,7 +111,7 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn new_members_whose_files_name_the_future_group_found_none() {
     let (mut fleet, acknowledged) = served(3);
-    // Without a name server, the refusal of n0 is the only sign.
+    // Without a name server, the rejection by n0 is the only sign that the group exists.
     let settings = founders(&fleet, &[0, 3, 4]) + "namesrvAddr=\n";
     for machine in [3, 4] {
         fleet.start_with(machine, &settings);
@@ -133,7 +134,8 @@ fn the_first_member_of_a_grown_group_comes_back_after_losing_its_disk() {
     fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [1, 2])));
     fleet.await_members(GROUP, &[0, 1, 2]);
     lose_disk(&mut fleet, 0);
-    // Its file names only itself, and the others cannot tell it more. The name server can.
+    // Member 0's file lists only itself and its peers are paused, so only the name server can reveal the existing
+    // group.
     (1..3).for_each(|machine| fleet.process_mut(machine).pause());
     fleet.start(0);
     await_said(&fleet, 0, IS_LOST);
@@ -145,7 +147,7 @@ fn the_first_member_of_a_grown_group_comes_back_after_losing_its_disk() {
 #[test]
 fn a_group_that_was_founded_by_mistake_is_never_spliced_with_the_real_one() {
     let (mut fleet, acknowledged) = served(3);
-    // These two reach neither a member nor a name server, so nothing keeps them from founding.
+    // These two reach neither a member nor a name server, so nothing stops them from bootstrapping a group.
     for machine in [3, 4] {
         fleet.start_with(machine, &(founders(&fleet, &[3, 4]) + "namesrvAddr=\n"));
     }
@@ -216,7 +218,8 @@ fn recover_from_one_survivor(round: usize) {
     fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [3, 4])));
     send(&fleet, 2, &mut held);
 
-    // The old members are a majority of their history. In odd rounds only the name server can tell them.
+    // The old members form a quorum of the old history. In odd rounds they can learn of the recovery only from the name
+    // server.
     if round % 2 == 1 {
         fleet.kill(survivor);
     }

@@ -12,7 +12,7 @@ const TOPIC: &str = "Large";
 const BODY_BYTES: usize = 32 << 20;
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Bytes that differ everywhere, so that a piece in the wrong place would show.
+/// Returns a non-repeating body, so that a misplaced chunk is detected.
 fn body() -> Vec<u8> {
     (0..BODY_BYTES as u32 / 4)
         .flat_map(|word| word.wrapping_mul(0x9E37_79B9).to_be_bytes())
@@ -37,7 +37,7 @@ async fn a_message_of_32_mib_is_on_every_member() {
     options.body_bytes_max = 2 * BODY_BYTES;
     let producer = Producer::start(&client, options).unwrap();
     let message = Message::new(TOPIC, body());
-    // A new group has its feature level as soon as all of its members are there.
+    // A new group raises its feature level once all its members are up.
     while let Err(error) = producer.send(&message).await {
         assert!(error.to_string().contains("feature level"), "{error}");
     }

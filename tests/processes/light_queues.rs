@@ -1,5 +1,5 @@
-//! Light queues while leaders are killed: each message is once in every queue that it names, at the offset that it
-//! tells, on all members.
+//! Light queues while leaders are killed: on all members, each message appears once in each of its target queues, at
+//! its reported offset.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ fn light_queues_are_whole_on_every_member_though_leaders_die() {
     let mut cluster = Cluster::start_with(SETTINGS);
     let (mut leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, 3).unwrap();
-    // A new group has light queues as soon as all of its members are there.
+    // A new group supports light queues once all its members are up.
     poll::until("light queues are there", LIMIT, || {
         let answer = send(&mut cluster.connect(leader), "%LMQ%all");
         assert!(answer.code == SUCCESS || answer.remark.contains("feature level"), "{answer:?}");

@@ -1,5 +1,5 @@
-//! The limits that a machine sets for a process are treated as load: a broker refuses clients beyond them, a
-//! log may have more files than the process may open, and no member ends.
+//! OS resource limits are handled like overload: a broker rejects excess clients, a log may have more files than the
+//! open file limit, and no member exits.
 
 use std::io::{ErrorKind, Read as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -85,7 +85,7 @@ fn more_clients_than_files_are_sent_away_and_the_group_goes_on() {
         assert_eq!(answer.code, SUCCESS, "{answer:?}");
         all.add(0, answer.number("queueOffset"), body);
     }
-    // `doctor` is a client as well and finds no room, unless a member has closed a file since.
+    // `doctor` is a client too and is rejected, unless a member has closed a file since.
     let full = cluster.ask_admin(&["doctor"]);
     assert!(full.code > 0, "{full:?}");
     assert!(full.printed.contains("no room for more clients"), "{full:?}");

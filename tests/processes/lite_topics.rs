@@ -1,4 +1,4 @@
-//! Lite topics over the wire: what a client has subscribed to and what is in flight outlives the leader.
+//! Lite topics over the wire: subscriptions and unacked messages survive a failover.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ pub fn subscribe(wire: &mut Wire, lite_topics: &[&str]) -> Answer {
 /// A popped message: its body, its lite topic and its offset there, and how often it was handed out before.
 type Popped = (String, String, i64, i32);
 
-/// Pops once, for as long as there may be none. Returns the pop's time too.
+/// Pops once, long polling for up to `poll_ms`. Returns the pop time and the messages.
 fn pop(wire: &mut Wire, poll_ms: i64) -> (i64, Vec<Popped>) {
     let ext = json!({
         "clientId": CLIENT, "consumerGroup": GROUP, "topic": PARENT, "maxMsgNum": "32",
@@ -102,7 +102,7 @@ fn subscriptions_and_messages_in_flight_outlive_the_leader() {
     let (old, _) = cluster.await_leader(None);
     let mut wire = cluster.connect(old);
     create_parent(&mut wire);
-    // A new group has lite topics as soon as all of its members are there.
+    // A new group supports lite topics once all its members are up.
     poll::until("lite topics are there", LIMIT, || {
         let answer = send(&mut wire, "a", 0, "a0");
         assert!(answer.code == SUCCESS || answer.remark.contains("feature level"), "{answer:?}");

@@ -26,7 +26,7 @@ const RECEIVE: Receive<'_> = Receive {
     batch_size: 1,
     invisible: Duration::from_secs(600),
     polling: Duration::from_secs(15),
-    // Clients add 3 s, which are few on a machine that runs many tests at once.
+    // Real clients add 3 s to the polling time, which is too little on a machine that runs many tests at once.
     deadline: Duration::from_secs(45),
 };
 

@@ -183,7 +183,7 @@ fn timers_are_counted_by_topic(wire: &mut Wire, address: SocketAddr) {
         })
     };
     assert_eq!(counts(), [None, None]);
-    // A new group takes timers as soon as all of its members are there.
+    // A new group accepts timers once all its members are up.
     poll::until("a timer waits", LIMIT, || {
         wire.request_send_with("Timed", 0, &[("TIMER_DELAY_MS", "100")], b"later").unwrap();
         (wire.receive().unwrap().code == SUCCESS).then_some(())

@@ -30,7 +30,7 @@ struct Sites {
 }
 
 impl Sites {
-    /// East has the topic and the group.
+    /// Starts both clusters, and creates the topic and the consumer group in `east`.
     fn start(east_settings: &str, west_settings: &str) -> Sites {
         let (east, west) = (Cluster::start_with(east_settings), Cluster::start_with(west_settings));
         east.admin(&["updateTopic", "-c", "RaftCluster", "-t", TOPIC, "-r", "2", "-w", "2"]);
@@ -187,7 +187,7 @@ fn both_ways_nothing_returns_and_offsets_pass_only_what_was_consumed() {
     await_bodies(&mut west, TOPIC, "e0 w0 w1 e1 e2");
     mirror.kill();
 
-    // This one knows nothing of the order but what it reads.
+    // This new mirror process must derive the message order from what it reads.
     let mut mirror = sites.mirror(&["--both-ways", "--quiet-seconds", "1"]);
     for (at_east, at_west) in [(3, 1), (4, 2), (5, 5)] {
         commit(&mut east, at_east);
@@ -197,7 +197,7 @@ fn both_ways_nothing_returns_and_offsets_pass_only_what_was_consumed() {
     commit(&mut west, 6);
     await_offset(&mut east, 6);
 
-    // The retry of a copy is a new message.
+    // The retry of a mirrored message counts as a new message.
     let position = west.pull(TOPIC, 0, 0).unwrap().0[0].position.to_string();
     let fields =
         json!({ "group": GROUP, "offset": position, "delayLevel": "1", "maxReconsumeTimes": "9" });

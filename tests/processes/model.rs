@@ -12,7 +12,7 @@ use crate::support::cluster::{Cluster, GRPC_PORT};
 const SEEDS: Range<u64> = 0..300;
 /// Slow enough for a debug build beside other tests. The longest sequence then waits for about a minute.
 const SPACING_MS: i64 = 150;
-/// The seeds meet more cases of the model than this, unless calls no longer get answers.
+/// Minimum number of model cases that the seeds must cover. Fewer means that calls no longer get responses.
 const CASES_MIN: usize = 60;
 
 #[test]

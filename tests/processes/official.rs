@@ -5,9 +5,9 @@
 //! suite asks for it. Then it compares the number of passed cases with the expected one. Cases for which a
 //! client lacks the feature are reported and not counted.
 //!
-//! Some suites run on a cluster with accounts, where clients sign and have only the rights that are named here. Such
-//! a suite has a case more, for each kind of client with a wrong secret. `RAFTMQ_ACCOUNTS=all` turns accounts on for
-//! every suite, `RAFTMQ_ACCOUNTS=none` for none. With accounts, clients that can do so also speak TLS.
+//! Some suites run with authentication, and their clients have only the permissions listed here. Such a suite has one
+//! extra case per kind of client, with a wrong secret. `RAFTMQ_ACCOUNTS=all` enables authentication for every suite,
+//! `RAFTMQ_ACCOUNTS=none` for none. With authentication, clients that support TLS also use it.
 //!
 //! Without the runtime of a suite (JDK and Maven, Python, Go, Node, Cargo) the test says so and passes. With
 //! `CI=true` it fails.
@@ -34,15 +34,15 @@ const RUST_REBALANCE: (&str, &str) = ("rocketmq.client.rebalance.waitInterval", 
 const SETTINGS: &str = "messageDelayLevel=1s 3s 1s 1s 1s\n\
                         transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=900\n\
                         recallMessageEnable=true\nenableLmq=true\nenableMultiDispatch=true\n";
-/// What every suite's clients need: to send, to consume, and to read what could not be consumed.
+/// Permissions that every suite needs: send, consume, and read dead letters.
 const CLIENT_RIGHTS: &Rights = &[
     ("Topic:Official*", "Pub,Sub"),
     ("Group:Official*", "Sub"),
     ("Topic:%DLQ%Official*", "Sub"),
-    // The topic whose settings a topic gets that a send creates.
+    // The template for automatically created topics.
     ("Topic:TBW102", "Pub"),
 ];
-/// What operators' clients need besides: a suite creates, changes and reads topics and groups with them.
+/// Extra permissions for admin clients, which create, change and read topics and groups.
 const OPERATOR_RIGHTS: &Rights = &[
     ("Topic:Official*", "Pub,Sub,Create,Update,Delete,Get"),
     ("Group:Official*", "Sub,Create,Update,Get"),
@@ -55,7 +55,7 @@ const JAVA_SIGNING: Signing = Signing {
     usually: false,
     cases: 2,
     rights: &[
-        // A client of a namespace puts it before its names.
+        // A client with a namespace prefixes its topic and group names with it.
         ("Topic:tenant-*", "Pub,Sub"),
         ("Group:tenant-*", "Sub"),
         ("Topic:%DLQ%tenant-*", "Sub"),
@@ -70,23 +70,23 @@ const JAVA_SIGNING: Signing = Signing {
 /// A suite whose clients only send and consume.
 const PLAIN_SIGNING: Signing =
     Signing { usually: false, cases: 1, rights: &[], is_operator: false, open: "", tls: None };
-/// The clients spend most of this time waiting for their own timers, so suites may run at the same time.
+/// Timeout for a suite. Clients mostly wait for their own timers, so suites may run concurrently.
 const SUITE_LIMIT: Duration = Duration::from_secs(900);
 
 /// How a suite runs on a cluster with accounts.
 #[derive(Clone, Copy)]
 struct Signing {
-    /// Whether it does, unless the environment says something else.
+    /// Whether the suite uses authentication, unless the environment overrides that.
     usually: bool,
-    /// The number of cases that it has only there.
+    /// Number of cases that run only with authentication.
     cases: usize,
-    /// What its clients need besides `CLIENT_RIGHTS`.
+    /// Permissions needed in addition to `CLIENT_RIGHTS`.
     rights: &'static Rights,
-    /// Whether they need `OPERATOR_RIGHTS` too.
+    /// Whether the suite also needs `OPERATOR_RIGHTS`.
     is_operator: bool,
     /// The codes of requests that the client does not sign.
     open: &'static str,
-    /// The variable by which the client speaks TLS, if it can.
+    /// The environment variable that enables TLS in the client, if supported.
     tls: Option<(&'static str, &'static str)>,
 }
 
@@ -119,7 +119,7 @@ fn cpp_client_through_python_sends_consumes_and_survives_a_failover() {
 #[test]
 fn go_client_2_1_2_sends_consumes_and_survives_a_failover() {
     let Some(home) = prepared("go", &["go"]) else { return };
-    // Its operators and pull consumers do not sign what they ask name servers.
+    // Go's admin clients and pull consumers do not sign their name server requests.
     let signing = Signing { usually: true, is_operator: true, open: ",105", ..PLAIN_SIGNING };
     run_suite("Go client 2.1.2", GO_CASES, signing, |_, name_servers| {
         let mut command = Command::new(home.join("suite"));

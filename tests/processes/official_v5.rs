@@ -23,17 +23,17 @@ const PYTHON_CASES: usize = 18;
 const NODE_CASES: usize = 7;
 const RUST_CASES: usize = 7;
 const GO_CASES: usize = 9;
-/// Producers are soon asked about transactions.
+/// Short intervals for transaction checks.
 const SETTINGS: &str =
     "transactionTimeOut=1000\ntransactionCheckInterval=1000\nrecallMessageEnable=true\n";
-/// What every suite's clients need to send and to consume.
+/// Permissions that every suite needs to send and consume.
 const CLIENT_RIGHTS: &Rights = &[
     ("Topic:V5*", "Pub,Sub"),
     ("Topic:bank%V5*", "Pub,Sub"),
     ("Topic:%DLQ%*", "Sub"),
     ("Group:*", "Sub"),
 ];
-/// The clients spend most of this time waiting for their own timers.
+/// Timeout for a suite. Clients mostly wait for their own timers.
 const SUITE_LIMIT: Duration = Duration::from_secs(600);
 
 #[test]

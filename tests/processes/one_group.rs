@@ -17,14 +17,14 @@ const LIMIT: Duration = Duration::from_secs(60);
 const ALIASES: &str = "routeAliasEnable=true\n";
 /// Every client has renewed its route after this time.
 const ROUTE_LIFE: Duration = Duration::from_secs(32);
-/// The 30 s of a route, and the 3 s for which a consumer pauses after a failed pull.
+/// Longest allowed wait: the 30 s route refresh interval, plus a consumer's 3 s backoff after a failed pull.
 const STOCK_WAIT_MS_MAX: u64 = 35_000;
 
 fn measured_rounds() -> Option<usize> {
     std::env::var("RAFTMQ_ONE_GROUP_ROUNDS").ok().map(|rounds| rounds.parse().unwrap())
 }
 
-/// Clients at work, by their topics. Each topic deduplicates.
+/// Starts the clients and returns them by topic. Each topic deduplicates.
 fn clients(cluster: &Cluster) -> Option<Vec<(&'static str, SteadyClients)>> {
     let mut programs = vec![("Java550", "8", SteadyClients::java("5.5.0", cluster)?)];
     if measured_rounds().is_none() {
@@ -54,7 +54,7 @@ fn clients(cluster: &Cluster) -> Option<Vec<(&'static str, SteadyClients)>> {
     Some(programs.into_iter().map(started).collect())
 }
 
-/// The figures of Java 5.5.0, which has lost nothing and has stored nothing twice.
+/// Stops the clients and returns the statistics of Java 5.5.0, which must have no lost or duplicated messages.
 fn finish(fault: &str, clients: Vec<(&str, SteadyClients)>) -> Figures {
     let stopped = |(name, mut clients): (&str, SteadyClients)| {
         let figures = clients.stop();
@@ -89,7 +89,7 @@ fn no_send_fails_when_the_leader_stops_in_order() {
 
 #[test]
 fn no_send_fails_when_the_leader_is_killed() {
-    // A commit that went to the dead member is made up for by a check.
+    // A transaction check recovers a commit that was sent to the dead member.
     let checks =
         "transactionTimeOut=1000\ntransactionCheckInterval=3000\ntransactionCheckMax=100\n";
     let mut cluster = Cluster::start_with(&format!("{ALIASES}{checks}grpcServerPort={GRPC_PORT}"));
@@ -102,7 +102,7 @@ fn no_send_fails_when_the_leader_is_killed() {
         cluster.kill(leader);
         cluster.await_leader(Some(leader));
         assert_eq!(clients[0].1.ask("queues"), queues, "keys keep their queues under other names");
-        // A member that is back would forward, and hide what clients do meanwhile.
+        // Delay the restart: the member would forward requests, and mask how clients behave with a stale route.
         poll::until("all routes are new", LIMIT, || {
             (killed_at.elapsed() >= ROUTE_LIFE).then_some(())
         });
@@ -111,7 +111,7 @@ fn no_send_fails_when_the_leader_is_killed() {
     assert_eq!(finish("kill", clients).of("failed"), 0);
 }
 
-/// What stock clients notice of a leader that is killed just after they got their routes, and stays away.
+/// Measures the impact on stock clients when the leader is killed just after their route refresh and stays down.
 fn kill_beside_stock_clients(settings: &str) -> Option<Figures> {
     let mut cluster = Cluster::start_as_told(settings);
     let mut java = SteadyClients::java("5.5.0", &cluster)?;
@@ -122,7 +122,7 @@ fn kill_beside_stock_clients(settings: &str) -> Option<Figures> {
     let (leader, _) = cluster.await_leader(None);
     cluster.kill(leader);
     poll::until_time(Instant::now() + ROUTE_LIFE);
-    // Without this, a producer that never came back would have no long pause among its figures.
+    // Wait for more sends. Otherwise a producer that never recovered would record no long pause.
     clients.ask("flow");
     let figures = finish("kill", vec![("stock Java550", clients)]);
     assert!(figures.of("consume_wait_ms") < STOCK_WAIT_MS_MAX, "{figures:?}");

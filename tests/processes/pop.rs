@@ -1,4 +1,4 @@
-//! Consumption by POP, over the wire: whoever leads knows which messages are in flight and which are acknowledged.
+//! POP consumption over the wire: every leader knows which messages are in flight and which are acked.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ fn bodies(messages: &[Popped]) -> BTreeSet<&str> {
     messages.iter().map(|message| &*message.body).collect()
 }
 
-/// Pops until there are so many messages.
+/// Pops until `count` messages have arrived.
 fn pop_all(wire: &mut Wire, count: usize) -> Vec<Popped> {
     let mut popped = Vec::new();
     while popped.len() < count {
@@ -83,7 +83,7 @@ fn what_is_in_flight_and_what_is_acknowledged_outlives_the_leader() {
     assert_eq!(GROUP.pop(&mut wire, 5), []);
     assert_eq!(GROUP.in_flight(&mut wire), 0);
 
-    // A broker that distributes queues says whether consumers pull or pop.
+    // With broker-side assignment, the broker tells consumers whether to pull or pop.
     assert_eq!(GROUP.set_mode(&mut wire, "POP"), SUCCESS);
     assert!(GROUP.assigned(&mut wire, "stranger").is_null(), "it keeps what it has");
 }
@@ -109,7 +109,7 @@ fn a_pop_waits_for_messages_and_for_those_that_failed() {
         Instant::now()
     };
     let mut asker = cluster.connect(leader);
-    // Until all members know POP, it is refused.
+    // POP is rejected until all members support it.
     assert_eq!(PopGroup { poll_ms: 0, ..group }.pop(&mut asker, 1), []);
 
     // One consumer is connected to the leader, the other to a follower.
@@ -124,7 +124,7 @@ fn a_pop_waits_for_messages_and_for_those_that_failed() {
     let first = held(&mut wires[0], &group);
     println!("the answer came {:?} after that to the send", sent_at.elapsed());
     assert_eq!((&*first.body, first.reconsume_times), ("first", 0));
-    // Nobody acknowledges it, so the other consumer gets it.
+    // The message is not acked, so it is redelivered to the other consumer.
     let again = held(&mut wires[1], &group);
     assert_eq!((&*again.body, again.reconsume_times), ("first", 1));
     assert!(again.pop_time_ms >= first.pop_time_ms + group.invisible_ms);

@@ -1,7 +1,7 @@
-//! What consumers that acknowledge each message rely on, while the leader dies every ten seconds and they come, go and
-//! die themselves: each message is consumed, and is nobody else's until its invisible time is over.
+//! POP guarantees while the leader is killed every ten seconds and consumers join, leave and crash: each message is
+//! consumed, and is not redelivered before its visibility timeout expires.
 //!
-//! The result is a table. The gate kills twice; `RAFTMQ_KILLS=30 RAFTMQ_MESSAGES=10000` makes five minutes of it.
+//! The result is a table. CI kills twice; `RAFTMQ_KILLS=30 RAFTMQ_MESSAGES=10000` runs for five minutes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,11 +20,11 @@ use raftmq_base::clock::now_ms;
 
 const TOPIC: &str = "PoppedByMany";
 const QUEUES: i32 = 4;
-/// In the gate.
+/// Number of messages in CI.
 const MESSAGES: usize = 3_000;
 const CONSUMERS: usize = 3;
 const INVISIBLE_MS: i64 = 2_000;
-/// The invisible time of messages whose consumer asks for more of it.
+/// The visibility timeout after a consumer extends it.
 const LONGER_MS: i64 = 3_000;
 const GROUP: PopGroup<'_> = PopGroup {
     group: "mortals",
@@ -33,41 +33,41 @@ const GROUP: PopGroup<'_> = PopGroup {
     poll_ms: 500,
     attempt_id: None,
 };
-/// Messages of one pop at most.
+/// Maximum number of messages per pop.
 const BATCH: usize = 8;
-/// Pops of one life of a consumer.
+/// Number of pops per consumer incarnation.
 const POPS: usize = 15;
-/// From the kill of a member to its next start.
+/// Downtime between a member's kill and its restart.
 const DOWN: Duration = Duration::from_secs(3);
 /// If nothing comes for this time, nothing is in flight any more.
 const QUIET: Duration = Duration::from_millis(LONGER_MS.unsigned_abs() + 1_500);
-/// What is not consumed so long after the last send is lost.
+/// A message not consumed this long after the last send counts as lost.
 const LIMIT: Duration = Duration::from_secs(60);
 /// How far the group's clock may be from that of the consumers.
 const CLOCKS_MS: i64 = 100;
 
-/// A message in one consumer's hands.
+/// One delivery of a message to a consumer.
 #[derive(Debug, Clone)]
 struct Given {
     pop_time_ms: i64,
-    /// Until then it is nobody else's.
+    /// End of the visibility timeout. No other consumer may get the message earlier.
     hidden_until_ms: i64,
-    /// When the consumer asked for messages, and when it had this one.
+    /// When the consumer sent the pop, and when it received this message.
     asked_ms: i64,
     had_ms: i64,
-    /// When the consumer learned that its acknowledgement counts.
+    /// When the consumer's ack was confirmed.
     acked_ms: Option<i64>,
 }
 
-/// By the messages' bodies, of which no two are equal.
+/// Deliveries by message body. Bodies are unique.
 type Ledger = BTreeMap<String, Vec<Given>>;
 
-/// A consumer that lives again and again.
+/// A consumer that repeatedly dies and restarts.
 struct Mortal<'a> {
     plan: Plan,
     members: &'a [SocketAddr],
     ledger: &'a Mutex<Ledger>,
-    /// What it has consumed and not acknowledged yet. It goes on with that after a failed request.
+    /// Messages consumed but not yet acked. The acks are retried after a failed request.
     unsettled: Vec<Popped>,
     last_had: Instant,
 }
@@ -76,7 +76,7 @@ impl Mortal<'_> {
     fn consume(&mut self, number: usize) {
         let end = self.plan.end();
         for life in number.. {
-            // Whatever request fails, the next life begins at the next member.
+            // After any failed request, the next incarnation connects to the next member.
             let _ = self.live(self.members[life % self.members.len()], life / self.members.len());
             let is_quiet = self.last_had.max(end).elapsed() > QUIET && self.unsettled.is_empty();
             if is_quiet || end.elapsed() > LIMIT {
@@ -97,9 +97,9 @@ impl Mortal<'_> {
         }
         match fate % 4 {
             0 => self.settle(&mut wire)?,
-            // It dies with messages in its hands.
+            // The consumer dies with unacked messages.
             1 => self.unsettled.clear(),
-            // The same, after it has asked for more time.
+            // The consumer dies after extending the visibility timeout of its unacked messages.
             2 => {
                 for message in std::mem::take(&mut self.unsettled) {
                     if let Ok(longer) = GROUP.change(&mut wire, &message, LONGER_MS)? {
@@ -108,7 +108,7 @@ impl Mortal<'_> {
                     }
                 }
             }
-            // It dies with messages on their way to it.
+            // The consumer dies with a pop in flight.
             _ => {
                 self.settle(&mut wire)?;
                 GROUP.request(&mut wire, -1, BATCH)?;
@@ -180,7 +180,7 @@ fn produce(producer: usize, members: &[SocketAddr], plan: Plan) -> Vec<String> {
     acknowledged
 }
 
-/// The result. Each fault has the messages that show it.
+/// The test result, with the offending messages for each kind of violation.
 #[derive(Debug, Default)]
 struct Table {
     sent: usize,
@@ -209,7 +209,7 @@ fn judge(sent: &[String], ledger: &Ledger) -> Table {
     let mut table = Table { sent: sent.len(), ..Table::default() };
     for body in sent {
         let given = ledger.get(body).map_or(&[][..], Vec::as_slice);
-        // An acknowledgement that came too late does not count, and then the message was given again.
+        // A late ack has no effect and the message is redelivered, so only the last delivery counts.
         match given.iter().max_by_key(|given| given.pop_time_ms) {
             Some(Given { acked_ms: Some(_), .. }) => table.consumed += 1,
             _ => table.lost.push(format!("{body}: {given:?}")),

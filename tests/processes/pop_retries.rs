@@ -32,7 +32,7 @@ fn await_copies(wire: &mut Wire, topic: &str, count: i64) {
     });
 }
 
-/// Lets both groups fail with one message of their topics.
+/// Makes both groups pop one message of their topic without acking it.
 fn fail_both(wire: &mut Wire) {
     for (name, topic) in [("pay_eu", "Orders"), ("pay", "eu_Orders")] {
         wire.create_topic(topic, 1).unwrap();

@@ -206,7 +206,7 @@ fn a_group_is_upgraded_under_load_and_goes_back_until_its_level_is_raised() {
 
     upgrade.cluster.replace_name_server(built());
     upgrade.replace(0, built());
-    // That release knows no higher level than the group's. Only a member of this version can refuse.
+    // The earlier release knows no level above the group's, so only a leader of this version can reject the request.
     upgrade.lead(0);
     let refused = upgrade.cluster.ask_admin(&["raiseFeatureLevel", "-c", "RaftCluster"]);
     assert!(!refused.success(), "{refused:?}");

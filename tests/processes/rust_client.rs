@@ -90,8 +90,7 @@ impl Watched {
     }
 }
 
-/// Starts a consumer in order. Its listener asks for message 5 of each queue twice more, and for message 9
-/// always.
+/// Starts an orderly consumer. Its listener fails message 5 of each queue twice, and message 9 every time.
 async fn in_order(
     cluster: &Cluster,
     topic: &str,
@@ -144,7 +143,7 @@ async fn order_is_kept_while_members_leave_and_what_is_given_up_is_dead() {
     let mut until = async |what: &str, reached: &dyn Fn(&Watched) -> bool| {
         let deadline = Instant::now() + LIMIT;
         while !reached(&watched.lock().unwrap()) {
-            // Messages keep coming for as long as this takes, so that the new holder of a queue shows itself.
+            // Keep sending while waiting, so that a queue's new owner can be observed.
             let next = watched.lock().unwrap().next.values().min().copied().unwrap_or(0);
             if sent < next + AHEAD {
                 send(&mut wire, TOPIC, sent, sent + 1);

@@ -91,7 +91,7 @@ async fn who_sent_and_who_consumed_is_known_whoever_leads() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_comes_at_its_time_unless_it_is_recalled() {
-    /// An election fits in.
+    /// The message's delay, long enough for an election.
     const DELAY: Duration = Duration::from_secs(15);
     let mut cluster = Cluster::start_with("recallMessageEnable=true\n");
     let leader = cluster.await_leader(None).0;
@@ -120,7 +120,7 @@ async fn a_message_comes_at_its_time_unless_it_is_recalled() {
     let late = Message::new(TOPIC, "late").with_delivery_at(due_ms);
     let late = late.with_delivery_after(DELAY + Duration::from_millis(100));
     producer.send(&late).await.unwrap();
-    // The leader that recalls it is not the one that has given the handle.
+    // A different leader handles the recall than the one that issued the handle.
     cluster.kill(leader);
     let handle = recalled.recall_handle.unwrap();
     for _ in 0..2 {

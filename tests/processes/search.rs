@@ -11,7 +11,7 @@ const ORDERS: usize = 300;
 fn messages_are_found_by_text_expression_and_time_and_are_exported_whole() {
     let cluster = Cluster::start();
     cluster.admin(&["updateTopic", "-c", "RaftCluster", "-t", "Orders", "-r", "3", "-w", "3"]);
-    // The client compresses it.
+    // Long enough that the client compresses the body.
     let long = format!("{} the needle", "hay ".repeat(5_000));
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = Client::start(ClientOptions::new(&cluster.name_servers())).await.unwrap();

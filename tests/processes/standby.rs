@@ -124,7 +124,7 @@ fn a_lost_site_is_fenced_exports_what_was_missing_and_becomes_the_standby() {
     [4, 5].into_iter().for_each(|machine| start_empty(&mut fleet, machine));
     fleet.await_leader(GROUP);
     fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [4, 5])));
-    // The queue grows past the offset of a consumer that has run on.
+    // Grow the queue past the offset of a consumer that had read beyond the recovered end.
     let mut wire = leader(&fleet);
     for round in 3.. {
         send(&fleet, round, &mut acknowledged);

@@ -14,7 +14,7 @@ const QUEUES: i32 = 2;
 const SEND_MESSAGE_V2: i32 = 310;
 const STRIKES: i64 = 3;
 const SENT_EACH: i64 = 400;
-/// Timers are due up to so long after they were sent, so that some are due while nobody leads.
+/// Maximum timer delay, chosen so that some timers fall due while there is no leader.
 const AHEAD_MAX_MS: i64 = 6_000;
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -41,7 +41,7 @@ fn each_timer_comes_once_and_not_early_though_leaders_die() {
     let mut cluster = Cluster::start();
     let (mut leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();
-    // A new group takes timers as soon as all of its members are there.
+    // A new group accepts timers once all its members are up.
     poll::until("timers are taken", LIMIT, || {
         (send(&mut cluster.connect(leader), 0, now_ms() + 1) == SUCCESS).then_some(())
     });
@@ -50,7 +50,7 @@ fn each_timer_comes_once_and_not_early_though_leaders_die() {
         let mut wire = cluster.connect(leader);
         for n in 0..SENT_EACH {
             number += 1;
-            // In no order.
+            // Scatter the delays, so that due times are out of order.
             let ahead_ms = 1 + n * 7_919 % AHEAD_MAX_MS;
             assert_eq!(send(&mut wire, number, now_ms() + ahead_ms), SUCCESS);
         }

@@ -1,5 +1,5 @@
-//! TLS with real processes: ports that take nothing else, certificates that change under load, members that know each
-//! other by their certificates, and an unmodified Java client.
+//! TLS with real processes: TLS-only ports, certificate rotation under load, mutual TLS between members, and an
+//! unmodified Java client.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const JAVA_LIMIT: Duration = Duration::from_secs(180);
 const JAVA_CASES: usize = 2;
 const SENDERS: usize = 4;
-/// A busy machine may need so long for the first send of a client.
+/// Send timeout, long enough for a client's first send on a busy machine.
 const SERVED_WITHIN: Duration = Duration::from_secs(20);
 /// A client that is refused tries again until this time is over.
 const REFUSED_WITHIN: Duration = Duration::from_secs(5);
@@ -81,7 +81,7 @@ impl Pair {
         producer.send(&Message::new(TOPIC, "hello")).await.map(drop)
     }
 
-    /// Whether such a client cannot send. It tries for a short time.
+    /// Returns whether a client with these TLS settings fails to send within a short timeout.
     async fn refuses(&self, name: &str, tls: DialSettings) -> bool {
         let producer = self.producer(name, tls, REFUSED_WITHIN).await;
         producer.send(&Message::new(TOPIC, "hello")).await.is_err()
@@ -184,7 +184,7 @@ fn a_member_with_a_certificate_of_another_authority_gets_nowhere() {
     let figures = cluster.admin(&["brokerStatus", "-b", &address]);
     assert!(figures.contains("tls.peer.certPath="), "its end is known: {figures}");
 
-    // It takes the place of a member that is down, with a store of its own.
+    // An impostor with its own store takes the place of a member that is down.
     let absent = (leader + 1) % 3;
     cluster.kill(absent);
     let other = Authority::new(files.path(), "other-authority");

@@ -1,4 +1,4 @@
-//! The store directory of an earlier version opens whole in this one.
+//! This version opens the stores of earlier versions without losing data.
 //!
 //! `fixtures/store-format-1.tar.gz` was written by this test with the first program of that format, and stays.
 //! The archives `fixtures/store-level-N.tar.gz` are of groups at these feature levels and have an open transaction and
@@ -88,8 +88,8 @@ fn stores_of_earlier_versions_are_taken_over() {
     }
 }
 
-/// The last release of level 6 wrote this store, and could not read the topic. It had 5 messages, was deleted and
-/// created again, and got 3 messages in an extent that is closed. The same happened to a second topic in the open one.
+/// The last release at feature level 6 wrote this store, and could not read the topic. The topic had 5 messages, was
+/// deleted and recreated, and got 3 messages in a closed extent. A second topic did the same in the open extent.
 #[test]
 fn topics_that_an_earlier_version_created_again_are_readable() {
     let folder = tempfile::tempdir().unwrap();
@@ -105,7 +105,7 @@ fn topics_that_an_earlier_version_created_again_are_readable() {
     }
 }
 
-/// At the level of that store, a deletion ends the flight of the group's messages.
+/// At this store's feature level, deleting a group clears the in-flight state of its popped messages.
 #[test]
 fn a_group_that_is_deleted_before_the_level_rises_skips_nothing() {
     let folder = tempfile::tempdir().unwrap();
@@ -125,7 +125,7 @@ fn a_group_that_is_deleted_before_the_level_rises_skips_nothing() {
     assert!(member.feature_level() < LEVEL);
 }
 
-/// Runs always, so that the next archive can be written when it is needed.
+/// Always runs, so that the fixture generator still works when the next fixture is needed.
 #[test]
 fn the_program_that_makes_such_a_store_still_does() {
     let folder = tempfile::tempdir().unwrap();
@@ -327,8 +327,8 @@ fn make(program: &Path, folder: &Path) {
     member.process.kill();
 }
 
-/// Begins the store: a second member joins and leaves, a topic is deleted and created again, and of three popped jobs
-/// the second is acknowledged.
+/// Writes the first part of the store: a second member joins and leaves, a topic is deleted and recreated, and the
+/// second of three popped jobs is acked.
 fn make_more(program: &Path, folder: &Path) {
     let held_ports = HeldPorts::new(3);
     let [names, clients, peers] = held_ports.numbers()[..] else { unreachable!() };
@@ -387,8 +387,7 @@ fn check_more(folder: &Path, wire: &mut Wire) {
 /// Checks that everything is there that `make` wrote at a feature level, and that the store can be written.
 fn check(folder: &Path, level: u64) {
     let (member, mut wire) = Member::start(folder, "messageDelayLevel=1s");
-    // The extents are still valid. The checkpoint is rebuilt if its version has no digest that shows it is
-    // whole.
+    // The extents are still valid. The checkpoint is rebuilt if its format version has no integrity digest.
     assert!(member.process.said("extents_rebuilt=0"), "{}", member.process.tail());
     for queue in 0..QUEUES {
         let expected: Vec<Vec<u8>> =
@@ -415,7 +414,7 @@ fn check(folder: &Path, level: u64) {
     assert_eq!(send(&mut wire, MESSAGES), (MESSAGES / QUEUES as usize) as i64);
 }
 
-/// The only message of a topic, as soon as it is there.
+/// Waits for a topic's only message and returns its body.
 fn arrived(wire: &mut Wire, topic: &str) -> Vec<u8> {
     let mut records: Vec<Record> = poll::until("the message comes", LIMIT, || {
         Some(wire.pull_all(topic, 0, 0).unwrap()).filter(|records| !records.is_empty())

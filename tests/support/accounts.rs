@@ -1,4 +1,4 @@
-//! Clusters whose clients have to sign, and a user for official clients.
+//! Helpers for clusters with authentication, and a user for the official clients.
 
 use std::time::Duration;
 
@@ -8,31 +8,32 @@ use super::poll;
 /// A user's name and password: what its clients call access key and secret key.
 pub type User = (&'static str, &'static str);
 
-/// The first user, who may do everything.
+/// The initial super user.
 pub const ROOT: User = ("root", "root-secret");
 /// The user of official clients.
 const CLIENT: User = ("client", "client-secret");
-/// Tests find leaders by an unsigned request.
+/// Enables authentication and authorization. The request with which tests find the leader needs no signature.
 pub const SETTINGS: &str = "authenticationEnabled=true\nauthorizationEnabled=true\n\
                             initAuthenticationUser={\"username\":\"root\",\"password\":\"root-secret\"}\n\
                             innerClientAuthenticationCredentials={\"accessKey\":\"members\",\"secretKey\":\"m-secret\"}\n\
                             authenticationWhitelist=106\n";
-/// Turns accounts on for every suite, or for none.
+/// Environment variable that turns authentication on or off for all suites.
 const SWITCH: &str = "RAFTMQ_ACCOUNTS";
-/// New groups have their feature level much sooner.
+/// Timeout for creating a user. A new group reaches the required feature level much sooner.
 const LIMIT: Duration = Duration::from_secs(20);
-/// The variables by which suites learn what to sign with.
+/// Environment variables that pass credentials to the suites.
 const KEYS: [&str; 2] = ["RAFTMQ_ACCESS_KEY", "RAFTMQ_SECRET_KEY"];
 
 /// What a user may do: resources, and actions on each of them.
 pub type Rights = [(&'static str, &'static str)];
 
-/// Who operates a cluster with these settings; nobody in particular if it has no accounts.
+/// Returns the admin user for a cluster with these settings, or `None` without authentication.
 pub fn operator(settings: &str) -> Option<User> {
     settings.contains("authenticationEnabled=true").then_some(ROOT)
 }
 
-/// Whether a suite runs with accounts. `usually` counts unless the environment says `all` or `none`.
+/// Returns whether a suite runs with authentication: `usually`, unless the environment overrides it with `all` or
+/// `none`.
 pub fn are_on(usually: bool) -> bool {
     match std::env::var(SWITCH).as_deref() {
         Ok("all") => true,
@@ -44,7 +45,7 @@ pub fn are_on(usually: bool) -> bool {
 
 /// Creates a user. `admin` runs a command on the cluster as its operator.
 ///
-/// A new group has its feature level, and takes users, as soon as all of its members are there.
+/// A new group raises its feature level, and accepts users, once all its members are up.
 pub fn create_user(user: User, admin: impl Fn(&[&str]) -> Answer) {
     let place = ["-c", "RaftCluster", "-u", user.0];
     poll::until("the user is created", LIMIT, || {
@@ -73,7 +74,7 @@ pub fn create_client(rights: &Rights, admin: impl Fn(&[&str]) -> Answer) {
     }
 }
 
-/// What a suite's environment says about accounts.
+/// Returns the environment variables with a suite's credentials.
 pub fn keys(has_accounts: bool) -> Vec<(&'static str, &'static str)> {
     let keys = KEYS.into_iter().zip([CLIENT.0, CLIENT.1]);
     keys.filter(|_| has_accounts).collect()

@@ -1,11 +1,11 @@
-//! Authorities that exist only for a test, and the certificates that they sign.
+//! Test certificate authorities and the certificates that they sign.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
-/// An authority. Its certificate and those that it signs are files in a directory.
+/// A test CA. Its own certificate and the ones it issues are files in a directory.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     directory: PathBuf,
@@ -16,7 +16,7 @@ pub struct Authority {
 impl Authority {
     pub fn new(directory: &Path, name: &str) -> Authority {
         let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
-        // OpenSSL takes a certificate with the name of its issuer for a self-signed one.
+        // OpenSSL treats a certificate with the same name as its issuer as self-signed.
         parameters.distinguished_name.push(DnType::CommonName, name);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
@@ -26,7 +26,7 @@ impl Authority {
         Authority { issuer, directory: directory.to_owned(), file }
     }
 
-    /// Writes a new certificate and its key, over those of the same name. Returns their files.
+    /// Issues a certificate and key, overwriting any of the same name. Returns their paths.
     pub fn sign(&self, name: &str) -> (PathBuf, PathBuf) {
         let key = KeyPair::generate().unwrap();
         let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
@@ -40,8 +40,8 @@ impl Authority {
     }
 }
 
-/// The lines of a configuration file for a certificate, such as `tls.server`, and for the authority that signs those of
-/// the other side.
+/// Returns the configuration lines, under a prefix such as `tls.server`, for a certificate and for the CA that verifies
+/// the peer.
 pub fn lines(prefix: &str, own: &(PathBuf, PathBuf), authority: &Authority) -> String {
     let (certificate, key) = (own.0.display(), own.1.display());
     let trusted = authority.file.display();

@@ -20,16 +20,16 @@ pub const BROKER_NAME: &str = "RaftNode00";
 pub const BOOT_LIMIT: Duration = Duration::from_secs(120);
 const ELECTION_LIMIT: Duration = Duration::from_secs(60);
 const MEMBERS: usize = 3;
-/// Stands in the settings for a port of the member's own, for gRPC clients.
+/// Placeholder in the settings for each member's gRPC port.
 pub const GRPC_PORT: &str = "GRPC-PORT";
 /// Settings that give each member ports of its own for MQTT and AMQP.
 pub const GATEWAYS: &str = "mqttPort=MQTT-PORT\namqpPort=AMQP-PORT\n";
-/// What stands for each kind of those ports.
+/// Placeholders for the gRPC, MQTT and AMQP ports.
 const PLACEHOLDERS: [&str; 3] = [GRPC_PORT, "MQTT-PORT", "AMQP-PORT"];
 
 pub struct Cluster {
     deployment: Deployment,
-    /// Those of all members for each of [`PLACEHOLDERS`].
+    /// The addresses of all members for each of [`PLACEHOLDERS`].
     more_addresses: Vec<SocketAddr>,
     _more_ports: HeldPorts,
 }
@@ -68,7 +68,7 @@ impl Cluster {
         cluster
     }
 
-    /// The keys are those of RocketMQ's DLedger samples.
+    /// Returns a member's configuration lines, with the keys of RocketMQ's DLedger samples.
     fn lines_of(&self, member: usize, settings: &str) -> String {
         let store = self.directory().join(format!("store-n{member}"));
         let (store, peers) = (store.display(), self.peers(BROKER_NAME, 0..MEMBERS));
@@ -106,12 +106,12 @@ impl Cluster {
         &self.more_addresses[..MEMBERS]
     }
 
-    /// Their addresses for MQTT, if the settings have [`GATEWAYS`].
+    /// Returns the members' MQTT addresses, if the settings include [`GATEWAYS`].
     pub fn mqtt_addresses(&self) -> &[SocketAddr] {
         &self.more_addresses[MEMBERS..2 * MEMBERS]
     }
 
-    /// The same for AMQP.
+    /// Returns the members' AMQP addresses, if the settings include `GATEWAYS`.
     pub fn amqp_addresses(&self) -> &[SocketAddr] {
         &self.more_addresses[2 * MEMBERS..]
     }

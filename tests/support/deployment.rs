@@ -13,12 +13,12 @@ use super::ports::{HeldPorts, OWN_PORTS};
 use super::process::{Process, await_full_members};
 use super::wire::Wire;
 
-/// What the keys begin with that the name server gets too.
+/// Prefixes of the configuration keys that are also passed to the name server.
 const SHARED_KEYS: [&str; 3] = ["authentication", "innerClient", "tls."];
 
 pub struct Deployment {
     groups: &'static [&'static str],
-    /// The name server's. Then for each machine and group the one for clients, and the one for peers.
+    /// The name server's address, then a client address and a peer address for each machine and group.
     addresses: Vec<SocketAddr>,
     /// The names of each machine's files, by group.
     files: Vec<BTreeMap<String, String>>,
@@ -129,7 +129,7 @@ impl Deployment {
         self.route(group)?.remove(&0)?
     }
 
-    /// Who may do everything, if the cluster has accounts.
+    /// Returns the super user, if the cluster uses authentication.
     pub fn operator(&self) -> Option<User> {
         self.operator
     }
@@ -167,7 +167,7 @@ impl Deployment {
         self.machines.values_mut().for_each(Process::kill);
     }
 
-    /// Starts all machines for the first time, and waits until their members count for majorities.
+    /// Bootstraps all machines, and waits until their members count towards the quorum.
     pub fn found(&mut self, program: &Path) {
         (0..self.files.len()).for_each(|machine| self.spawn_as(machine, program));
         (0..self.files.len()).for_each(|machine| self.await_boot(machine));
@@ -196,7 +196,7 @@ impl Deployment {
         self.machines.insert(machine, run(program, self.directory.path(), "broker", &files));
     }
 
-    /// Each broker of the machine prints its own line.
+    /// Waits for the startup line of each broker on the machine.
     fn await_boot(&self, machine: usize) {
         for _ in self.groups {
             self.process(machine).await_line("boot success", BOOT_LIMIT);
@@ -204,7 +204,7 @@ impl Deployment {
     }
 }
 
-/// Gives a layout the methods of its field `deployment`.
+/// Makes a cluster type dereference to its `deployment` field.
 macro_rules! layout {
     ($layout:ty) => {
         impl std::ops::Deref for $layout {

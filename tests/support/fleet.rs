@@ -1,4 +1,4 @@
-//! A name server and machines that come and go. Each machine is a process with a member of every group.
+//! A name server and machines that can be added and removed. Each machine is a process with a member of every group.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ const MACHINES: usize = 6;
 
 pub struct Fleet {
     groups: &'static [&'static str],
-    /// So many machines found the groups. The others wait to be added.
+    /// Number of machines that bootstrap the groups. The others wait to be added.
     founders: usize,
     running: BTreeSet<usize>,
     deployment: Deployment,
@@ -24,7 +24,7 @@ pub struct Fleet {
 layout!(Fleet);
 
 impl Fleet {
-    /// Starts the founders, and waits until the members of all groups may change.
+    /// Starts the initial machines, and waits until all groups accept membership changes.
     pub fn found(groups: &'static [&'static str], founders: usize) -> Fleet {
         let deployment = Deployment::new(built(), groups, MACHINES, "", "");
         let mut fleet = Fleet { groups, founders, running: BTreeSet::new(), deployment };
@@ -38,7 +38,7 @@ impl Fleet {
         fleet
     }
 
-    /// Starts a machine, with its data if it has run before. Its files name only the founders and itself.
+    /// Starts a machine, with its data if it has run before. Its peer list has only the initial machines and itself.
     pub fn start(&mut self, machine: usize) {
         self.start_with(machine, "");
     }
@@ -75,7 +75,7 @@ impl Fleet {
         self.ask_admin(&Vec::from_iter(line.split(' ')))
     }
 
-    /// The same for a command that must succeed. Returns its output.
+    /// Like `admin`, but asserts success and returns the output.
     pub fn order(&self, line: &str) -> String {
         let answer = self.admin(line);
         assert!(answer.success(), "{line}: {answer:?}");

@@ -8,7 +8,7 @@ use raftmq_model::{amqp, mqtt};
 
 use super::poll;
 
-/// Long, because the machine may be busy.
+/// A generous timeout, because the machine may be busy.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A connection on which a server sends packets of the type `T`.
@@ -17,7 +17,7 @@ pub struct Link<T> {
     decode: fn(&[u8]) -> Option<(T, usize)>,
     /// All that the server has sent.
     pub heard: Vec<u8>,
-    /// How much of it is decoded.
+    /// Number of bytes of `heard` already decoded.
     taken: usize,
 }
 
@@ -31,7 +31,7 @@ impl<T> Link<T> {
         Link { stream, decode, heard: Vec::new(), taken: 0 }
     }
 
-    /// If the server has closed the connection, the next read shows it.
+    /// Sends bytes and ignores errors. The next read detects a closed connection.
     pub fn send(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
     }

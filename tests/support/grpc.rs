@@ -110,12 +110,12 @@ impl Channel {
             .initial_connection_window_size(WINDOW_BYTES)
             .handshake(stream);
         let (requests, connection) = handshake.await.unwrap();
-        // Its calls report the end of a connection.
+        // Connection errors surface in the calls, so they are ignored here.
         tokio::spawn(async move { connection.await.ok() });
         Channel { requests, address }
     }
 
-    /// Receives messages. Panics if the call does not end as gRPC wants it.
+    /// Receives messages. Panics if the call does not end as gRPC specifies.
     pub async fn receive(&self, receive: Receive<'_>) -> Received {
         let began = Instant::now();
         let parts: Vec<Part> =

@@ -1,6 +1,6 @@
-//! A producer's connection to a group: to the next member, when one fails.
+//! A producer's connection to a group, which fails over to the next member on an error.
 //!
-//! Invariant: one call is one attempt. Who heard no answer knows that, and decides itself whether to send again.
+//! Invariant: one call is one attempt. The caller sees a missing response, and decides whether to retry.
 
 use std::net::SocketAddr;
 
@@ -8,13 +8,13 @@ use super::wire::{Answer, SUCCESS, Wire};
 
 pub struct Line {
     members: Vec<SocketAddr>,
-    /// The member that is asked now, or next.
+    /// The member that gets the current or next request.
     member: usize,
     wire: Option<Wire>,
 }
 
 impl Line {
-    /// Begins with one of the group's members: followers pass sends on.
+    /// Starts at the given member. Any member works, because followers forward sends.
     pub fn new(members: Vec<SocketAddr>, member: usize) -> Line {
         Line { members, member, wire: None }
     }
@@ -33,7 +33,7 @@ impl Line {
         }
     }
 
-    /// The answer to what was sent, if it says that the message is stored.
+    /// Returns the response to the last send, if the send succeeded.
     pub fn answer(&mut self) -> Option<Answer> {
         let answer = self.wire.as_mut()?.receive().ok().filter(|answer| answer.code == SUCCESS);
         if answer.is_none() {

@@ -13,7 +13,7 @@ use super::ports::OWN_PORTS;
 
 pub const GROUPS: [&str; 3] = ["broker-a", "broker-b", "broker-c"];
 const NODES: usize = 3;
-/// For all elections, and for the handovers to the members that the configurations prefer.
+/// Timeout for all elections and for the leadership transfers to the preferred leaders.
 const SPREAD_LIMIT: Duration = Duration::from_secs(120);
 
 pub struct Nodes {
@@ -29,7 +29,7 @@ impl Nodes {
             Nodes { deployment: Deployment::new(built(), &GROUPS, NODES, "", settings) };
         for node in 0..NODES {
             for group in GROUPS {
-                // Nine members share one disk, so none hands over because of a slow disk.
+                // Nine members share one disk, so disable leadership transfer on a slow disk.
                 let lines = format!(
                     "{}\nstorePathRootDir={}\ndLegerPeers={}\nraftSlowSyncMs=0\n{OWN_PORTS}{settings}",
                     sample(node, group),
@@ -61,7 +61,7 @@ impl Nodes {
         GROUPS.iter().map(address).collect()
     }
 
-    /// Like `leader`, for a group that may change its leader at this moment.
+    /// Like `leader`, but waits while the group has no leader.
     pub fn await_leader(&self, group: &str) -> usize {
         poll::until("the group has a leader", SPREAD_LIMIT, || self.leader(group))
     }
@@ -87,7 +87,7 @@ impl Nodes {
         self.create_topic_with(topic, queues, &[]);
     }
 
-    /// The same with more words for the command.
+    /// Like `create_topic`, with extra command arguments.
     pub fn create_topic_with(&self, topic: &str, queues: &str, more: &[&str]) {
         let words = ["updateTopic", "-c", "RaftCluster", "-t", topic, "-r", queues, "-w", queues];
         let words = [&words, more].concat();

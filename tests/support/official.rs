@@ -11,8 +11,7 @@ pub fn suites() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/official")
 }
 
-/// Builds a suite if its build is not current. `None` if a program that it needs is missing; in the gate that
-/// fails.
+/// Builds a suite if it is out of date. Returns `None` if a required program is missing, which is a failure in CI.
 pub fn prepared(suite: &str, programs: &[&str]) -> Option<PathBuf> {
     for program in programs {
         // Any exit code will do: it shows that the program exists.
@@ -86,8 +85,8 @@ pub fn mqadmin(
     Process::spawn("mqadmin", command, &directory.join("mqadmin.log"))
 }
 
-/// Runs a suite in its folder until it ends, and compares the number of passed cases with the expected one. `answer`
-/// gets what else the suite asks for, and returns what the suite is told.
+/// Runs a suite in its folder to completion, and checks the number of passed cases. `answer` handles the suite's other
+/// requests and returns the replies.
 pub fn play(
     name: &str,
     cases: usize,
@@ -103,13 +102,13 @@ pub fn play(
         match line.split_once(' ').unwrap_or((&line, "")) {
             ("PASS", case) => passed.push(case.to_owned()),
             ("FAIL", _) => {
-                // Now, because the harness prints why a test failed only after all tests.
+                // Print immediately, because the harness reports failures only after all tests.
                 say(&format!("{name}: {line}"));
                 failed.push(line);
             }
             ("INFO", figure) => say(&format!("{name}: {figure}")),
             ("LACKS", case) => say(&format!("{name}: NOT IN THIS CLIENT: {case}")),
-            // What nobody answers are the client's own log lines, which are in the log file.
+            // Lines that get no reply are the client's own log output, which is in the log file.
             (what, words) => {
                 if let Some(told) = answer(what, words) {
                     suite.say(&told);

@@ -1,24 +1,24 @@
-//! How much is sent and for how long, at a steady rate.
+//! The schedule of a constant-rate load: message count, duration and kill times.
 
 use std::time::{Duration, Instant};
 
-/// From one kill to the next.
+/// Interval between kills.
 pub const KILL_EVERY: Duration = Duration::from_secs(10);
-/// Producers of each kind. Together they keep the rate while a send takes a quarter of a second.
+/// Number of producers of each kind, enough to sustain the rate at 250 ms per send.
 pub const PRODUCERS: usize = 12;
-/// Those of the gate.
+/// Default number of kills, as used in CI.
 const KILLS: usize = 2;
 
 #[derive(Clone, Copy)]
 pub struct Plan {
     start: Instant,
     pub kills: usize,
-    /// Of each kind.
+    /// Number of messages of each kind.
     messages: usize,
 }
 
 impl Plan {
-    /// Begins now. `messages` are those of the gate. `RAFTMQ_KILLS` and `RAFTMQ_MESSAGES` make it longer.
+    /// Starts the schedule now. `messages` is the default for CI. `RAFTMQ_KILLS` and `RAFTMQ_MESSAGES` extend the run.
     pub fn start(messages: usize) -> Plan {
         let number = |name, usual| match std::env::var(name) {
             Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")),
@@ -38,7 +38,7 @@ impl Plan {
         self.start + self.duration()
     }
 
-    /// In the middle of its ten seconds, so that messages are under way before and after.
+    /// Returns the time of a kill: the middle of its 10 s interval, so that messages flow before and after it.
     pub fn time_of_kill(&self, kill: usize) -> Instant {
         self.start + KILL_EVERY * u32::try_from(kill).unwrap() + KILL_EVERY / 2
     }
@@ -48,7 +48,7 @@ impl Plan {
         (self.messages + PRODUCERS - 1 - producer) / PRODUCERS
     }
 
-    /// When a producer sends the next of its share.
+    /// Returns when a producer's next send is due.
     pub fn time_of(&self, sent: usize, share: usize) -> Instant {
         self.start + self.duration().mul_f64(sent as f64 / share as f64)
     }

@@ -1,4 +1,4 @@
-//! Consumption by POP, as a client does it: it puts the receipt handles together from the answer's fields.
+//! A POP consumer. Like a real client, it builds receipt handles from the response's fields.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,14 +18,14 @@ const SET_MESSAGE_REQUEST_MODE: i32 = 401;
 const QUERY_ASSIGNMENT: i32 = 400;
 const BATCH_ACK_MESSAGE: i32 = 200_151;
 pub const POLLING_TIMEOUT: i32 = 210;
-/// No leader at the moment, or the group's members do not know POP yet.
+/// Retryable response codes: no leader at the moment, or the group does not support POP yet.
 const NOT_NOW: [i32; 2] = [14, 3];
 
 /// A message that a pop handed out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Popped {
     pub body: String,
-    /// The topic in which it lies.
+    /// The topic that stores the message.
     pub topic: String,
     pub queue_id: i32,
     pub offset: i64,
@@ -35,7 +35,7 @@ pub struct Popped {
 }
 
 impl Popped {
-    /// Whether one pop handed out both from the same queue, so that they may be acknowledged together.
+    /// Returns whether both messages came from the same pop and queue, so that they can be acked together.
     pub fn is_of_the_same_pop(&self, other: &Popped) -> bool {
         // Only the last field of their handles differs, which is the offset.
         let pop = |message: &Popped| message.handle.rsplit_once(' ').map(|(pop, _)| pop.to_owned());
@@ -51,7 +51,7 @@ pub struct PopGroup<'a> {
     pub invisible_ms: i64,
     /// How long a pop may wait.
     pub poll_ms: i64,
-    /// For pops in order: the same for each repetition of one pop, or empty.
+    /// For orderly pops: an id shared by all retries of one pop, or empty.
     pub attempt_id: Option<&'a str>,
 }
 
@@ -169,7 +169,7 @@ impl PopGroup<'_> {
         sum(field) - sum("\"consumerOffset\":")
     }
 
-    /// Says whether the group pulls or pops.
+    /// Sets the group's consumption mode, pull or pop.
     pub fn set_mode(&self, wire: &mut Wire, mode: &str) -> i32 {
         let body = json!({
             "consumerGroup": self.group, "mode": mode, "popShareQueueNum": 0, "topic": self.topic,
@@ -190,7 +190,7 @@ impl PopGroup<'_> {
         body["messageQueueAssignments"].clone()
     }
 
-    /// Waits until there are messages, and returns whether there are.
+    /// Long-polls for a notification, and returns whether messages are available.
     pub fn await_notice(&self, wire: &mut Wire) -> bool {
         let ext = json!({
             "consumerGroup": self.group, "topic": self.topic, "queueId": "-1",
@@ -241,7 +241,7 @@ impl PopGroup<'_> {
         wire.call(BATCH_ACK_MESSAGE, json!({}), &body).map(|answer| answer.code)
     }
 
-    /// Makes a message visible after another time. Returns it with its new handle, or the answer's code.
+    /// Changes a message's visibility timeout. Returns the message with its new handle, or the error code.
     pub fn change(
         &self,
         wire: &mut Wire,
@@ -263,7 +263,7 @@ impl PopGroup<'_> {
     }
 }
 
-/// How often a message was handed out before, if it was popped in order.
+/// Returns the number of previous deliveries of a message from an orderly pop.
 fn attempts(answer: &Answer, queue_id: i32, offset: i64) -> i32 {
     let counts = answer.ext.get("orderCountInfo").into_iter().flat_map(|text| text.split(';'));
     let key = format!("0 qo{queue_id}%{offset} ");
@@ -295,7 +295,7 @@ fn i64_at(bytes: &[u8], at: usize) -> i64 {
     i64::from_be_bytes(bytes[at..at + 8].try_into().unwrap())
 }
 
-/// Base64 of a number of bytes that three divides.
+/// Encodes bytes as Base64. Their length must be a multiple of three.
 fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let digits = bytes.chunks_exact(3).flat_map(|three| {

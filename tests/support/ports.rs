@@ -8,8 +8,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpSocket;
 
-/// For a broker's configuration: the broker opens no port of which the test does not know. Such a port may belong
-/// to another test whose server is down for a moment.
+/// Broker settings that disable the ports which the test has not reserved. Such a port may belong to another test whose
+/// server is briefly down.
 #[allow(dead_code, reason = "not every test starts brokers from files")]
 pub const OWN_PORTS: &str = "vipChannelEnable=false\ngrpcServerPort=0\n";
 
@@ -41,9 +41,9 @@ impl HeldPorts {
     }
 }
 
-/// Binds before it sets SO_REUSEADDR: so the port must be free now, and later a server can share it by asking
-/// for this very port. Servers listen on all addresses, so the port must be free on all of them: a client's socket
-/// at 127.0.0.2 is in a server's way, also for a minute after it was closed.
+/// Reserves a port. Binds before setting `SO_REUSEADDR`, so the port must be free now, and a server can bind it
+/// explicitly later. Servers listen on all addresses, so the port must be free on all of them: a client socket at
+/// 127.0.0.2 blocks a server, even for a minute after closing.
 fn hold(port: u16) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)))?;

@@ -144,8 +144,8 @@ impl Process {
     }
 }
 
-/// Waits until so many new members in a process count for the majorities of their groups. A test that kills another
-/// member before that leaves a group without a majority.
+/// Waits until `count` new members in a process count towards their groups' quorums. Killing another member earlier
+/// would leave a group without a quorum.
 pub fn await_full_members(broker: &Process, count: usize) {
     poll::until("each new member is a full one", FULL_MEMBERS_LIMIT, || {
         let became = broker.output().matches("this member is a full member again").count();

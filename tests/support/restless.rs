@@ -110,9 +110,9 @@ pub struct Consumer {
 
 /// What a consumer got.
 pub struct Consumed {
-    /// The end of the gapless part in each queue.
+    /// For each queue, the offset up to which messages were consumed without gaps.
     pub reached: Vec<i64>,
-    /// The number of messages that came again after a failover.
+    /// Number of messages redelivered after a failover.
     pub again: i64,
 }
 

@@ -1,4 +1,4 @@
-//! A producer and a consumer of an official client that work all the time, in a process of their own. They are stock
+//! A continuously running producer and consumer of an official client, in a separate process. They use default settings
 //! unless a variable such as [`PATIENT`] tunes them.
 //!
 //! The process answers each command with a line that begins with `DONE`:
@@ -21,18 +21,18 @@ use super::official;
 use super::process::Process;
 
 const LIMIT: Duration = Duration::from_secs(180);
-/// The client's own 3 s are few on a machine that runs many tests at once.
+/// Raises the send timeout. The client's default of 3 s is too short on a machine that runs many tests at once.
 pub const PATIENT: (&str, &str) = ("STEADY_SEND_MS", "20000");
 /// No transactions among the sends.
 pub const PLAIN: (&str, &str) = ("STEADY_PLAIN", "true");
-/// A stock producer's time for a send. A client that never pauses so long has noticed nothing.
+/// A stock producer's send timeout. A shorter pause causes no error in the client.
 pub const STOCK_SEND_MS: u64 = 3_000;
-/// Tests stop members at once, unless they have this setting.
+/// The production drain timeout. Without this setting, members in tests stop immediately.
 pub const SHIPPED_DRAIN: &str = "drainTimeoutMs=35000\n";
 
 pub struct SteadyClients(Process);
 
-/// What `stop` has answered.
+/// The statistics returned by `stop`.
 #[derive(Debug)]
 pub struct Figures(pub String);
 

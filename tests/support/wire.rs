@@ -19,13 +19,13 @@ const UPDATE_AND_CREATE_TOPIC: i32 = 17;
 const GET_MAX_OFFSET: i32 = 30;
 const GET_MIN_OFFSET: i32 = 31;
 const GET_BROKER_CLUSTER_INFO: i32 = 106;
-/// Long, because the machine may be busy.
+/// A generous timeout, because the machine may be busy.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Wire {
     reader: BufReader<TcpStream>,
     opaque: i32,
-    /// The language that requests name.
+    /// The value of the `language` field in request headers.
     pub language: &'static str,
 }
 
@@ -115,7 +115,7 @@ impl Wire {
         body: &[u8],
     ) -> io::Result<Answer> {
         ext["AccessKey"] = json!(user);
-        // Objects have their keys in order, as the signature needs them.
+        // JSON objects iterate in key order, as the signature requires.
         let values = ext.as_object().into_iter().flatten();
         let mut digest = Hmac::<Sha1>::new_from_slice(secret.as_bytes()).unwrap();
         for (_, value) in values {
@@ -140,7 +140,7 @@ impl Wire {
         self.request_send_with(topic, queue, &[("TAGS", "T")], body)
     }
 
-    /// The same with other properties.
+    /// Like `request_send`, with custom properties.
     pub fn request_send_with(
         &mut self,
         topic: &str,
@@ -273,7 +273,7 @@ fn parse_records(mut bytes: &[u8]) -> Vec<Record> {
     records
 }
 
-/// fastjson writes the numeric keys of a map without quotes, which strict JSON needs.
+/// Adds the quotes that strict JSON requires to numeric map keys, which fastjson writes unquoted.
 fn quote_keys(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 16);
     let mut in_string = false;

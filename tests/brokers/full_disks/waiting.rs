@@ -1,4 +1,5 @@
-//! Retention on a disk that is too full. It removes messages whatever their age, but none that waits.
+//! Retention on a nearly full disk deletes messages regardless of age, but never pending ones, such as delayed
+//! messages.
 
 use raftmq_model::amqp::{self, Event};
 use raftmq_net::remoting::RemotingCommand;
@@ -14,7 +15,7 @@ use crate::ports::HeldPorts;
 
 const FILLERS: i64 = 12;
 const HOLD_MS: i64 = 1_000;
-/// Long enough for retention to look many times after the filler was sent.
+/// How long messages stay pending: enough for many retention checks after the filler was sent.
 const WAITS_MS: &str = "6000";
 const DELAYED: &str = "DELAY\u{1}1\u{2}";
 
@@ -56,7 +57,7 @@ async fn fill(ask: &Ask, at: &str) {
     }
 }
 
-/// Gives retention time for a few looks: a pull at the end of the filler is held.
+/// Waits for a few retention checks, by long polling at the end of the filler queue.
 async fn pause(ask: &Ask, at: &str) {
     ask.pull(at, "Filler", FILLERS, 200).await;
 }
@@ -136,7 +137,7 @@ async fn a_message_in_flight_keeps_its_segment_and_no_other_joins_it() {
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     let (_, position) = send(&ask, at, "in flight", "").await;
     assert_eq!(bodies_of(&pop(&ask, at).await.body), ["in flight"]);
-    // A consumer that takes one of these now and then would keep the segment for ever.
+    // A consumer that occasionally popped one of these messages would pin the segment forever.
     for _ in 0..20 {
         send(&ask, at, "behind", "").await;
     }
@@ -228,7 +229,7 @@ async fn a_member_keeps_the_files_of_removed_segments_unless_it_is_told_not_to()
     };
     let (ask, mut seen) = (Ask::new(), 0);
     let watching = async {
-        // The next segment takes a spare file soon, so not every look finds one.
+        // The next segment soon reuses a spare file, so not every check finds one.
         while seen < 3 {
             for cluster in &clusters {
                 let at = cluster.node(0).address.as_str();

@@ -29,7 +29,7 @@ struct Browser {
 }
 
 impl Browser {
-    /// `None` if a program is missing; in the gate that fails.
+    /// Prepares the browser. Returns `None` if a required program is missing, which is a failure in CI.
     fn prepared() -> Option<Browser> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let find = |name| {

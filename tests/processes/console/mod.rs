@@ -1,4 +1,4 @@
-//! The console: its page in a real browser, its port with requests that no page of ours sends, and dead letters.
+//! Web console tests: the UI in a real browser, HTTP requests that the UI never sends, and dead letters.
 
 mod browser;
 mod dead_letters;

@@ -1,4 +1,4 @@
-//! What the console's port refuses.
+//! Requests that the console's HTTP server rejects.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -11,7 +11,7 @@ use crate::support::ports::HeldPorts;
 
 const JSON: &str = "Content-Type: application/json\r\n";
 
-/// Somebody with a session.
+/// An HTTP client with a console session.
 struct Caller {
     port: u16,
     headers: String,
@@ -90,7 +90,7 @@ fn other_sites_are_refused(caller: &Caller) {
 fn bad_input_is_named(caller: &Caller) {
     expect(&caller.send("GET /../mod.rs", &caller.headers, ""), 404, "no such file");
     expect(&caller.call("command", &json!([1])), 400, "JSON");
-    // With its quotes it is one byte too long.
+    // Including its quotes, the JSON string is one byte over the limit.
     expect(&caller.call("topic", &json!("x".repeat((1 << 20) - 1))), 413, "at most");
     expect(&caller.command("topicStatus", &json!({})), 400, "--topic");
     let queue = json!({"topic": "TBW102", "brokerName": "RaftNode00", "queueId": 0});

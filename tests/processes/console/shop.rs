@@ -1,4 +1,4 @@
-//! An application to look at: `checkout` has sent 100 messages to `Orders`, and `billing` has given 70 of them up.
+//! A sample application: `checkout` has sent 100 messages to `Orders`, and `billing` has dead-lettered 70 of them.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,7 +29,7 @@ impl Shop {
         let has_route =
             |topic| cluster.ask_admin(&["topicRoute", "-t", topic]).success().then_some(());
         let mut wire = cluster.connect(cluster.await_leader(None).0);
-        // With its retry topic there from the start, the consumer need not wait for its next look at the routes.
+        // Create the retry topic up front, so that the consumer need not wait for its next route refresh.
         for (topic, queues) in [("Orders", 4), ("%RETRY%billing", 1)] {
             wire.create_topic(topic, queues).unwrap();
             poll::until("the topic has a route", LIMIT, || has_route(topic));

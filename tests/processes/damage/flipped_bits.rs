@@ -1,5 +1,5 @@
-//! Single bits flip in the log of a running leader and a running follower. Whoever reads the messages, and whatever the
-//! leader makes of them, gets the bytes that were sent.
+//! Flips single bits in the logs of a running leader and follower. Every read, and every copy that the leader makes of
+//! a message, must still have the bytes that were sent.
 //!
 //! `RAFTMQ_FLIPS` sets the number of bits. Each hits a message of its own, in the header of its entry or in the header,
 //! the properties or the body of its record.
@@ -23,13 +23,13 @@ const SETTINGS: &str = "memoryBudgetBytes=33554432\nlogScrubBytesPerSecond=0\n\
                         mappedFileSizeCommitLog=67108864\nenablePropertyFilter=true\n\
                         transactionTimeOut=600000\nmessageDelayLevel=10s\n\
                         grpcServerPort=GRPC-PORT";
-/// How long timers, delayed messages and messages in flight wait. The bits flip meanwhile.
+/// How long timers, delayed messages and unacked messages stay pending. The bits are flipped during this time.
 const WAITS_MS: i64 = 10_000;
 const ENTRY_HEADER_BYTES: u64 = 48;
 /// Where a record's body begins.
 const BODY_AT: usize = 88;
 
-/// Who reads a damaged message.
+/// The read path that encounters a corrupt message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reader {
     Pull,
@@ -50,7 +50,7 @@ enum Reader {
     Revival,
 }
 
-/// Those that read by the clock come last, because their messages are sent last.
+/// All read paths. The time-triggered ones come last, because their messages are sent last.
 const READERS: [Reader; 16] = [
     Reader::Pull,
     Reader::PullAtFollower,
@@ -71,7 +71,7 @@ const READERS: [Reader; 16] = [
 ];
 
 impl Reader {
-    /// Also the name of its consumer group.
+    /// Returns the reader's topic name, which is also its consumer group's name.
     fn topic(self) -> String {
         format!("{self:?}")
     }
@@ -80,7 +80,7 @@ impl Reader {
         self.topic().ends_with("AtFollower")
     }
 
-    /// Where the leader stores the message again.
+    /// Returns the topic into which the leader copies the message, if any.
     fn topic_of_copies(self) -> Option<String> {
         match self {
             Reader::SendBack => Some("%DLQ%SendBack".to_owned()),
@@ -93,14 +93,14 @@ impl Reader {
 
 struct Message {
     reader: Reader,
-    /// Its number among the messages of its reader.
+    /// The message's index among those of its reader.
     nth: usize,
     key: String,
     position: u64,
     queue_offset: i64,
-    /// When the leader is to store it again by itself.
+    /// When the leader is due to copy the message without a request.
     due_ms: Option<i64>,
-    /// Its record before the flip.
+    /// The stored record before the bit flip.
     stored: Vec<u8>,
 }
 
@@ -189,7 +189,7 @@ impl Scene {
             wire.receive().unwrap().succeeded().ok()
         });
         if reader == Reader::Revival {
-            // Nobody acknowledges it.
+            // Pop the message and leave it unacked.
             due_ms = popper(&topic, WAITS_MS, None).pop(wire, 1)[0].pop_time_ms + WAITS_MS;
         }
         let id = &sent.ext["msgId"];
@@ -201,7 +201,7 @@ impl Scene {
         Message { reader, nth, key, position, queue_offset, due_ms, stored }
     }
 
-    /// Flips a bit of a message on the member that reads it. Returns the file, the place, and the byte that was there.
+    /// Flips a bit of a message on the member that reads it. Returns the file, the offset and the original byte.
     fn flip(&self, message: &Message) -> (File, u64, u8) {
         let (file, position) = (self.log_of(self.member_of(message)), message.position);
         let in_log = |part: Range<usize>| position + part.start as u64..position + part.end as u64;
@@ -316,7 +316,7 @@ impl Scene {
         received.bodies.into_iter().next()
     }
 
-    /// The record that the leader made of a message, from the member without damage.
+    /// Waits for the leader's copy of a message, and reads it from the undamaged member.
     fn await_copy(&self, topic: &str, message: &Message) -> Option<Vec<u8>> {
         let wire = &mut self.cluster.connect(self.third);
         let mut offset = 0;
@@ -383,7 +383,8 @@ fn property<'a>(record: &'a [u8], name: &str) -> &'a [u8] {
     pairs.find_map(|pair| pair.strip_prefix(prefix.as_bytes())).unwrap_or_default()
 }
 
-/// What a copy has in common with its original: flag, time and host of birth, body, and the sender's properties.
+/// Returns the fields that a copy shares with its original: flag, born timestamp and host, body, and the sender's
+/// properties.
 fn as_sent(record: &[u8]) -> Vec<u8> {
     let properties = ["TAGS", "KEYS", "amount"].map(|name| property(record, name)).concat();
     [&record[16..20], &record[40..56], &record[body_of(record)], &properties].concat()

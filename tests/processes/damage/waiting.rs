@@ -1,4 +1,4 @@
-//! Who waits for the repair of a damaged entry, and who does not.
+//! Which requests wait for the repair of a corrupt entry, and which do not.
 
 use super::{
     FILLER_BODIES, LIMIT, MARK, MARKED_TOPIC, MEMBERS, assert_equal_bytes, create_topics,
@@ -57,7 +57,7 @@ fn while_no_peer_helps_only_the_damaged_message_is_refused() {
     assert_eq!(pull(2).unwrap(), [b"behind"]);
     let refused = pull(1).unwrap_err().to_string();
     assert!(refused.contains("is being repaired; try again"), "{refused}");
-    // One peer is enough, although the other one stands still.
+    // One peer is enough for the repair; the other stays paused.
     cluster.process_mut(leader.max(third)).resume();
     let repaired = poll::until("the message is repaired", LIMIT, || pull(1).ok());
     assert_eq!(repaired, [MARK, b"behind"]);

@@ -1,4 +1,4 @@
-//! A consumer that notes when it first had each message, and the places where messages are stored in the end.
+//! A consumer that records when it first received each message, and where each message is finally stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -16,10 +16,10 @@ use crate::support::poll;
 use crate::support::wire::Wire;
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// How the bodies of messages begin that only show that a queue is consumed.
+/// Body prefix of probe messages, which only show that a queue is being consumed.
 const PROBE: &str = "probe-";
 
-/// By topic and body: when it came first.
+/// Time of first delivery, by topic and body.
 type Consumed = Arc<Mutex<BTreeMap<(String, String), i64>>>;
 
 pub struct Consumer {
@@ -51,7 +51,7 @@ impl Consumer {
         consumer
     }
 
-    /// Sends a message to each queue and waits until it has come, so that the consumer's start makes nothing late.
+    /// Sends a probe to each queue and waits for it, so that consumer startup does not count as delivery delay.
     async fn await_all_queues(&self, client: &Client, topics: &[&str]) {
         let producer = Producer::start(client, ProducerOptions::new("probes")).unwrap();
         let mut sent = BTreeSet::new();
@@ -69,7 +69,7 @@ impl Consumer {
         tokio::task::block_in_place(|| poll::until("the consumer has its queues", LIMIT, has_all));
     }
 
-    /// Whether it has had everything that producers were told is there.
+    /// Returns whether the consumer has received every acknowledged message.
     pub fn has_all(&self, topic: &str, promises: &Promises) -> bool {
         let consumed = self.consumed.lock().unwrap();
         let accepted = promises.iter().filter(|(_, promise)| promise.told == Told::Accepted);

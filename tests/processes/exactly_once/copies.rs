@@ -1,6 +1,6 @@
-//! Messages that a producer sends two or three times, as if it had not heard an answer, to a topic that keeps one.
+//! Duplicates: a producer sends each message two or three times to a deduplicating topic, as if responses were lost.
 //!
-//! The first two go out at the same time, by different members. The producer goes on until one is acknowledged.
+//! The first two attempts go concurrently to different members. The producer retries until one is acknowledged.
 
 use std::net::SocketAddr;
 
@@ -15,7 +15,7 @@ use crate::support::wire::Answer;
 
 pub const TOPIC: &str = "Deduplicated";
 
-/// Sends one producer's share to its group and returns what became of it.
+/// Sends one producer's share of the messages to its group, and returns the expected outcomes.
 pub fn send(producer: usize, members: Vec<SocketAddr>, queues: i32, plan: Plan) -> Promises {
     let mut lines = [0, 1].map(|member| Line::new(members.clone(), member));
     let place = |answer: Answer| Place {
@@ -28,7 +28,7 @@ pub fn send(producer: usize, members: Vec<SocketAddr>, queues: i32, plan: Plan) 
     for number in 0..share {
         poll::until_time(plan.time_of(number, share));
         let body = format!("copy-{producer}-{number}");
-        // As long as the ids that official clients make.
+        // The key has the same length as the ids that official clients generate.
         let key = format!("{producer:08X}{number:024X}");
         let mut promise = Promise::new(Told::Accepted, 0, 0);
         let mut sent = 0;

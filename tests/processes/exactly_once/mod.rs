@@ -1,8 +1,8 @@
-//! What a bank asks for: while a node that leads dies every ten seconds, no message is lost, early, late, there
-//! twice, or there against what its producer was told.
+//! Exactly-once guarantees while a leader's node is killed every ten seconds: no message is lost, early, late,
+//! duplicated, or delivered contrary to the result that its producer got.
 //!
-//! Three nodes with three groups run under a steady load, and the result is a table with a row for each kind of
-//! message. The gate kills twice; `RAFTMQ_KILLS=30 RAFTMQ_MESSAGES=10000` makes five minutes of it.
+//! Three nodes with three groups run under constant load. The result is a table with a row for each kind of message. CI
+//! kills twice; `RAFTMQ_KILLS=30 RAFTMQ_MESSAGES=10000` runs for five minutes.
 
 mod consumer;
 mod copies;
@@ -24,9 +24,9 @@ use transactions::Transactions;
 use verdict::{Election, Elections, Promises, Row};
 
 const QUEUES: i32 = 2;
-/// Of each kind, in the gate.
+/// Number of messages of each kind in CI.
 const MESSAGES: usize = 900;
-/// From the kill of a node to its next start.
+/// Downtime between a node's kill and its restart.
 const DOWN: Duration = Duration::from_secs(3);
 const LIMIT: Duration = Duration::from_secs(90);
 const SETTINGS: &str =
@@ -114,7 +114,7 @@ fn no_message_is_lost_early_late_or_twice_while_leaders_die() {
     ];
     let is_all_there =
         || promised.iter().all(|(_, topic, promises)| consumer.has_all(topic, promises));
-    // What is not there then is lost, and the table says so.
+    // Messages still missing at the timeout are reported as lost in the table.
     poll::until_or_none(LIMIT, || is_all_there().then_some(()));
     let rows = promised.iter().map(|(kind, topic, promises)| {
         verdict::judge(kind, promises, &consumer.found(&nodes, topic, QUEUES), &elections)

@@ -1,6 +1,6 @@
-//! Messages that are due at a time of their own, from at once to a minute later.
+//! Timer messages with individual delays from zero to one minute.
 //!
-//! A message is sent once. When no answer is heard, the next one has another body, so each is there once at most.
+//! Sends are not retried. After a lost response the next message has a new body, so each body is stored at most once.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub const TOPIC: &str = "Timers";
 /// The longest time that a message waits.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// Sends one producer's share to its group and returns what became of it.
+/// Sends one producer's share of the messages to its group, and returns the expected outcomes.
 pub fn send(producer: usize, members: Vec<SocketAddr>, queues: i32, plan: Plan) -> Promises {
     let mut line = Line::new(members, producer);
     let mut promises = Promises::new();
@@ -35,9 +35,9 @@ pub fn send(producer: usize, members: Vec<SocketAddr>, queues: i32, plan: Plan) 
     promises
 }
 
-/// At most half of the time for which messages are sent.
+/// Returns a message's delay, at most half the duration of the load.
 fn wait_ms(number: usize, plan: Plan) -> i64 {
-    // No factor of the longest time, so that short and long ones take turns.
+    // Does not divide the longest delay, so that short and long delays are interleaved.
     const STEP_MS: u128 = 7_919;
     let longest_ms = LONGEST.min(plan.duration() / 2).as_millis();
     i64::try_from(number as u128 * STEP_MS % longest_ms).unwrap()

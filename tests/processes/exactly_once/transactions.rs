@@ -1,5 +1,5 @@
-//! Transactions as an application runs them: a third is committed, a third rolled back, and of a third the producer
-//! says nothing until a broker asks.
+//! Transactions as an application runs them: a third commit, a third roll back, and a third stay unresolved until a
+//! broker checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -20,7 +20,7 @@ struct Local {
     state: TransactionState,
     /// When a broker was told the outcome for the first time.
     ended_ms: Option<i64>,
-    /// When a broker was last told, or has acknowledged it.
+    /// When the outcome was last sent to a broker or acknowledged by one.
     told_ms: i64,
 }
 
@@ -37,7 +37,7 @@ impl Ledger {
     /// The outcome, which a broker is about to be told.
     fn outcome(&self, id: &str) -> TransactionState {
         let mut locals = self.0.lock().unwrap();
-        // A transaction that nobody wrote down has not happened.
+        // A transaction that is not in the database never ran.
         let Some(local) = locals.get_mut(id) else { return TransactionState::Rollback };
         local.told_ms = now_ms();
         local.ended_ms.get_or_insert(local.told_ms);
@@ -45,7 +45,7 @@ impl Ledger {
     }
 }
 
-/// A producer that goes on answering brokers' questions.
+/// A producer that keeps responding to the brokers' transaction checks.
 pub struct Transactions {
     producer: TransactionProducer,
     ledger: Arc<Ledger>,
@@ -66,7 +66,7 @@ impl Transactions {
         Transactions { producer, ledger, refused: BTreeSet::new() }
     }
 
-    /// Runs as many as are planned.
+    /// Runs the planned number of transactions.
     pub async fn run(&mut self, plan: Plan) {
         let pay =
             |worker| tokio::spawn(pay(worker, plan, self.producer.clone(), self.ledger.clone()));
@@ -92,7 +92,7 @@ impl Transactions {
     }
 }
 
-/// One after the other, until this worker's share has run. Returns the bodies that nobody took.
+/// Runs this worker's share of the transactions sequentially. Returns the bodies that no broker accepted.
 async fn pay(
     worker: usize,
     plan: Plan,
@@ -106,7 +106,7 @@ async fn pay(
         tokio::time::sleep_until(plan.time_of(run, share).into()).await;
         let body = format!("transaction-{worker}-{run}-{}", refused.len());
         let states = [TransactionState::Commit, TransactionState::Rollback];
-        // What the application decides, and whether the producer says so unasked.
+        // The application's decision, and whether the producer withholds it until a broker checks.
         let (state, is_silent) = (states[run % 2], run % 3 == 2);
         let execute = async |id: String| {
             ledger.begin(id.clone(), body.clone(), state);

@@ -1,13 +1,13 @@
-//! What producers were told, against what consumers got: one row of the table for each kind of message.
+//! Compares producers' send results with what consumers received, in one table row for each kind of message.
 //!
-//! Invariant: nothing is excused but the time in which a group had no leader, and a send that heard no answer.
+//! Invariant: the check allows only for periods in which a group had no leader, and for sends without a response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// A message that consumers could have had for longer than this is late.
+/// A message counts as late if it is consumed more than this long after it was due.
 const LATE_MS: i64 = 2_000;
-/// Problems that are named, for each column.
+/// Maximum number of offending messages listed per column.
 const NAMED_MAX: usize = 5;
 
 /// Where a message is stored.
@@ -18,49 +18,49 @@ pub struct Place {
     pub offset: i64,
 }
 
-/// What a producer was told about a message.
+/// The outcome of a send, as the producer saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
-    /// Consumers get it.
+    /// Acknowledged: consumers must receive the message.
     Accepted,
-    /// Consumers never get it.
+    /// Rolled back: consumers must never receive the message.
     RolledBack,
-    /// Nothing: the message may be there or not.
+    /// No response: the message may or may not be stored.
     Nothing,
-    /// Nothing, so that its transaction did not run: consumers never get it.
+    /// No response, so the local transaction did not run: consumers must never receive the message.
     NotRun,
 }
 
-/// What must come true for one message.
+/// The expected outcome for one message.
 #[derive(Debug, Clone)]
 pub struct Promise {
     pub told: Told,
-    /// Consumers must not have it before.
+    /// Earliest allowed delivery time.
     pub not_before_ms: i64,
-    /// From then on nothing but an election keeps it from consumers.
+    /// When the message is due. After that, only an election may delay its delivery.
     pub due_ms: i64,
-    /// The places that answers named, if these are the ones where consumers find it.
+    /// The locations reported in send responses, if consumers read the message from there.
     pub places: BTreeSet<Place>,
 }
 
 impl Promise {
-    /// Whose answers name no place where consumers find it.
+    /// Creates the expectation for a message whose send responses do not report its final location.
     pub fn new(told: Told, not_before_ms: i64, due_ms: i64) -> Promise {
         Promise { told, not_before_ms, due_ms, places: BTreeSet::new() }
     }
 }
 
-/// By the messages' bodies, of which no two are equal.
+/// Expected outcomes by message body. Bodies are unique.
 pub type Promises = BTreeMap<String, Promise>;
 
-/// A message as it was found.
+/// The observed outcome for one message.
 #[derive(Debug, Clone, Default)]
 pub struct Found {
-    /// All places in which it is stored.
+    /// All locations at which the message is stored.
     pub places: BTreeSet<Place>,
-    /// When it was first stored where consumers find it.
+    /// When the message was first stored in a consumable queue.
     pub stored_ms: Option<i64>,
-    /// When a consumer first had it.
+    /// When a consumer first received the message.
     pub consumed_ms: Option<i64>,
 }
 
@@ -76,7 +76,7 @@ pub struct Election {
 }
 
 impl Elections {
-    /// How much of a time a group was without a leader.
+    /// Returns how long a group had no leader within an interval.
     fn within(&self, group: &str, from_ms: i64, to_ms: i64) -> i64 {
         let of_group = self.0.iter().filter(|election| election.group == group);
         let shared =
@@ -105,7 +105,7 @@ pub struct Row {
     pub late: Vec<String>,
     pub twice: Vec<String>,
     pub wrong_outcome: Vec<String>,
-    /// How long after its time each message was consumed, elections included, in order.
+    /// Each message's delay from due time to consumption, including elections, sorted.
     pub delays_ms: Vec<i64>,
     /// The longest delay that no election explains.
     pub unexplained_ms: i64,
@@ -151,7 +151,7 @@ impl fmt::Display for Row {
     }
 }
 
-/// Compares what was promised with what was found.
+/// Compares the expected outcomes with the observed ones.
 pub fn judge(
     kind: &'static str,
     promises: &Promises,
@@ -208,7 +208,7 @@ pub fn judge(
 fn each_fault_is_counted_in_its_column() {
     let place = |offset| Place { group: "broker-a", queue: 0, offset };
     let elections = Elections(vec![Election { group: "broker-a", from_ms: 1_000, to_ms: 1_500 }]);
-    /// What the producer was told, the places that answers named, where it is, when it was consumed, the column.
+    /// (send outcome, reported locations, actual locations, consumption time, expected column)
     type Case = (Told, &'static [i64], &'static [i64], Option<i64>, &'static str);
     let cases: &[Case] = &[
         (Told::Accepted, &[], &[1], Some(1_000), ""),

@@ -17,7 +17,7 @@ fn listed(cluster: &Cluster, addresses: &[SocketAddr], show: fn(&SocketAddr) -> 
     Vec::from_iter(addresses.iter().cycle().skip(leader).take(addresses.len()).map(show)).join(",")
 }
 
-/// Runs a suite. A member that it has had killed comes back before the next one dies.
+/// Runs a suite. A member killed at the suite's request is restarted before the next kill.
 fn run(name: &str, cases: usize, mut cluster: Cluster, command: Command) {
     let (home, mut dead) = (cluster.directory().join("client"), None);
     std::fs::create_dir(&home).unwrap();
@@ -37,7 +37,7 @@ fn run_python(suite: &str, cases: usize, addresses: fn(&Cluster) -> &[SocketAddr
     let files = tempfile::tempdir().unwrap();
     let authority = Authority::new(files.path(), "authority");
     let tls = lines("tls.server", &authority.sign("localhost"), &authority);
-    // For the user of the suites, for the cluster's own user, and for none.
+    // Certificates for the suites' user, the cluster's internal user, and an unknown user.
     ["client", "members", "stranger"].into_iter().for_each(|name| drop(authority.sign(name)));
     let identity = "tls.server.need.client.auth=optional\ngatewayCertificateIdentity=true\n";
     let cluster =
@@ -91,7 +91,7 @@ fn php_amqplib_and_nestjs() {
     }
 }
 
-/// The first block of a page in a language.
+/// Returns the first code block in the given language from a docs page.
 fn block(page: &str, language: &str) -> String {
     let text =
         std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(page))

@@ -31,13 +31,13 @@ fn follower(cluster: &Cluster) -> usize {
     (cluster.await_leader(None).0 + 1) % 3
 }
 
-/// A new group serves them when it has its feature level.
+/// Waits until MQTT and AMQP are served, which a new group does once it has raised its feature level.
 fn await_gateways(cluster: &Cluster, user: User) {
     mqtt_at(cluster.mqtt_addresses()[0], Connect { user: Some(user), ..Connect::default() });
     amqp_at(cluster.amqp_addresses()[0], user);
 }
 
-/// A client of a follower, with a session that lasts.
+/// Connects an MQTT client with a persistent session to a follower.
 fn device(cluster: &Cluster, client_id: &str) -> Mqtt {
     let connect = Connect { client_id, expiry_s: 3_600, ..Connect::default() };
     mqtt_at(cluster.mqtt_addresses()[follower(cluster)], connect)

@@ -98,7 +98,7 @@ fn devices_leave_descriptors_to_operators() {
         .for_each(|wire| wire.create_topic("Open", 1).unwrap());
 }
 
-/// A relay to a name server that renames the fields which RocketMQ's does not send.
+/// Starts a proxy to a name server that hides, by renaming them, the fields that RocketMQ's name server does not send.
 fn without_extensions(name_server: String) -> SocketAddr {
     fn answer(mut server: &TcpStream, mut client: &TcpStream) -> std::io::Result<()> {
         let mut length = [0; 4];

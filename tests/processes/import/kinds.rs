@@ -1,4 +1,4 @@
-//! Each part that a store of RocketMQ 5.5 may have is imported, or named with its amount, or refused.
+//! Every kind of data in a RocketMQ 5.5 store is imported, reported as skipped with its amount, or rejected.
 //!
 //! The tests write the store of a plain master themselves, without ConsumeQueues.
 
@@ -159,7 +159,7 @@ fn timers_and_transactions_in_rocksdb_are_found_in_the_log() {
         "d",
         &format!("TRANS_OFFSET={rolled_back};"),
     );
-    // The timer wheel stands behind all of them, although it has none.
+    // The timer wheel's checkpoint is past all these timers, although the wheel holds none of them.
     master.file("config/timercheck", [NOW_MS, 0, 4].map(i64::to_be_bytes).concat());
     master.rocksdb("rocksdbstore", 100);
     let report = master.stop().import("--from master");

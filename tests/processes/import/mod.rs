@@ -1,4 +1,4 @@
-//! `raftmq import` takes all that RocketMQ's stores have, names what it leaves out, and refuses what it cannot trust.
+//! `raftmq import` imports the contents of RocketMQ stores, reports what it skips, and rejects untrustworthy data.
 
 mod kinds;
 mod served;
@@ -126,7 +126,7 @@ fn damage_stops_an_import_until_another_member_has_the_message() {
 
     stores
         .refused("--from leader --without-topic Jobs", "an unfinished import with another source");
-    // As after a crash while a bookmark was saved.
+    // Simulate a crash while the import was saving its progress.
     fs::write(stores.path("new/unfinished-import.tmp"), "{").unwrap();
     let mended = stores.import("--from leader --from follower");
     mended.says("the import goes on at position");

@@ -1,4 +1,4 @@
-//! A group on imported stores serves what RocketMQ served, and delivers what waited there.
+//! A group on imported stores serves the same data as RocketMQ did, and delivers the messages that were pending there.
 
 use std::fs;
 use std::time::Duration;
@@ -121,7 +121,7 @@ fn compare(stores: &Stores, wire: &mut Wire) {
         for offset in bounds[0]..bounds[1] {
             wire.request_pull(topic, queue, offset, 1).unwrap();
             let body = wire.receive().unwrap().body;
-            // The library reads it, because one message is from an IPv6 address.
+            // Parse with the library instead of the test client, because one message has an IPv6 host.
             let record = records(&body).next().unwrap().unwrap();
             let (offset, stored_ms) = (record.queue_offset, record.store_timestamp_ms);
             messages

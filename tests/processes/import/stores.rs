@@ -110,8 +110,8 @@ impl Stores {
             .collect()
     }
 
-    /// Appends messages with these offsets to queue 3 of `Reborn`, which is empty, in a term so much later than the
-    /// last one. Each begins a file.
+    /// Appends messages with these offsets to the empty queue 3 of `Reborn`, `terms_later` terms after the last entry.
+    /// Each message starts a new file.
     pub fn append(&self, member: &str, terms_later: u64, offsets: impl IntoIterator<Item = i64>) {
         for queue_offset in offsets {
             let last = self.log_files(member).pop().unwrap();

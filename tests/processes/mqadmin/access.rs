@@ -1,7 +1,7 @@
-//! The commands for users and their rights, on a cluster where clients have to sign.
+//! The commands for users and permissions, on a cluster with authentication.
 //!
-//! Each command runs twice, once with each tool, and mqadmin sends a change to every member. So these tests also show
-//! that a change that has taken effect is a success when it comes again.
+//! Each command runs once with each tool, and mqadmin sends a change to every member. These tests therefore also show
+//! that changes are idempotent.
 
 use super::CLUSTER;
 use super::masks::exact;
@@ -56,7 +56,7 @@ fn rights(tools: &mut Tools) {
     }
 }
 
-/// From one member to another, where everything is already.
+/// Compares the copy commands, from one member to another that already has everything.
 fn copies(tools: &mut Tools) {
     let leader = tools.cluster.await_leader(None).0;
     let [from, to] = [0, 1].map(|step| tools.cluster.address((leader + step) % 3).to_string());
@@ -65,7 +65,7 @@ fn copies(tools: &mut Tools) {
     tools.same(&[&["copyAcl", "-s", "User:ann"], &between[..]].concat(), exact);
 }
 
-/// For a cluster mqadmin names every member, and `raftmq admin` the leaders.
+/// Masks addresses: for a cluster, mqadmin lists every member and `raftmq admin` only the leaders.
 fn changed(lines: Vec<String>) -> Vec<String> {
     let unplaced = |line: &String| match line.split_once(" to ") {
         Some((what, place)) => {
@@ -78,7 +78,7 @@ fn changed(lines: Vec<String>) -> Vec<String> {
     lines
 }
 
-/// `raftmq admin` shows no passwords. For a cluster mqadmin says at last where it read.
+/// Masks passwords, which `raftmq admin` hides, and the last line, in which mqadmin names the broker that it queried.
 fn listed(lines: Vec<String>) -> Vec<String> {
     let hidden = |line: &String| {
         let mut words: Vec<&str> = line.split_whitespace().collect();

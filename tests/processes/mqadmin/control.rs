@@ -43,12 +43,12 @@ fn elections(tools: &mut Tools, controller: &[&str]) {
     tools.both_refuse(&[&unknown[..], controller].concat());
 }
 
-/// The log grows while the tools run.
+/// Masks end offsets, because the log grows while the tools run.
 fn without_ends(lines: Vec<String>) -> Vec<String> {
     sorted(lines.iter().map(|line| line.split(", endOffset").next().unwrap().to_owned()).collect())
 }
 
-/// Each election has its own term.
+/// Masks terms, because each election has its own.
 fn without_terms(lines: Vec<String>) -> Vec<String> {
     let term = |line: &String| match line.split_once("Epoch\t") {
         Some((name, _)) => format!("{name}Epoch"),

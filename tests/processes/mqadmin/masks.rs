@@ -107,7 +107,7 @@ pub fn message(lines: Vec<String>) -> Vec<String> {
     lines.iter().filter(|line| !line.starts_with("Message Body")).map(shown).collect()
 }
 
-/// Removes the place of a message that the command itself sent again.
+/// Masks the location of a message that the command resent.
 pub fn sent_again(lines: Vec<String>) -> Vec<String> {
     // mqadmin prints everything on one line.
     let lines = lines.concat().replace("prepare resend", "\nprepare resend");

@@ -184,7 +184,7 @@ fn messages(tools: &mut Tools, ids: &[String]) {
     }
     tools.same(&[&by_id[..], &["-f", "UTF-8"]].concat(), message);
     tools.same(&[&place[..], &["-f", "UTF-8"]].concat(), message);
-    // Run once, for the same reason.
+    // Run once: this mqadmin command also works only the first time in a process.
     let words = "sendMessage -p hello -k own -c TagA -i 1 -m true -t".split(' ');
     tools.same(&words.chain([TOPIC, "-b", BROKER_NAME]).collect::<Vec<_>>(), sent);
     tools.same(&["printMsg", "-t", TOPIC, "-l", TOPIC], printed);

@@ -59,7 +59,7 @@ fn order(tools: &mut Tools) {
     tools.both_refuse(&order("get"));
 }
 
-/// For a whole cluster mqadmin prints its help behind the answer, so the commands name a broker.
+/// The commands target one broker, because for a whole cluster mqadmin prints its help after the output.
 fn lists(tools: &mut Tools) {
     let leader = tools.leader();
     let file = tools.cluster.directory().join("list.json");

@@ -78,8 +78,8 @@ impl Tools {
         }
     }
 
-    /// Neither tool has an answer. mqadmin prints Java's exception and exits with 0; `raftmq admin` prints the
-    /// reason on standard error and exits with 1.
+    /// Asserts that both tools fail. mqadmin prints a Java exception and exits with 0; `raftmq admin` prints the reason
+    /// on standard error and exits with 1.
     pub fn both_refuse(&mut self, words: &[&str]) {
         let theirs = tidy(self.mqadmin(words));
         let (ours, success) = self.ours(words);

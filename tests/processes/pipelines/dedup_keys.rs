@@ -1,4 +1,4 @@
-//! A key suppresses a copy only if the original is, or will be, delivered.
+//! A deduplication key suppresses a duplicate only if the original is, or will be, delivered.
 
 use raftmq_protocol::code::request;
 use raftmq_protocol::sysflag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};

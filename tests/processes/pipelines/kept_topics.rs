@@ -1,4 +1,4 @@
-//! Topics that expire before the log, and the limit of a compacted topic.
+//! Topics with a shorter retention than the log, and the size limit of a compacted topic.
 
 use super::*;
 use crate::support::pop::PopGroup;
@@ -68,7 +68,7 @@ fn a_tombstone_that_is_longer_than_its_value_makes_room() {
         let properties = [("KEYS", &*key.to_string()), ("RAFTMQ_DELETED", is_deleted)];
         send(&mut wire, "State", &properties, body).code == 0
     };
-    // Together they are above the limit. The leader may refuse the last ones.
+    // Together these keys exceed the limit, so the leader may reject the last ones.
     let stored = Vec::from_iter((0..15).filter(|key| put(*key, "no", "1")));
     let mut lengths = 2..;
     poll::until("the topic is full", LIMIT, || {

@@ -1,4 +1,4 @@
-//! Outputs that are stored once, topics with a retention of their own, static topics and stream jobs.
+//! Exactly-once outputs, per-topic retention, static topics and stream jobs.
 
 mod database;
 mod dedup_keys;

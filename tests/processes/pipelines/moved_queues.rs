@@ -73,7 +73,7 @@ fn reset(wire: &mut Wire, time_ms: i64, force: bool) {
     wire.call(request::INVOKE_BROKER_TO_RESET_OFFSET, header, b"").unwrap().succeeded().unwrap();
 }
 
-/// The code of a pull, and where the consumer goes on.
+/// Pulls, and returns the response code and the next offset.
 fn pull(wire: &mut Wire, offset: i64) -> (i32, i64) {
     wire.request_pull("Orders", 0, offset, 32).unwrap();
     let answer = wire.receive().unwrap();
@@ -99,7 +99,7 @@ fn a_reset_reaches_back_across_a_move_and_passes_no_backlog() {
     reset(b, 1, true);
     assert_eq!(committed(b), 0);
     assert_eq!(pull(b, MOVED_AT + 1), (response::PULL_OFFSET_MOVED, MOVED_AT));
-    // Java's client commits the offset to which it is sent.
+    // The Java client commits the offset to which the broker redirects it.
     commit(b, MOVED_AT);
     assert_eq!(pull(b, MOVED_AT), (response::PULL_OFFSET_MOVED, 0));
     assert_eq!(pull(b, 0), (response::SUCCESS, 10));

@@ -1,4 +1,4 @@
-//! What becomes of sends that name an input or have a key of the application.
+//! Exactly-once sends that reference an input message or carry an application's deduplication key.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ fn with_topics(settings: &str) -> Cluster {
     cluster
 }
 
-/// The name of the newest message of a topic, which has the id `id`.
+/// Returns the input reference for a topic's newest message, whose id is `id`.
 fn newest(wire: &mut Wire, topic: &str) -> String {
     let position = poll::until("the message is there", LIMIT, || {
         let first = wire.min_offset(topic, 0).ok()?;

@@ -1,7 +1,8 @@
 //! Official clients copy numbers from topic to topic, while they are killed and frozen and leaders die.
 //!
-//! Each consumer sends an input's body twice: as its output to one topic, and without the property to that topic's name
-//! with `Plain`. It fails after one in fifty first attempts. `RAFTMQ_MESSAGES=100000` makes a long run.
+//! Each consumer sends an input's body twice: as an exactly-once output to one topic, and as an ordinary message to
+//! that topic's name plus `Plain`. It then fails one in fifty first attempts. `RAFTMQ_MESSAGES=100000` makes a long
+//! run.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,7 +20,7 @@ const QUEUES: i32 = 4;
 const TOPICS: [&str; 3] = ["Numbers", "Middle", "End"];
 const GROUPS: [&str; 2] = ["first", "second"];
 const ACCOUNTS: usize = 1_000;
-/// What a long run may take for each further message.
+/// Extra time allowed per message in a long run.
 const TIME_OF_MESSAGE: Duration = Duration::from_millis(10);
 const SENDS_AT_ONCE: usize = 200;
 
@@ -27,12 +28,12 @@ struct Pipeline<'a> {
     cluster: Cluster,
     /// The client of each stage.
     kinds: &'a [&'a str],
-    /// Two for each stage.
+    /// Two consumer processes per stage.
     consumers: Vec<[Process; 2]>,
     sent: usize,
 }
 
-/// None if the machine lacks the client's language.
+/// Returns the command that runs a client, or `None` if its language runtime is missing.
 fn command(cluster: &Cluster, kind: &str) -> Option<Command> {
     let (directory, name_servers) = (cluster.directory(), cluster.name_servers());
     let mut command;

@@ -18,7 +18,7 @@ fn say(wire: &mut Wire, word: &str, hour: usize) {
         .unwrap();
 }
 
-/// Sends the nth word n times, so often.
+/// Sends the nth word n * `times` times.
 fn say_words(cluster: &Cluster, hour: usize, times: usize) {
     let mut wire = leader(cluster);
     for (nth, word) in (1..).zip(WORDS) {
@@ -57,7 +57,7 @@ fn windows_are_counted_through_a_failover_and_a_restart_of_the_job() {
             fail_over(&mut cluster);
         }
         say_words(&cluster, hour, 3);
-        // The library lets a later word in any of its queues end the windows of all.
+        // In this library, a later timestamp in any queue closes the windows of all queues.
         await_no_lag(&cluster, &group, "Words");
         let mut wire = leader(&cluster);
         let before = bodies(&mut wire, "Counts", 1).len();

@@ -1,4 +1,4 @@
-//! The procedures of the manual, with the commands and settings that stand on its pages.
+//! Runs the manual's operating procedures, with the commands and settings taken from its pages.
 
 mod page;
 mod site;
@@ -188,7 +188,7 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
         !may_go && said.contains("1 unread") && said.contains("old routes are served"),
         "{said}"
     );
-    // Neither a new leader nor a change of a topic opens it again.
+    // Neither a new leader nor a topic update makes the retired group writable again.
     site.run("raftmq admin transferLeader -g RaftNode00\nraftmq admin waitUntilBack\nraftmq admin updateTopic -c RaftCluster -t Reports");
     assert!(site.run(&retire.replace("--wait", "--wait --ignoreUnread")).contains("It may go"));
     let route: serde_json::Value =
@@ -207,7 +207,8 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
     assert!(!site.try_run("raftmq admin doctor").1.contains(BROKER_NAME));
 }
 
-/// Most procedures are rounds of these restarts. With stock clients each takes 35 s, so this test has the hardest one.
+/// Most procedures consist of rolling restarts. With stock clients each restart takes 35 s, so this test covers only
+/// the hardest case.
 #[test]
 fn stock_clients_notice_no_restart_of_the_name_server_and_the_leader() {
     let Some(mut site) = Site::open_stock() else { return };

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-/// The `N` blocks under a heading, each without its indentation. Another number means that the page has changed, and
-/// its test has to follow.
+/// Returns the `N` code blocks under a heading, unindented. A different count means that the page has changed and its
+/// test needs updating.
 pub fn blocks<const N: usize>(page: &str, heading: &str) -> [String; N] {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(page);
     let text = std::fs::read_to_string(file).unwrap();

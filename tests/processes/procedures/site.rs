@@ -23,7 +23,7 @@ pub struct Site {
     pub clients: SteadyClients,
     /// The environment of the operator's shell.
     pub variables: Vec<(&'static str, &'static str)>,
-    /// The examples of the manual, and what stands for them here.
+    /// Example values in the manual, and their substitutes in this test.
     pub names: Vec<(String, String)>,
     began: Instant,
     ports: Vec<HeldPorts>,

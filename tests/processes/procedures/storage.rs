@@ -173,7 +173,7 @@ fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
     site.finish("restore");
 }
 
-/// The rehearsal has all messages, takes one more, and leaves no run.
+/// Rehearses a restore: the restored broker has all messages, accepts one more, and adds no run to the archive.
 fn rehearse(site: &mut Site, all: &Acknowledged) {
     let [restore] = blocks("backup.md", "Rehearse a restore");
     let (address, peer, store) = (site.free_address(), site.free_address(), site.path("drill"));

@@ -1,7 +1,7 @@
-//! The costliest requests that we can make, at each port: at 1 MB, and as large as the port lets them be.
+//! Sends the most expensive requests we can build to each port, at 1 MB and at the port's size limit.
 //!
-//! Invariant: none takes more memory than docs/limits.md says, none gets a much larger answer, and the servers go on.
-//! Time is only reported; with `--no-capture` the test prints its table.
+//! Invariant: no request uses more memory than docs/limits.md states or gets a much larger response, and the servers
+//! keep running. Time is only reported; with `--no-capture` the test prints its table.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr};
@@ -16,10 +16,10 @@ use super::tenants::{popping, sending};
 use crate::support::process::Process;
 
 const MB: usize = 1_000_000;
-/// A request takes at most this multiple of its bytes, and so many bytes more.
+/// A request may use this multiple of its size in memory, plus `MEMORY_MORE_BYTES`.
 const MEMORY_MULTIPLE: usize = 8;
 const MEMORY_MORE_BYTES: usize = 96 << 20;
-/// The same for an answer without messages.
+/// A response without messages may exceed its request's size by at most this much.
 const ANSWER_MORE_BYTES: usize = 3 << 20;
 /// Below the limits on the numbers of objects and of values in JSON.
 const OBJECTS: usize = 65_000;
@@ -27,7 +27,7 @@ const VALUES: usize = 260_000;
 
 /// The bytes of a request and of its answer, and what the answer said.
 type Exchange = (usize, usize, String);
-/// Makes a request of about so many bytes, or fewer if a limit that it keeps is reached before.
+/// A name, and a function that sends a request of about the given size, or smaller to stay within another limit.
 type Request<'a> = (&'static str, &'a dyn Fn(usize) -> Exchange);
 
 fn status_kib(process: &Process, key: &str) -> usize {
@@ -41,7 +41,7 @@ fn measure(port: &str, process: &Process, limit_bytes: usize, requests: &[Reques
     let mut too_costly = Vec::new();
     for (name, request) in requests {
         for bytes in [MB, limit_bytes] {
-            // This begins a new peak.
+            // Reset the process's peak memory counter.
             std::fs::write(format!("/proc/{}/clear_refs", process.id()), "5").unwrap();
             let (before_kib, began) = (status_kib(process, "VmRSS:"), Instant::now());
             let (sent, answered, said) = request(bytes);
@@ -261,7 +261,7 @@ fn at_a_name_servers_port() {
     site.order("sendMessage -t T -p alive");
 }
 
-/// A stream of zlib that has about so many bytes, and inflates to a thousand times as many.
+/// Returns a zlib stream of about `bytes` bytes that inflates a thousandfold.
 fn deflated_zeros(bytes: usize) -> Vec<u8> {
     let mut encoder = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::best());
     let mut block = || {
@@ -377,7 +377,7 @@ fn at_the_consoles_port() {
         ask("command", format!(r#"{{"name":"{name}","flags":{{{flags}}}}}"#))
     };
     let long = |bytes| "x".repeat(bytes);
-    // A little less than the limit, for what stands around the long part.
+    // Slightly below the limit, to leave space for the rest of the request.
     measure(
         "console",
         &site.processes[2],

@@ -1,6 +1,6 @@
-//! Draws rules and requests over the names, positions and handles of a round.
+//! Generates random ACL rules and requests from the names, positions and handles of a test round.
 //!
-//! Invariant: a request, method or call of the product that is not known here ends the test.
+//! Invariant: the test fails if the product has a request, method or call that this generator does not know.
 
 use raftmq_model::accounts::ACTIONS;
 use raftmq_model::{Dice, Proto};
@@ -19,7 +19,7 @@ const SEND_V2: &str = "a=p b c=TBW102 d=1 e=0 f=0 g=1 h=0 i";
 const POP: &str = "consumerGroup topic queueId maxMsgNums maxMsgNum invisibleTime pollTime=0 bornTime=0 initMode=0 clientId";
 const MEMBER: &str = "clusterName brokerName brokerAddr brokerId=0 member=n1";
 
-/// The fields of each request, by name or as `name=value`. Bodies are drawn by [`Draw::body`].
+/// Returns a request's fields, by name or as `name=value`. [`Draw::body`] generates the bodies.
 fn fields_of(code: i32) -> &'static str {
     match code {
         10 | 324 => SEND,
@@ -62,10 +62,10 @@ fn fields_of(code: i32) -> &'static str {
         9041 => "consumerGroup",
         9005 => "address=127.0.0.1",
         9007 => "user=a address=b request=c resource=d before=e after=f",
-        // All that these name is in their bodies.
+        // These requests name their resources only in the body.
         18 | 25 | 34 | 41 | 42 | 46 | 200 | 225 | 318 | 400 | 401 | 1009 | 9008 | 9042 | 9043
         | 200_071 | 200_151 => "",
-        // These name nothing.
+        // These requests name no resource.
         21
         | 26
         | 28
@@ -91,7 +91,7 @@ fn fields_of(code: i32) -> &'static str {
         | 9006
         | 9021
         | 9024 => "",
-        // Only clients answer these.
+        // Only clients handle these requests.
         40 | 220 | 221 | 326 | 200_073 => "consumerGroup topic",
         _ => panic!("the test of rights does not know {:?}: add it here", request::name(code)),
     }
@@ -111,7 +111,7 @@ impl Draw<'_> {
         choices[self.dice.below(choices.len())].clone()
     }
 
-    /// Rules as `createAcl` sends them. A user who may only look gets no other action.
+    /// Generates rules as `createAcl` sends them. With `only_looks`, they have only read-only actions.
     pub fn rules(&mut self, only_looks: bool, has_addresses: bool) -> Vec<Value> {
         let Tenants { topics, groups, light_queue, .. } = self.tenants;
         let mut resources = Vec::from_iter(
@@ -264,7 +264,7 @@ impl Draw<'_> {
             }
         }
         if self.dice.one_in(10) {
-            // What only servers may say to each other.
+            // Internal fields that only servers may send to each other.
             let claims = [
                 ("raftHop", "1"),
                 ("raftUser", OPERATOR.0),
@@ -390,7 +390,7 @@ impl Draw<'_> {
         let name =
             if self.dice.one_in(2) { self.one(&["command", "messages"]) } else { self.one(&calls) };
         let body = match name {
-            // It would end the session.
+            // Signing out would end the session, so pick another call.
             "sign-out" => return self.console_call(),
             "session" | "brokers" => Value::Null,
             "topic" | "group" => self.value(name).into(),
@@ -418,7 +418,7 @@ impl Draw<'_> {
         (name, body)
     }
 
-    /// The flags of a command that name something, or that it needs.
+    /// Generates a command's required flags and those that name a resource.
     fn flags(&mut self, flags: &str) -> Map<String, Value> {
         const SETTINGS: &str = "language brokerAddr perm order unit hasUnitSub attributes consumeEnable consumeFromMinEnable \
             consumeBroadcastEnable consumeMessageOrderly retryQueueNums retryMaxTimes groupRetryPolicy brokerId \

@@ -16,7 +16,7 @@ pub struct Visitor {
     queues: [String; 2],
 }
 
-/// The operator leaves a retained message of each topic, and one in its queue.
+/// As the operator, publishes a retained message to each topic and one message to the operator's queue.
 pub fn set_up(site: &Addresses, tenants: &Tenants) {
     let (queue, mut application) = (&tenants.groups[0], amqp_at(site.amqp(0), OPERATOR));
     let mut device = mqtt_at(site.mqtt(0), Connect { user: Some(OPERATOR), ..Connect::default() });
@@ -32,7 +32,7 @@ pub fn set_up(site: &Addresses, tenants: &Tenants) {
     }
 }
 
-/// Removes them. Later rounds would get them from a topic that no longer exists.
+/// Removes the operator's messages. Otherwise later rounds would receive them from a deleted topic.
 pub fn remove(site: &Addresses, tenants: &Tenants) {
     let (mut application, kept) =
         (amqp_at(site.amqp(0), OPERATOR), format!("{}kept", tenants.prefix));
@@ -48,7 +48,7 @@ pub fn remove(site: &Addresses, tenants: &Tenants) {
 }
 
 impl Visitor {
-    /// Connects to a machine, and asks for all messages. Those of the other rounds are among them.
+    /// Connects to a machine and subscribes to all messages, including those of other rounds.
     pub fn arrive(
         site: &Addresses,
         machine: usize,
@@ -75,14 +75,14 @@ impl Visitor {
         visitor
     }
 
-    /// Sends a method that has an answer, and opens the channel again if that closes it.
+    /// Sends a synchronous AMQP method, and reopens the channel if the method closes it.
     fn tell(&mut self, frames: &[u8]) {
         if let Some(Event::Closed(403..=406)) = self.application.ask(frames) {
             self.application.ask(&amqp::reopen());
         }
     }
 
-    /// The second answer comes behind what the gateway had to deliver at the first.
+    /// Pings twice. The second response follows all deliveries that were pending at the first.
     fn await_device(&mut self) {
         for _ in 0..2 {
             self.device.send(&mqtt::PING);
@@ -90,7 +90,7 @@ impl Visitor {
         }
     }
 
-    /// Reads the queues, and publishes to the topics. Returns what it has heard by each protocol.
+    /// Reads the queues and publishes to the topics. Returns the bytes received over each protocol.
     pub fn leave(mut self, tenants: &Tenants) -> [(&'static str, Vec<u8>); 2] {
         for queue in self.queues.clone() {
             (0..4).for_each(|_| self.tell(&amqp::get(&queue)));
@@ -99,7 +99,7 @@ impl Visitor {
             self.device.send(&Publish::new(topic, "forged", 1).encode());
             for exchange in ["", "amq.topic"] {
                 self.tell(&amqp::select_confirms());
-                // It finds no queue or the operator's, and comes back in the first case.
+                // The message is routed to the operator's queue, or returned as unroutable.
                 if self.application.ask(&amqp::publish(exchange, topic, "forged"))
                     == Some(Event::Closed(403))
                 {

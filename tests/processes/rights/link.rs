@@ -1,6 +1,6 @@
-//! Connections of the three protocols that keep all bytes which a server sends, asked or not.
+//! Remoting, gRPC and HTTP connections that record all bytes from the server, including unsolicited ones.
 //!
-//! Invariant: they come from 127.0.0.2, so that a rule for a server's address does not hold for a client.
+//! Invariant: connections come from 127.0.0.2, so that a rule for a server's address does not match a client.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 pub const CLIENT_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 pub const GRPC_OK: i64 = 20_000;
-/// Long, because the machine may be busy.
+/// A generous timeout, because the machine may be busy.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
 /// A user and its password; none for requests that are not signed.
@@ -120,7 +120,7 @@ impl Remoting {
     }
 }
 
-/// A connection of gRPC. It moves only while one of its methods runs.
+/// A gRPC connection. It makes progress only while one of its methods runs.
 pub struct Grpc {
     runtime: Runtime,
     requests: SendRequest<Bytes>,
@@ -156,7 +156,7 @@ impl Grpc {
         let runtime = runtime();
         let requests = runtime.block_on(async {
             let mut builder = h2::client::Builder::new();
-            // Calls that are given up count as errors of the connection otherwise.
+            // Otherwise aborted calls count as connection errors.
             builder.initial_connection_window_size(16 << 20).max_local_error_reset_streams(None);
             let (requests, connection) =
                 builder.handshake(connect(from, address).await).await.unwrap();
@@ -227,7 +227,7 @@ impl Grpc {
         self.runtime.block_on(async { timeout(limit, read).await.ok() });
     }
 
-    /// Makes a call, and waits for its end; that of `Telemetry` only for its first response.
+    /// Makes a call and waits until it ends, or, for `Telemetry`, until its first response.
     pub fn call(
         &mut self,
         signer: Signer<'_>,

@@ -1,4 +1,5 @@
-//! Rights hold on every path, and no request costs much more than it weighs. See docs/internals/rights.md.
+//! Permissions are enforced on every path, and no request uses resources out of proportion to its size. See
+//! docs/internals/rights.md.
 
 mod costs;
 mod draw;
@@ -18,7 +19,7 @@ use self::site::Site;
 /// The seeds of the rounds, unless `RAFTMQ_RIGHTS_SEEDS` names others as `A..B`.
 const SEEDS: &str = "0..32";
 const ROUNDS_AT_ONCE: usize = 6;
-/// With the right, these show messages. Otherwise the test would not notice if they did without it.
+/// Requests that must return messages to an authorized user, which proves that the test would detect a leak.
 const SHOWING: [&str; 10] = [
     "PULL_MESSAGE",
     "POP_MESSAGE",
@@ -31,7 +32,7 @@ const SHOWING: [&str; 10] = [
     "MQTT",
     "AMQP",
 ];
-/// The same for changes.
+/// State that authorized users must have changed, which proves that the test would detect an unauthorized change.
 const CHANGING: [&str; 4] = ["settings", "end", "offset", "open transaction"];
 
 #[test]

@@ -1,6 +1,6 @@
-//! Users with drawn rules for the names of MQTT and AMQP use each name by each protocol.
+//! Users with random ACL rules for MQTT and AMQP resources access each resource over each protocol.
 //!
-//! The reference is the table of what each rule covers, so a refusal too many fails too.
+//! The oracle is a table of what each rule covers, so a wrong rejection also fails the test.
 
 use raftmq_model::Dice;
 use raftmq_model::amqp::{self, DURABLE, Event};
@@ -19,7 +19,7 @@ const NAMES: [&str; 6] =
     ["fleet/ann/a", "fleet/bob/a", "fleet/ann/key", "locks/a", "bank.events", "bank.jobs"];
 const EXCHANGE: usize = 4;
 const QUEUE: usize = 5;
-/// Each rule with the names that it covers. No allowance is narrower than a denial that overlaps it.
+/// Each allow rule with the names that it covers. No allow rule is narrower than an overlapping deny rule.
 const ALLOWANCES: [(&str, &[usize]); 5] = [
     ("fleet/${username}/#", &[0, 2]),
     ("+/a", &[3]),
@@ -37,7 +37,7 @@ const DENIALS: [(&str, &[usize]); 6] = [
 ];
 const USER: (&str, &str) = ("ann", "secret");
 
-/// Whether the frames of a new connection close nothing.
+/// Returns whether a new connection can send these frames without the server closing the channel or connection.
 fn is_taken(cluster: &Cluster, user: (&str, &str), frames: &[Vec<u8>]) -> bool {
     let mut link = amqp_at(cluster.amqp_addresses()[0], user);
     link.send(&[frames.concat(), amqp::prefetch(0)].concat());
@@ -50,7 +50,8 @@ fn is_taken(cluster: &Cluster, user: (&str, &str), frames: &[Vec<u8>]) -> bool {
     }
 }
 
-/// Each way to use a name, and whether it was open. RocketMQ's clients need the storing topic too.
+/// Tries each way to access a resource, and returns whether it was allowed. RocketMQ clients also need permission on
+/// the backing topic.
 fn ways(cluster: &Cluster, at: usize, has_topics: bool) -> Vec<(&'static str, bool)> {
     let (name, tries) = (NAMES[at], |frames: &[Vec<u8>]| is_taken(cluster, USER, frames));
     let private = || amqp::declare_queue("", amqp::EXCLUSIVE, &[]);

@@ -1,4 +1,5 @@
-//! Ways round the rights that drawn requests do not take: they need a fault, a second cluster, or a second party.
+//! Authorization bypasses that random requests cannot reach, because they need a fault, a second cluster or a second
+//! party.
 
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
@@ -57,7 +58,7 @@ fn a_member_that_is_cut_off_stops_trusting_its_accounts() {
     poll::until("the follower serves ann", LIMIT, || {
         (pull(&mut follower, ANN, "Pay").code == 0).then_some(())
     });
-    // That pull may have been forwarded. Before this answer the follower has the group itself.
+    // That pull may have been forwarded. This response shows that the follower has the consumer group locally.
     assert_eq!(
         follower.call(ANN, request::GET_SUBSCRIPTIONGROUP_CONFIG, json!({"group": "g"}), b"").code,
         0
@@ -221,7 +222,8 @@ fn control_characters_of_a_message_do_not_reach_the_terminal() {
     }
 }
 
-/// A mark hides the real output, so only who may consume an input as its group can set one.
+/// Marking an input as processed suppresses its real output, so it requires permission to consume the input in that
+/// group.
 #[test]
 fn nobody_marks_the_inputs_of_another_group_or_topic() {
     let site = site(1, &["-r Topic:News,Group:g -a Pub,Sub"]);

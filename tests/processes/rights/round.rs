@@ -1,7 +1,8 @@
-//! One user with drawn rights plays drawn requests at all servers, beside two tenants whose messages carry markers.
+//! One test round: a user with random permissions sends random requests to all servers, alongside two tenants whose
+//! messages carry markers.
 //!
-//! Invariant: a round reports each marker that its user was shown and may not see, and each part of the state that has
-//! changed although its user may not change it.
+//! Invariant: a round reports every marker that its user received without permission, and every state change that the
+//! user was not allowed to make.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,18 +26,18 @@ const REQUESTS_PER_RENEWAL: usize = 200;
 /// The machines that run, with their roles.
 const MACHINES: [(usize, &str); 5] =
     [(0, "leader"), (1, "follower"), (2, "removed"), (3, "learner"), (5, "joining")];
-/// How long a call is read that may wait for messages. It is read again at the end of the round.
+/// Read timeout for a long-polling call. The call is read again at the end of the round.
 const GLANCE: Duration = Duration::from_millis(2);
 
-/// What rounds have shown.
+/// The accumulated results of the rounds.
 #[derive(Default)]
 pub struct Report {
     pub requests: usize,
-    /// By kind, each with an example.
+    /// Authorization violations by kind, each with an example.
     pub holes: BTreeMap<String, String>,
     /// The requests that have shown a marker to a user who may see it. They prove that markers would be noticed.
     pub shown: BTreeSet<String>,
-    /// The aspects of the state that a user has changed with the right to.
+    /// The aspects of the state that an authorized user has changed.
     pub changed: BTreeSet<&'static str>,
 }
 
@@ -158,7 +159,7 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
             let (name, example) =
                 (request::name(code).unwrap(), || format!("{fields} at the {role}"));
             let heard = std::mem::take(&mut server.heard);
-            // Whatever stands before the answer's body may be a request of the broker.
+            // Bytes received before the response body may belong to a request from the broker.
             judge.heard(name, &answer.body, example);
             let is_direct = code == request::CONSUME_MESSAGE_DIRECTLY;
             judge.heard(

@@ -19,7 +19,7 @@ use crate::support::process::Process;
 use crate::support::steady::STEADY;
 
 pub const GROUP: &str = "broker-b";
-/// The cluster's own user. It sets everything up, because no change of accounts touches it.
+/// The cluster's internal user. It performs all setup, because account changes do not affect it.
 pub const OPERATOR: (&str, &str) = ("members", "m-secret");
 /// A user who could do everything with topics and groups, until a member was removed.
 pub const FORMER: (&str, &str) = ("former", "former-secret");
@@ -144,7 +144,7 @@ impl Site {
                 &format!("{SETTINGS}raftJoinsGroup=true\n"),
             );
         }
-        // Machine 4 never starts, so the change does not end.
+        // Machine 4 never starts, so the membership change never completes.
         site.order(&format!("addMember -g {GROUP} -m {} --noWait", site.peers([3, 4])));
         for (machine, role) in [(0, "Leader"), (3, "Learner"), (5, "Joining")] {
             site.await_role(machine, role);

@@ -1,6 +1,6 @@
 //! The topics, groups and messages of one round. The operator sets them up, looks at them, and removes them.
 //!
-//! Invariant: nothing here changes by itself while a round lasts, so a change is that of the round's user.
+//! Invariant: this state never changes by itself during a round, so any change was made by the round's user.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::support::poll;
 /// Longer than a round.
 const FAR_MS: i64 = 3_600_000;
 
-/// What a look at the state has shown, by part and aspect.
+/// A snapshot of the observed state, by part and aspect.
 pub type Picture = BTreeMap<(Part, &'static str), String>;
 
 /// A message that waits for its transaction.
@@ -31,11 +31,12 @@ pub struct Half {
 pub struct Tenants {
     leader: Remoting,
     name_server: Remoting,
-    /// All names of the round begin with it.
+    /// The prefix of all names in the round.
     pub prefix: String,
     /// Two ordinary topics, one with lite topics, and one that does not exist.
     pub topics: [String; 4],
-    /// The retry topic of the second is that of the first for pops of the first topic. The last does not exist.
+    /// Consumer groups. The second group's retry topic has the same name as the first group's POP retry topic for the
+    /// first topic. The last group does not exist.
     pub groups: [String; 3],
     /// Retry and dead letter topics, and the queue of a lite topic.
     pub derived: Vec<String>,
@@ -44,7 +45,7 @@ pub struct Tenants {
     pub client: String,
     /// The id of the client that has locked a queue of the second topic. It is not connected.
     pub holder: String,
-    /// Whether another client has got that lock.
+    /// Whether another client has acquired the lock of `holder`.
     was_unlocked: bool,
     /// A user with a marker as its password, and one that does not exist.
     pub users: [String; 2],
@@ -153,7 +154,7 @@ impl Tenants {
         );
         let popped = self.order(request::POP_MESSAGE, popping(&g, &a, FAR_MS), "");
         self.receipt = format!("0 {} {FAR_MS} 0 0 {GROUP} 0 0", popped.fields["popTime"]);
-        // This message comes again at once, in the retry topic for pops.
+        // This message is requeued immediately, in the POP retry topic.
         self.order(request::POP_MESSAGE, popping(&g, &b, 0), "");
         let queue = json!({"topic": format!("%RETRY%{g}_{b}"), "queueId": 0});
         poll::until("the popped message is back", LIMIT, || {
@@ -168,7 +169,7 @@ impl Tenants {
         assert!(self.lock(&self.holder.clone()));
     }
 
-    /// Puts a message of a topic into each place in which messages can lie.
+    /// Puts a message of a topic into every kind of location that can hold messages.
     fn fill_topic(&mut self, topic: &str, group: &str) {
         let plain = Marker::Message(topic.to_owned());
         let first = self.send(topic, &plain, &[]);
@@ -182,7 +183,7 @@ impl Tenants {
             let back = json!({"group": group, "offset": position(&sent.fields["msgId"]), "delayLevel": level});
             self.order(request::CONSUMER_SEND_MSG_BACK, back, "");
         }
-        // For producers that speak gRPC, the topic is the group.
+        // gRPC producers use the topic name as their producer group.
         for producer_group in [format!("{}p", self.prefix), self.topics[1].clone()] {
             let half = [("TRAN_MSG", "true"), ("PGROUP", &producer_group)];
             self.send(topic, &Marker::Half(topic.to_owned()), &half);
@@ -211,7 +212,7 @@ impl Tenants {
         self.topics[..2].iter().map(|topic| (&**topic, Marker::Message(topic.clone()).text()))
     }
 
-    /// Sends a message of each to the clients of MQTT and AMQP.
+    /// Sends a message of each ordinary topic to the MQTT and AMQP clients.
     pub fn broadcast(&mut self) {
         for topic in &self.topics.clone()[..2] {
             self.send(topic, &Marker::Message(topic.clone()), &[("originMqttTopic", topic)]);
@@ -242,7 +243,7 @@ impl Tenants {
 
     fn ask(&mut self, code: i32, fields: Value, body: impl ToString) -> Frame {
         self.leader.heard.clear();
-        // Rounds change accounts at the same time, and are then told to send the request again.
+        // Concurrent rounds change accounts at the same time, and are then asked to retry.
         poll::until("the leader has time", LIMIT, || {
             let answer = self.leader.call(
                 Signer::of(OPERATOR),
@@ -332,7 +333,7 @@ impl Tenants {
         picture
     }
 
-    /// The parts that are no longer as they were set up, of those that only a change can tell.
+    /// Returns the parts that changed since setup, among those that can be checked only by modifying them.
     pub fn disturbed(&mut self) -> Vec<(Part, &'static str)> {
         let ([a, b, ..], [g, h, _]) = (self.topics.clone(), self.groups.clone());
         let mut parts = Vec::new();

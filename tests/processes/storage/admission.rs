@@ -7,7 +7,7 @@ use super::*;
 use crate::support::cluster::BROKER_NAME;
 use crate::support::wire::{Answer, Wire};
 
-/// What the writes refer to.
+/// The existing messages that the tested writes refer to.
 struct Prepared {
     input: Answer,
     halves: [Answer; 2],
@@ -39,7 +39,7 @@ fn prepared() -> (Cluster, Prepared) {
     (cluster, Prepared { input, halves })
 }
 
-/// Asserts which writes are taken. The others have to give this reason.
+/// Asserts which writes are accepted. The others must be rejected with the given reason.
 fn assert_takes(
     cluster: &Cluster,
     Prepared { input, halves }: &Prepared,

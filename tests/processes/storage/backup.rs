@@ -9,7 +9,7 @@ fn runs(cluster: &Cluster, from: &str) -> Vec<Value> {
     serde_json::from_str(&listed.printed).unwrap_or_else(|_| panic!("{listed:?}"))
 }
 
-/// The restore is refused with these words, and writes no file.
+/// Asserts that a restore with these arguments fails with `reason` and writes no file.
 fn refused(cluster: &Cluster, words: &[&str], reason: &str) {
     let said = raftmq(cluster, &[&["restore", "-c", FILE], words].concat());
     assert!(said.code == 1 && said.problem.contains(reason), "{words:?}: {said:?}");
@@ -78,7 +78,7 @@ fn a_backup_of_a_running_member_grows_and_bad_input_restores_nothing() {
         std::fs::write(object, whole).unwrap();
     }
 
-    // A snapshot holds no messages, so its damage is named and stops no restore.
+    // A snapshot holds no messages, so its corruption is reported but does not block a restore.
     std::fs::write(snapshots[1], "damaged").unwrap();
     let said = raftmq(&cluster, &verify);
     assert!(said.code == 1 && said.problem.contains("/snapshots/"), "{said:?}");

@@ -137,7 +137,7 @@ fn a_lost_block_of_a_tier_costs_only_its_named_messages_until_it_is_back() {
 fn no_message_is_skipped_or_denied_while_a_block_that_may_hold_it_is_not_given_up() {
     let vault = Vault::new();
     let mut cluster = archived_group(built(), &vault, &format!("{TIERS}extentBytes=1048576\n"));
-    // Two neighbours of a queue lie in one segment, with an intact block between them.
+    // Two consecutive messages of a queue are in one segment, with an intact block between them.
     for (blocks, body) in [(5, "first-payment"), (2, "second-payment")] {
         fill(&cluster, "Other", blocks);
         let mut wire = cluster.connect(leader(&cluster));

@@ -7,7 +7,7 @@ const MARKER: &str = "marker-of-a-plain-body";
 const USER: (&str, &str) = ("clerk", "secret-of-the-clerk");
 const WRONG_IDENTITY_EXIT_CODE: i32 = 6;
 
-/// The kinds of files that have each text after some segments of work, in members' stores and in the archive.
+/// Writes a few segments, and returns for each search string the kinds of store and archive files that contain it.
 fn found_with(settings: impl Fn(&Vault) -> String) -> Vec<Vec<&'static str>> {
     let vault = Vault::new();
     let settings = format!(

@@ -40,14 +40,14 @@ fn recover_points_to_the_archive_and_a_restore_resumes_after_a_failure_of_the_st
     expect(&cluster, "recover --check", 0, "The archive has more");
     destroy(&mut cluster);
 
-    // A link to itself cannot be opened, and is not missing.
+    // A symlink to itself fails to open with an error other than "not found".
     let blocks = vault.objects("/blocks/");
     let aside = vault.archive().with_file_name("aside");
     std::fs::rename(&blocks[6], &aside).unwrap();
     std::os::unix::fs::symlink(&blocks[6], &blocks[6]).unwrap();
     expect(&cluster, "restore --to last", 1, "it resumes");
     std::fs::rename(aside, &blocks[6]).unwrap();
-    // A restore that began anew would need it.
+    // Remove the first block, which only a restore that started over would need.
     std::fs::remove_file(&blocks[0]).unwrap();
     expect(&cluster, "restore --to last", 0, "Restored entry");
     start_restored(&mut cluster);

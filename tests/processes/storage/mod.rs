@@ -89,7 +89,7 @@ fn leader(cluster: &Cluster) -> usize {
     cluster.await_leader(None).0
 }
 
-/// Sends at least so many messages of 1 KiB.
+/// Sends at least `count` messages of 1 KiB.
 fn send(cluster: &Cluster, round: usize, count: u64, all: &mut Acknowledged) {
     let load = Load::start(cluster.address(leader(cluster)), TOPIC, QUEUES, round);
     poll::until("the sends are acknowledged", LIMIT, || {

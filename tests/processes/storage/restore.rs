@@ -1,4 +1,5 @@
-//! All machines are destroyed under load. The official Java client compares restored moments with what it saw then.
+//! All machines are destroyed under load. The official Java client compares point-in-time restores with what it saw at
+//! those times.
 
 use super::*;
 use crate::support::official;

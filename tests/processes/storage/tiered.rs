@@ -23,7 +23,7 @@ fn await_offloaded(cluster: &Cluster) {
     poll::until("the local logs are short", LIMIT, is_short);
 }
 
-/// A whole queue. As a client does, this asks again after an error; any other answer than messages ends the test.
+/// Reads a whole queue, retrying after errors like a client. Any other response without messages fails the test.
 fn read(wire: &mut Wire, queue: i32) -> Vec<Record> {
     let (mut all, end) = (Vec::new(), wire.max_offset(TOPIC, queue).unwrap());
     while (all.len() as i64) < end {
@@ -114,7 +114,7 @@ fn archived_messages_are_read_in_every_way_while_members_and_the_store_fail() {
         assert_eq!(group.ack(&mut wire, message).unwrap(), 0);
     }
 
-    // A restored group finds the tiers of its former history.
+    // A restored group can read the offloaded segments of its previous history.
     await_archived(&cluster);
     destroy(&mut cluster);
     let said = raftmq(&cluster, &["restore", "-c", "broker-n0.conf", "--to", "last"]);
