@@ -4,7 +4,7 @@
 //! A send is answered when the leader and one follower have it. The port also answers with a route, so
 //! `raftmq bench produce -c 1` takes it for a name server. Nothing can be read back, and nothing is recovered.
 //!
-//! It needs only the standard library: `tests/peer/speed` builds it with `rustc -O`.
+//! It needs only the standard library: `tests/peer/bench` builds it with `rustc -O`.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "no part of a broker")]
 
 use std::fs::{File, OpenOptions};

@@ -4,6 +4,7 @@ Each lives in a folder of its own on loopback ports that were free. Only one is 
 """
 
 import http.client
+import itertools
 import os
 import re
 import shutil
@@ -29,14 +30,23 @@ JVM = (
 ).split()
 
 
+# Below the range from which the kernel takes the ports of outgoing connections: one of those could take a port before
+# its server binds it. The process id keeps scripts apart that run at the same time.
+PORTS = itertools.islice(itertools.cycle(range(12_000, 20_000, 4)), os.getpid() * 97 % 2_000, None)
+
+
+def is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+    return True
+
+
 def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
+    """They are four apart, because a RocketMQ broker also listens at its port minus 2 and plus 1."""
+    return list(itertools.islice(filter(is_free, PORTS), count))
 
 
 def frame(code, fields, body=b""):

@@ -17,7 +17,7 @@ import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
 import org.apache.rocketmq.client.apis.producer.Producer;
 
 /**
- * {@code V5Rates <endpoints> <topic to send to> <topic to receive from>}: the load of tests/peer/speed. For each line
+ * {@code V5Rates <endpoints> <topic to send to> <topic to receive from>}: the load of tests/peer/bench. For each line
  * {@code send <seconds>} or {@code receive <seconds>} it prints how many messages a second were acknowledged.
  */
 final class V5Rates {

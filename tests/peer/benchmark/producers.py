@@ -1,0 +1,157 @@
+"""Loads of sends."""
+
+import os
+import subprocess
+import tempfile
+from argparse import Namespace
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from groups import admin, systems
+
+from .clients import FULL_WINDOW, LEADER_USER, by_grpc, scaled, send, settle
+from .setups import (
+    APACHE_WARM_UP_S,
+    OTHER,
+    ApacheWithProxy,
+    bare_log,
+    builds,
+    retention,
+    small_segments,
+    start,
+    warmed,
+    with_retention,
+)
+from .tables import P99, RATE, Case, Figures, Ratio, Table, alternate
+
+# It has no annotations.
+strangers: Any = import_module("strangers")
+
+WINDOWS = {"64 in flight": ("-w", "64"), "1,024 in flight": FULL_WINDOW}
+
+
+def send_cases(system: Any, seconds: float) -> dict[str, Case]:
+    shapes = {"one in flight": ("-w", "1"), **WINDOWS, "64 connections": ("-c", "64"), "gRPC": by_grpc(system)}
+    return {name: partial(send, system, seconds, *arguments) for name, arguments in shapes.items()}
+
+
+def sends(options: Namespace) -> Table:
+    """windows, connections and gRPC, beside a bare replicated log and Apache's Controller mode"""
+    with ExitStack() as stack:
+        bare = stack.enter_context(bare_log(options.folder))
+        cases: dict[str, Case] = {"bare log": partial(send, bare, options.seconds)}
+        for suffix, program in builds(options).items():
+            system = stack.enter_context(with_retention(options, program))
+            cases |= {name + suffix: case for name, case in send_cases(system, options.seconds).items()}
+        settle(options)
+        rounds = alternate(options, dict(sorted(cases.items())))
+    if not options.without_apache:
+        with start(options.folder, kind=ApacheWithProxy) as apache:
+            for name in ("64 connections", "gRPC"):
+                case = send_cases(apache, options.seconds)[name]
+                rounds[f"{name}, Apache"] = warmed(options, case, APACHE_WARM_UP_S)
+    ratios = [
+        Ratio(RATE, "64 in flight", "bare log", ">= 0.85"),
+        Ratio(RATE, "64 connections", "64 in flight"),
+        Ratio(RATE, "64 connections", "64 connections, Apache", ">= 2"),
+        Ratio(RATE, "gRPC", "64 in flight", ">= 0.5"),
+        Ratio(RATE, "gRPC", "gRPC, Apache"),
+    ]
+    return Table(rounds, ratios + [Ratio(it, name, name + OTHER) for it in (RATE, LEADER_USER) for name in cases])
+
+
+@contextmanager
+def signing() -> Iterator[None]:
+    """Gives the programs that are started meanwhile the credentials of the super user."""
+    names = ("RAFTMQ_ACCESS_KEY", "RAFTMQ_SECRET_KEY")
+    os.environ.update(zip(names, systems.RaftmqWithAccounts.user, strict=True))
+    try:
+        yield
+    finally:
+        for name in names:
+            del os.environ[name]
+
+
+def signed(system: Any, seconds: float, *more: str) -> Figures:
+    with signing():
+        return send(system, seconds, *more)
+
+
+def key_settings(folder: str) -> list[str]:
+    """Creates a master key and the members' certificate, and returns the settings that use them."""
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1".split()
+    authority = "-subj /CN=authority -keyout authority.key -out authority.crt"
+    member = "-subj /CN=member -keyout member.key -out member.crt -CA authority.crt -CAkey authority.key"
+    for arguments in (authority, f"{member} -addext basicConstraints=CA:FALSE"):
+        subprocess.run([*request, *arguments.split()], cwd=folder, check=True, capture_output=True)
+    Path(folder, "master.key").write_text(os.urandom(32).hex())
+    files = {"tls.peer.certPath": "member.crt", "tls.peer.keyPath": "member.key"}
+    files |= {"tls.peer.trustCertPath": "authority.crt", "encryptionKeyFile": "master.key"}
+    return [f"{key}={folder}/{file}" for key, file in files.items()]
+
+
+def secured(options: Namespace) -> Table:
+    """accounts, TLS to clients and members, AES and deduplication together, beside a plain group"""
+    plain_settings = retention(options) + small_segments(options)
+    cases: dict[str, Case] = {}
+    ratios = []
+    with ExitStack() as stack:
+        keys = key_settings(stack.enter_context(tempfile.TemporaryDirectory()))
+        settings = [*plain_settings, *keys, *systems.RaftmqWithAccounts.extra_settings]
+        for suffix, program in builds(options).items():
+            plain = stack.enter_context(start(options.folder, *plain_settings, program=program))
+            full = stack.enter_context(start(options.folder, *settings, program=program))
+            with signing():
+                full.poll("the topic is there", partial(admin, full, "updateTopic -t Once -a +dedup=true"))
+            for window, arguments in WINDOWS.items():
+                baseline, case = f"plain, {window}{suffix}", f"all on, {window}{suffix}"
+                cases[baseline] = partial(send, plain, options.seconds, *arguments)
+                cases[case] = partial(signed, full, options.seconds, "-t", "Once", "--tls", *arguments)
+                ratios.append(Ratio(RATE, case, baseline, ">= 0.8"))
+        for first_run in cases.values():
+            first_run()
+        return Table(alternate(options, cases), ratios)
+
+
+def access(options: Namespace) -> Table:
+    """TLS alone, signatures alone, and sends beside 5,000 rejected connections a second"""
+    seconds, accounts = options.seconds, systems.RaftmqWithAccounts.extra_settings
+    with start(options.folder) as plain, start(options.folder, *accounts) as checking:
+        paced = partial(signed, checking, seconds, "-r", "1000")
+
+        def beside_strangers() -> Figures:
+            with strangers.Strangers(checking.leader, scaled(options, 5_000), seconds):
+                return paced()
+
+        cases: dict[str, Case] = {
+            "plain": partial(send, plain, seconds),
+            "TLS": partial(send, plain, seconds, "--tls"),
+            # The load generator shares the cores, so the baseline includes its cost of signing.
+            "signed, not verified": partial(signed, plain, seconds),
+            "signed and verified": partial(signed, checking, seconds),
+            "fixed rate": paced,
+            "beside rejected clients": beside_strangers,
+        }
+        ratios = [
+            Ratio(RATE, "TLS", "plain", ">= 0.7"),
+            Ratio(RATE, "signed and verified", "signed, not verified", ">= 0.9"),
+            Ratio(P99, "beside rejected clients", "fixed rate", "<= 2"),
+        ]
+        return Table(alternate(options, cases), ratios)
+
+
+def groups(options: Namespace) -> Table:
+    """three nodes with three groups, beside one group"""
+    with start(options.folder) as one, start(options.folder, kind=systems.RaftmqThreeGroups) as three:
+        cases = {
+            f"{name}, {window}": partial(send, system, options.seconds, "-c", "3", *arguments)
+            for window, arguments in WINDOWS.items()
+            for name, system in (("one group", one), ("three groups", three))
+        }
+        settle(options)
+        ratios = [Ratio(RATE, f"three groups, {window}", f"one group, {window}", ">= 1") for window in WINDOWS]
+        return Table(alternate(options, cases), ratios)
