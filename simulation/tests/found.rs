@@ -181,6 +181,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "turnover,tuning,compaction,dedup-keys,deferred-writes,amqp,bystander",
         "a peer's connection kept a repaired log locked, and the checks did not expect that log to be discarded",
     ),
+    (
+        8_007_037,
+        "turnover,accounts,tuning,differing-files,added-group,short-time,long-time,amqp,grpc,bystander",
+        "a subscriber skipped a lite topic's recent messages, because retention had removed its first one",
+    ),
 ];
 
 #[test]

@@ -17,7 +17,7 @@ use raftmq_net::remoting::header::{
 use raftmq_net::remoting::{RemotingCommand, Request};
 use raftmq_protocol::code::response;
 use raftmq_protocol::mirror::AllOffsets;
-use raftmq_protocol::names;
+use raftmq_protocol::{lite_topic, names};
 use raftmq_replication::machine::Refusal;
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant, timeout};
@@ -271,7 +271,9 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
 pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, Failure> {
     let OffsetKey { topic, queue_id, .. } = key;
     let (bounds, units) = core.view.units(topic, *queue_id, 0, 1)?;
-    if bounds.min > core.view.first_offset(topic, *queue_id) {
+    // Offsets end with a lite topic, so even a long-time subscriber may have none. It must not skip recent messages
+    // because retention has removed older ones.
+    if bounds.min > core.view.first_offset(topic, *queue_id) && !lite_topic::is_queue(topic) {
         return Ok(None);
     }
     let is_young = units.first().is_none_or(|first| {
