@@ -186,6 +186,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "turnover,accounts,tuning,differing-files,added-group,short-time,long-time,amqp,grpc,bystander",
         "a subscriber skipped a lite topic's recent messages, because retention had removed its first one",
     ),
+    (
+        8_008_962,
+        "disks,group-settings,retirement,added-group,compaction,static-topic,outputs,mqtt,amqp,grpc,bystander",
+        "a preferred member with a full disk became leader, and refused sends although a majority had room",
+    ),
 ];
 
 #[test]

@@ -9,6 +9,30 @@ use super::ask::Ask;
 use super::cluster::{Cluster, LIMIT};
 use super::machine::Machine;
 
+/// Transfers leadership to n0.
+async fn make_leader(cluster: &Cluster, ask: &Ask) {
+    let leads = async {
+        while !cluster.node(0).status.borrow().serving {
+            let at = &cluster.node(cluster.leader().await).address;
+            // Refused while another transfer is under way.
+            ask.fields(at, request::TRANSFER_LEADER, &[("target", "1")]).await;
+        }
+    };
+    timeout(LIMIT, leads).await.expect("n0 leads");
+}
+
+#[tokio::test]
+async fn a_preferred_leader_with_a_full_disk_does_not_stop_the_group() {
+    let machines = [95, 50, 50].map(|used_percent| Machine { used_percent, ..Machine::default() });
+    let cluster = Cluster::start_on_each(machines.to_vec(), "", "preferredLeaderId=n0\n").await;
+    let ask = Ask::new();
+    make_leader(&cluster, &ask).await;
+    let mut status = cluster.node(0).status.clone();
+    let steps_down = async { status.wait_for(|status| !status.serving).await.is_ok() };
+    assert_eq!(timeout(LIMIT, steps_down).await, Ok(true));
+    ask.send_in_the_end(&cluster.node(1).address, "Orders", "stored").await;
+}
+
 #[tokio::test]
 async fn a_group_makes_room_for_the_followers_that_it_needs() {
     // At 86 % disk usage, full segments are deleted immediately, regardless of age.
@@ -16,16 +40,8 @@ async fn a_group_makes_room_for_the_followers_that_it_needs() {
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";
     let cluster = Cluster::start_on_each(machines.to_vec(), "", lines).await;
     let ask = Ask::new();
-    let roomy = cluster.node(0);
-    let leads = async {
-        while !roomy.status.borrow().serving {
-            let at = &cluster.node(cluster.leader().await).address;
-            // Refused while another transfer is under way.
-            ask.fields(at, request::TRANSFER_LEADER, &[("target", "1")]).await;
-        }
-    };
-    timeout(LIMIT, leads).await.expect("the member with room leads");
-    let at = roomy.address.as_str();
+    make_leader(&cluster, &ask).await;
+    let at = cluster.node(0).address.as_str();
     let filler = "-".repeat(100_000);
     ask.send_in_the_end(at, "Orders", "first").await;
     let gone = async {

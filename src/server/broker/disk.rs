@@ -8,6 +8,9 @@ use raft_log::Position;
 use raftmq_engine::host::DiskSpace;
 use tokio::sync::Notify;
 
+/// `RAFT_STATUS` response field: the member's disk is so full that it would refuse sends as leader.
+pub const DISK_IS_FULL: &str = "diskIsFull";
+
 /// Returns the space of the file system that holds a directory.
 type SpaceGauge = Box<dyn Fn(&Path) -> Option<DiskSpace> + Send + Sync>;
 

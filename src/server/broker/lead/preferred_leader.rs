@@ -1,6 +1,6 @@
 //! Transfers leadership to the member named by `preferredLeaderId`, so that the leaders of several groups stay spread
 //! over the nodes. A leader also transfers if it cannot reach half of its name servers and another member reaches more,
-//! or if its config lacks the group's archive and another member's has it.
+//! if its config lacks the group's archive and another member's has it, or if its disk is full and another is not.
 //!
 //! Invariant: only a serving leader transfers, and only to a member that has been connected and caught up for a while,
 //! never to one that is flapping or stopping. The criteria never undo each other's transfers, and name servers that no
@@ -16,6 +16,7 @@ use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus};
 use tokio::time::{Duration, sleep};
 
 use crate::broker::core::Core;
+use crate::broker::disk::DISK_IS_FULL;
 use crate::broker::group_settings::LACKS_ARCHIVE;
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
@@ -56,8 +57,9 @@ pub async fn keep_preferred(core: Arc<Core>) {
 async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
     let status = core.status.borrow().clone();
     let (own, all) = (core.registrar.reached(), core.registrar.addresses().len());
-    let lacks_archive = core.lacks_archive();
+    let (lacks_archive, is_full) = (core.lacks_archive(), core.disk.is_full());
     if !lacks_archive
+        && !is_full
         && !misses_half_of_name_servers(own, all)
         && better_leader(&status, preferred).is_none()
     {
@@ -68,16 +70,17 @@ async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
         let question = RemotingCommand::request(request::RAFT_STATUS);
         let answer = core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await;
         let fields = answer.ok()?.ext_fields;
-        // Earlier releases report neither field.
+        // Earlier releases report none of these fields.
         let reached =
             fields.get(NAME_SERVERS_REACHED).and_then(|it| it.parse().ok()).unwrap_or(own);
         Some(Candidate {
             id: peer.id,
             reached,
             lacks_archive: fields.get(LACKS_ARCHIVE) == Some("true"),
+            is_full: fields.get(DISK_IS_FULL).map_or(is_full, |it| it == "true"),
         })
     });
-    let mut members = vec![Candidate { id: status.member, reached: own, lacks_archive }];
+    let mut members = vec![Candidate { id: status.member, reached: own, lacks_archive, is_full }];
     members.extend(join_all(asked).await.into_iter().flatten());
     better_leader(&status, &ranked(preferred, members, all))
 }
@@ -87,6 +90,7 @@ struct Candidate {
     /// The number of name servers that the candidate can reach.
     reached: usize,
     lacks_archive: bool,
+    is_full: bool,
 }
 
 fn misses_half_of_name_servers(reached: usize, name_servers: usize) -> bool {
@@ -96,9 +100,11 @@ fn misses_half_of_name_servers(reached: usize, name_servers: usize) -> bool {
 /// Ranks the members by suitability as leader. `members` must start with the current leader.
 fn ranked(preferred: &[u64], mut members: Vec<Candidate>, all: usize) -> Vec<u64> {
     // The sort is stable, so among equals the leader stays.
-    members.sort_by_key(|Candidate { id, reached, lacks_archive }| {
+    members.sort_by_key(|Candidate { id, reached, lacks_archive, is_full }| {
         let missed = if misses_half_of_name_servers(*reached, all) { all - reached } else { 0 };
-        (missed, *lacks_archive, preferred.iter().position(|it| it == id).unwrap_or(usize::MAX))
+        let preference = preferred.iter().position(|it| it == id).unwrap_or(usize::MAX);
+        // The archive comes before free space, because retention waits for the archive.
+        (missed, *lacks_archive, *is_full, preference)
     });
     members.into_iter().map(|member| member.id).collect()
 }
@@ -146,7 +152,8 @@ mod tests {
     #[test]
     fn name_servers_count_before_preference_and_equals_change_nothing() {
         let first = |preferred: &[u64], reached: [usize; 3]| {
-            let member = |(id, reached)| Candidate { id, reached, lacks_archive: false };
+            let member =
+                |(id, reached)| Candidate { id, reached, lacks_archive: false, is_full: false };
             ranked(preferred, (1..).zip(reached).map(member).collect(), 3)[0]
         };
         assert_eq!(first(&[1], [0, 3, 3]), 2);
@@ -155,6 +162,18 @@ mod tests {
         assert_eq!(first(&[], [0, 0, 0]), 1, "all name servers are down");
         assert_eq!(first(&[2], [3, 1, 3]), 1, "the preferred member would hand back");
         assert_eq!(first(&[2], [0, 0, 0]), 2);
+    }
+
+    #[test]
+    fn free_space_comes_before_preference() {
+        let first = |preferred: &[u64], full: [bool; 3]| {
+            let member =
+                |(id, is_full)| Candidate { id, reached: 1, lacks_archive: false, is_full };
+            ranked(preferred, (1..).zip(full).map(member).collect(), 1)[0]
+        };
+        assert_eq!(first(&[2], [false, true, false]), 1);
+        assert_eq!(first(&[1], [true, false, false]), 2);
+        assert_eq!(first(&[], [true; 3]), 1, "a transfer would gain nothing");
     }
 
     #[test]

@@ -18,6 +18,7 @@ use raftmq_replication::{MemberName, ReplicaStatus};
 
 use crate::broker::answer::{Failure, Outcome, success, success_with};
 use crate::broker::core::Core;
+use crate::broker::disk::DISK_IS_FULL;
 use crate::broker::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::broker::lead::name_server_list;
 use crate::broker::produce::delayed::queue_of_level;
@@ -110,6 +111,7 @@ pub fn raft_status(core: &Core) -> Outcome {
     answer.ext_fields.insert(NAME_SERVERS_REACHED, core.registrar.reached() as u64);
     answer.ext_fields.insert(FILE_SETTINGS, file_settings(core).as_str());
     answer.ext_fields.insert(LACKS_ARCHIVE, core.lacks_archive());
+    answer.ext_fields.insert(DISK_IS_FULL, core.disk.is_full());
     Ok(answer)
 }
 
