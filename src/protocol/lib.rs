@@ -48,6 +48,7 @@ pub mod remains;
 pub mod reserved;
 pub mod retention;
 pub mod route;
+pub mod short_search;
 pub mod static_topic;
 pub mod sysflag;
 pub mod tags;

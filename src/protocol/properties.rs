@@ -5,7 +5,8 @@
 //! produces an entry that such a reader would skip.
 
 use bytes::{BufMut, BytesMut};
-use memchr::memchr;
+
+use crate::short_search::find;
 
 /// Separates a key from its value.
 pub const NAME_VALUE_SEPARATOR: u8 = 1;
@@ -108,9 +109,10 @@ pub struct Iter<'a> {
 impl<'a> Iterator for Iter<'a> {
     type Item = (&'a [u8], &'a [u8]);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         while !self.rest.is_empty() {
-            let entry = match memchr(PROPERTY_SEPARATOR, self.rest) {
+            let entry = match find(self.rest, [PROPERTY_SEPARATOR]) {
                 Some(end) => {
                     let entry = &self.rest[..end];
                     self.rest = &self.rest[end + 1..];
@@ -118,7 +120,7 @@ impl<'a> Iterator for Iter<'a> {
                 }
                 None => std::mem::take(&mut self.rest),
             };
-            if let Some(middle) = memchr(NAME_VALUE_SEPARATOR, entry)
+            if let Some(middle) = find(entry, [NAME_VALUE_SEPARATOR])
                 && middle > 0
                 && middle + 1 < entry.len()
             {
@@ -187,23 +189,21 @@ pub fn destination(properties: &[u8]) -> Option<(&str, i32)> {
 /// Appends one entry, and first the separator of the entry before if it is missing. An entry with
 /// an empty key or value, or with a separator in one of them, cannot be represented and is left
 /// out.
+#[inline]
 pub fn append(properties: &mut BytesMut, key: &str, value: &str) {
-    let separates = |byte: &u8| matches!(*byte, NAME_VALUE_SEPARATOR | PROPERTY_SEPARATOR);
-    if key.is_empty()
-        || value.is_empty()
-        || key.as_bytes().iter().any(separates)
-        || value.as_bytes().iter().any(separates)
-    {
+    let separates =
+        |text: &str| find(text.as_bytes(), [NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR]).is_some();
+    if key.is_empty() || value.is_empty() || separates(key) || separates(value) {
         return;
     }
     if properties.last().is_some_and(|last| *last != PROPERTY_SEPARATOR) {
-        properties.put_u8(PROPERTY_SEPARATOR);
+        properties.extend_from_slice(&[PROPERTY_SEPARATOR]);
     }
     properties.reserve(key.len() + value.len() + 2);
-    properties.put_slice(key.as_bytes());
-    properties.put_u8(NAME_VALUE_SEPARATOR);
-    properties.put_slice(value.as_bytes());
-    properties.put_u8(PROPERTY_SEPARATOR);
+    properties.extend_from_slice(key.as_bytes());
+    properties.extend_from_slice(&[NAME_VALUE_SEPARATOR]);
+    properties.extend_from_slice(value.as_bytes());
+    properties.extend_from_slice(&[PROPERTY_SEPARATOR]);
 }
 
 /// A copy of the properties without the entries of `keys`.

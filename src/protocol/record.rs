@@ -210,12 +210,12 @@ impl RecordParts<'_> {
         free.put_i64(self.prepared_transaction_offset);
         free.put_i32(body_length);
         let free_bytes = free.len();
-        out.put_slice(&head[..head.len() - free_bytes]);
-        out.put_slice(self.body);
-        out.put_i8(topic_length);
-        out.put_slice(self.topic.as_bytes());
-        out.put_i16(properties_length);
-        out.put_slice(self.properties);
+        out.extend_from_slice(&head[..head.len() - free_bytes]);
+        out.extend_from_slice(self.body);
+        out.extend_from_slice(&topic_length.to_be_bytes());
+        out.extend_from_slice(self.topic.as_bytes());
+        out.extend_from_slice(&properties_length.to_be_bytes());
+        out.extend_from_slice(self.properties);
         assert_eq!(out.len() - begin, total, "a record has the length it claims");
     }
 }
