@@ -3,10 +3,13 @@
 //! Invariant: every length is checked against the remaining bytes before it is used. A header whose
 //! names and values are not valid UTF-8 is refused.
 
+use std::ops::Range;
+
 use bytes::BytesMut;
+use bytestring::ByteString;
 
 use super::command::{Language, RemotingCommand, SerializeType};
-use super::ext_fields::{ExtFields, Field};
+use super::ext_fields::{ExtFields, FIELDS_CAPACITY, Field};
 use super::json_header::HeaderError;
 use super::limits::EXT_FIELDS_MAX;
 
@@ -14,9 +17,9 @@ use super::limits::EXT_FIELDS_MAX;
 ///
 /// # Errors
 /// When the header is malformed. The error says what is wrong, and where.
-pub fn decode(header: BytesMut) -> Result<RemotingCommand, HeaderError> {
-    let header = header.freeze();
-    let mut reader = Reader { bytes: &header, at: 0 };
+pub fn decode(mut header: BytesMut) -> Result<RemotingCommand, HeaderError> {
+    let header_bytes = header.len();
+    let mut reader = Reader { bytes: &mut header, at: 0 };
     let mut command = RemotingCommand::request(i32::from(i16::from_be_bytes(reader.array()?)));
     command.serialize_type = SerializeType::RocketMq;
     command.language = Language(reader.array::<1>()?[0]);
@@ -24,16 +27,13 @@ pub fn decode(header: BytesMut) -> Result<RemotingCommand, HeaderError> {
     command.opaque = i32::from_be_bytes(reader.array()?);
     command.flag = i32::from_be_bytes(reader.array()?);
     let remark_length = reader.length4()?;
-    let (begin, end) = reader.text(remark_length)?;
-    if begin != end {
-        command.remark = Some(String::from_utf8_lossy(&header[begin..end]).into_owned());
-    }
+    let remark = reader.text(remark_length)?;
     let ext_length = reader.length4()?;
-    if ext_length != header.len() - reader.at {
+    if ext_length != header_bytes - reader.at {
         return reader.fail("the length of its fields is wrong");
     }
-    let mut fields = Vec::with_capacity(16);
-    while reader.at < header.len() {
+    let mut fields = Vec::with_capacity(FIELDS_CAPACITY);
+    while reader.at < header_bytes {
         if fields.len() == EXT_FIELDS_MAX {
             return reader.fail("too many fields");
         }
@@ -43,22 +43,19 @@ pub fn decode(header: BytesMut) -> Result<RemotingCommand, HeaderError> {
         };
         let key = reader.text(key_length)?;
         let value_length = reader.length4()?;
-        let value = reader.text(value_length)?;
-        // Frames are far smaller than 4 GiB, so the casts keep the values.
-        fields.push(Field {
-            key_begin: key.0 as u32,
-            key_end: key.1 as u32,
-            value_begin: value.0 as u32,
-            value_end: value.1 as u32,
-            is_added: false,
-        });
+        fields.push(Field::new(key, reader.text(value_length)?));
     }
-    command.ext_fields = ExtFields::from_header(header.clone(), fields);
+    let text = ByteString::try_from(header.freeze()).map_err(|error| HeaderError::Malformed {
+        what: "a text is not UTF-8",
+        at: error.valid_up_to(),
+    })?;
+    command.remark = (!remark.is_empty()).then(|| text[remark].to_owned());
+    command.ext_fields = ExtFields::from_header(text, fields);
     Ok(command)
 }
 
 struct Reader<'a> {
-    bytes: &'a [u8],
+    bytes: &'a mut [u8],
     at: usize,
 }
 
@@ -67,12 +64,13 @@ impl Reader<'_> {
         Err(HeaderError::Malformed { what, at: self.at })
     }
 
+    /// Takes the bytes of a number and zeroes them, so that one UTF-8 check of the header covers each of its texts.
     fn array<const N: usize>(&mut self) -> Result<[u8; N], HeaderError> {
-        let Some(taken) = self.bytes[self.at..].first_chunk::<N>() else {
+        let Some(taken) = self.bytes[self.at..].first_chunk_mut::<N>() else {
             return self.fail("it ends too early");
         };
         self.at += N;
-        Ok(*taken)
+        Ok(std::mem::replace(taken, [0; N]))
     }
 
     fn length4(&mut self) -> Result<usize, HeaderError> {
@@ -82,16 +80,13 @@ impl Reader<'_> {
         }
     }
 
-    fn text(&mut self, length: usize) -> Result<(usize, usize), HeaderError> {
-        let Some(text) = self.bytes[self.at..].get(..length) else {
+    fn text(&mut self, length: usize) -> Result<Range<usize>, HeaderError> {
+        if self.bytes.len() - self.at < length {
             return self.fail("it ends too early");
-        };
-        if std::str::from_utf8(text).is_err() {
-            return self.fail("a text is not UTF-8");
         }
         let begin = self.at;
         self.at += length;
-        Ok((begin, self.at))
+        Ok(begin..self.at)
     }
 }
 
@@ -113,6 +108,16 @@ mod tests {
         assert_eq!(command.opaque, 0x0102_0304);
         assert_eq!(command.remark.as_deref(), Some("no"));
         assert_eq!(command.ext_fields.iter().collect::<Vec<_>>(), [("k", "vv")]);
+    }
+
+    #[test]
+    fn a_character_cannot_span_a_name_and_its_value() {
+        let fields = b"\0\0\0\x08\0\x01\xC3\0\0\0\x01\xA4";
+        let header = BytesMut::from_iter([0; 17].iter().chain(fields));
+        assert_eq!(
+            decode(header).unwrap_err(),
+            HeaderError::Malformed { what: "a text is not UTF-8", at: 23 }
+        );
     }
 
     proptest! {

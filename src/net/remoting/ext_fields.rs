@@ -1,13 +1,19 @@
 //! The named fields of a header.
 //!
-//! Invariant: fields read from a header are ranges in it, not copies. The header and the added
-//! fields are valid UTF-8. Of two fields with the same name the last one counts.
+//! Invariant: fields read from a header are ranges in it, not copies. Of two fields with the same name the last one
+//! counts.
 
-use std::fmt;
+use std::fmt::{self, Display, Write as _};
+use std::ops::Range;
+use std::str::FromStr;
 
-use bytes::Bytes;
+use bytestring::ByteString;
 
 use super::encode::ExtValue;
+
+/// Initial capacities, enough for a typical send.
+pub(super) const FIELDS_CAPACITY: usize = 16;
+const ADDED_CAPACITY_BYTES: usize = 384;
 
 /// A field that is missing or has an unusable value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -33,50 +39,71 @@ pub enum FieldError {
 /// Byte ranges of a field's name and value.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Field {
-    pub(super) key_begin: u32,
-    pub(super) key_end: u32,
-    pub(super) value_begin: u32,
-    pub(super) value_end: u32,
+    key: (u32, u32),
+    value: (u32, u32),
     /// Whether the ranges refer to `added` instead of `header`.
-    pub(super) is_added: bool,
+    is_added: bool,
+}
+
+impl Field {
+    /// A field with these ranges in a header.
+    #[inline]
+    pub(super) fn new(key: Range<usize>, value: Range<usize>) -> Field {
+        // Frames are far smaller than 4 GiB, so the casts keep the values.
+        let narrow = |range: Range<usize>| (range.start as u32, range.end as u32);
+        Field { key: narrow(key), value: narrow(value), is_added: false }
+    }
+
+    fn key_bytes(&self) -> usize {
+        (self.key.1 - self.key.0) as usize
+    }
 }
 
 /// Named fields of a header, in order of appearance.
 #[derive(Clone, Default)]
 pub struct ExtFields {
-    header: Bytes,
-    added: Vec<u8>,
+    header: ByteString,
+    added: String,
     fields: Vec<Field>,
+    /// A Bloom filter over the lengths of the names. Most lookups are for optional fields that a request lacks.
+    key_lengths: u64,
+}
+
+fn length_bit(key_bytes: usize) -> u64 {
+    1 << (key_bytes % u64::BITS as usize)
 }
 
 impl ExtFields {
-    /// Fields that were found in a header. The caller has checked that the header is valid UTF-8
-    /// and that the ranges begin and end between characters.
-    pub(super) fn from_header(header: Bytes, fields: Vec<Field>) -> Self {
-        Self { header, added: Vec::new(), fields }
+    /// Fields that were found in a header. Their ranges begin and end between characters.
+    pub(super) fn from_header(header: ByteString, fields: Vec<Field>) -> Self {
+        let key_lengths = fields.iter().fold(0, |bits, field| bits | length_bit(field.key_bytes()));
+        Self { header, added: String::new(), fields, key_lengths }
     }
 
-    fn text(&self, field: &Field, begin: u32, end: u32) -> &str {
-        let source: &[u8] = if field.is_added { &self.added } else { &self.header };
-        std::str::from_utf8(&source[begin as usize..end as usize])
-            .expect("headers are checked when read, and only text is added")
+    #[inline(always)]
+    fn text(&self, field: &Field, (begin, end): (u32, u32)) -> &str {
+        let source: &str = if field.is_added { &self.added } else { &self.header };
+        &source[begin as usize..end as usize]
     }
 
-    fn key_is(&self, field: &Field, key: &[u8]) -> bool {
-        let source: &[u8] = if field.is_added { &self.added } else { &self.header };
-        let name = &source[field.key_begin as usize..field.key_end as usize];
-        // Field names in a send request are single letters. Comparing the first byte avoids a call per field.
-        name.len() == key.len() && name.first() == key.first() && name == key
-    }
-
+    #[inline]
     fn position(&self, key: &str) -> Option<usize> {
-        self.fields.iter().rposition(|field| self.key_is(field, key.as_bytes()))
+        if self.key_lengths & length_bit(key.len()) == 0 { None } else { self.search(key) }
+    }
+
+    fn search(&self, key: &str) -> Option<usize> {
+        // Field names in a send request are single letters. Comparing the first byte avoids a call per field.
+        let is_key = |name: &str| name.as_bytes().first() == key.as_bytes().first() && name == key;
+        self.fields
+            .iter()
+            .rposition(|it| it.key_bytes() == key.len() && is_key(self.text(it, it.key)))
     }
 
     /// Value of a field.
+    #[inline]
     pub fn get(&self, key: &str) -> Option<&str> {
         let field = &self.fields[self.position(key)?];
-        Some(self.text(field, field.value_begin, field.value_end))
+        Some(self.text(field, field.value))
     }
 
     /// Value of a required field.
@@ -113,38 +140,46 @@ impl ExtFields {
 
     /// Sets a field, and replaces its former value.
     pub fn insert(&mut self, key: &str, value: impl ExtValue) {
-        match self.position(key) {
-            Some(position) => self.fields[position] = self.add(key, value),
-            None => self.push(key, value),
-        }
+        self.set(self.position(key), key, |added| value.with_text(|text| added.push_str(text)));
+    }
+
+    /// Like [`ExtFields::insert`], for any value that can be formatted.
+    #[doc(hidden)]
+    pub fn insert_formatted(&mut self, key: &str, value: &dyn Display) {
+        self.set(self.position(key), key, |added| {
+            write!(added, "{value}").expect("a string takes any text")
+        });
     }
 
     /// Adds a field that does not exist yet.
     pub(super) fn push(&mut self, key: &str, value: impl ExtValue) {
-        if self.fields.capacity() == 0 {
-            self.fields.reserve(16);
-            self.added.reserve(256);
-        }
-        let field = self.add(key, value);
-        self.fields.push(field);
+        self.set(None, key, |added| value.with_text(|text| added.push_str(text)));
     }
 
-    fn add(&mut self, key: &str, value: impl ExtValue) -> Field {
+    /// Replaces the field at `position`, or appends one.
+    fn set(&mut self, position: Option<usize>, key: &str, write_value: impl FnOnce(&mut String)) {
+        if self.fields.capacity() == 0 {
+            self.fields.reserve(FIELDS_CAPACITY);
+            self.added.reserve(ADDED_CAPACITY_BYTES);
+        }
         let key_begin = self.added.len();
-        self.added.extend_from_slice(key.as_bytes());
+        self.added.push_str(key);
         let value_begin = self.added.len();
-        value.with_text(|text| self.added.extend_from_slice(text.as_bytes()));
-        let at = |offset: usize| u32::try_from(offset).expect("fields are far shorter than 4 GiB");
-        Field {
-            key_begin: at(key_begin),
-            key_end: at(value_begin),
-            value_begin: at(value_begin),
-            value_end: at(self.added.len()),
+        write_value(&mut self.added);
+        assert!(u32::try_from(self.added.len()).is_ok(), "fields are far shorter than 4 GiB");
+        let field = Field {
             is_added: true,
+            ..Field::new(key_begin..value_begin, value_begin..self.added.len())
+        };
+        self.key_lengths |= length_bit(key.len());
+        match position {
+            Some(position) => self.fields[position] = field,
+            None => self.fields.push(field),
         }
     }
 
     /// Removes a field.
+    #[inline]
     pub fn remove(&mut self, key: &str) {
         while let Some(position) = self.position(key) {
             self.fields.remove(position);
@@ -153,20 +188,7 @@ impl ExtFields {
 
     /// All fields in order of appearance.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        // A JSON header is valid text as a whole. One check of the whole replaces a check of each
-        // part.
-        let whole = std::str::from_utf8(&self.header).ok();
-        let part = move |field: &Field, begin: u32, end: u32| {
-            let sliced = match whole {
-                Some(whole) if !field.is_added => whole.get(begin as usize..end as usize),
-                _ => None,
-            };
-            sliced.unwrap_or_else(|| self.text(field, begin, end))
-        };
-        self.fields.iter().map(move |field| {
-            let key = part(field, field.key_begin, field.key_end);
-            (key, part(field, field.value_begin, field.value_end))
-        })
+        self.fields.iter().map(|field| (self.text(field, field.key), self.text(field, field.value)))
     }
 
     /// Number of fields.
@@ -201,30 +223,56 @@ impl fmt::Debug for ExtFields {
     }
 }
 
+#[cold]
 fn invalid(field: &'static str, value: &str, expected: &'static str) -> FieldError {
     FieldError::Invalid { field, value: value.chars().take(64).collect(), expected }
 }
 
 /// Parses an integer field. An empty text counts as absent.
+#[inline(always)]
 pub(super) fn parse_i32(field: &'static str, value: &str) -> Result<Option<i32>, FieldError> {
-    if value.is_empty() {
-        return Ok(None);
+    match digits(value.as_bytes()) {
+        None => parse_integer(field, value, "a 32-bit integer"),
+        number => Ok(number),
     }
-    let read = value.parse().or_else(|_| value.trim().parse());
-    read.map(Some).map_err(|_| invalid(field, value, "a 32-bit integer"))
 }
 
 /// Parses an integer field. An empty text counts as absent.
+#[inline(always)]
 pub(super) fn parse_i64(field: &'static str, value: &str) -> Result<Option<i64>, FieldError> {
+    match digits(value.as_bytes()) {
+        None => parse_integer(field, value, "a 64-bit integer"),
+        number => Ok(number),
+    }
+}
+
+/// The fast path for integers: no sign, no spaces, and too few digits to overflow 64 bits.
+#[inline(always)]
+pub(super) fn digits<T: TryFrom<u64>>(text: &[u8]) -> Option<T> {
+    if text.is_empty() || text.len() > u64::MAX.ilog10() as usize {
+        return None;
+    }
+    let append = |number: u64, byte: &u8| {
+        byte.is_ascii_digit().then(|| number.wrapping_mul(10).wrapping_add(u64::from(byte - b'0')))
+    };
+    text.iter().try_fold(0, append)?.try_into().ok()
+}
+
+#[cold]
+fn parse_integer<T: FromStr>(
+    field: &'static str,
+    value: &str,
+    expected: &'static str,
+) -> Result<Option<T>, FieldError> {
     if value.is_empty() {
         return Ok(None);
     }
-    let read = value.parse().or_else(|_| value.trim().parse());
-    read.map(Some).map_err(|_| invalid(field, value, "a 64-bit integer"))
+    value.trim().parse().map(Some).map_err(|_| invalid(field, value, expected))
 }
 
 /// Parses a boolean field. An empty text counts as absent. The C++ client writes `1` and `0`: if
 /// `1` were not true, its batch would be stored as one message with an unreadable body.
+#[inline]
 pub(super) fn parse_bool(field: &'static str, value: &str) -> Result<Option<bool>, FieldError> {
     match value {
         "" => Ok(None),
@@ -273,5 +321,24 @@ mod tests {
         assert_eq!(fields.get_i64("flag"), Ok(None));
         assert_eq!(fields.get_i64("absent"), Ok(None));
         assert!(fields.get_bool("queueId").is_err());
+    }
+
+    #[test]
+    fn names_of_every_length_are_found() {
+        let mut fields = ExtFields::default();
+        for length in 0..200usize {
+            let name = "k".repeat(length);
+            assert_eq!(fields.get(&name), None);
+            fields.insert(&name, length);
+            assert_eq!(fields.get(&name), Some(&*length.to_string()));
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn integers_are_parsed_like_the_standard_library(text in "[ +-]?[0-9]{1,21}[ :/]?") {
+            assert_eq!(parse_i32("n", &text).ok().flatten(), text.trim().parse().ok());
+            assert_eq!(parse_i64("n", &text).ok().flatten(), text.trim().parse().ok());
+        }
     }
 }

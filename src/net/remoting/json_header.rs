@@ -6,9 +6,10 @@
 //! half of a surrogate pair without its partner becomes the replacement character.
 
 use bytes::BytesMut;
+use raftmq_protocol::short_search;
 
 use super::command::{Language, RemotingCommand, SerializeType};
-use super::ext_fields::{ExtFields, Field};
+use super::ext_fields::{ExtFields, FIELDS_CAPACITY, Field, digits};
 use super::limits::{EXT_FIELDS_MAX, HEADER_DEPTH_MAX};
 
 /// Why a header could not be read.
@@ -32,7 +33,7 @@ pub enum HeaderError {
 /// # Errors
 /// When the header is malformed. The error says what is wrong, and where.
 pub fn decode(mut header: BytesMut) -> Result<RemotingCommand, HeaderError> {
-    if std::str::from_utf8(&header).is_err() {
+    if !header.is_ascii() && std::str::from_utf8(&header).is_err() {
         // A producer put non-UTF-8 text into its properties. Decode it lossily, as Java does.
         let lossy = String::from_utf8_lossy(&header).into_owned();
         header = BytesMut::from(lossy.as_bytes());
@@ -43,7 +44,8 @@ pub fn decode(mut header: BytesMut) -> Result<RemotingCommand, HeaderError> {
     let mut parser = Parser { text: &mut header, at: 0, fields: Vec::new() };
     parser.header(&mut command)?;
     let fields = parser.fields;
-    command.ext_fields = ExtFields::from_header(header.freeze(), fields);
+    let text = header.freeze().try_into().expect("unescaping keeps the header valid UTF-8");
+    command.ext_fields = ExtFields::from_header(text, fields);
     Ok(command)
 }
 
@@ -66,6 +68,7 @@ impl Parser<'_> {
     }
 
     /// Skips whitespace and peeks at the next byte.
+    #[inline(always)]
     fn token(&mut self) -> Result<u8, HeaderError> {
         loop {
             match self.text.get(self.at) {
@@ -76,6 +79,7 @@ impl Parser<'_> {
         }
     }
 
+    #[inline(always)]
     fn expect(&mut self, byte: u8, what: &'static str) -> Result<(), HeaderError> {
         if self.token()? != byte {
             return self.fail(what);
@@ -85,6 +89,7 @@ impl Parser<'_> {
     }
 
     /// Reads the separator after a member. Returns whether the object ends.
+    #[inline(always)]
     fn object_ends(&mut self) -> Result<bool, HeaderError> {
         match self.token()? {
             b',' => {
@@ -140,6 +145,7 @@ impl Parser<'_> {
         Ok(())
     }
 
+    #[inline(always)]
     fn key(&mut self) -> Result<Span, HeaderError> {
         if self.token()? != b'"' {
             return self.fail("expected a key");
@@ -153,9 +159,15 @@ impl Parser<'_> {
         if self.token()? == b'n' {
             return self.skip(1).map(|_| ());
         }
-        self.fields.reserve(16);
+        self.fields.reserve(FIELDS_CAPACITY);
         let mut is_over = self.object_begins()?;
         while !is_over {
+            while self.fields.len() < EXT_FIELDS_MAX
+                && let Some((field, next)) = self.plain_field()
+            {
+                self.fields.push(field);
+                self.at = next;
+            }
             let key = self.key()?;
             let value = match self.token()? {
                 b'"' => Some(self.string()?),
@@ -169,18 +181,24 @@ impl Parser<'_> {
                 if self.fields.len() == EXT_FIELDS_MAX {
                     return self.fail("too many fields");
                 }
-                // Frames are far smaller than 4 GiB, so the casts keep the values.
-                self.fields.push(Field {
-                    key_begin: key.begin as u32,
-                    key_end: key.end as u32,
-                    value_begin: value.begin as u32,
-                    value_end: value.end as u32,
-                    is_added: false,
-                });
+                self.fields.push(Field::new(key.begin..key.end, value.begin..value.end));
             }
             is_over = self.object_ends()?;
         }
         Ok(())
+    }
+
+    /// The fast path for `"key":"value",` without spaces and escapes. Also returns the offset after the comma.
+    #[inline(always)]
+    fn plain_field(&self) -> Option<(Field, usize)> {
+        let after = |at: usize, expected: &[u8]| {
+            self.text.get(at..)?.starts_with(expected).then_some(at + expected.len())
+        };
+        let key_begin = after(self.at, b"\"")?;
+        let key_end = self.quote_or_backslash(key_begin)?;
+        let value_begin = after(key_end, b"\":\"")?;
+        let value_end = self.quote_or_backslash(value_begin)?;
+        Some((Field::new(key_begin..key_end, value_begin..value_end), after(value_end, b"\",")?))
     }
 
     fn language(&mut self) -> Result<Language, HeaderError> {
@@ -214,15 +232,15 @@ impl Parser<'_> {
             b'n' => return self.skip(1).map(|_| 0),
             _ => self.scalar()?,
         };
-        let text = std::str::from_utf8(&self.text[span.begin..span.end]);
-        match text.ok().and_then(|text| text.parse().ok()) {
+        let text = &self.text[span.begin..span.end];
+        match digits(text).or_else(|| std::str::from_utf8(text).ok()?.parse().ok()) {
             Some(number) => Ok(number),
             None => self.fail("expected a 32-bit integer"),
         }
     }
 
     /// A string, unescaped in place. The parser is at its opening quote.
-    #[inline]
+    #[inline(always)]
     fn string(&mut self) -> Result<Span, HeaderError> {
         let begin = self.at + 1;
         match self.quote_or_backslash(begin) {
@@ -235,25 +253,12 @@ impl Parser<'_> {
         }
     }
 
-    /// The next quote or backslash. Eight bytes are searched at a time: most strings are too short
-    /// for a wider search.
-    #[inline]
+    #[inline(always)]
     fn quote_or_backslash(&self, from: usize) -> Option<usize> {
-        let mut at = from;
-        let mut rest = self.text.get(from..)?;
-        while let Some((chunk, after)) = rest.split_first_chunk::<8>() {
-            let word = u64::from_le_bytes(*chunk);
-            let hits = zero_bytes(word ^ repeated(b'"')) | zero_bytes(word ^ repeated(b'\\'));
-            if hits != 0 {
-                return Some(at + (hits.trailing_zeros() / 8) as usize);
-            }
-            at += 8;
-            rest = after;
-        }
-        let hit = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
-        Some(at + hit)
+        Some(from + short_search::find(self.text.get(from..)?, [b'"', b'\\'])?)
     }
 
+    #[inline(never)]
     fn escaped_string(&mut self, begin: usize, backslash: usize) -> Result<Span, HeaderError> {
         let mut write = backslash;
         let mut read = backslash;
@@ -264,28 +269,26 @@ impl Parser<'_> {
                 return self.fail("a string does not end");
             };
             read += 2;
-            let plain = match escape {
-                b'"' | b'\\' | b'/' => escape,
-                b'b' => 0x08,
-                b'f' => 0x0C,
-                b'n' => b'\n',
-                b'r' => b'\r',
-                b't' => b'\t',
-                b'u' => {
+            let character = match (escape, &self.text[read..]) {
+                // The separators of properties are by far the most common escapes.
+                (b'u', [b'0', b'0', b'0', digit @ (b'1' | b'2'), ..]) => {
+                    read += 4;
+                    char::from(digit - b'0')
+                }
+                (b'u', _) => {
                     let (character, after) = self.unicode(read)?;
                     read = after;
-                    let mut utf8 = [0u8; 4];
-                    let utf8 = character.encode_utf8(&mut utf8).as_bytes();
-                    self.text[write..write + utf8.len()].copy_from_slice(utf8);
-                    write += utf8.len();
-                    0
+                    character
                 }
+                (b'"' | b'\\' | b'/', _) => char::from(escape),
+                (b'b', _) => '\u{8}',
+                (b'f', _) => '\u{c}',
+                (b'n', _) => '\n',
+                (b'r', _) => '\r',
+                (b't', _) => '\t',
                 _ => return self.fail("unknown escape"),
             };
-            if escape != b'u' {
-                self.text[write] = plain;
-                write += 1;
-            }
+            write += character.encode_utf8(&mut self.text[write..]).len();
             let Some(stop) = self.quote_or_backslash(read) else {
                 return self.fail("a string does not end");
             };
@@ -331,6 +334,7 @@ impl Parser<'_> {
     }
 
     /// A number or a literal.
+    #[inline(always)]
     fn scalar(&mut self) -> Result<Span, HeaderError> {
         let begin = self.at;
         while let Some(byte) = self.text.get(self.at)
@@ -400,16 +404,6 @@ impl Parser<'_> {
             }
         }
     }
-}
-
-/// A word of eight equal bytes.
-const fn repeated(byte: u8) -> u64 {
-    u64::from_ne_bytes([byte; 8])
-}
-
-/// Marks the top bit of each zero byte. Bytes above the first zero byte may be marked wrongly.
-const fn zero_bytes(word: u64) -> u64 {
-    word.wrapping_sub(repeated(0x01)) & !word & repeated(0x80)
 }
 
 #[cfg(test)]
