@@ -59,29 +59,19 @@ pub struct ExtWriter<'a> {
 
 impl ExtWriter<'_> {
     /// Writes one field. The caller does not write the same key twice.
+    // Keys are constants, so inlining lets the compiler check them for escapes and copy them without a call.
+    #[inline(always)]
     pub fn put(&mut self, key: &str, value: impl ExtValue) {
-        value.with_text(|text| match self.serialize_type {
-            SerializeType::Json => {
-                if !self.is_first {
-                    self.out.extend_from_slice(b",");
-                }
-                if needs_escape(key) || needs_escape(text) {
-                    put_json_string(self.out, key);
-                    self.out.put_u8(b':');
-                    put_json_string(self.out, text);
-                } else {
-                    put_plain_member(self.out, key.as_bytes(), text.as_bytes());
-                }
-            }
-            SerializeType::RocketMq => {
-                let Ok(key_length) = i16::try_from(key.len()) else { return };
-                self.out.put_i16(key_length);
-                self.out.extend_from_slice(key.as_bytes());
-                self.out.put_u32(wire_length(text.len()));
-                self.out.extend_from_slice(text.as_bytes());
-            }
-        });
-        self.is_first = false;
+        let out = &mut *self.out;
+        if self.serialize_type == SerializeType::RocketMq {
+            return value.with_text(|text| put_binary_field(out, key, text));
+        }
+        if !std::mem::take(&mut self.is_first) {
+            out.extend_from_slice(b",");
+        }
+        put_json_string(out, key);
+        out.extend_from_slice(b":");
+        value.with_text(|text| put_json_string(out, text));
     }
 
     /// Writes a field if there is a value.
@@ -144,7 +134,6 @@ fn put_json_header(
     parts: &HeaderParts<'_>,
     fill: impl FnOnce(&mut ExtWriter<'_>),
 ) -> usize {
-    out.reserve(256);
     out.extend_from_slice(br#"{"code":"#);
     put_integer(out, parts.code);
     out.extend_from_slice(br#","extFields":{"#);
@@ -187,6 +176,14 @@ fn put_binary_header(
     out[length_at..length_at + 4].copy_from_slice(&ext_length.to_be_bytes());
 }
 
+fn put_binary_field(out: &mut BytesMut, key: &str, value: &str) {
+    let Ok(key_length) = i16::try_from(key.len()) else { return };
+    out.extend_from_slice(&key_length.to_be_bytes());
+    out.extend_from_slice(key.as_bytes());
+    out.extend_from_slice(&wire_length(value.len()).to_be_bytes());
+    out.extend_from_slice(value.as_bytes());
+}
+
 fn wire_length(length: usize) -> u32 {
     u32::try_from(length).expect("headers are far shorter than 4 GiB")
 }
@@ -215,24 +212,24 @@ const ESCAPES: [u8; 256] = {
 
 /// Whether a text needs escapes in a JSON string; most do not. Without a branch for each byte, the
 /// compiler vectorizes this.
+#[inline(always)]
 fn needs_escape(text: &str) -> bool {
     let is_escaped = |byte: u8| (byte < 0x20) | (byte == b'"') | (byte == b'\\');
     text.bytes().fold(false, |found, byte| found | is_escaped(byte))
 }
 
-/// Appends `"key":"value"` at once. Neither may need an escape.
-fn put_plain_member(out: &mut BytesMut, key: &[u8], value: &[u8]) {
-    let begin = out.len();
-    out.resize(begin + key.len() + value.len() + 5, b'"');
-    let member = &mut out[begin..];
-    let (quoted_key, quoted_value) = member.split_at_mut(key.len() + 3);
-    quoted_key[1..=key.len()].copy_from_slice(key);
-    quoted_key[key.len() + 2] = b':';
-    quoted_value[1..=value.len()].copy_from_slice(value);
+/// Appends a JSON string with its quotes.
+#[inline(always)]
+pub(super) fn put_json_string(out: &mut BytesMut, text: &str) {
+    if needs_escape(text) {
+        return put_escaped_string(out, text);
+    }
+    out.extend_from_slice(b"\"");
+    out.extend_from_slice(text.as_bytes());
+    out.extend_from_slice(b"\"");
 }
 
-/// Appends a JSON string with its quotes.
-pub(super) fn put_json_string(out: &mut BytesMut, text: &str) {
+fn put_escaped_string(out: &mut BytesMut, text: &str) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     let bytes = text.as_bytes();
     out.reserve(bytes.len() + 2);

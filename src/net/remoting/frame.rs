@@ -17,6 +17,9 @@ pub const PREFIX_BYTES: usize = 8;
 /// The largest length that fits the header word's 24 bits.
 const HEADER_BYTES_MAX: usize = (1 << 24) - 1;
 
+/// Enough for the header of a typical response.
+const HEADER_CAPACITY_BYTES: usize = 320;
+
 /// The limits on a frame.
 #[derive(Debug, Clone, Copy)]
 pub struct FrameLimits {
@@ -149,7 +152,8 @@ pub(super) fn put_frame(
     fill: impl FnOnce(&mut ExtWriter<'_>),
 ) -> Option<usize> {
     let begin = out.len();
-    out.put_u64(0);
+    out.reserve(HEADER_CAPACITY_BYTES);
+    out.extend_from_slice(&[0; PREFIX_BYTES]);
     let mut opaque_at = put_header(out, serialize_type, parts, fill);
     if out.len() - begin - PREFIX_BYTES > HEADER_BYTES_MAX {
         tracing::error!(code = parts.code, "a header is too large to be sent");
