@@ -445,7 +445,11 @@ impl Connection {
     ) {
         let (mut read_half, write_half) = tokio::io::split(stream);
         let mut writer = tokio::spawn(Arc::clone(&self).write(write_half));
-        self.read(&mut read_half, handler.as_ref(), &limits).await;
+        tokio::select! {
+            biased;
+            () = self.reader_stop.notified() => {}
+            () = self.read(&mut read_half, handler.as_ref(), &limits) => {}
+        }
 
         if self.ending.load(Ordering::SeqCst) == Ending::Drain as u8 {
             self.until_answered().await;
@@ -501,13 +505,11 @@ impl Connection {
             let outcome = self.dispatch_all(&mut buffer, handler, limits);
             self.outbound.uncork();
             match outcome {
+                Ok(_) if self.is_closing() => return,
                 Ok(Dispatched::All) => {}
                 Ok(Dispatched::UntilFull) => {
-                    tokio::select! {
-                        biased;
-                        () = self.reader_stop.notified() => return,
-                        () = self.outbound.until_drained() => continue,
-                    }
+                    self.outbound.until_drained().await;
+                    continue;
                 }
                 Err(FrameError::Tls) => {
                     let error = FrameError::Tls;
@@ -523,12 +525,7 @@ impl Connection {
                 buffer.reserve(room_bytes);
             }
             let room = buffer.capacity() - buffer.len();
-            let read = tokio::select! {
-                biased;
-                () = self.reader_stop.notified() => return,
-                read = read_half.read_buf(&mut buffer) => read,
-            };
-            match read {
+            match read_half.read_buf(&mut buffer).await {
                 Ok(0) => return,
                 Ok(count) => {
                     self.reads.fetch_add(1, Ordering::Relaxed);
@@ -588,29 +585,25 @@ impl Connection {
     }
 
     async fn write(self: Arc<Self>, mut half: WriteHalf<Stream>) -> WriteHalf<Stream> {
+        tokio::select! {
+            biased;
+            () = self.writer_stop.notified() => {}
+            written = self.write_batches(&mut half) => if let Err(error) = written {
+                tracing::debug!(peer = %self.peer_addr, %error, "a connection broke");
+                self.end(Ending::Reset);
+            }
+        }
+        half
+    }
+
+    async fn write_batches(&self, half: &mut WriteHalf<Stream>) -> std::io::Result<()> {
         let mut spare = BytesMut::new();
         loop {
-            let batch = tokio::select! {
-                biased;
-                () = self.writer_stop.notified() => return half,
-                batch = self.outbound.take(std::mem::take(&mut spare)) => batch,
-            };
-            if matches!(batch, Batch::Over) {
-                return half;
+            let batch = self.outbound.take(spare).await;
+            if matches!(batch, Batch::Over) || self.is_ending(Ending::Reset) {
+                return Ok(());
             }
-            let written = tokio::select! {
-                biased;
-                () = self.writer_stop.notified() => return half,
-                written = self.write_batch(&mut half, batch) => written,
-            };
-            match written {
-                Ok(buffer) => spare = buffer,
-                Err(error) => {
-                    tracing::debug!(peer = %self.peer_addr, %error, "a connection broke");
-                    self.end(Ending::Reset);
-                    return half;
-                }
-            }
+            spare = self.write_batch(half, batch).await?;
         }
     }
 
