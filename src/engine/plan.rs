@@ -105,21 +105,23 @@ impl Plan {
         founds_group: bool,
         payload: &mut BytesMut,
     ) -> GroupPending {
-        if !self.sends.is_sorted_by_key(|send| send.ordinal) {
+        // Sorting references avoids moving the sends, which are large.
+        let mut sends = Vec::from_iter(&mut self.sends);
+        if !sends.is_sorted_by_key(|send| send.ordinal) {
             // The sort is stable, so the messages of a queue stay in their order of arrival.
-            self.sends.sort_by_key(|send| send.ordinal);
-            let entering = self.sends.iter_mut().flat_map(PlannedSend::entering);
+            sends.sort_by_key(|send| send.ordinal);
+            let entering = sends.iter_mut().flat_map(|send| send.entering());
             renumber(&mut entering.collect::<Vec<_>>());
         }
         assert!(
-            self.sends.iter().zip(self.sends.iter().skip(1)).all(|(before, send)| {
+            sends.iter().zip(sends.iter().skip(1)).all(|(before, send)| {
                 let next = before.first_offset + before.records.messages.len() as i64;
                 before.ordinal != send.ordinal || next == send.first_offset
             }),
             "the sends of a queue continue each other"
         );
         self.commands.extend(self.marks.map(InputMarks::into_command));
-        let entering = entering_light_queues(&self.sends);
+        let entering = entering_light_queues(&sends);
         self.commands.extend(entering);
         let mut batch = CommandBatch { commands: self.commands, store_timestamp_ms };
         let mark = if founds_group { &payload::BOOTSTRAP_MARKER[..] } else { &[] };
@@ -140,8 +142,8 @@ impl Plan {
             record::set_positions(&mut records, records_position);
             payload.extend_from_slice(&records);
         }
-        let mut pending = Vec::with_capacity(self.sends.len() + self.replies.len());
-        for send in &mut self.sends {
+        let mut pending = Vec::with_capacity(sends.len() + self.replies.len());
+        for send in sends {
             let stored = send.encode(base, store_timestamp_ms, payload);
             pending.extend(send.reply.take().map(|reply| (reply, Written::Stored(stored))));
         }
@@ -153,7 +155,7 @@ impl Plan {
 }
 
 /// Returns the command that lists which of an entry's records are dispatched to light queues.
-fn entering_light_queues(sends: &[PlannedSend]) -> Option<Command> {
+fn entering_light_queues(sends: &[&mut PlannedSend]) -> Option<Command> {
     let (mut records, mut before) = (Vec::new(), 0);
     for send in sends {
         records.extend(send.entering.iter().map(|number| before + number));

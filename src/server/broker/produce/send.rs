@@ -56,6 +56,8 @@ const BATCH_MESSAGES_MAX: usize = 65_536;
 const LARGE_BYTES: usize = 16 << 20;
 /// Space reserved for the unique key and region properties.
 const ADDED_BYTES: usize = 80;
+/// Size of the region property with its two separators.
+const REGION_BYTES: usize = properties::MSG_REGION.len() + REGION.len() + 2;
 /// Property space reserved for the real destination of a delayed or half message.
 const DESTINATION_BYTES: usize = 1_024;
 
@@ -113,7 +115,7 @@ impl SendResponseFields {
     fn of(properties: &[u8], logical: Option<LogicalQueue>) -> SendResponseFields {
         let key = properties::get(properties, properties::UNIQ_KEY);
         SendResponseFields {
-            transaction_id: key.map(|key| key.as_bytes().into()),
+            transaction_id: key.map(|key| UniqueKey::from_slice(key.as_bytes())),
             logical,
             ..SendResponseFields::default()
         }
@@ -254,6 +256,7 @@ trait Fields {
 }
 
 impl Fields for ExtWriter<'_> {
+    #[inline(always)]
     fn set(&mut self, key: &str, value: impl ExtValue) {
         self.put(key, value);
     }
@@ -627,7 +630,9 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
 /// Tools look messages up by the unique key. Consumer clients emit no trace data for a message without a region.
 fn completed(core: &Core, given: &[u8], features: &Features) -> Bytes {
     let &Features { has_unique_key, has_region, was_delivered, .. } = features;
-    let mut completed = BytesMut::with_capacity(given.len() + ADDED_BYTES);
+    // The exact size in the usual case, because freezing a buffer with spare capacity allocates again.
+    let separator_bytes = usize::from(given.last() != Some(&properties::PROPERTY_SEPARATOR));
+    let mut completed = BytesMut::with_capacity(given.len() + separator_bytes + REGION_BYTES);
     match was_delivered {
         // Strip the old receipt handle, or the next consumer would ack the message with it.
         true => completed.extend_from_slice(&properties::without(given, &[POP_CK, ORIGIN_GROUP])),
