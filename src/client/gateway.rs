@@ -138,7 +138,7 @@ impl Gateway {
     /// A topic's settings, at most a few seconds old.
     pub async fn topic(&self, topic: &str) -> Result<Arc<TopicConfig>, ClientError> {
         self.topics
-            .get_or(topic, async {
+            .get_or(topic, || async {
                 let ask = Ask::new(request::GET_TOPIC_CONFIG).with("topic", topic);
                 self.ask_any_leader(topic, &ask).await?.success()?.decode(TopicConfig::decode)
             })
@@ -153,7 +153,7 @@ impl Gateway {
         group: &str,
     ) -> Result<Arc<SubscriptionGroupConfig>, ClientError> {
         self.groups
-            .get_or(group, async {
+            .get_or(group, || async {
                 let ask = Ask::new(request::GET_SUBSCRIPTIONGROUP_CONFIG).with("group", group);
                 let answer = self.ask_any_leader(topic, &ask).await?;
                 if answer.code() == response::SUBSCRIPTION_GROUP_NOT_EXIST {
@@ -183,7 +183,7 @@ impl Gateway {
             let sent = async {
                 let address = route.leader(&next.broker_name)?;
                 let timeout = attempts.left().min(ATTEMPT_TIMEOUT);
-                remote.ask_within(address, &ask(next), timeout).await
+                remote.ask_owned(address, ask(next), timeout).await
             };
             let error = match sent.await {
                 Ok(answer) if is_stored(answer.code()) => return Ok((next.clone(), answer)),
@@ -191,7 +191,7 @@ impl Gateway {
                 Err(error) => error,
             };
             avoid = Some(next.broker_name.clone());
-            attempts.after(error, topic, route.generation).await?;
+            Box::pin(attempts.after(error, topic, route.generation)).await?;
         }
     }
 
@@ -315,10 +315,10 @@ impl<T> Default for SettingsCache<T> {
 impl<T> SettingsCache<T> {
     /// Returns the cached value if it is fresh, and otherwise fetches a new one. Falls back to the stale value if the
     /// fetch gets no response.
-    async fn get_or(
+    async fn get_or<F: Future<Output = Result<T, ClientError>>>(
         &self,
         name: &str,
-        ask: impl Future<Output = Result<T, ClientError>>,
+        ask: impl FnOnce() -> F,
     ) -> Result<Arc<T>, ClientError> {
         let known = self.0.lock().get(name).cloned();
         if let Some((at, value)) = &known
@@ -326,7 +326,8 @@ impl<T> SettingsCache<T> {
         {
             return Ok(Arc::clone(value));
         }
-        match (ask.await, known) {
+        // Boxed, so that the rare cache miss does not enlarge the future of every call.
+        match (Box::pin(ask()).await, known) {
             (Ok(value), _) => {
                 let value = Arc::new(value);
                 let mut values = self.0.lock();

@@ -1,42 +1,38 @@
 //! The client's request and response types, on top of the remoting client.
 
-use std::fmt::{Display, Write as _};
-use std::ops::Range;
+use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftmq_net::remoting::{InvokeError, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ExtFields, InvokeError, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::response;
 use raftmq_protocol::static_topic::IS_LOGICAL;
 
 use super::error::ClientError;
 
-/// Initial capacity for the header fields of a typical send.
-const FIELDS: usize = 16;
-const VALUES_BYTES: usize = 256;
-
 /// A request that has not been assigned its correlation id (`opaque`) yet.
 #[derive(Debug, Clone)]
 pub struct Ask {
     code: i32,
-    /// Each field's name and the byte range of its value in `values`.
-    fields: Vec<(&'static str, Range<usize>)>,
-    values: String,
+    fields: ExtFields,
     body: Bytes,
 }
 
 impl Ask {
     /// A request without fields or body.
     pub fn new(code: i32) -> Ask {
-        let (fields, values) = (Vec::with_capacity(FIELDS), String::with_capacity(VALUES_BYTES));
-        Ask { code, fields, values, body: Bytes::new() }
+        Ask { code, fields: ExtFields::default(), body: Bytes::new() }
+    }
+
+    /// A request with fields that were encoded from a typed header.
+    #[doc(hidden)]
+    pub fn from_parts(code: i32, fields: ExtFields, body: Bytes) -> Ask {
+        Ask { code, fields, body }
     }
 
     /// Adds a field.
     pub fn with(mut self, name: &'static str, value: impl Display) -> Ask {
-        let begin = self.values.len();
-        write!(self.values, "{value}").expect("a string takes any text");
-        self.fields.push((name, begin..self.values.len()));
+        self.fields.insert_formatted(name, &value);
         self
     }
 
@@ -54,18 +50,17 @@ impl Ask {
         self
     }
 
-    fn command(&self) -> RemotingCommand {
-        let mut command = RemotingCommand::request(self.code);
-        for (name, place) in &self.fields {
-            command.ext_fields.insert(name, &self.values[place.clone()]);
-        }
-        if self.fields.iter().any(|(name, _)| matches!(*name, "queueId" | "e")) {
+    fn into_command(mut self) -> RemotingCommand {
+        if self.fields.get("e").is_some() || self.fields.get("queueId").is_some() {
             // This client addresses the physical queues of a static topic, although it identifies itself as a Java
             // client.
-            command.ext_fields.insert(IS_LOGICAL, false);
+            self.fields.insert(IS_LOGICAL, false);
         }
-        command.body = self.body.clone();
-        command
+        RemotingCommand {
+            ext_fields: self.fields,
+            body: self.body,
+            ..RemotingCommand::request(self.code)
+        }
     }
 }
 
@@ -155,7 +150,17 @@ impl Remote {
         ask: &Ask,
         timeout: Duration,
     ) -> Result<Answer, ClientError> {
-        match self.client.invoke(address, ask.command(), timeout).await {
+        self.ask_owned(address, ask.clone(), timeout).await
+    }
+
+    /// Like [`Remote::ask_within`], without copying the request.
+    pub(super) async fn ask_owned(
+        &self,
+        address: &str,
+        ask: Ask,
+        timeout: Duration,
+    ) -> Result<Answer, ClientError> {
+        match self.client.invoke(address, ask.into_command(), timeout).await {
             Ok(command) => Ok(Answer { address: address.to_owned(), command }),
             Err(error) => {
                 let (address, reason) = (address.to_owned(), error.to_string());
@@ -173,6 +178,6 @@ impl Remote {
 
     /// Sends a one-way request. Failures are not reported.
     pub(super) fn tell(&self, address: &str, ask: &Ask) {
-        self.client.invoke_oneway(address, ask.command());
+        self.client.invoke_oneway(address, ask.clone().into_command());
     }
 }

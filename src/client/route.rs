@@ -236,7 +236,8 @@ impl Routes {
     pub(super) async fn for_reading(&self, topic: &str) -> Result<Arc<TopicRoute>, ClientError> {
         match self.cached(topic) {
             Some(route) if !route.provisional => Ok(route),
-            _ => self.look_up(topic, u64::MAX, false).await,
+            // Boxed, so that the rare cache miss does not enlarge the future of every call.
+            _ => Box::pin(self.look_up(topic, u64::MAX, false)).await,
         }
     }
 
