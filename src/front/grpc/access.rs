@@ -207,8 +207,7 @@ impl Front {
         if !self.signatures.are_required {
             return Ok(());
         }
-        let CallSignature { user, text, signature } = &call.signed;
-        if user.is_empty() || signature.is_empty() {
+        if call.signed.user.is_empty() || call.signed.signature.is_empty() {
             let remark = "the call is not signed: give the client an access key and a secret key";
             return Err(Status::new(Code::Unauthorized, remark));
         }
@@ -216,6 +215,12 @@ impl Front {
         if self.consents.has(&key) {
             return Ok(());
         }
+        // Boxed, so that the rare cache miss does not enlarge the future of every call.
+        Box::pin(self.request_approval(key)).await
+    }
+
+    async fn request_approval(&self, key: ApprovalKey) -> Result<(), Status> {
+        let CallSignature { user, text, signature } = &key.signed;
         let ask = Ask::new(request::CHECK_ACCESS)
             .with("address", key.from)
             .with("user", user)

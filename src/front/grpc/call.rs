@@ -47,13 +47,15 @@ pub struct Call {
 impl Call {
     /// Reads the headers of a call.
     pub fn read(headers: &HeaderMap, authority: Option<&str>, peer: SocketAddr) -> Call {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+        // A call has few headers, so a scan is cheaper than normalizing and hashing the name.
+        let text = |name: &str| headers.iter().find(|(it, _)| it.as_str() == name)?.1.to_str().ok();
+        let language = text("x-mq-language").unwrap_or_default();
         let timeout = text("grpc-timeout").and_then(timeout).unwrap_or(TIMEOUT_DEFAULT);
         let timeout = timeout.min(TIMEOUT_MAX);
         Call {
             client_id: text("x-mq-client-id").unwrap_or_default().to_owned(),
-            is_node: matches!(text("x-mq-language"), Some("HTTP" | "NODE_JS")),
-            language: match text("x-mq-language").unwrap_or_default() {
+            is_node: matches!(language, "HTTP" | "NODE_JS"),
+            language: match language {
                 "GOLANG" => Language::GO,
                 "DOT_NET" => Language::from_name("DOTNET"),
                 name => Language::from_name(name),

@@ -130,21 +130,18 @@ fn broker(name: &str, endpoints: Endpoints) -> Broker {
 }
 
 /// Returns the message types that a topic accepts; only normal messages if it has no `message.type` attribute.
-fn accepted_types(topic: &TopicConfig) -> Vec<MessageType> {
+fn accepted_types(topic: &TopicConfig) -> &'static [MessageType] {
     let named = topic.attributes.get(MESSAGE_TYPE).map(|kind| kind.to_ascii_uppercase());
     match named.as_deref() {
-        Some("FIFO") => vec![MessageType::Fifo],
-        Some("DELAY") => vec![MessageType::Delay],
-        Some("TRANSACTION") => vec![MessageType::Transaction],
-        Some("PRIORITY") => vec![MessageType::Priority],
-        Some("LITE") => vec![MessageType::Lite],
-        Some("MIXED") => vec![
-            MessageType::Normal,
-            MessageType::Fifo,
-            MessageType::Delay,
-            MessageType::Transaction,
-        ],
-        _ => vec![MessageType::Normal],
+        Some("FIFO") => &[MessageType::Fifo],
+        Some("DELAY") => &[MessageType::Delay],
+        Some("TRANSACTION") => &[MessageType::Transaction],
+        Some("PRIORITY") => &[MessageType::Priority],
+        Some("LITE") => &[MessageType::Lite],
+        Some("MIXED") => {
+            &[MessageType::Normal, MessageType::Fifo, MessageType::Delay, MessageType::Transaction]
+        }
+        _ => &[MessageType::Normal],
     }
 }
 

@@ -198,9 +198,12 @@ async fn serve_calls(
     front: Arc<Front>,
 ) -> Result<(), String> {
     let answering = Arc::clone(&front);
-    let service = service_fn(move |request| service::answer(Arc::clone(&answering), request, peer));
+    // Boxed, because hyper and tokio move a call's future several times.
+    let service =
+        service_fn(move |request| Box::pin(service::answer(Arc::clone(&answering), request, peer)));
     let connection = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
+        .auto_date_header(false)
         .max_concurrent_streams(CALLS_MAX)
         .max_header_list_size(HEADER_BYTES_MAX)
         .keep_alive_interval(PING_INTERVAL)

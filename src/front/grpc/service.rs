@@ -5,30 +5,34 @@
 
 use std::convert::Infallible;
 use std::future::ready;
+use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use bytes::{Buf as _, BufMut as _, Bytes};
-use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
-use http::{Request, Response};
-use hyper::body::Incoming;
+use bytes::{Buf as _, Bytes};
+use futures_util::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
+use http_body_util::StreamBody;
+use hyper::body::{Frame, Incoming};
 use prost::{DecodeError, Message};
 use tonic::body::Body;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::server::{Grpc, ServerStreamingService, StreamingService, UnaryService};
+use tonic::server::{Grpc, ServerStreamingService, StreamingService};
 use tonic::{Code, Status as Failure, Streaming};
 
 use super::Front;
 use super::call::Call;
 use super::intake::Reservation;
 use super::limits::Method;
-use super::wire::{self, ReceiveMessageResponse, SERVICE, Status, TelemetryCommand};
+use super::wire::{self, ReceiveMessageResponse, SERVICE, TelemetryCommand};
 use super::{methods, telemetry};
 
-/// An empty gRPC frame: uncompressed, with length zero.
-const EMPTY_REQUEST: &str = "\0\0\0\0\0";
-
+static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+static STATUS: HeaderName = HeaderName::from_static("grpc-status");
+/// The first byte of a message's frame, if the message is not compressed.
+const UNCOMPRESSED: u8 = 0;
 /// Initial size of the codec buffers, which grow on demand. Tonic's default of two 8 KiB buffers per call is far more
 /// than most calls need.
 const BUFFER_BYTES: usize = 256;
@@ -38,31 +42,30 @@ const GATHERED_BYTES: usize = 32 << 10;
 type Responses<T> = BoxStream<'static, Result<T, Failure>>;
 type Outcome<T> = Pin<Box<dyn Future<Output = Result<tonic::Response<T>, Failure>> + Send>>;
 
-/// A codec that leaves requests encoded, so that their limits can be checked first. The wrapped function encodes a
-/// response.
-struct Undecoded<A>(fn(A, &mut EncodeBuf<'_>));
+/// A codec that leaves requests encoded, so that their limits can be checked first. Responses have the type `A`.
+struct Undecoded<A>(PhantomData<A>);
 
-impl<A: Send + 'static> Codec for Undecoded<A> {
+impl<A: Message + 'static> Codec for Undecoded<A> {
     type Encode = A;
     type Decode = Bytes;
     type Encoder = Self;
     type Decoder = Self;
 
     fn encoder(&mut self) -> Self {
-        Undecoded(self.0)
+        Undecoded(PhantomData)
     }
 
     fn decoder(&mut self) -> Self {
-        Undecoded(self.0)
+        Undecoded(PhantomData)
     }
 }
 
-impl<A> Encoder for Undecoded<A> {
+impl<A: Message> Encoder for Undecoded<A> {
     type Item = A;
     type Error = Failure;
 
     fn encode(&mut self, response: A, buffer: &mut EncodeBuf<'_>) -> Result<(), Failure> {
-        self.0(response, buffer);
+        response.encode(buffer).expect("the buffer grows");
         Ok(())
     }
 
@@ -84,37 +87,17 @@ impl<A> Decoder for Undecoded<A> {
     }
 }
 
-/// Serves a method whose responses are encoded already.
-fn of_bytes(method: &Method) -> Grpc<Undecoded<Bytes>> {
-    let codec = Undecoded(|response: Bytes, buffer| buffer.put_slice(&response));
-    Grpc::new(codec).max_decoding_message_size(method.request_bytes_max)
-}
-
 /// Serves a method with a stream of responses.
 fn of_messages<A: Message + 'static>(method: &Method) -> Grpc<Undecoded<A>> {
-    let codec = Undecoded(|response: A, buffer| response.encode(buffer).expect("the buffer grows"));
-    Grpc::new(codec).max_decoding_message_size(method.request_bytes_max)
+    Grpc::new(Undecoded(PhantomData)).max_decoding_message_size(method.request_bytes_max)
 }
 
 /// An authenticated call.
 #[derive(Clone)]
 struct Admitted {
     front: Arc<Front>,
-    call: Arc<Call>,
+    call: Call,
     method: &'static Method,
-}
-
-impl UnaryService<Bytes> for Admitted {
-    type Response = Bytes;
-    type Future = Outcome<Bytes>;
-
-    fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
-        let Admitted { front, call, method } = self.clone();
-        Box::pin(async move {
-            let answer = methods::unary(&front, &call, method, request.into_inner()).await;
-            answer.map(tonic::Response::new).map_err(malformed)
-        })
-    }
 }
 
 /// Serves the bidirectional `Telemetry` stream.
@@ -128,7 +111,7 @@ impl StreamingService<Bytes> for Admitted {
         // The stream ends at a command that cannot be read.
         let commands = request.into_inner().scan((), |(), command| ready(command.ok())).boxed();
         Box::pin(async move {
-            let answers = front.telemetry(Call::clone(&call), commands).map_err(failure)?;
+            let answers = front.telemetry(call, commands).map_err(failure)?;
             Ok(tonic::Response::new(answers.map_err(failure).boxed()))
         })
     }
@@ -148,22 +131,43 @@ impl ServerStreamingService<Bytes> for Admitted {
                 Ok(()) => Ok(Message::decode(encoded).map_err(malformed)?),
                 Err(status) => Err(status),
             };
-            let messages = front.receive_message(Call::clone(&call), request).await;
+            let messages = front.receive_message(call, request).await;
             Ok(tonic::Response::new(messages.map(Ok).boxed()))
         })
     }
 }
 
-/// A handler that ignores the request and responds with a fixed status.
-struct Refused(Status);
-
-impl UnaryService<Bytes> for Refused {
-    type Response = Bytes;
-    type Future = Outcome<Bytes>;
-
-    fn call(&mut self, _: tonic::Request<Bytes>) -> Self::Future {
-        Box::pin(ready(Ok(tonic::Response::new(methods::refusal(self.0.clone())))))
+/// Reads the request of a unary call.
+async fn unary_request<B>(body: B, bytes_max: usize) -> Result<Bytes, Failure>
+where
+    B: hyper::body::Body<Error = Failure> + Send + 'static,
+{
+    let mut messages =
+        Streaming::new_request(Undecoded::<()>(PhantomData), body, None, Some(bytes_max));
+    match (messages.message().await?, messages.message().await?) {
+        (Some(request), None) => Ok(request),
+        _ => Err(Failure::internal("a unary call needs exactly one request message")),
     }
+}
+
+/// Builds a response with one encoded message and the gRPC status OK. Tonic's server would encode it as a stream, at a
+/// higher cost per call.
+fn unary_response(message: Bytes) -> Response<Body> {
+    let length = u32::try_from(message.len()).expect("a response is far shorter than 4 GiB");
+    let framed = [&[UNCOMPRESSED][..], &length.to_be_bytes(), &message].concat();
+    let trailers = HeaderMap::from_iter([(STATUS.clone(), HeaderValue::from_static("0"))]);
+    let frames = [Frame::data(Bytes::from(framed)), Frame::trailers(trailers)];
+    let mut response =
+        Response::new(Body::new(StreamBody::new(stream::iter(frames).map(Ok::<_, Infallible>))));
+    response.headers_mut().insert(CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+    response
+}
+
+fn compression_unsupported() -> Response<Body> {
+    let mut response =
+        Failure::unimplemented("calls cannot be compressed: turn it off in the client").into_http();
+    response.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("identity"));
+    response
 }
 
 fn malformed(error: DecodeError) -> Failure {
@@ -191,26 +195,70 @@ pub async fn answer(
     peer: SocketAddr,
 ) -> Result<Response<Body>, Infallible> {
     let authority = request.uri().authority().map(http::uri::Authority::as_str);
-    let call = Arc::new(Call::read(request.headers(), authority, peer));
+    let call = Call::read(request.headers(), authority, peer);
     let Some(method) = request.uri().path().strip_prefix(SERVICE).and_then(Method::named) else {
         return Ok(Failure::unimplemented("this server does not have the method").into_http());
     };
+    if request.headers().get(&ENCODING).is_some_and(|encoding| encoding != "identity") {
+        return Ok(compression_unsupported());
+    }
     let identified = front.identify(&call).await;
     // The memory reservation is held until the response is ready.
     let share = Reservation::of(&front.intake);
-    let admitted = Admitted { front, call, method };
+    // The futures of streaming calls are boxed, so that they do not enlarge that of a unary call.
     Ok(match (method.name, identified) {
-        ("Telemetry", Ok(())) => of_messages(method).streaming(admitted, request).await,
+        ("Telemetry", Ok(())) => {
+            Box::pin(of_messages(method).streaming(Admitted { front, call, method }, request)).await
+        }
         ("Telemetry", Err(status)) => failure(status.into()).into_http(),
         ("ReceiveMessage", Ok(())) => {
             let request = request.map(|body| share.count(body));
-            of_messages(method).server_streaming(admitted, request).await
+            Box::pin(
+                of_messages(method).server_streaming(Admitted { front, call, method }, request),
+            )
+            .await
         }
         (_, Ok(())) => {
-            of_bytes(method).unary(admitted, request.map(|body| share.count(body))).await
+            let body = share.count(request.into_body());
+            let answer = match unary_request(body, method.request_bytes_max).await {
+                Ok(request) => {
+                    methods::unary(&front, &call, method, request).await.map_err(malformed)
+                }
+                Err(failure) => Err(failure),
+            };
+            answer.map_or_else(Failure::into_http, unary_response)
         }
-        (_, Err(status)) => {
-            of_bytes(method).unary(Refused(status), request.map(|_| EMPTY_REQUEST.to_owned())).await
-        }
+        (_, Err(status)) => unary_response(methods::refusal(status)),
     })
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use http_body_util::BodyExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_unary_request_is_one_whole_message_within_the_limit() {
+        let read = async |body: &'static str| {
+            unary_request(Body::new(body.to_owned()), 2).await.map_err(|it| it.code())
+        };
+        assert_eq!(read("\0\0\0\0\x02ab").await.unwrap(), "ab");
+        assert_eq!(read("\0\0\0\0\x03abc").await, Err(Code::OutOfRange));
+        for bad in
+            ["", "\0\0\0\0\x02a", "\0\0\0\0\x01ab", "\0\0\0\0\0\0\0\0\0\0", "\x01\0\0\0\x01a"]
+        {
+            assert_eq!(read(bad).await, Err(Code::Internal), "{bad:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_unary_response_is_one_frame_and_a_status() {
+        let (head, body) = unary_response(Bytes::from("ab")).into_parts();
+        assert_eq!(head.headers[CONTENT_TYPE], "application/grpc");
+        let body = body.collect().await.unwrap();
+        assert_eq!(body.trailers().unwrap()["grpc-status"], "0");
+        assert_eq!(body.to_bytes(), "\0\0\0\0\x02ab");
+    }
 }

@@ -3,6 +3,8 @@
 //! Invariant: a valid message is stored with every field that its producer set, so gRPC and remoting consumers see the
 //! same message.
 
+use std::fmt::Display;
+
 use bytes::{Bytes, BytesMut};
 use raftmq_base::clock;
 use raftmq_protocol::properties::{
@@ -19,6 +21,8 @@ use crate::grpc::wire::{
 /// Maximum total size of a message's user properties, keys and tag.
 const PROPERTIES_BYTES_MAX: usize = 16 << 10;
 const USER_PROPERTIES_MAX: usize = 128;
+/// Enough for the properties of a typical message.
+const PROPERTIES_CAPACITY_BYTES: usize = 256;
 /// Exclusive upper bound on the length of a message group's name.
 const MESSAGE_GROUP_BYTES_MAX: usize = 64;
 /// Maximum delay that a producer may request before brokers check the outcome of its transaction.
@@ -46,7 +50,7 @@ fn refused(code: Code, text: impl Into<String>) -> Status {
 pub fn check(
     message: Message,
     topic: &str,
-    peer: &str,
+    peer: impl Display,
     body_bytes_max: usize,
 ) -> Result<Checked, Status> {
     let Message { user_properties, system_properties, body, .. } = message;
@@ -61,7 +65,10 @@ pub fn check(
         return Err(refused(Code::IllegalMessageId, "the message has no valid id"));
     }
     let kind = type_of(&system)?;
-    let mut text = BytesMut::new();
+    if system.born_host.is_empty() {
+        system.born_host = peer.to_string();
+    }
+    let mut text = BytesMut::with_capacity(PROPERTIES_CAPACITY_BYTES);
     let mut put = |name: &str, value: &str| properties::append(&mut text, name, value);
     let mut user: Vec<_> = user_properties.iter().collect();
     // Sort, so that the encoding is deterministic.
@@ -76,7 +83,7 @@ pub fn check(
     put(PRIORITY, &system.priority.map(|priority| priority.to_string()).unwrap_or_default());
     put(TRACE_CONTEXT, system.trace_context.as_deref().unwrap_or_default());
     put(PGROUP, topic);
-    put(BORN_HOST, if system.born_host.is_empty() { peer } else { &system.born_host });
+    put(BORN_HOST, &system.born_host);
     if let Some(at) = system.delivery_timestamp {
         put(TIMER_DELIVER_MS, &at.to_ms().to_string());
     }
@@ -86,7 +93,7 @@ pub fn check(
             put(CHECK_IMMUNITY_TIME_IN_SECONDS, &seconds.to_string());
         }
     }
-    let properties = String::from_utf8(text.to_vec())
+    let properties = String::from_utf8(text.into())
         .map_err(|_| refused(Code::IllegalMessagePropertyKey, "a property is not text"))?;
     let body = stored_body(body, system.body_encoding, body_bytes_max)?;
     let half = if kind == MessageType::Transaction { sysflag::TRANSACTION_PREPARED } else { 0 };

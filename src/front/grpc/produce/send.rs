@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use futures_util::stream::{self, StreamExt as _};
 use raftmq_client::{Ask, ClientError, TopicRoute};
+use raftmq_net::remoting::header::SendHeader;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::exactly_once::{DEDUP_KEY, OUTPUT_NUMBER, OUTPUT_OF};
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
@@ -33,13 +34,13 @@ impl Front {
     pub(in crate::grpc) async fn send_message(
         &self,
         call: &Call,
-        request: SendMessageRequest,
+        mut request: SendMessageRequest,
     ) -> Result<SendMessageResponse, Status> {
         let topic = topic_of(call, &request.messages)?;
         self.may_send(call, &topic).await?;
-        let entries = match <[Message; 1]>::try_from(request.messages) {
-            Ok([message]) => vec![self.send_one(call, &topic, message, usize::MAX).await],
-            Err(messages) => self.send_all(call, &topic, messages).await,
+        let entries = match request.messages.len() {
+            1 => vec![self.send_one(call, &topic, &mut request.messages[0], usize::MAX).await],
+            _ => Box::pin(self.send_all(call, &topic, request.messages)).await,
         };
         let status = common_status(entries.iter().filter_map(|entry| entry.status.as_ref()));
         Ok(SendMessageResponse { status: Some(status), entries })
@@ -60,16 +61,18 @@ impl Front {
         });
         let at_once = if in_order { 1 } else { CONCURRENCY_MAX };
         let share_bytes = INFLATED_BYTES_MAX / messages.len().max(1);
-        let sends =
-            messages.into_iter().map(|message| self.send_one(call, topic, message, share_bytes));
+        let sends = messages.into_iter().map(|mut message| async move {
+            self.send_one(call, topic, &mut message, share_bytes).await
+        });
         stream::iter(sends).buffered(at_once).collect().await
     }
 
+    /// Takes the content of `message`. It is borrowed because each nested future would hold a copy of the large struct.
     async fn send_one(
         &self,
         call: &Call,
         topic: &str,
-        message: Message,
+        message: &mut Message,
         inflated_bytes_max: usize,
     ) -> SendResultEntry {
         let message_id = message.system_properties.as_ref().map(|system| system.message_id.clone());
@@ -85,12 +88,11 @@ impl Front {
         &self,
         call: &Call,
         topic: &str,
-        message: Message,
+        message: &mut Message,
         inflated_bytes_max: usize,
     ) -> Result<SendResultEntry, Status> {
-        let peer = call.peer.to_string();
         let bytes_max = self.options.body_bytes_max.min(inflated_bytes_max.max(message.body.len()));
-        let checked = check::check(message, topic, &peer, bytes_max)?;
+        let checked = check::check(std::mem::take(message), topic, call.peer, bytes_max)?;
         self.check_type(topic, checked.kind).await?;
         if checked.kind == MessageType::Transaction {
             self.note_sender(call, topic);
@@ -201,22 +203,25 @@ fn jump_hash(mut key: u64, buckets: i32) -> i32 {
 }
 
 fn ask(message: &Checked, queue: &MessageQueue) -> Ask {
-    Ask::new(request::SEND_MESSAGE_V2)
+    let header = SendHeader {
         // gRPC producers have no producer group. As in RocketMQ, the topic name is used instead.
-        .with("a", &queue.topic)
-        .with("b", &queue.topic)
-        .with("c", AUTO_CREATE_TOPIC)
-        .with("d", 4)
-        .with("e", queue.queue_id)
-        .with("f", message.sys_flag)
-        .with("g", message.born_timestamp_ms)
-        .with("h", 0)
-        .with("i", &message.properties)
-        .with("j", 0)
-        .with("k", false)
-        .with("m", false)
-        .with("n", &queue.broker_name)
-        .with_body(message.body.clone())
+        producer_group: &queue.topic,
+        topic: &queue.topic,
+        default_topic: AUTO_CREATE_TOPIC,
+        default_topic_queue_nums: 4,
+        queue_id: queue.queue_id,
+        sys_flag: message.sys_flag,
+        born_timestamp_ms: message.born_timestamp_ms,
+        flag: 0,
+        properties: &message.properties,
+        reconsume_times: 0,
+        unit_mode: false,
+        max_reconsume_times: None,
+        batch: false,
+        broker_name: Some(&queue.broker_name),
+    };
+    let command = header.request(request::SEND_MESSAGE_V2);
+    Ask::from_parts(command.code, command.ext_fields, message.body.clone())
 }
 
 /// Maps a send's response code, which reports its durability, to a status.
