@@ -95,7 +95,7 @@ impl Write {
 
     /// Returns the write's approximate memory size. Never zero, because a zero-weight write would not wake the proposal
     /// queue's reader.
-    pub(crate) fn weight(&self) -> usize {
+    pub fn weight(&self) -> usize {
         let messages: usize = self.messages().map(NewMessage::weight).sum();
         let commands: usize = self.commands.iter().map(Command::encoded_len).sum();
         let guard = match &self.guard {

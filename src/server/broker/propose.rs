@@ -64,6 +64,7 @@ impl Core {
     }
 
     fn enqueue(&self, write: Write) {
+        self.producing.client_writes.count(&write);
         if let Err((write, refusal)) = self.replica.propose(write) {
             (write.reply)(Err(refusal.into()));
         }

@@ -12,6 +12,7 @@ pub mod members;
 pub mod name_server_list;
 pub mod name_servers;
 mod old_timers;
+pub mod pacing;
 mod pins;
 pub mod preferred_leader;
 pub mod registrar;

@@ -21,6 +21,7 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use tokio::time::{Duration, sleep};
 
 use super::due::{self, PAUSE_STUCK, is_intact};
+use super::pacing::Pacer;
 use crate::broker::consume::retry_owner;
 use crate::broker::core::Core;
 use crate::broker::produce::admission::{Origin, WritePermit};
@@ -37,8 +38,9 @@ const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1
 
 /// Redelivers timed-out messages while this member leads in `term`.
 pub async fn revive(core: Arc<Core>, term: Term) {
+    let mut pacer = Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, 1);
     while core.leads_in(term) {
-        let pause = poll(&core).await;
+        let pause = poll(&core, pacer.entry_bytes()).await;
         sleep(pause).await;
     }
 }
@@ -49,13 +51,14 @@ struct Revived {
     batches: Vec<AckedBatch>,
     copies: BTreeMap<String, Vec<NewMessage>>,
     bytes: usize,
+    bytes_max: usize,
     /// Number of messages that retention has already deleted.
     lost: usize,
     /// The read error that postpones a message's redelivery.
     stuck: Option<StoreError>,
 }
 
-async fn poll(core: &Core) -> Duration {
+async fn poll(core: &Core, bytes_max: usize) -> Duration {
     let now_ms = core.replica.now_ms();
     let until_ms = now_ms;
     mistake!(RevivesEarly => let until_ms = now_ms + 2_000);
@@ -66,7 +69,7 @@ async fn poll(core: &Core) -> Duration {
         return POLL_PERIOD.min(Duration::from_millis(left_ms.cast_unsigned()));
     }
     let Ok(permit) = core.admit(Origin::Redelivery, None) else { return POLL_PERIOD };
-    let mut revived = Revived::default();
+    let mut revived = Revived { bytes_max, ..Revived::default() };
     for batch in visible {
         if !revived.add_batch(core, batch) {
             break;
@@ -112,7 +115,7 @@ impl Revived {
         let Ok(record) = RecordView::parse(stored) else { return true };
         // The topic names appear twice in the copy.
         let bytes = stored.len() + 2 * (batch.group.len() + batch.topic.len());
-        if self.bytes > 0 && self.bytes + bytes > core.config.raft_entry_bytes_max {
+        if self.bytes > 0 && self.bytes + bytes > self.bytes_max {
             return false;
         }
         self.bytes += bytes;

@@ -19,6 +19,7 @@ use raftmq_protocol::record::records;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::due::{self, DueBatch, destination, is_intact};
+use super::pacing::Pacer;
 use crate::broker::core::Core;
 use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::produce::delayed::level_of_queue;
@@ -61,6 +62,7 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     let shortest_ms = core.config.message_delay_level.shortest_ms().cast_unsigned();
     let period = POLL_PERIOD.min(Duration::from_millis(shortest_ms / 2));
     let mut levels: Vec<Level> = Vec::new();
+    let mut pacer = Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, 1);
     while core.leads_in(term) {
         let queues = core.view.with_state(|state| {
             state.topics().get(SCHEDULE_TOPIC).map_or(0, |topic| topic.queues.as_slice().len())
@@ -69,7 +71,7 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
             let queue_id = i32::try_from(queue_id).expect("levels are few");
             levels.push(Level { queue_id, head: None, rests_until: None });
         }
-        let mut wait = period;
+        let (mut wait, bytes_max) = (period, pacer.entry_bytes());
         for level in &mut levels {
             let now = Instant::now();
             if let Some(until) = level.rests_until.filter(|until| *until > now) {
@@ -77,7 +79,7 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
                 continue;
             }
             level.rests_until = None;
-            match poll(&core, level).await {
+            match poll(&core, level, bytes_max).await {
                 Polled::Again => wait = Duration::ZERO,
                 Polled::Wait(None) => {}
                 Polled::Wait(Some(due_ms)) => {
@@ -94,7 +96,7 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     }
 }
 
-async fn poll(core: &Core, level: &mut Level) -> Polled {
+async fn poll(core: &Core, level: &mut Level, bytes_max: usize) -> Polled {
     let next = core.view.schedule_next(level.queue_id);
     if next >= core.view.max_offset(SCHEDULE_TOPIC, level.queue_id) {
         return Polled::Wait(None);
@@ -106,7 +108,7 @@ async fn poll(core: &Core, level: &mut Level) -> Polled {
         return Polled::Wait(Some(due_ms));
     }
     let Ok(permit) = core.admit(Origin::Redelivery, None) else { return Polled::Rest(POLL_PERIOD) };
-    match due(core, level, next) {
+    match due(core, level, next, bytes_max) {
         Ok(Some(batch)) => deliver_batch(core, permit, level.queue_id, next, batch).await,
         Ok(None) => Polled::Wait(level.head.map(|(_, due_ms)| due_ms)),
         Err(error) => {
@@ -117,7 +119,12 @@ async fn poll(core: &Core, level: &mut Level) -> Polled {
 }
 
 /// Returns a delay level's due messages from offset `next` on, and caches the head's due time.
-fn due(core: &Core, level: &mut Level, next: i64) -> Result<Option<Batch>, StoreError> {
+fn due(
+    core: &Core,
+    level: &mut Level,
+    next: i64,
+    bytes_max: usize,
+) -> Result<Option<Batch>, StoreError> {
     let (view, queue_id) = (&core.view, level.queue_id);
     let delay_ms = core.config.message_delay_level.delay_ms(level_of_queue(queue_id));
     mistake!(DeliversEarly => let delay_ms = delay_ms / 2);
@@ -153,14 +160,13 @@ fn due(core: &Core, level: &mut Level, next: i64) -> Result<Option<Batch>, Store
         not_due => not_due?,
     };
     let count = usize::try_from((not_due - next).clamp(1, MESSAGES_MAX)).expect("clamped");
-    let limits =
-        FetchLimits { messages: count, bytes: core.config.raft_entry_bytes_max, scanned: count };
+    let limits = FetchLimits { messages: count, bytes: bytes_max, scanned: count };
     let fetched = view.fetch(SCHEDULE_TOPIC, queue_id, next, limits, None)?;
     if fetched.status != FetchStatus::Found {
         // Retention has removed the messages in the meantime.
         return Ok(None);
     }
-    batch(core, &fetched.records, next, now_ms - delay_ms, delay_ms)
+    batch(core, &fetched.records, next, now_ms - delay_ms, delay_ms, bytes_max)
 }
 
 /// Groups by destination those of a delay level's fetched records that were stored by `stored_until_ms`.
@@ -170,6 +176,7 @@ fn batch(
     next: i64,
     stored_until_ms: i64,
     delay_ms: i64,
+    bytes_max: usize,
 ) -> Result<Option<Batch>, StoreError> {
     let mut batch = Batch { due: DueBatch::default(), until: next, due_ms: 0 };
     let mut bytes = 0;
@@ -192,7 +199,7 @@ fn batch(
         }
         // The name of the destination may be longer than that of the schedule topic.
         bytes += record.bytes.len() + destination(&record).map_or(0, |(topic, _)| topic.len());
-        if batch.until > next && bytes > core.config.raft_entry_bytes_max {
+        if batch.until > next && bytes > bytes_max {
             break;
         }
         batch.until += 1;

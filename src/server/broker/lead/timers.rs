@@ -22,6 +22,7 @@ use raftmq_protocol::record::RecordView;
 use tokio::time::{Duration, sleep, timeout};
 
 use super::due::{self, DueBatch, PAUSE_STUCK, destination, is_intact};
+use super::pacing::Pacer;
 use crate::broker::core::Core;
 use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::repair_wait::pause_after;
@@ -41,10 +42,12 @@ const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1
 /// Delivers timers while this member leads in that term.
 pub async fn deliver(core: Arc<Core>, term: Term) {
     let mut timeline = Timeline::default();
+    let mut pacer =
+        Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, IN_FLIGHT_MAX);
     while core.leads_in(term) {
         let pause = {
             let _turn = core.producing.timers_turn.lock().await;
-            take_turn(&core, &mut timeline).await
+            take_turn(&core, &mut timeline, &mut pacer).await
         };
         sleep(pause).await;
     }
@@ -57,7 +60,7 @@ pub fn may_wait(core: &Core) -> bool {
 }
 
 /// Delivers due timers until none are left or the lock should be yielded. Returns the delay before the next round.
-async fn take_turn(core: &Core, timeline: &mut Timeline) -> Duration {
+async fn take_turn(core: &Core, timeline: &mut Timeline, pacer: &mut Pacer<'_>) -> Duration {
     let mut in_flight = FuturesOrdered::new();
     // The delivery cursor as of the last entry in flight.
     let mut progress = None;
@@ -65,11 +68,16 @@ async fn take_turn(core: &Core, timeline: &mut Timeline) -> Duration {
     loop {
         let mut pause = None;
         if in_flight.len() < IN_FLIGHT_MAX && deliveries < DELIVERIES_A_TURN {
-            match poll(core, timeline, progress).await {
+            match poll(core, timeline, progress, pacer.entry_bytes()).await {
                 Ok(due) => {
                     progress = Some(due.advance.until);
+                    let is_cut_short = due.is_cut_short;
                     in_flight.push_back(deliver_due(core, due));
                     deliveries += 1;
+                    if is_cut_short {
+                        // More timers are due. Let this thread serve the Raft task and the sockets first.
+                        tokio::task::yield_now().await;
+                    }
                     continue;
                 }
                 Err(until_next) => pause = Some(until_next),
@@ -96,6 +104,7 @@ async fn poll(
     core: &Core,
     timeline: &mut Timeline,
     progress: Option<TimerProgress>,
+    bytes_max: usize,
 ) -> Result<Due, Duration> {
     if !may_wait(core) {
         return Err(POLL_PERIOD);
@@ -104,7 +113,7 @@ async fn poll(
     let now_ms = core.replica.wall_clock_ms();
     let due = timeline.read(&core.view, now_ms).await.and_then(|read| {
         let progress = progress.unwrap_or(read.progress);
-        due(core, permit, timeline, &TimersRead { progress, ..read }, now_ms)
+        due(core, permit, timeline, &TimersRead { progress, ..read }, now_ms, bytes_max)
     });
     match due {
         Ok(Next::Due(due)) => Ok(due),
@@ -128,6 +137,8 @@ struct Due {
     permit: WritePermit,
     batch: DueBatch,
     advance: TimersAdvance,
+    /// Whether a due timer could not be added to the entry.
+    is_cut_short: bool,
 }
 
 /// The due timers for one entry, in the order of delivery. They do not go past a timer that was stored and is not
@@ -138,6 +149,7 @@ fn due(
     timeline: &Timeline,
     read: &TimersRead,
     now_ms: i64,
+    bytes_max: usize,
 ) -> Result<Next, StoreError> {
     mistake!(DeliversTimersEarly => let now_ms = now_ms + 2_000);
     let waiting = || timeline.timers_behind(read.progress.delivered);
@@ -153,6 +165,7 @@ fn due(
         permit,
         batch: DueBatch::default(),
         advance: TimersAdvance { read: *read, until: read.progress, left: 0, recalled: 0 },
+        is_cut_short: false,
     };
     let mut bytes = 0;
     let timers = waiting().take_while(|timer| timer.place.due_ms <= until_ms);
@@ -160,11 +173,14 @@ fn due(
         if recalled.contains(&timer.place) {
             due.advance.recalled += 1;
         } else {
-            match add(core, &mut due.batch, &mut bytes, &timer) {
+            match add(core, &mut due.batch, &mut bytes, bytes_max, &timer) {
                 Ok(true) => {}
                 Err(error) if due.advance.left == 0 => return Err(error),
                 // The timers before a damaged one are delivered without waiting for its repair.
-                Ok(false) | Err(_) => break,
+                Ok(false) | Err(_) => {
+                    due.is_cut_short = true;
+                    break;
+                }
             }
         }
         due.advance.left += 1;
@@ -184,6 +200,7 @@ fn add(
     core: &Core,
     batch: &mut DueBatch,
     bytes: &mut usize,
+    bytes_max: usize,
     timer: &WaitingTimer,
 ) -> Result<bool, StoreError> {
     let stored = fetch(core, timer)?;
@@ -191,7 +208,7 @@ fn add(
     let record = RecordView::parse(&stored).map_err(|_| damaged())?;
     // The name of the destination may be longer than that of the timer topic.
     let more = stored.len() + destination(&record).map_or(0, |(topic, _)| topic.len());
-    if *bytes > 0 && *bytes + more > core.config.raft_entry_bytes_max {
+    if *bytes > 0 && *bytes + more > bytes_max {
         return Ok(false);
     }
     *bytes += more;
@@ -216,7 +233,7 @@ pub fn fetch(core: &Core, timer: &WaitingTimer) -> Result<Bytes, StoreError> {
 /// Proposes a delivery at once. The future returns the pause before the next attempt if it was refused.
 fn deliver_due(
     core: &Core,
-    Due { permit, batch, advance }: Due,
+    Due { permit, batch, advance, .. }: Due,
 ) -> impl Future<Output = Result<(), Duration>> + '_ {
     let due_ms = advance.until.delivered.due_ms;
     let count = advance.left - advance.recalled as u64;

@@ -25,6 +25,8 @@ use std::sync::atomic::AtomicU32;
 use raftmq_protocol::message_id::UniqueIdGenerator;
 use tokio::time::Instant;
 
+use super::lead::pacing::ClientWrites;
+
 /// Shared state used only for storing messages.
 pub struct Producing {
     /// The sends that wait for a leader.
@@ -38,6 +40,8 @@ pub struct Producing {
     pub timers_turn: tokio::sync::Mutex<()>,
     /// The brokers to which clients that wait for a reply may be connected, if not to this one.
     pub other_groups: OtherGroups,
+    /// The load by which the leader paces its own deliveries.
+    pub client_writes: ClientWrites,
 }
 
 impl Producing {
@@ -50,6 +54,7 @@ impl Producing {
             queue_turn: AtomicU32::new(0),
             timers_turn: tokio::sync::Mutex::new(()),
             other_groups: OtherGroups::default(),
+            client_writes: ClientWrites::default(),
         }
     }
 }
