@@ -386,7 +386,7 @@ settings_with_tls! {
         [Equal] max_message_size: usize = "maxMessageSize", "4194304", "bytes", Between(1_024, 128 * MIB),
             "Maximum body size of a message or a batch. Java clients send and receive less than 16 MiB unless their \
              JVM has -Dcom.rocketmq.remoting.frameMaxLength. The default is lowered if it does not fit in a segment.";
-        [Equal] send_queue_capacity: usize = "sendThreadPoolQueueCapacity", "10000", "sends",
+        [Equal] send_queue_capacity: usize = "sendThreadPoolQueueCapacity", "50000", "sends",
             Between(1, 10_000_000),
             "Maximum number of sends waiting for replication. Further sends are rejected as busy, and clients retry.";
         [Equal] send_queue_bytes_max: usize = "sendQueueBytesMax", "67108864", "bytes",
