@@ -6,7 +6,6 @@ import json
 import math
 import os
 import resource
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -130,12 +129,6 @@ def allow_open_files(count):
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     wanted = count if hard == resource.RLIM_INFINITY else min(count, hard)
     resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-
-
-def medians(rounds):
-    """The median of each figure, over the rounds that have it."""
-    keys = {key for figures in rounds for key in figures}
-    return {key: statistics.median(figures[key] for figures in rounds if key in figures) for key in keys}
 
 
 def markdown(titles, rows):

@@ -39,13 +39,17 @@ def mixed(options: Namespace, system: Any, topic: str) -> Figures:
 def one_round(options: Namespace, system: Any, topic: str) -> Figures:
     alone = send(system, options.seconds, "-t", topic, "-w", "1")
     figures = {Figure(f"one in flight, {it.title}", it.unit): alone[it] for it in (P50, P99)}
+    failed = alone[FAILED]
     for window in (64, 1024):
         load = ["-t", topic, "-w", str(window), "-c", str(options.connections)]
-        figures[Figure(f"{window:,} in flight", RATE.unit)] = send(system, options.seconds, *load)[RATE]
+        sent = send(system, options.seconds, *load)
+        figures[Figure(f"{window:,} in flight", RATE.unit)] = sent[RATE]
+        failed += sent[FAILED]
     figures[MEMORY] = system.memory_mib("RssAnon")
     settle(options)
     figures[Figure("catch-up read", RATE.unit)] = read(system, topic)[RATE]
-    return figures | mixed(options, system, topic)
+    figures |= mixed(options, system, topic)
+    return figures | {FAILED: figures[FAILED] + failed}
 
 
 def failovers(system: Any, kills: int) -> Figures:

@@ -64,7 +64,10 @@ def retention(options: Namespace, kept_bytes: int = 0) -> list[str]:
     disk = shutil.disk_usage(options.folder or tempfile.gettempdir())
     size = disk.used + disk.free
     if 100 * disk.used < RETENTION_PERCENT_MIN * size:
-        print(f"Without retention: it needs a --folder on a disk that is at least {RETENTION_PERCENT_MIN} % full.\n")
+        reason = f"Retention needs a --folder on a disk that is at least {RETENTION_PERCENT_MIN} % full."
+        if kept_bytes:
+            raise SystemExit(reason)
+        print(f"{reason} This load runs without it.\n")
         return []
     percent = min(85, 100 * (disk.used + kept_bytes) // size) if kept_bytes else RETENTION_PERCENT_MIN
     return [f"{key}={percent}" for key in ("diskMaxUsedSpaceRatio", "diskSpaceCleanForciblyRatio")]
@@ -83,11 +86,13 @@ def with_retention(options: Namespace, program: Path, kept_bytes: int = 0) -> It
         options.folder, *watermarks, *([] if kept_bytes else small_segments(options)), program=program
     ) as system:
         deadline = time.monotonic() + RETENTION_TIMEOUT_S
-        fill(system, "Warm", 1)
-        while watermarks and Wire(system).bound(GET_MIN_OFFSET, "Warm", 0) == 0:
+        first_offsets = {0}
+        # The file of the first removed segment is in use only when the second one has been removed.
+        while watermarks and len(first_offsets) < 3:
             if time.monotonic() > deadline:
-                raise SystemExit(f"retention has removed no segment in {RETENTION_TIMEOUT_S} s")
+                raise SystemExit(f"retention has not run twice in {RETENTION_TIMEOUT_S} s")
             fill(system, "Warm", 1)
+            first_offsets.add(Wire(system).bound(GET_MIN_OFFSET, "Warm", 0))
         yield system
 
 

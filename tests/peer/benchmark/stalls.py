@@ -14,7 +14,7 @@ from wire import GET_MAX_OFFSET, GET_MIN_OFFSET, QUEUES, SEND_MESSAGE_V2, Wire, 
 
 from .clients import FULL_WINDOW, produce, scaled, send, send_figures
 from .setups import OTHER, bare_log, builds, start, with_retention
-from .tables import P99, RATE, Figure, Figures, Ratio, Rounds, Table, alternate
+from .tables import FAILED, P99, RATE, Figure, Figures, Ratio, Rounds, Table, alternate
 
 STEADY_SHARE = 0.7
 STEADY_KEPT_BYTES = 12 << 30
@@ -37,11 +37,13 @@ def read_back(system: Any, acknowledged: int) -> int:
     """Checks that every retained offset has an intact message, and that the queues count all acknowledged sends."""
     # Retention must not move the first offsets during the read.
     assert admin(system, "updateBrokerConfig -k cleanFileForciblyEnable -v false")
+    # Retention may have just removed all but a nearly empty segment.
+    acknowledged += at_rate(system, 100, 1)[0]
     wire, retained = Wire(system), 0
     for queue in range(QUEUES):
         first, end = (wire.bound(code, "Steady", queue) for code in (GET_MIN_OFFSET, GET_MAX_OFFSET))
         checksums = [zlib.crc32(body) for _, body, _ in wire.read("Steady", queue)]
-        assert len(checksums) == end - first and len(set(checksums)) <= 1, f"queue {queue}"
+        assert len(checksums) == end - first and len(set(checksums)) == 1, f"queue {queue}"
         retained += len(checksums)
     assert stored(wire, "Steady") >= acknowledged
     return retained
@@ -76,7 +78,7 @@ def beside_timers(options: Namespace, program: Path) -> Figures:
         wire.play([(burst, QUEUES)] * (count // QUEUES), 128)
         before = []
         while time.time() + 1.5 < due:
-            before.append(paced()["latency"]["p99_ms"])
+            before.append(send_figures(paced()))
         if not before:
             raise SystemExit("storing the timers took until they were due: raise --seconds")
         time.sleep(max(0, due - time.time()))
@@ -89,7 +91,9 @@ def beside_timers(options: Namespace, program: Path) -> Figures:
         while not delivered.done():
             during.append(send_figures(paced()))
         worst = max(during, key=lambda figures: figures[P99])
-        return worst | {SLOWDOWN: worst[P99] / statistics.median(before), LATENESS: delivered.result()}
+        slowdown = worst[P99] / statistics.median(figures[P99] for figures in before)
+        failed = sum(figures[FAILED] for figures in before + during)
+        return worst | {FAILED: failed, SLOWDOWN: slowdown, LATENESS: delivered.result()}
 
 
 def timers(options: Namespace) -> Table:
