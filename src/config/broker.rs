@@ -180,7 +180,7 @@ settings_with_tls! {
              of a group whose membership has changed. (Not a key of RocketMQ.)";
         [Equal] preferred_leader_id: MemberIds = "preferredLeaderId", "", "", Any,
             "The preferred leader, or several members in order of preference. The leader transfers leadership as soon \
-             as one of them is running and has caught up. Default: no preference.";
+             as one of them is running, has caught up and has disk space. Default: no preference.";
         [Equal] raft_election_timeout_ms: u64 = "raftElectionTimeoutMs", "1000", "ms", Between(50, 60_000),
             "A follower that hears nothing from the leader for this time, or up to twice as long, \
              starts an election. A leader that loses its majority steps down after this time. (Not \
