@@ -119,8 +119,11 @@ fn an_old_message_that_looks_like_a_newer_header_stops_no_start_but_a_newer_mark
         [&checked[..], &crc32fast::hash(&checked).to_be_bytes()].concat()
     };
     overwrite(&disk, 4, tail, &newer(&content(&disk, 4)[..44]));
+    let inspect = || StoppedLog::open(disk.clone(), Path::new(DIR))?.overview(Depth::All);
+    assert!(inspect().unwrap().flaws.is_empty());
     assert_eq!(open(&disk, Path::new(DIR), 2).last_index(), last);
     overwrite(&disk, 4, MARK_AT as u64, &newer(&content(&disk, 4)[MARK_AT..][..24]));
+    assert!(matches!(inspect(), Err(LogError::NewerFormat { version: 7, .. })));
     let refused = Log::open(disk, Path::new(DIR), options()).err();
     assert!(matches!(refused, Some(LogError::NewerFormat { version: 7, .. })), "{refused:?}");
 }

@@ -8,12 +8,12 @@ use super::small_files::{content, is_unused, read_leniently};
 use super::{Flaw, Overview, StoppedLog};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{IoContext, LogError};
-use crate::files;
 use crate::files::index::{HEADER_BYTES, IndexHeader, IndexRecord, RECORD_BYTES, decode_record};
 use crate::files::segment::{
     self, SYNC_MARKER_OFFSETS, SyncMarker, TRAILER_BYTES, decode_sync_marker,
 };
 use crate::files::snapshot::{self, BoundarySnapshot};
+use crate::files::{self, high_water};
 
 /// Number of index records per read.
 const RECORDS_PER_READ: u64 = 16 * 1024;
@@ -43,6 +43,10 @@ impl<D: Disk> StoppedLog<D> {
             }
             let mut trailer = [0; TRAILER_BYTES as usize];
             read_leniently(&file, &mut trailer, self.segment_bytes).during("read", &path)?;
+            if let Some(version) = high_water::FORMAT.newer(&trailer[high_water::OFFSET as usize..])
+            {
+                return Err(LogError::NewerFormat { file: path, version });
+            }
             let mut slots = Vec::new();
             for offset in SYNC_MARKER_OFFSETS {
                 let slot = &trailer[offset as usize..];

@@ -18,6 +18,8 @@ use crate::entry::{
 };
 use crate::error::{IoContext, LogError};
 use crate::files;
+use crate::files::high_water::HighWater;
+use crate::files::segment::TRAILER_BYTES;
 use crate::types::{Boundary, LogIndex, Position, Term};
 
 const WINDOW_BYTES: u64 = 1 << 20;
@@ -151,7 +153,10 @@ impl<'a, D: Disk> Walk<'a, D> {
             }
             let (header, crc) = match self.header(at)? {
                 Ok(found) => found,
-                Err(damage) => return self.broken(at, damage, None),
+                Err(damage) => {
+                    self.refuse_newer(at, damage)?;
+                    return self.broken(at, damage, None);
+                }
             };
             let next = at + header.stored_bytes();
             if header.kind == EntryKind::Padding {
@@ -180,10 +185,6 @@ impl<'a, D: Disk> Walk<'a, D> {
         let (header, crc) = match window.get(at, ENTRY_HEADER_BYTES)?.and_then(EntryHeader::decode)
         {
             Ok(found) => found,
-            Err(EntryDamage::Version(version)) => {
-                let file = window.path.clone();
-                return Err(LogError::NewerFormat { file, version: version.into() });
-            }
             Err(damage) => return Ok(Err(damage)),
         };
         let is_padding = header.kind == EntryKind::Padding;
@@ -201,6 +202,20 @@ impl<'a, D: Disk> Walk<'a, D> {
         } else {
             Ok((header, crc))
         })
+    }
+
+    /// Fails if a newer release wrote the entry that is due at `at`. In a recycled file, such a header may be part of
+    /// an old message, so only the trailer counts there, as in startup recovery.
+    fn refuse_newer(&mut self, at: u64, damage: EntryDamage) -> Result<(), LogError> {
+        let segment_bytes = self.log.segment_bytes;
+        let EntryDamage::Version(version) = damage else { return Ok(()) };
+        let Some(Window { file, path, start, .. }) = self.window(at)? else { return Ok(()) };
+        let is_recycled = file.len().during("measure", path)? == segment_bytes + TRAILER_BYTES
+            && HighWater::read(file, *start, segment_bytes).during("read", path)?.is_some();
+        match is_recycled {
+            true => Ok(()),
+            false => Err(LogError::NewerFormat { file: path.clone(), version: version.into() }),
+        }
     }
 
     fn payload(&mut self, header: &EntryHeader) -> Result<Result<Bytes, EntryDamage>, LogError> {
