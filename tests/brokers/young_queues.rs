@@ -23,8 +23,17 @@ async fn send_much(ask: &Ask, at: &str) {
 
 /// Creates a topic or changes the number of its queues.
 async fn set_queues(ask: &Ask, at: &str, topic: &str, queues: &str) {
-    let topic =
-        [("topic", topic), ("readQueueNums", queues), ("writeQueueNums", queues), ("perm", "6")];
+    set_topic(ask, at, topic, queues, "").await;
+}
+
+async fn set_topic(ask: &Ask, at: &str, topic: &str, queues: &str, attributes: &str) {
+    let topic = [
+        ("topic", topic),
+        ("readQueueNums", queues),
+        ("writeQueueNums", queues),
+        ("perm", "6"),
+        ("attributes", attributes),
+    ];
     let set = ask.fields(at, request::UPDATE_AND_CREATE_TOPIC, &topic).await;
     assert_eq!(set.code, response::SUCCESS);
 }
@@ -87,6 +96,29 @@ async fn a_group_begins_at_the_first_message_of_a_queue_by_which_its_topic_grew(
             assert_eq!(begins, Some(0), "{group} in queue {queue}");
         }
     }
+    assert_eq!(begins(&ask, at, "new", ("Orders", "1")).await, None);
+}
+
+#[tokio::test]
+async fn a_group_skips_no_retained_message_of_an_added_queue_whose_first_has_expired() {
+    let cluster = Cluster::start_on(MACHINE, 1, "", "cleanResourceInterval=100").await;
+    cluster.leader().await;
+    let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
+    assert_eq!(ask.fields(at, request::RAISE_FEATURE_LEVEL, &[]).await.code, response::SUCCESS);
+    set_queues(&ask, at, "Orders", "1").await;
+    ask.send(at, "Orders", "before").await;
+    ask.request(at, heartbeat("client-1", "*")).await;
+    consume(&ask, at, "g1", "0").await;
+
+    set_topic(&ask, at, "Orders", "2", "+reserve.time=1s").await;
+    ask.request(at, send_command("Orders", 1, "expires", "")).await;
+    let queue = [("topic", "Orders"), ("queueId", "1")];
+    let oldest = async || number(&ask.fields(at, request::GET_MIN_OFFSET, &queue).await, "offset");
+    timeout(LIMIT, async { while oldest().await == 0 {} }).await.expect("the message expires");
+    set_topic(&ask, at, "Orders", "2", "+reserve.time=1h").await;
+    ask.request(at, send_command("Orders", 1, "stays", "")).await;
+
+    assert_eq!(begins(&ask, at, "g1", ("Orders", "1")).await, Some(1));
     assert_eq!(begins(&ask, at, "new", ("Orders", "1")).await, None);
 }
 

@@ -273,26 +273,27 @@ pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, F
     let (bounds, units) = core.view.units(topic, *queue_id, 0, 1)?;
     // Offsets end with a lite topic, so even a long-time subscriber may have none. It must not skip recent messages
     // because retention has removed older ones.
-    if bounds.min > core.view.first_offset(topic, *queue_id) && !lite_topic::is_queue(topic) {
-        return Ok(None);
-    }
-    let is_young = units.first().is_none_or(|first| {
+    let has_start =
+        bounds.min <= core.view.first_offset(topic, *queue_id) || lite_topic::is_queue(topic);
+    let is_young = units.first().map_or(has_start, |first| {
         let distance_bytes = core.view.max_position().0.saturating_sub(first.position.0);
-        distance_bytes <= core.consuming.memory_reach_bytes
-            || was_added_while_consuming(core, key, first.position)
+        (has_start && distance_bytes <= core.consuming.memory_reach_bytes)
+            || was_added_while_consuming(core, key, first.position).unwrap_or(has_start)
     });
     Ok(is_young.then_some(bounds.min))
 }
 
-/// Returns whether the queue, whose first message is at `first`, was added to the topic while the group already
+/// Returns whether the queue, whose oldest message is at `first`, was added to the topic while the group already
 /// consumed the other queues. New queues get the highest ids. A group's retry topic exists since its first heartbeat.
 /// If the retry topic is younger than the queue, the group is new: it may have begun at the end of some queues and not
-/// have reached this one yet.
-fn was_added_while_consuming(core: &Core, key: &OffsetKey, first: Position) -> bool {
+/// have reached this one yet. Without a retry topic the group's age is unknown, and the result is `None`.
+fn was_added_while_consuming(core: &Core, key: &OffsetKey, first: Position) -> Option<bool> {
     let progress = core.view.progress(&key.group, &key.topic);
-    let consumes_others = progress.range(..key.queue_id).next().is_some();
+    if progress.range(..key.queue_id).next().is_none() {
+        return Some(false);
+    }
     let retry_topic = core.view.topic(&names::kept_topic(names::retry_topic(&key.group)));
-    consumes_others && retry_topic.is_none_or(|topic| topic.created_position < first)
+    retry_topic.map(|topic| topic.created_position < first)
 }
 
 /// The offset that the next message gets.
