@@ -20,7 +20,7 @@ use crate::support::official::{play, prepared, suites};
 
 const JAVA_CASES: usize = 14;
 const PYTHON_CASES: usize = 18;
-const NODE_CASES: usize = 7;
+const NODE_CASES: usize = 8;
 const RUST_CASES: usize = 7;
 const GO_CASES: usize = 9;
 /// Short intervals for transaction checks.

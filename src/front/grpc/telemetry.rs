@@ -1,7 +1,7 @@
 //! The telemetry stream between a client and this front end. The client sends its settings and receives the effective
 //! ones. The front end sends transaction status checks to producers.
 //!
-//! Invariant: each settings command gets exactly one reply, because the client waits for it.
+//! Invariant: each settings command gets a reply, because the client waits for it. Only Node.js gets more than one.
 
 use std::sync::Arc;
 
@@ -44,6 +44,8 @@ struct Session {
     /// The client's encoded commands.
     commands: BoxStream<'static, Bytes>,
     stream: OpenStream,
+    /// The pending repeats of the last settings reply.
+    repeats: BoxStream<'static, TelemetryCommand>,
     has_ended: bool,
 }
 
@@ -66,7 +68,8 @@ impl Front {
     ) -> Result<Commands, Failure> {
         let id = call.client_id()?;
         let stream = self.clients.connect(id).ok_or(Failure::TooManyClients)?;
-        let session = Session { front: self, call, commands, stream, has_ended: false };
+        let repeats = stream::empty().boxed();
+        let session = Session { front: self, call, commands, stream, repeats, has_ended: false };
         Ok(Box::pin(stream::unfold(session, |mut session| async move {
             let next = session.next().await?;
             session.has_ended = next.is_err();
@@ -98,9 +101,13 @@ impl Session {
                     // The stream ends at a command that cannot be decoded.
                     let answer = self.answer(TelemetryCommand::decode(encoded).ok()?).await;
                     if let Some(answer) = answer {
+                        if self.call.is_node && let Ok(reply) = &answer {
+                            self.repeats = repeats_of(reply.clone());
+                        }
                         return Some(answer);
                     }
                 }
+                Some(reply) = self.repeats.next() => return Some(Ok(reply)),
             }
         }
     }
@@ -147,5 +154,14 @@ impl Session {
     }
 }
 
+/// Repeats a settings reply. The Node.js client sends its settings after its first route query, but waits for the reply
+/// only after its last. If the reply comes in between, its startup hangs until it sends them again five minutes later.
+fn repeats_of(reply: TelemetryCommand) -> BoxStream<'static, TelemetryCommand> {
+    let pauses = stream::iter(REPEAT_PAUSES_MS).map(Duration::from_millis).then(tokio::time::sleep);
+    pauses.map(move |()| reply.clone()).fuse().boxed()
+}
+
+/// The pause before each repeat of a settings reply.
+const REPEAT_PAUSES_MS: [u64; 5] = [250, 1_000, 4_000, 16_000, 64_000];
 /// Timeout for settings negotiation. Clients wait at most 3 s for the reply.
 const NEGOTIATION_TIMEOUT: Duration = Duration::from_millis(2_500);

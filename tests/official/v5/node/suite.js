@@ -184,6 +184,19 @@ async function namespacesAreApart() {
   await consumer.shutdown();
 }
 
+// The reply to the client's settings comes while it still queries routes, and is not yet waiting for it.
+async function producerWithManyTopicsStarts() {
+  const topics = Array.from({ length: 12 }, (_, number) => `${topic}Many${number}`);
+  for (const one of topics) {
+    await ask(`CREATE-TOPIC ${one} 1 NORMAL`);
+  }
+  const many = new Producer({ ...client, topics });
+  await Promise.race([many.startup(), pause(limitMs)]);
+  check(many.isRunning(), 'the startup hangs');
+  await many.send({ topic: topics[0], body: Buffer.from('x') });
+  await many.shutdown();
+}
+
 async function wrongSecretIsRefused() {
   const credentials = { accessKey, accessSecret: 'wrong' };
   const stranger = new Producer({ ...client, sessionCredentials: credentials, topics: [topic] });
@@ -210,6 +223,7 @@ async function main() {
   await runCase('push-consumer-keeps-the-order', pushConsumerKeepsTheOrder);
   await runCase('lite-topics-stay-in-order', liteTopicsStayInOrder);
   await runCase('namespaces-are-apart', namespacesAreApart);
+  await runCase('producer-with-many-topics-starts', producerWithManyTopicsStarts);
   if (accessKey) {
     await runCase('wrong-secret-is-refused', wrongSecretIsRefused);
   }
