@@ -1,4 +1,4 @@
-//! Writes data for each feature of feature levels 7 to 12, and verifies it after an upgrade.
+//! Writes data for each feature of feature levels 7 to 12, and verifies it after an upgrade or a restore.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -8,6 +8,7 @@ use raftmq_model::{amqp, mqtt};
 use raftmq_protocol::code::request;
 use serde_json::json;
 
+use crate::support::cluster::{BROKER_NAME, Cluster};
 use crate::support::gateways::{amqp_at, mqtt_at};
 use crate::support::wire::Wire;
 use crate::support::{admin, poll};
@@ -45,6 +46,11 @@ pub struct Leader {
 }
 
 impl Leader {
+    pub fn of(cluster: &Cluster, at: usize) -> Leader {
+        let (mqtt, amqp) = (cluster.mqtt_addresses()[at], cluster.amqp_addresses()[at]);
+        Leader { broker_name: BROKER_NAME, remoting: cluster.address(at), mqtt, amqp }
+    }
+
     /// Repeats a command until it succeeds: a new group first has to reach its feature level.
     fn admin(&self, line: &str) -> String {
         let line = format!("{line} -b {}", self.remoting);

@@ -122,9 +122,7 @@ impl Upgrade {
     }
 
     fn leader(&self) -> Leader {
-        let (cluster, at) = (&self.cluster, self.cluster.await_leader(None).0);
-        let (mqtt, amqp) = (cluster.mqtt_addresses()[at], cluster.amqp_addresses()[at]);
-        Leader { broker_name: BROKER_NAME, remoting: cluster.address(at), mqtt, amqp }
+        Leader::of(&self.cluster, self.cluster.await_leader(None).0)
     }
 
     fn raise_level(&self) {

@@ -157,8 +157,7 @@ fn a_standby_has_every_kind_of_state_after_a_switch_and_after_a_recovery() {
     ));
     let leader = |cluster: &Cluster, at: usize| {
         poll::until("the member leads", LIMIT, || cluster.leader().filter(|it| *it == at));
-        let (mqtt, amqp) = (cluster.mqtt_addresses()[at], cluster.amqp_addresses()[at]);
-        Leader { broker_name: BROKER_NAME, remoting: cluster.address(at), mqtt, amqp }
+        Leader::of(cluster, at)
     };
     let switch = |to| cluster.ask_admin(&["switchSite", "-g", BROKER_NAME, "--to", to]).success();
     poll::until("the new group has its feature level", LIMIT, || switch("n0").then_some(()));

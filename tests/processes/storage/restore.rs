@@ -1,13 +1,15 @@
-//! All machines are destroyed under load. The official Java client compares point-in-time restores with what it saw at
-//! those times.
+//! Restores from the archive, after all machines were destroyed.
 
 use super::*;
+use crate::every_feature::{self, Leader};
+use crate::support::cluster::GATEWAYS;
 use crate::support::official;
 use crate::support::steady_clients::SteadyClients;
 
 const SETTINGS: &str = "mappedFileSizeCommitLog=262144\nextentBytes=65536\nrestoreQuietMs=6000\n\
                         transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=100\n";
 
+/// The official Java client compares each restore with what it saw at that time, under load.
 #[test]
 fn four_moments_are_restored_after_all_machines_were_destroyed() {
     let vault = Vault::new();
@@ -52,4 +54,24 @@ fn four_moments_are_restored_after_all_machines_were_destroyed() {
         official::say(&format!("restored to {to}: {compared}"));
         assert!(compared.starts_with("differences=0 "), "{compared}");
     }
+}
+
+#[test]
+fn a_restore_has_every_kind_of_state() {
+    let (shared, segment_bytes) = (tempfile::tempdir().unwrap(), 1 << 20);
+    let features = every_feature::settings(shared.path());
+    let mut cluster = Cluster::start_with(&format!(
+        "{STEADY}{GATEWAYS}{features}mappedFileSizeCommitLog={segment_bytes}\nmaxMessageSize=262144\nrestoreQuietMs=0\n"
+    ));
+    Leader::of(&cluster, leader(&cluster)).write(segment_bytes);
+    await_archived(&cluster);
+    destroy(&mut cluster);
+    for disk in ["disk1", "disk2"] {
+        std::fs::remove_dir_all(cluster.directory().join(disk)).unwrap();
+    }
+    let said = raftmq(&cluster, &["restore", "-c", FILE, "--to", "last"]);
+    assert!(said.success(), "{said:?}");
+    start_restored(&mut cluster);
+    await_indexes(&cluster);
+    Leader::of(&cluster, 0).check();
 }
