@@ -4,8 +4,8 @@
 //! would affect the whole group. Each member therefore samples its peers' clocks and uses the median of all known
 //! clocks. Samples are extrapolated with the local monotonic clock, so a peer that is down still counts.
 //!
-//! Invariant: while a majority of the known clocks is correct, the others cannot shift the group's time. A leader's
-//! time starts at the last entry's timestamp, and never goes backwards or stops.
+//! Invariant: a minority of wrong clocks cannot make a leader's time jump, even if the leader has not sampled all of
+//! the correct ones. That time starts at the last entry's timestamp, and never goes backwards or stops.
 
 use std::sync::Arc;
 
@@ -16,10 +16,12 @@ use tokio::time::{Duration, Instant};
 use super::clock_reading::SLEW_FACTOR;
 use super::peers::Roster;
 
-/// Returns the median as an interval, whose bounds can differ if the number of clocks is even.
-fn median(mut clocks: Vec<Duration>) -> (Duration, Duration) {
+/// Returns the interval that contains the median, whatever the `unknown` further clocks show. It is never wider than
+/// the range of the known clocks.
+fn median(mut clocks: Vec<Duration>, unknown: usize) -> (Duration, Duration) {
     clocks.sort_unstable();
-    (clocks[(clocks.len() - 1) / 2], clocks[clocks.len() / 2])
+    let majority = ((clocks.len() + unknown) / 2 + 1).min(clocks.len());
+    (clocks[clocks.len() - majority], clocks[majority - 1])
 }
 
 /// The monotonic group time that a leader maintains.
@@ -88,14 +90,15 @@ impl GroupClock {
         // Ignore standbys: a site's clocks are often wrong together, and the standby site must not shift the primary
         // site's time.
         let (peers, members) = (self.roster.table(), self.roster.membership());
-        let readings = peers
-            .values()
-            .filter(|peer| !members.is_standby(peer.id))
-            .filter_map(|peer| peer.clock());
-        let mut clocks: Vec<Duration> =
-            readings.map(|reading| reading.estimate_near(own, now)).collect();
-        clocks.push(own);
-        let median = median(clocks);
+        let (mut clocks, mut unknown) = (vec![own], 0);
+        for peer in peers.values().filter(|peer| !members.is_standby(peer.id)) {
+            match peer.clock() {
+                Some(sample) => clocks.push(sample.estimate_near(own, now)),
+                None => unknown += usize::from(members.votes(peer.id)),
+            }
+        }
+        // A follower has no time of its own to keep within an interval, so the known clocks are its best estimate.
+        let median = median(clocks, if leader_time.is_some() { unknown } else { 0 });
         let time = match &mut *leader_time {
             Some(time) => time.advance(now, median),
             None => median.0,
@@ -132,7 +135,7 @@ mod tests {
         let shown = steps.iter().zip(0..).map(|(clocks, second)| {
             let right_s = BEGIN_S + second;
             let clocks = clocks.iter().map(|off_s| seconds(right_s + off_s)).collect();
-            let time = time.advance(began + seconds(second), median(clocks));
+            let time = time.advance(began + seconds(second), median(clocks, 0));
             i64::try_from(time.as_secs()).unwrap_or(i64::MAX) - right_s
         });
         shown.collect()
@@ -169,6 +172,24 @@ mod tests {
         assert_eq!(led(-9, &[&[0, 0, 0]]), [0], "behind them");
         assert_eq!(led(-9, &[&[0, HOUR_S]]), [0], "two clocks after a pause of the group");
         assert_eq!(led(-BEGIN_S, &[&[-5, 0]]), [-5], "two clocks of a new group");
+    }
+
+    #[test]
+    fn two_wrong_clocks_of_five_do_not_move_a_leader_that_has_sampled_only_those() {
+        let mut options = ReplicaOptions::new("c", "g", 1, Listen::Address(String::new()));
+        options.peers = (2..=5).map(|id| (id, format!("n{id}:1"))).collect();
+        let members = raft_log::GroupMembers::first((1..=5).collect(), options.peers.clone());
+        let file = raft_log::HistoryFile::new(raft_log::fault::SimDisk::new(), "/log".as_ref());
+        let roster = Roster::open(&options, members, file, false).unwrap();
+        let (peers, group) = (roster.table(), GroupClock::new(roster));
+        let (now, right_ms) = (Instant::now(), clock::now_ms());
+        let ahead = ClockSample::new((right_ms + HOUR_S * 1_000).unsigned_abs(), now, now);
+        group.begin_term(right_ms);
+        let has_jumped = [2, 3, 4].map(|id| {
+            peers[&id].learn_clock(ahead);
+            group.now_ms() - right_ms > HOUR_S * 1_000 / 2
+        });
+        assert_eq!(has_jumped, [false, false, true]);
     }
 
     #[test]
