@@ -210,6 +210,10 @@ impl Machine for GroupMachine {
         LogIndex(self.shared.applied.load(Ordering::Acquire))
     }
 
+    fn retained_from(&self) -> Position {
+        self.shared.state.read().local_position()
+    }
+
     fn former_keys(&self) -> Option<Arc<dyn FormerKeys>> {
         self.former_keys.clone()
     }

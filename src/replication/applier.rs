@@ -63,6 +63,8 @@ pub(super) struct Progress {
     applied: AtomicU64,
     /// Memory used by entries that are queued but not yet applied.
     backlog_bytes: AtomicUsize,
+    /// The position below which the state machine no longer needs the log.
+    retained_from: AtomicU64,
     /// The new log start, set when the state machine has allowed compaction.
     compact_to: Mutex<Option<Boundary>>,
     /// The Raft task is woken once this index is applied.
@@ -75,6 +77,7 @@ impl Progress {
         Progress {
             applied: AtomicU64::new(applied.0),
             backlog_bytes: AtomicUsize::new(0),
+            retained_from: AtomicU64::new(0),
             compact_to: Mutex::new(None),
             wake_at: AtomicU64::new(u64::MAX),
             wake,
@@ -94,7 +97,18 @@ impl Progress {
         }
     }
 
-    fn ask_compaction(&self, boundary: Boundary) {
+    /// Returns the position up to which the log may be compacted. Without a snapshot there, it starts earlier.
+    pub fn retained_from(&self) -> Position {
+        Position(self.retained_from.load(Ordering::SeqCst))
+    }
+
+    /// Records that the state machine no longer needs the log below `position`.
+    pub fn allow_compaction(&self, position: Position) {
+        self.retained_from.fetch_max(position.0, Ordering::SeqCst);
+    }
+
+    /// Asks the Raft task to advance the log's start to a boundary that has a snapshot.
+    pub fn ask_compaction(&self, boundary: Boundary) {
         {
             let mut asked = self.compact_to.lock();
             // Boundary lookups run concurrently and may finish out of order.
@@ -327,6 +341,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         self.machine.batch_applied();
         self.progress.advance(self.last.0, bytes);
         if let Some(position) = compact_to {
+            self.progress.allow_compaction(position);
             self.find_boundary(position);
         }
         Ok(())

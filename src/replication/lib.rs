@@ -177,7 +177,6 @@ impl Replica {
             &heard,
         );
         peers.spawn(heard::keep(Arc::clone(&roster), heard_file, heard));
-        spawn_repair_tasks(&options, &peers, &reader);
 
         let wake = Arc::clone(&roster.wakeup);
         let bounds = QueueBounds {
@@ -187,6 +186,8 @@ impl Replica {
         };
         let queue = Arc::new(ProposalQueue::new(bounds, Arc::clone(&wake)));
         let (applier, work) = Applier::new(aligned.applied, Arc::clone(&wake));
+        applier.progress().allow_compaction(machine.retained_from());
+        spawn_repair_tasks(&options, &peers, &reader, applier.progress());
         let applier_task = ApplierTask {
             machine,
             work,
@@ -297,13 +298,22 @@ async fn listen(options: &mut ReplicaOptions) -> Result<TcpListener, StartError>
 }
 
 /// Spawns the background tasks that detect and repair log corruption. They stop with the peer transport.
-fn spawn_repair_tasks<D: Disk>(options: &ReplicaOptions, peers: &Peers, reader: &LogReader<D>) {
+fn spawn_repair_tasks<D: Disk>(
+    options: &ReplicaOptions,
+    peers: &Peers,
+    reader: &LogReader<D>,
+    progress: Arc<applier::Progress>,
+) {
     let hurt = Arc::new(Notify::new());
     let tell = Arc::clone(&hurt);
     reader.on_damage(move || tell.notify_one());
     // Corruption may have been detected before the callback was registered.
     hurt.notify_one();
-    let mender = Repairer { identity: Arc::clone(peers.identity()), reader: reader.clone() };
+    let mender = Repairer {
+        identity: Arc::clone(peers.identity()),
+        reader: reader.clone(),
+        progress: Some(progress),
+    };
     peers.spawn(mender.run(hurt));
     if let Some(pace) = options.scrub {
         peers.spawn(repair::scrub(reader.clone(), pace));

@@ -162,6 +162,11 @@ pub trait Machine: Send + 'static {
     /// decide where the replay begins.
     fn applied(&self) -> LogIndex;
 
+    /// Returns the highest [`ApplyOutcome::compact_to`] of the entries that the state contains. Called at the start.
+    fn retained_from(&self) -> Position {
+        Position(0)
+    }
+
     /// Returns the retired encryption keys, if the state machine uses encryption.
     fn former_keys(&self) -> Option<Arc<dyn FormerKeys>> {
         None

@@ -12,7 +12,7 @@ use crate::error::LogError;
 use crate::files::snapshot::{BoundarySnapshot, SnapshotStore};
 use crate::memory::Shared;
 use crate::read::LogReader;
-use crate::types::Position;
+use crate::types::{Boundary, Position};
 
 impl<D: Disk> Shared<D> {
     fn check_snapshot_now(&self) -> Result<(), LogError> {
@@ -35,20 +35,22 @@ impl<D: Disk> Shared<D> {
         Ok(())
     }
 
-    fn renew_snapshot_now(&self, encoded: Bytes) -> Result<(), LogError> {
+    fn restore_snapshot_now(&self, at: Position, encoded: Bytes) -> Result<Boundary, LogError> {
         let _background = self.background();
         if self.closed.load(Ordering::Acquire) {
             return Err(LogError::Closed);
         }
         self.check_writable()?;
         let snapshot = BoundarySnapshot::decode(encoded)?;
-        if snapshot.boundary != self.table().start {
-            return Err(LogError::BadSnapshot("it is not the one at the log's start".to_owned()));
+        if Some(snapshot.boundary) != self.table().boundary_before(at.0)? {
+            return Err(LogError::BadSnapshot(format!("it does not match this log at {at}")));
         }
         // The next log write will detect a full or failing disk.
         self.snapshots.put(&snapshot)?;
-        self.snapshot_lost.store(false, Ordering::Release);
-        Ok(())
+        if snapshot.boundary == self.table().start {
+            self.snapshot_lost.store(false, Ordering::Release);
+        }
+        Ok(snapshot.boundary)
     }
 }
 
@@ -78,10 +80,20 @@ impl<D: Disk> LogReader<D> {
         &self,
         encoded: Bytes,
     ) -> impl Future<Output = Result<(), LogError>> + Send + 'static {
+        let restored = self.restore_snapshot(self.first_position(), encoded);
+        async move { restored.await.map(drop) }
+    }
+
+    /// Durably stores a peer's copy of the snapshot at the start of a segment, if it matches this log.
+    pub fn restore_snapshot(
+        &self,
+        at: Position,
+        encoded: Bytes,
+    ) -> impl Future<Output = Result<Boundary, LogError>> + Send + 'static {
         let shared = self.shared.clone();
-        let renewed =
-            self.shared.disk.offload(Lane::Prepare, move || shared.renew_snapshot_now(encoded));
-        async move { renewed.await.unwrap_or(Err(LogError::Closed)) }
+        let restore = move || shared.restore_snapshot_now(at, encoded);
+        let restored = self.shared.disk.offload(Lane::Prepare, restore);
+        async move { restored.await.unwrap_or(Err(LogError::Closed)) }
     }
 
     /// Returns the log's snapshot store.

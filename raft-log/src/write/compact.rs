@@ -87,6 +87,7 @@ impl<D: Disk> Log<D> {
         let keep = table.segments.partition_point(|held| held.segment.start < position.0);
         table.start = boundary;
         table.damaged.compact(position.0);
+        self.shared.snapshot_lost.store(false, Ordering::Release);
         let removed = table.segments.drain(..keep).map(|held| held.segment).collect();
         table.assert_invariants();
         Ok(removed)

@@ -3,7 +3,7 @@
 //! At startup, repair stops at an entry that no peer can ever supply, and the caller decides what to do with the log. A
 //! running member instead waits until retention or raft removes the entry.
 //!
-//! Invariant: neither repair nor scrubbing involves the Raft task. Followers and clients that need a corrupt entry wait
+//! Invariant: neither repair nor scrubbing blocks the Raft task. Followers and clients that need a corrupt entry wait
 //! for its repair.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,13 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use raft_log::{DamagedEntry, Disk, LogIndex, LogReader, MendError, Mended, Position};
+use raft_log::{Boundary, DamagedEntry, Disk, LogIndex, LogReader, MendError, Mended, Position};
 use raftmq_base::log_throttle::LogThrottle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ask::{RepairError, fetch_snapshot, mend_one};
 use crate::MemberName;
+use crate::applier::Progress;
 use crate::options::ScrubPace;
 use crate::peers::dial::Backoff;
 use crate::peers::identity::Identity;
@@ -33,6 +34,8 @@ const NEXT_PEER_AFTER: Duration = Duration::from_millis(250);
 pub(crate) struct Repairer<D: Disk> {
     pub identity: Arc<Identity>,
     pub reader: LogReader<D>,
+    /// `None` during startup, before the applier runs.
+    pub progress: Option<Arc<Progress>>,
 }
 
 /// Fetched entries that cannot be written until the other entries of their disk page arrive, each with its source peer.
@@ -99,18 +102,42 @@ impl<D: Disk> Repairer<D> {
         let problem = self.reader.check_snapshot().await.err();
         let Some(position) = self.reader.lost_snapshot() else { return Vec::new() };
         let mut problems: Vec<String> = problem.iter().map(ToString::to_string).collect();
+        if self.restore_snapshot(position, &mut problems).await.is_some() {
+            return Vec::new();
+        }
+        // A member that skipped a snapshot on a full disk keeps segments that its peers have removed. With their first
+        // snapshot it can remove those segments too, and no longer needs the lost one.
+        let Some(progress) = &self.progress else { return problems };
+        let retained = self.reader.segment_start(progress.retained_from());
+        if retained > position
+            && let Some(boundary) = self.restore_snapshot(retained, &mut problems).await
+        {
+            progress.ask_compaction(boundary);
+            return Vec::new();
+        }
+        problems
+    }
+
+    /// Stores the snapshot at `position` from the first peer that has it, and adds each failure to `problems`.
+    async fn restore_snapshot(
+        &self,
+        position: Position,
+        problems: &mut Vec<String>,
+    ) -> Option<Boundary> {
         for peer in self.identity.roster.table().values() {
-            let renewed = match fetch_snapshot(&self.identity, peer, position).await {
-                Ok(encoded) => self.reader.renew_snapshot(encoded).await.map_err(RepairError::from),
+            let restored = match fetch_snapshot(&self.identity, peer, position).await {
+                Ok(encoded) => {
+                    self.reader.restore_snapshot(position, encoded).await.map_err(RepairError::from)
+                }
                 Err(problem) => Err(problem),
             };
-            match renewed {
-                Ok(()) => {
+            match restored {
+                Ok(boundary) => {
                     tracing::info!(
                         group = %self.identity.group, %position, peer = %MemberName(peer.id),
                         "the snapshot at the log's start was restored from a peer"
                     );
-                    return Vec::new();
+                    return Some(boundary);
                 }
                 Err(problem) => {
                     let peer = MemberName(peer.id);
@@ -118,7 +145,7 @@ impl<D: Disk> Repairer<D> {
                 }
             }
         }
-        problems
+        None
     }
 
     /// Asks for every damaged entry once, including those found meanwhile: writing one entry shows which other entries

@@ -111,7 +111,7 @@ pub async fn mend_log<D: Disk>(
     let commit = LogIndex(log.initial_state()?.hard_state.commit);
     let (_status, status) = watch::channel(ReplicaStatus { commit, ..ReplicaStatus::default() });
     let source = LiveLog { reader: reader.clone(), status };
-    let mender = Repairer { identity: stage.identity.clone(), reader };
+    let mender = Repairer { identity: stage.identity.clone(), reader, progress: None };
     let hopeless = stage.serving(&listener, Arc::new(source), mender.mend(true)).await?;
     options.listen = Listen::Bound(listener);
     match hopeless {

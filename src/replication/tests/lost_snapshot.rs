@@ -238,3 +238,30 @@ async fn a_leader_that_cannot_read_its_first_snapshot_gets_it_and_sends_it() {
         [leader, other].map(|id| std::fs::read(cluster.snapshot_file(id, 4)).unwrap());
     assert_eq!(renewed, given);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_lost_snapshot_no_peer_has_advances_to_their_first_one() {
+    let (mut cluster, leader) = Cluster::with_segments().await;
+    let [behind, other] = cluster.others(leader)[..] else { unreachable!("three members") };
+    cluster.kill(behind).await;
+    cluster.compact(leader, &[leader, other], 4, 1000).await;
+    // Without a snapshot at the next segment, as after a full disk, the leader cannot follow the next compaction.
+    cluster.lose_snapshot(leader, 5);
+    cluster.lose_snapshot(leader, 4);
+    let start = Position(5 * SEGMENT_BYTES);
+    cluster.members[&leader].state.lock().compact_to = Some(start);
+    cluster.compact(leader, &[other], 5, 1010).await;
+    within("the removal of the peer's older snapshot", async {
+        while cluster.snapshot_file(other, 4).exists() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+    std::fs::remove_dir_all(cluster.log_dir(behind)).unwrap();
+    cluster.start_member(behind).await;
+    cluster.wait_status(leader, "compaction", |status| status.first_position == start).await;
+    cluster.converge(leader).await;
+    cluster.wait_whole(behind).await;
+    assert_eq!(values(&cluster, behind), (0..1020).collect::<Vec<_>>());
+    assert!(cluster.fatal.lock().is_empty(), "{:?}", cluster.fatal.lock());
+}
