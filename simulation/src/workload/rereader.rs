@@ -51,8 +51,9 @@ pub async fn reread(
     // After retention, a topic that was deleted may have another message at that offset.
     let is_kept = position >= cluster.given_up(group);
     let has_records = answer.code == response::SUCCESS && !answer.body.is_empty();
-    let is_carried =
-        RecordView::parse(&answer.body).is_ok_and(|given| is_carried_copy(given, record));
+    // A member that has not applied a rewrite yet still returns the original.
+    let is_carried = RecordView::parse(&answer.body)
+        .is_ok_and(|given| is_carried_copy(given, record) || is_carried_copy(record, given));
     if has_records && is_kept && !is_carried && !answer.body.starts_with(&stored) {
         let byte = stored.iter().zip(&answer.body).position(|(right, given)| right != given);
         let what = format!(
