@@ -338,10 +338,11 @@ impl Ledger {
         self.queues[&id].carried_below > 0
     }
 
-    /// Returns the log position of a queue's last expired message below an offset.
-    pub fn last_expired(&self, id: QueueId, below: i64) -> Option<u64> {
+    /// Returns the offset and log position of a queue's last expired message below an offset.
+    pub fn last_expired(&self, id: QueueId, below: i64) -> Option<(i64, u64)> {
         let queue = &self.queues[&id];
-        Some(queue.records.range(..queue.expired_below.min(below)).next_back()?.1.position)
+        let (offset, record) = queue.records.range(..queue.expired_below.min(below)).next_back()?;
+        Some((*offset, record.position))
     }
 
     /// Checks a queue as read from a member, up to offset `end`. `read` maps offsets to message numbers.

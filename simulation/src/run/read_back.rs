@@ -136,8 +136,10 @@ impl Inspector {
                 let view = member.live(group)?.view;
                 let expired =
                     ledger.last_expired(id, view.min_offset(topic, queue_id).unwrap_or(0));
-                if let Some(position) =
-                    expired.filter(|at| view.message_at(Position(*at)).is_some())
+                // An unacked message stays readable, so that it can be redelivered.
+                if let Some((offset, position)) = expired
+                    && view.message_at(Position(position)).is_some()
+                    && !view.with_state(|state| state.popped().has_message(topic, queue_id, offset))
                 {
                     world.findings.report(HIDDEN, format!("{name} shows the one at {position}"));
                 }
