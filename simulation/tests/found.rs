@@ -191,6 +191,32 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "disks,group-settings,retirement,added-group,compaction,static-topic,outputs,mqtt,amqp,grpc,bystander",
         "a preferred member with a full disk became leader, and refused sends although a majority had room",
     ),
+    (
+        8_010_785,
+        "encryption,archive,lost-objects,differing-files,compaction,long-time,dedup-keys,bystander,restore",
+        "two wrong clocks of five moved the time of a leader that had sampled only three",
+    ),
+    (
+        8_010_806,
+        "disks,differing-files,group-settings,long-time,dedup-keys,outputs,amqp,bystander",
+        "a member that had skipped a snapshot on a full disk could not replace its unreadable first one",
+    ),
+    (
+        8_011_136,
+        "turnover,archive,lost-objects,pruning,tuning,short-time,long-time,dedup-keys,mqtt,amqp,bystander,cleanup",
+        "a check rejected the original of a delayed message from a member that had not applied its rewrite",
+    ),
+    (
+        8_011_154,
+        "encryption,key-change,archive,lost-objects,accounts,differing-files,retirement,added-group,compaction,\
+         amqp,grpc,bystander",
+        "a check expected a lite topic to begin at zero after a gateway had deleted a light queue",
+    ),
+    (
+        8_011_364,
+        "turnover,group-settings,short-time,long-time,outputs,grpc,bystander",
+        "a check expected an expired message to be unreadable while it was still in flight",
+    ),
 ];
 
 #[test]
