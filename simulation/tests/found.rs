@@ -217,6 +217,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "turnover,group-settings,short-time,long-time,outputs,grpc,bystander",
         "a check expected an expired message to be unreadable while it was still in flight",
     ),
+    (
+        8_011_832,
+        "turnover,aliases,tuning,retirement,amqp,bystander",
+        "retention in the same entry as a new lite topic's first message made that entry void",
+    ),
 ];
 
 #[test]

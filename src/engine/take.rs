@@ -238,8 +238,13 @@ impl GroupSequencer {
 /// Returns whether a write may be added to the entry under construction.
 fn may_join(plan: &Plan, write: &Write) -> bool {
     // An entry's commands are applied before its records, so these commands would overtake earlier sends.
-    let follows_sends = |command: &Command| {
-        matches!(command.kind, Some(Kind::DeleteTopic(_))) || command.queue_begin().is_some()
+    let follows_sends = |command: &Command| match command.kind {
+        Some(Kind::DeleteTopic(_)) => true,
+        // Removing a light queue raises the first offset of new ones, which a planned send may already have taken.
+        Some(Kind::Retain(_) | Kind::ForgetLightQueues(_)) => {
+            plan.sends.iter().any(|send| !send.entering.is_empty())
+        }
+        _ => command.queue_begin().is_some(),
     };
     match write.guard {
         // A gateway update changes the routes when it is checked, so it cannot be deferred afterwards.
