@@ -222,6 +222,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "turnover,aliases,tuning,retirement,amqp,bystander",
         "retention in the same entry as a new lite topic's first message made that entry void",
     ),
+    (
+        8_013_363,
+        "encryption,key-change,disks,accounts,aliases,group-settings,added-group,mqtt,amqp,grpc,bystander",
+        "a check expected the repair of an unreadable page to be durable although its sync had failed",
+    ),
 ];
 
 #[test]

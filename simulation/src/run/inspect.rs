@@ -251,11 +251,16 @@ impl Inspector {
         if world.parameters.flush_async {
             return;
         }
+        // A repair whose sync failed is only in the page cache. A member would repeat it after the power loss, but no
+        // process runs now.
+        let has_sync_failed = world.counts.has_struck(Kind::SyncError);
+        if has_sync_failed {
+            world.cluster.persist_repairs();
+        }
         for member in &world.cluster.members {
             member.machine.disk.restart(Loss::All);
         }
-        if world.counts.has_struck(crate::faults::Kind::SyncError) {
-            // A repair whose sync failed was only in the page cache. No process runs now that could repeat it.
+        if has_sync_failed {
             world.cluster.flip_back_all();
         }
         for (number, group) in seen.groups.iter_mut().enumerate() {
