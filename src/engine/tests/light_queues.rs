@@ -158,6 +158,20 @@ fn a_queue_whose_messages_went_is_forgotten_and_begins_behind_them() {
 }
 
 #[test]
+fn retention_does_not_void_the_first_message_of_a_queue_that_was_sent_before_it() {
+    let mut node = with_light_queues();
+    node.send_message("t", 0, light("soon gone", &["idle"]));
+    for number in 0..100 {
+        node.send("t", 0, &long(&number.to_string()));
+    }
+    node.offer("t", 0, &[light("first", &["new"])]);
+    node.propose(Command::retain(Position(SEGMENT_BYTES)));
+    node.settle();
+    assert_eq!(content(&node, "new"), ((0, 1), vec!["first".to_owned()]));
+    assert_eq!(node.bounds("%LMQ%never", 0), (1, 1), "retention has removed the idle queue");
+}
+
+#[test]
 fn what_waits_enters_when_it_is_delivered_and_copies_do_not() {
     let mut node = with_light_queues();
     node.create_topic(SCHEDULE_TOPIC);
