@@ -42,7 +42,8 @@ impl Cluster {
             self.wait_status(id, "compaction", begins).await;
         }
         within("the removal of what was given up", async {
-            let is_there = |id| (0..segment).any(|segment| self.segment_file(id, segment).exists());
+            let files = |id, older| [self.segment_file(id, older), self.snapshot_file(id, older)];
+            let is_there = |id| (0..segment).flat_map(|it| files(id, it)).any(|file| file.exists());
             while ids.iter().any(|&id| is_there(id)) {
                 tokio::task::yield_now().await;
             }
@@ -100,12 +101,6 @@ async fn who_lacks_a_snapshot_that_nobody_has_is_given_everything_by_the_leader(
     let others: Vec<u64> = (1..=3).filter(|&id| id != lost).collect();
     cluster.kill(lost).await;
     cluster.compact(leader, &others, 6, 1010).await;
-    within("the removal of what was given up", async {
-        while others.iter().any(|&id| cluster.snapshot_file(id, 4).exists()) {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
     cluster.lose_snapshot(lost, 4);
     cluster.start_member(lost).await;
     cluster.converge(leader).await;
@@ -251,12 +246,6 @@ async fn a_leader_whose_lost_snapshot_no_peer_has_advances_to_their_first_one() 
     let start = Position(5 * SEGMENT_BYTES);
     cluster.members[&leader].state.lock().compact_to = Some(start);
     cluster.compact(leader, &[other], 5, 1010).await;
-    within("the removal of the peer's older snapshot", async {
-        while cluster.snapshot_file(other, 4).exists() {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
     std::fs::remove_dir_all(cluster.log_dir(behind)).unwrap();
     cluster.start_member(behind).await;
     cluster.wait_status(leader, "compaction", |status| status.first_position == start).await;
