@@ -4,8 +4,8 @@
 //! would affect the whole group. Each member therefore samples its peers' clocks and uses the median of all known
 //! clocks. Samples are extrapolated with the local monotonic clock, so a peer that is down still counts.
 //!
-//! Invariant: a minority of wrong clocks cannot make a leader's time jump, even if the leader has not sampled all of
-//! the correct ones. That time starts at the last entry's timestamp, and never goes backwards or stops.
+//! Invariant: a minority of wrong clocks cannot make a leader's time jump, as long as the leader knows one correct
+//! clock. That time starts at the last entry's timestamp, and never goes backwards or stops.
 
 use std::sync::Arc;
 
@@ -90,7 +90,8 @@ impl GroupClock {
         // Ignore standbys: a site's clocks are often wrong together, and the standby site must not shift the primary
         // site's time.
         let (peers, members) = (self.roster.table(), self.roster.membership());
-        let (mut clocks, mut unknown) = (vec![own], 0);
+        let (mut clocks, mut unknown) = (Vec::with_capacity(peers.len() + 1), 0);
+        clocks.push(own);
         for peer in peers.values().filter(|peer| !members.is_standby(peer.id)) {
             match peer.clock() {
                 Some(sample) => clocks.push(sample.estimate_near(own, now)),
