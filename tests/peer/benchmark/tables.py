@@ -1,5 +1,6 @@
 """Rounds of measurements, and their medians and ratios as Markdown."""
 
+import random
 import statistics
 from argparse import Namespace
 from collections.abc import Callable, Mapping
@@ -32,10 +33,10 @@ class Ratio(NamedTuple):
 
 
 def alternate(options: Namespace, cases: Mapping[str, Case]) -> Rounds:
-    """Runs all cases once per round. Every second round is reversed, because a load slows down the next one."""
+    """Runs all cases once per round. Each round is shuffled, because a load slows down the next one."""
     rounds: Rounds = {name: [] for name in cases}
     for number in range(options.rounds):
-        for name in list(cases)[:: -1 if number % 2 else 1]:
+        for name in random.sample(list(cases), len(cases)):
             measuring.say(f"round {number + 1}: {name}")
             rounds[name].append(cases[name]())
     return rounds
