@@ -26,17 +26,27 @@ from .setups import (
     warmed,
     with_retention,
 )
-from .tables import P99, RATE, Case, Figures, Ratio, Table, alternate
+from .tables import P99, RATE, Case, Figure, Figures, Ratio, Table, alternate
 
 # It has no annotations.
 strangers: Any = import_module("strangers")
 
 WINDOWS = {"64 in flight": ("-w", "64"), "1,024 in flight": FULL_WINDOW}
+STAGES = {Figure("commit", "ms"): "raftmq_raft_commit_seconds", Figure("sync", "ms"): "raftmq_log_sync_seconds"}
 
 
 def send_cases(system: Any, seconds: float) -> dict[str, Case]:
     shapes = {"one in flight": ("-w", "1"), **WINDOWS, "64 connections": ("-c", "64"), "gRPC": by_grpc(system)}
     return {name: partial(send, system, seconds, *arguments) for name, arguments in shapes.items()}
+
+
+def with_stages(system: Any, case: Case) -> Figures:
+    """Adds the leader's mean time from an entry's proposal to its commit, and the mean time of its syncs."""
+    before, figures, after = system.leaders_metrics(), case(), system.leaders_metrics()
+    for figure, histogram in STAGES.items():
+        seconds, count = (after[histogram + it, None] - before[histogram + it, None] for it in ("_sum", "_count"))
+        figures[figure] = 1000 * seconds / count
+    return figures
 
 
 def sends(options: Namespace) -> Table:
@@ -46,7 +56,8 @@ def sends(options: Namespace) -> Table:
         cases: dict[str, Case] = {"bare log": partial(send, bare, options.seconds)}
         for suffix, program in builds(options).items():
             system = stack.enter_context(with_retention(options, program))
-            cases |= {name + suffix: case for name, case in send_cases(system, options.seconds).items()}
+            for name, case in send_cases(system, options.seconds).items():
+                cases[name + suffix] = partial(with_stages, system, case)
         settle(options)
         rounds = alternate(options, dict(sorted(cases.items())))
     if not options.without_apache:
