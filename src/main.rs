@@ -18,17 +18,18 @@ use std::time::Duration;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use raftmq_base::{contained, open_files, output};
-use raftmq_server::broker::BrokerError;
-use raftmq_server::config::{
-    self, BrokerConfig, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
+use raftmq_broker::BrokerError;
+use raftmq_cli_common::tls_flags::TlsArgs;
+use raftmq_config::{
+    self as config, BrokerConfig, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
 };
-use raftmq_server::daemon::logging::Logging;
-use raftmq_server::daemon::stop::StopRequest;
-use raftmq_server::daemon::{spare_thread, watchdog};
-use raftmq_server::front::{Proxy, ProxyError};
-use raftmq_server::namesrv::{NameServer, NamesrvError};
-use raftmq_tools::tls_flags::TlsArgs;
-use raftmq_tools::{admin, bench, quickstart};
+use raftmq_daemon::logging::Logging;
+use raftmq_daemon::stop::StopRequest;
+use raftmq_daemon::{spare_thread, watchdog};
+use raftmq_grpc::{Proxy, ProxyError};
+use raftmq_harness::quickstart;
+use raftmq_namesrv::{NameServer, NamesrvError};
+use {raftmq_admin as admin, raftmq_bench as bench};
 
 /// The version, with the commit if the build knew it (`build.rs`).
 const VERSION: &str = match option_env!("RAFTMQ_VERSION") {
@@ -55,33 +56,33 @@ enum Command {
     /// Runs a standalone gRPC proxy. Brokers also serve gRPC themselves.
     Proxy(ProxyArgs),
     /// Imports the store of a stopped RocketMQ broker.
-    Import(raftmq_tools::import::ImportArgs),
+    Import(raftmq_offline::import::ImportArgs),
     /// Shows and checks what the store of a stopped broker holds; changes nothing.
-    Inspect(raftmq_tools::inspect::InspectArgs),
+    Inspect(raftmq_offline::inspect::InspectArgs),
     /// Rebuilds a group that has permanently lost its quorum from the stopped survivors' newest log.
-    Recover(raftmq_tools::recover::RecoverArgs),
+    Recover(raftmq_offline::recover::RecoverArgs),
     /// Bootstraps a new group under a name still in use.
-    Init(raftmq_tools::recover::InitArgs),
+    Init(raftmq_offline::recover::InitArgs),
     /// Creates, lists, verifies and prunes a group's backups.
-    Backup(raftmq_tools::backup::BackupArgs),
+    Backup(raftmq_offline::backup::BackupArgs),
     /// Restores a member's store from a backup, up to a time or entry.
-    Restore(raftmq_tools::backup::RestoreArgs),
+    Restore(raftmq_offline::backup::RestoreArgs),
     /// Generates and rotates the master key for encryption at rest.
-    Key(raftmq_tools::key::KeyArgs),
+    Key(raftmq_offline::key::KeyArgs),
     /// Drains or replaces one of a stopped member's log disks.
-    Disk(raftmq_tools::disk::DiskArgs),
+    Disk(raftmq_offline::disk::DiskArgs),
     /// Inspects and manages a cluster.
     Admin(Tool<admin::AdminArgs>),
     /// Serves a web console to inspect and manage a cluster.
-    Console(Tool<raftmq_tools::console::ConsoleArgs>),
+    Console(Tool<raftmq_admin::console::ConsoleArgs>),
     /// Measures throughput, latency and failover.
     Bench(Tool<bench::BenchArgs>),
     /// Starts a name server and a group of three brokers, each a child process of this one.
     Quickstart(Tool<quickstart::QuickstartCommand>),
     /// Injects faults into a test cluster while your application runs, and reports pass or fail.
-    Chaos(raftmq_tools::chaos::ChaosArgs),
+    Chaos(raftmq_harness::chaos::ChaosArgs),
     /// Copies the messages and offsets of a running cluster into another one.
-    Mirror(Tool<raftmq_tools::mirror::MirrorArgs>),
+    Mirror(Tool<raftmq_mirror::MirrorArgs>),
     /// Kills its parent process if the parent hangs; brokers start it automatically.
     #[command(name = watchdog::SUBCOMMAND, hide = true)]
     Watchdog(WatchdogArgs),
@@ -208,23 +209,23 @@ fn main() -> ExitCode {
         Command::Namesrv(arguments) => namesrv(&arguments, &logging),
         Command::Broker(arguments) => broker(&arguments, &logging),
         Command::Proxy(arguments) => proxy(&arguments, &logging),
-        Command::Import(arguments) => raftmq_tools::import::run(arguments),
-        Command::Inspect(arguments) => raftmq_tools::inspect::run(&arguments),
-        Command::Recover(arguments) => raftmq_tools::recover::run(&arguments),
-        Command::Init(arguments) => raftmq_tools::recover::init(&arguments),
-        Command::Backup(arguments) => raftmq_tools::backup::run(&arguments),
-        Command::Key(arguments) => raftmq_tools::key::run(&arguments),
-        Command::Restore(arguments) => raftmq_tools::backup::restore(&arguments),
-        Command::Disk(arguments) => raftmq_tools::disk::run(&arguments),
+        Command::Import(arguments) => raftmq_offline::import::run(arguments),
+        Command::Inspect(arguments) => raftmq_offline::inspect::run(&arguments),
+        Command::Recover(arguments) => raftmq_offline::recover::run(&arguments),
+        Command::Init(arguments) => raftmq_offline::recover::init(&arguments),
+        Command::Backup(arguments) => raftmq_offline::backup::run(&arguments),
+        Command::Key(arguments) => raftmq_offline::key::run(&arguments),
+        Command::Restore(arguments) => raftmq_offline::backup::restore(&arguments),
+        Command::Disk(arguments) => raftmq_offline::disk::run(&arguments),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
-        Command::Console(tool) => tool.run(raftmq_tools::console::run),
+        Command::Console(tool) => tool.run(raftmq_admin::console::run),
         Command::Quickstart(tool) => tool.run(quickstart::run_command),
-        Command::Chaos(arguments) => raftmq_tools::chaos::run(arguments),
+        Command::Chaos(arguments) => raftmq_harness::chaos::run(arguments),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))
         }
-        Command::Mirror(tool) => tool.run(raftmq_tools::mirror::run),
+        Command::Mirror(tool) => tool.run(raftmq_mirror::run),
         Command::Completion(arguments) => completion(&arguments),
     }
 }
@@ -393,7 +394,7 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     let owned = arguments.owner.owned;
     let brokers = async move {
         let stop = StopRequest::listen(owned);
-        raftmq_server::broker::run(configs, stop.received()).await
+        raftmq_broker::run(configs, stop.received()).await
     };
     run(brokers, BrokerError::exit_code)
 }

@@ -160,7 +160,7 @@ fn the_client_builds_without_the_broker_and_the_simulation_without_tools() {
         assert!(!client.contains(heavy), "the client depends on {heavy}");
     }
     let simulation = dependencies("simulation", "simulation");
-    assert!(simulation.contains("raftmq-server") && !simulation.contains("raftmq-tools"));
+    assert!(simulation.contains("raftmq-broker") && !simulation.contains("raftmq-tools"));
 }
 
 #[test]

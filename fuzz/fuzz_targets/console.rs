@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use raftmq_admin::console::requests;
 use raftmq_fuzz::within;
-use raftmq_tools::console::requests;
 
 /// Fixed memory allowance, for the parser of all admin commands.
 const ROOM_BYTES: usize = 4 << 20;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 use raftmq_fuzz::within;
-use raftmq_server::front::grpc::limits::METHODS;
-use raftmq_server::front::grpc::wire::*;
+use raftmq_grpc::limits::METHODS;
+use raftmq_grpc::wire::*;
 
 /// Memory that the limit check may use, for its error message.
 const CHECK_BYTES_MAX: usize = 1 << 10;

@@ -9,8 +9,8 @@ use bytes::BytesMut;
 use clap::{Args as _, FromArgMatches as _};
 use libfuzzer_sys::fuzz_target;
 use raftmq_fuzz::within;
+use raftmq_offline::import::{self, ImportArgs};
 use raftmq_protocol::record::RecordParts;
-use raftmq_tools::import::{self, ImportArgs};
 
 const ROOM_BYTES: usize = 64 << 20;
 const LOG: &str = "commitlog/00000000000000000000";

@@ -21,11 +21,11 @@ use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use raft_log::fault::BusError;
 use raft_log::{Fatal, GroupMembers, LogOptions};
+use raftmq_broker::BrokerError;
+use raftmq_broker::group::GroupView;
+use raftmq_config::{BrokerConfig, MemoryShares};
 use raftmq_replication::ReplicaStatus;
 use raftmq_scenario::RunRecord;
-use raftmq_server::broker::BrokerError;
-use raftmq_server::broker::group::GroupView;
-use raftmq_server::config::{BrokerConfig, MemoryShares};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

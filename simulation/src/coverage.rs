@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 
 use parking_lot::Mutex;
-use raftmq_engine::state::{Kind, payload};
-use raftmq_engine::store::log::LogEntry;
-use raftmq_server::broker::observe::{Origin, take_admitted};
+use raftmq_broker::observe::{Origin, take_admitted};
+use raftmq_state_machine::state::{Kind, payload};
+use raftmq_state_machine::store::log::LogEntry;
 
 use crate::features::Feature;
 use crate::parameters::Parameters;

@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftmq_engine::state::{Kind, payload};
-use raftmq_engine::store::log::LogEntry;
 use raftmq_protocol::record::{RecordView, records};
+use raftmq_state_machine::state::{Kind, payload};
+use raftmq_state_machine::store::log::LogEntry;
 
 use crate::invariants::Findings;
 use crate::invariants::kept_long_enough::TOLERANCE_MS;

@@ -190,9 +190,9 @@ async fn whole(
     record: Record,
 ) -> Report {
     // An earlier run on this thread may have left some observations.
-    drop(raftmq_engine::observe::take_applied());
-    drop(raftmq_engine::observe::take_digests());
-    drop(raftmq_server::namesrv::observe::take_masteries());
+    drop(raftmq_state_machine::observe::take_applied());
+    drop(raftmq_state_machine::observe::take_digests());
+    drop(raftmq_namesrv::observe::take_masteries());
     drop(raftmq_replication::observe::take_held());
     raftmq_replication::mischief::stop();
     raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);

@@ -15,9 +15,6 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
-#[macro_use]
-extern crate raftmq_base;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -36,7 +33,6 @@ mod finding;
 pub mod group;
 mod ignored;
 mod namesrv;
-mod options;
 mod properties;
 mod proxy;
 mod reference;

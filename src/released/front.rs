@@ -1,15 +1,15 @@
 //! The items of `raftmq::front`.
 
-pub use raftmq_server::front::{Proxy, ProxyError};
+pub use raftmq_grpc::{Proxy, ProxyError};
 
 pub mod grpc {
-    pub use raftmq_server::front::grpc::{
+    pub use raftmq_grpc::{
         CertificateError, CertificateFiles, Front, Options, Security, Server, Signatures, serve,
         serve_with,
     };
 
     pub mod wire {
-        pub use raftmq_server::front::grpc::wire::{
+        pub use raftmq_grpc::wire::{
             AckMessageEntry, AckMessageRequest, AckMessageResponse, AckMessageResultEntry, Address,
             AddressScheme, Answered, Assignment, Backoff, Broker, ChangeInvisibleDurationRequest,
             ChangeInvisibleDurationResponse, ClientType, Code, Command, CustomizedBackoff,

@@ -5,62 +5,62 @@
 //! compile.
 
 pub mod access {
-    pub use raftmq_engine::access::{
+    pub use raftmq_access::{
         Account, Accounts, Action, Caller, Decision, Denied, Guard, Need, Needs, Resource,
         ResourceKind, Rule,
     };
 
     pub mod account {
-        pub use raftmq_engine::access::account::{Account, AccountError, subject, user_of};
+        pub use raftmq_access::account::{Account, AccountError, subject, user_of};
     }
 
     pub mod accounts {
-        pub use raftmq_engine::access::accounts::Accounts;
+        pub use raftmq_access::accounts::Accounts;
     }
 
     pub mod changes {
-        pub use raftmq_engine::access::changes::{
+        pub use raftmq_access::changes::{
             ChangeError, NAME_BYTES_MAX, USERS_MAX, add_rules, create_user, remove_rules,
             update_user,
         };
     }
 
     pub mod guard {
-        pub use raftmq_engine::access::guard::{Caller, Denied, Guard, GuardOptions};
+        pub use raftmq_access::guard::{Caller, Denied, Guard, GuardOptions};
     }
 
     pub mod needs {
-        pub use raftmq_engine::access::needs::{Need, Needs, of, to_change_cluster};
+        pub use raftmq_access::needs::{Need, Needs, of, to_change_cluster};
     }
 
     pub mod policy {
-        pub use raftmq_engine::access::policy::{
+        pub use raftmq_access::policy::{
             Action, Decision, Resource, ResourceKind, Rule, RuleError, decide,
         };
     }
 
     pub mod quota {
-        pub use raftmq_engine::access::quota::{ASKED_BY, Allowance, Quotas};
+        pub use raftmq_access::quota::{ASKED_BY, Allowance, Quotas};
     }
 }
 
 #[cfg(not(madsim))]
 pub mod admin {
-    pub use raftmq_tools::admin::released::{AdminArgs, AdminCommand, run};
-    pub use raftmq_tools::admin::{BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG};
+    pub use raftmq_admin::released::{AdminArgs, AdminCommand, run};
+    pub use raftmq_admin::{BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG};
 }
 
 #[cfg(not(madsim))]
 pub mod bench {
-    pub use raftmq_tools::bench::{BenchArgs, BenchCommand, run};
+    pub use raftmq_bench::{BenchArgs, BenchCommand, run};
 }
 
 pub mod broker {
     pub use super::engine as group;
-    pub use raftmq_server::broker::released::keep;
+    pub use raftmq_broker::released::keep;
     #[cfg(not(madsim))]
-    pub use raftmq_server::broker::released::run;
-    pub use raftmq_server::broker::{Broker, BrokerError, DiskSpace, Distrust, Host, ThisMachine};
+    pub use raftmq_broker::released::run;
+    pub use raftmq_broker::{Broker, BrokerError, DiskSpace, Distrust, Host, ThisMachine};
 }
 
 pub mod clock {
@@ -68,10 +68,8 @@ pub mod clock {
 }
 
 pub mod config {
-    pub use raftmq_server::config::released::{
-        BrokerConfig, IMPORTANT_KEYS, MEMBER_KEYS, check_together,
-    };
-    pub use raftmq_server::config::{
+    pub use raftmq_config::released::{BrokerConfig, IMPORTANT_KEYS, MEMBER_KEYS, check_together};
+    pub use raftmq_config::{
         Allowed, CertificateFiles, ClientAuth, ConfigError, Configuration, DelayLevels,
         DialSettings, Environment, Finding, FlushDiskType, Hours, KeyPassword, KeyPasswords,
         KeySpec, LOCKED_KEYS, MemberIds, MemberTls, MemoryShares, MetricsExporterType,
@@ -83,7 +81,7 @@ pub mod config {
 
 #[cfg(not(madsim))]
 pub mod console {
-    pub use raftmq_tools::console::{ConsoleArgs, run};
+    pub use raftmq_admin::console::{ConsoleArgs, run};
 }
 
 pub mod contained {
@@ -91,13 +89,13 @@ pub mod contained {
 }
 
 pub mod engine {
-    pub use raftmq_engine::released::{
+    pub use raftmq_state_machine::released::{
         CommandOutcome, CommandReply, DeliveryOutcome, DeliveryProposal, DeliveryReply,
         DueMessages, Group, GroupSequencer, KeyedProposal, MessagesProposal, NotedProposal,
         PlacedMessage, Proposal, SendOutcome, SendReply, TransactionOutcome, TransactionProposal,
         TransactionReply, open,
     };
-    pub use raftmq_engine::{
+    pub use raftmq_state_machine::{
         Advance, Arrival, Boundary, DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, DiskUse,
         EffectsSink, FetchLimits, FetchResult, FetchStatus, GroupMachine, GroupOptions,
         GroupPending, GroupView, KeyQuery, KeyQueryResult, Mark, MessageKey, NewMessage, OldTimers,
@@ -112,12 +110,12 @@ pub mod front;
 
 #[cfg(not(madsim))]
 pub mod import {
-    pub use raftmq_tools::import::{ImportArgs, run};
+    pub use raftmq_offline::import::{ImportArgs, run};
 }
 
 #[cfg(not(madsim))]
 pub mod logging {
-    pub use raftmq_server::daemon::logging::{LogError, Logging};
+    pub use raftmq_daemon::logging::{LogError, Logging};
 }
 
 pub mod metrics {
@@ -134,7 +132,7 @@ pub mod metrics {
 
     #[cfg(not(madsim))]
     pub mod http {
-        pub use raftmq_server::monitoring::{Answer, Site, serve};
+        pub use raftmq_broker::monitoring::{Answer, Site, serve};
     }
 
     pub mod text {
@@ -142,7 +140,7 @@ pub mod metrics {
     }
 
     pub mod traffic {
-        pub use raftmq_engine::traffic::{
+        pub use raftmq_state_machine::traffic::{
             Gathered, GroupTraffic, SIZE_BOUNDS, TopicTraffic, Traffic,
         };
     }
@@ -150,11 +148,11 @@ pub mod metrics {
 
 #[cfg(not(madsim))]
 pub mod mirror {
-    pub use raftmq_tools::mirror::{MirrorArgs, run};
+    pub use raftmq_mirror::{MirrorArgs, run};
 }
 
 pub mod namesrv {
-    pub use raftmq_server::namesrv::{
+    pub use raftmq_namesrv::{
         ConnectionId, Departure, KvError, NameServer, NamesrvError, ORDER_TOPIC_CONFIG, Outcome,
         RAFT_TERM, Registration, RouteTable, UnitTopics,
     };
@@ -179,7 +177,7 @@ pub mod protocol;
 
 #[cfg(not(madsim))]
 pub mod quickstart {
-    pub use raftmq_tools::quickstart::{OWNED_FLAG, QuickstartArgs, run};
+    pub use raftmq_harness::quickstart::{OWNED_FLAG, QuickstartArgs, run};
 }
 
 pub mod remoting;
@@ -200,33 +198,33 @@ pub mod replication {
 
 #[cfg(not(madsim))]
 pub mod sign_in {
-    pub use raftmq_tools::sign_in::{SignInError, credentials};
+    pub use raftmq_cli_common::sign_in::{SignInError, credentials};
 }
 
 #[cfg(not(madsim))]
 pub mod spare_thread {
-    pub use raftmq_server::daemon::spare_thread::keep;
+    pub use raftmq_daemon::spare_thread::keep;
 }
 
 pub mod state;
 
 #[cfg(not(madsim))]
 pub mod stop {
-    pub use raftmq_server::daemon::stop::StopRequest;
+    pub use raftmq_daemon::stop::StopRequest;
 }
 
 pub mod store {
-    pub use raftmq_engine::store::StoreError;
+    pub use raftmq_state_machine::store::StoreError;
 
     pub mod checkpoint {
-        pub use raftmq_engine::store::checkpoint::{
+        pub use raftmq_state_machine::store::checkpoint::{
             Checkpoint, CheckpointStore, MemoryCheckpoint, SledCheckpoint, StateDigest, Tally,
             seal, unseal,
         };
     }
 
     pub mod extent {
-        pub use raftmq_engine::store::extent::{
+        pub use raftmq_state_machine::store::extent::{
             EntryMark, ExtentFile, Extents, ExtentsOptions, FileFault, OpenExtent, QueueKey,
             RecordFacts, RecordSink, Unit, encode, forget_files, key_hash, store_timestamp_ms,
             topic_seed,
@@ -234,7 +232,7 @@ pub mod store {
     }
 
     pub mod files {
-        pub use raftmq_engine::store::files::{DerivedFiles, DirectoryFiles};
+        pub use raftmq_state_machine::store::files::{DerivedFiles, DirectoryFiles};
     }
 
     pub mod hash {
@@ -242,29 +240,29 @@ pub mod store {
     }
 
     pub mod log {
-        pub use raftmq_engine::store::log::{CommittedLog, LogEntry, entry_at_or_below};
+        pub use raftmq_state_machine::store::log::{CommittedLog, LogEntry, entry_at_or_below};
     }
 
     pub mod void {
-        pub use raftmq_engine::store::void::VoidingLog;
+        pub use raftmq_state_machine::store::void::VoidingLog;
     }
 
     pub mod worker {
-        pub use raftmq_engine::store::worker::Worker;
+        pub use raftmq_state_machine::store::worker::Worker;
     }
 }
 
 pub mod tls {
     #[cfg(not(madsim))]
+    pub use raftmq_cli_common::tls_flags::TlsArgs;
+    #[cfg(not(madsim))]
     pub use raftmq_net::tls::CertificateError;
     pub use raftmq_net::tls::{Dialer, Members, Port, Stream, TlsError, ends_at_ms, socket};
-    #[cfg(not(madsim))]
-    pub use raftmq_tools::tls_flags::TlsArgs;
 }
 
 #[cfg(not(madsim))]
 pub mod watchdog {
-    pub use raftmq_server::daemon::watchdog::{SUBCOMMAND, run, start};
+    pub use raftmq_daemon::watchdog::{SUBCOMMAND, run, start};
 }
 
 #[cfg(not(madsim))]
@@ -276,8 +274,8 @@ pub mod hooks {
     pub use raftmq_replication::mischief;
 
     pub mod observe {
-        pub use raftmq_engine::observe::{take_applied, take_digests};
+        pub use raftmq_namesrv::observe::{Mastery, take_masteries};
         pub use raftmq_replication::observe::{Held, Place, take_held};
-        pub use raftmq_server::namesrv::observe::{Mastery, take_masteries};
+        pub use raftmq_state_machine::observe::{take_applied, take_digests};
     }
 }

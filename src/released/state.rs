@@ -1,7 +1,7 @@
 //! The items of `raftmq::state`.
 
-pub use raftmq_engine::released::{Command, CommandBatch, Kind};
-pub use raftmq_engine::state::{
+pub use raftmq_state_machine::released::{Command, CommandBatch, Kind};
+pub use raftmq_state_machine::state::{
     AckedBatch, BatchId, Change, ChangeInvisibleTime, CommittedOffset, DefaultTopics, Effects,
     GroupLocks, GroupQueue, Groups, LEVEL, LIGHT_QUEUE_ID, LOCK_BELIEF_MS, LOCK_LIFE_MS,
     LightQueue, LightQueues, Locks, Misfit, Offsets, POP_MESSAGES_MAX, PopMessages, Popped,
@@ -12,12 +12,14 @@ pub use raftmq_engine::state::{
 };
 
 pub mod audit {
-    pub use raftmq_engine::state::audit::{Audit, AuditRecord, RECORDS_BYTES_MAX, RECORDS_MAX};
+    pub use raftmq_state_machine::state::audit::{
+        Audit, AuditRecord, RECORDS_BYTES_MAX, RECORDS_MAX,
+    };
 }
 
 pub mod command {
-    pub use raftmq_engine::released::{Command, CommandBatch, Kind};
-    pub use raftmq_engine::state::command::{
+    pub use raftmq_state_machine::released::{Command, CommandBatch, Kind};
+    pub use raftmq_state_machine::state::command::{
         AckMessages, AckedBatch, AdvanceSchedule, AdvanceTimers, ChangeInvisibleTime,
         CheckTransactions, CommitOffsets, CommittedOffset, DeleteGroup, DeleteTopic,
         EndTransaction, EnterLightQueues, ForgetLightQueues, ForgetTopics, GroupSettings,
@@ -27,15 +29,15 @@ pub mod command {
 }
 
 pub mod level {
-    pub use raftmq_engine::state::level::{
+    pub use raftmq_state_machine::state::level::{
         ACCOUNTS, AUDIT, CONTINUES_QUEUES, DEDUPLICATION, LARGE_MESSAGES, LEVEL, LIGHT_QUEUES,
         LITE_TOPICS, MEMBERSHIP, MIRRORS, POP, QUEUE_BEGINS, TIMERS, TRANSACTIONS,
     };
 }
 
 pub mod payload {
-    pub use raftmq_engine::released::{Payload, begin, parse};
-    pub use raftmq_engine::state::payload::{
+    pub use raftmq_state_machine::released::{Payload, begin, parse};
+    pub use raftmq_state_machine::state::payload::{
         PREFIX_BYTES, PayloadError, entering_light_queues, level, prefix,
     };
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use raftmq_broker::Broker;
+use raftmq_broker::StartOptions;
+use raftmq_config::{BrokerConfig, Configuration};
 use raftmq_replication::{Listen, ReplicaStatus};
-use raftmq_server::broker::Broker;
-use raftmq_server::broker::StartOptions;
-use raftmq_server::config::{BrokerConfig, Configuration};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -134,7 +134,7 @@ impl Cluster {
         let started = runtime.spawn(async move {
             let listen = Listen::Address(settings.own_peer().address());
             let options = StartOptions { listen: Some(listen), ..StartOptions::default() };
-            raftmq_server::broker::start(&machine, settings, options).await.unwrap()
+            raftmq_broker::start(&machine, settings, options).await.unwrap()
         });
         let broker = started.await.unwrap();
         Node { runtime, address: broker.address().to_string(), status: broker.status(), broker }

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use raft_log::RealDisk;
-use raftmq_engine::store::StoreError;
-use raftmq_engine::store::checkpoint::CheckpointStore;
-use raftmq_engine::store::worker::Worker;
+use raftmq_broker::{Host, ThisMachine};
 use raftmq_replication::FatalHandler;
-use raftmq_server::broker::{Host, ThisMachine};
+use raftmq_state_machine::store::StoreError;
+use raftmq_state_machine::store::checkpoint::CheckpointStore;
+use raftmq_state_machine::store::worker::Worker;
 
 /// The machine that runs the tests, except for these values.
 #[derive(Debug, Clone, Copy)]

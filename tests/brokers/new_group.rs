@@ -1,9 +1,9 @@
 //! A new group reaches the highest feature level whatever happens in its first minutes, and does not bootstrap too
 //! early.
 
+use raftmq_config::{Configuration as _, NamesrvConfig};
+use raftmq_namesrv::NameServer;
 use raftmq_protocol::code::response;
-use raftmq_server::config::{Configuration as _, NamesrvConfig};
-use raftmq_server::namesrv::NameServer;
 use tokio::time::{Duration, Instant, timeout};
 
 use super::ask::{Ask, send_command};

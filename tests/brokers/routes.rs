@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use raftmq_config::{Configuration as _, NamesrvConfig};
+use raftmq_namesrv::NameServer;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::body::TopicConfigList;
 use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::route::TopicRouteData;
 use raftmq_protocol::topic::TopicConfig;
-use raftmq_server::config::{Configuration as _, NamesrvConfig};
-use raftmq_server::namesrv::NameServer;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 
-const folder = new URL("../../src/tools/console/page/", import.meta.url);
+const folder = new URL("../../src/cli/admin/console/page/", import.meta.url);
 const read = (file) => readFileSync(new URL(file, folder), "utf8");
 const sources = readdirSync(folder, { recursive: true }).filter((file) => file.endsWith(".js"));
 const used = sources.flatMap((file) => [...read(file).matchAll(/\bt\(\s*"([^"]+)"/g)].map((found) => found[1]));

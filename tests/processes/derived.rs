@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use crate::support::cluster::Cluster;
 use crate::support::poll;
-use raftmq_engine::store::checkpoint::{CheckpointStore as _, SledCheckpoint, Tally, seal, unseal};
+use raftmq_state_machine::store::checkpoint::{
+    CheckpointStore as _, SledCheckpoint, Tally, seal, unseal,
+};
 
 const DAMAGES: usize = 8;
 const TOPICS: usize = 300;

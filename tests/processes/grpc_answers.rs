@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftmq_server::front::grpc::wire::{
+use raftmq_grpc::wire::{
     self, AckMessageEntry, AckMessageRequest, AckMessageResponse, Broker, EndTransactionRequest,
     EndTransactionResponse, FilterExpression, FilterType, Message, MessageQueue, MessageType,
     ReceiveMessageRequest, ReceiveMessageResponse, Received, Resource, SendMessageRequest,

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use bytes::BytesMut;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{Log, LogOptions, RealDisk};
-use raftmq_engine::state::{self, CommandBatch, payload};
+use raftmq_state_machine::state::{self, CommandBatch, payload};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

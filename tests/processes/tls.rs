@@ -19,8 +19,8 @@ use crate::support::wire::Wire;
 use raftmq_client::{
     Client, ClientError, ClientOptions, ClientSecurity, Message, Producer, ProducerOptions,
 };
+use raftmq_config::{CertificateFiles, DialSettings};
 use raftmq_net::tls::Dialer;
-use raftmq_server::config::{CertificateFiles, DialSettings};
 
 const TOPIC: &str = "Secured";
 const LIMIT: Duration = Duration::from_secs(60);

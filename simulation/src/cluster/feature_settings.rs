@@ -99,7 +99,7 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
 mod tests {
     use std::collections::BTreeSet;
 
-    use raftmq_server::config::{BrokerConfig, Properties};
+    use raftmq_config::{BrokerConfig, Properties};
 
     use super::super::settings::{PeerConfig, broker_settings};
     use super::*;

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures_util::future::join_all;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
-use raftmq_server::broker::{Broker, Distrust, keep};
-use raftmq_server::config::{BrokerConfig, Configuration, NamesrvConfig};
-use raftmq_server::namesrv::NameServer;
+use raftmq_broker::{Broker, Distrust, keep};
+use raftmq_config::{BrokerConfig, Configuration, NamesrvConfig};
+use raftmq_namesrv::NameServer;
 use tokio::sync::watch;
 
 use super::settings::{PeerConfig, configs, name_server_settings};
@@ -85,7 +85,7 @@ pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Membe
 }
 
 /// Runs a machine's process: it starts the brokers one after the other and stops them together, as
-/// `raftmq_server::broker::run` does.
+/// `raftmq_broker::run` does.
 async fn serve(
     machine: Machine,
     (configs, drains): (Vec<BrokerConfig>, bool),
@@ -100,9 +100,7 @@ async fn serve(
         members: broker.group_members(),
     };
     for config in &configs {
-        match raftmq_server::broker::start(&machine.boot(), config.clone(), Default::default())
-            .await
-        {
+        match raftmq_broker::start(&machine.boot(), config.clone(), Default::default()).await {
             Ok(broker) => {
                 slot().live.push(live(&broker));
                 brokers.push(broker);

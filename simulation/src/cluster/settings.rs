@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raftmq_server::config::{BrokerConfig, ConfigError, Configuration};
+use raftmq_config::{BrokerConfig, ConfigError, Configuration};
 
 use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, member_ip, peer, port};
 use crate::parameters::Parameters;

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use madsim::runtime::Handle;
 use raft_log::entry::{ENTRY_HEADER_BYTES, decode_entry};
 use raft_log::{Disk, Opened};
-use raftmq_engine::state::payload;
 use raftmq_protocol::record::records;
+use raftmq_state_machine::state::payload;
 
 use super::Kind;
 use super::nemesis::Nemesis;

@@ -4,6 +4,7 @@
 
 use raft_log::Disk as _;
 use raftmq_archive::Archive;
+use raftmq_maintenance::MemberOptions as _;
 
 use super::Kind;
 use super::nemesis::Nemesis;

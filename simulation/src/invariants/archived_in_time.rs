@@ -3,8 +3,8 @@
 
 use futures_util::FutureExt as _;
 use raftmq_archive::Archive;
-use raftmq_engine::state::{Kind, payload};
-use raftmq_engine::store::log::LogEntry;
+use raftmq_state_machine::state::{Kind, payload};
+use raftmq_state_machine::store::log::LogEntry;
 
 use super::kept_long_enough::TOLERANCE_MS;
 use crate::cluster::{Cluster, group_name};

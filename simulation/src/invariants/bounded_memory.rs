@@ -4,8 +4,8 @@
 //! one more entry of any size, so that much excess is allowed. Entries not yet written to a file stay in the in-memory
 //! tail even if it exceeds its share.
 
+use raftmq_config::MemoryShares;
 use raftmq_replication::observe::Held;
-use raftmq_server::config::MemoryShares;
 
 use super::Findings;
 

@@ -1,6 +1,6 @@
 //! Checks that a transaction check is never sent to producers before it is due, regardless of leaders' clocks.
 
-use raftmq_engine::state::{CommandBatch, Kind, State};
+use raftmq_state_machine::state::{CommandBatch, Kind, State};
 
 use super::Findings;
 
@@ -23,7 +23,7 @@ pub fn judge(state: &State, batch: &CommandBatch, findings: &Findings) {
 #[cfg(test)]
 mod tests {
     use raft_log::Position;
-    use raftmq_engine::state::Command;
+    use raftmq_state_machine::state::Command;
 
     use super::*;
 

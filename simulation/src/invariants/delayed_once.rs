@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
-use raftmq_engine::state::Schedule;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
+use raftmq_state_machine::state::Schedule;
 
 use super::Findings;
 use super::equal_logs::Stored;

@@ -2,8 +2,8 @@
 //!
 //! Checked when the members are idle: each index is rebuilt and compared.
 
-use raftmq_engine::store::StoreError;
-use raftmq_server::broker::group::GroupView;
+use raftmq_broker::group::GroupView;
+use raftmq_state_machine::store::StoreError;
 
 use super::Findings;
 

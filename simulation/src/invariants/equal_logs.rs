@@ -11,14 +11,14 @@ use bytes::Bytes;
 use raft_log::fault::SimDisk;
 use raft_log::{Log, LogIndex, LogOptions, SpreadDisk};
 use raftmq_encryption::{Envelope, KeyId, Seal};
-use raftmq_engine::state::{LIGHT_QUEUE_ID, QueueRun, State, payload};
-use raftmq_engine::store::decrypting::decrypt_payload;
-use raftmq_engine::store::log::{CommittedLog, LogEntry};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::properties::{DELAY, ORIGIN_MESSAGE_ID, REAL_QID, REAL_TOPIC};
 use raftmq_protocol::record::{RecordView, records};
+use raftmq_state_machine::state::{LIGHT_QUEUE_ID, QueueRun, State, payload};
+use raftmq_state_machine::store::decrypting::decrypt_payload;
+use raftmq_state_machine::store::log::{CommittedLog, LogEntry};
 
 use super::ordered_time::OrderedTime;
 use super::{Findings, checked_when_due};

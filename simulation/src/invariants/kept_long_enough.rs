@@ -1,7 +1,7 @@
 //! Checks that retention removes no message early, unless a disk is too full. With tiered storage, not even then.
 
-use raftmq_engine::state::{Kind, payload};
-use raftmq_engine::store::log::LogEntry;
+use raftmq_state_machine::state::{Kind, payload};
+use raftmq_state_machine::store::log::LogEntry;
 
 use super::Findings;
 use crate::cluster::TIERED_HOURS;

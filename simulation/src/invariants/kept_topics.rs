@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use raftmq_engine::state::State;
+use raftmq_state_machine::state::State;
 
 use super::Findings;
 

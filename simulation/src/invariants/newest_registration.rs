@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raftmq_server::namesrv::observe::Mastery;
+use raftmq_namesrv::observe::Mastery;
 
 use super::Findings;
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raftmq_engine::state::payload;
-use raftmq_engine::store::log::LogEntry;
 use raftmq_protocol::record::records;
+use raftmq_state_machine::state::payload;
+use raftmq_state_machine::store::log::LogEntry;
 
 use super::Findings;
 use crate::workload::{WITNESS_TOPIC, message};

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raftmq_engine::state::LOCK_BELIEF_MS;
+use raftmq_state_machine::state::LOCK_BELIEF_MS;
 
 use super::Findings;
 use crate::history::Queue;

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use raftmq_engine::state::payload;
-use raftmq_engine::store::log::LogEntry;
 use raftmq_protocol::properties::{ORIGIN_MESSAGE_ID, REAL_TOPIC, RETRY_TOPIC, UNIQ_KEY};
 use raftmq_protocol::record::{RecordView, records};
+use raftmq_state_machine::state::payload;
+use raftmq_state_machine::store::log::LogEntry;
 
 use super::Findings;
 use crate::workload::{ARCHIVE, message};

@@ -8,9 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_log::LogIndex;
-use raftmq_engine::state::Change;
-use raftmq_engine::store::StoreError;
-use raftmq_engine::store::checkpoint::{Checkpoint, CheckpointStore, sealed_as_it_is, unseal};
+use raftmq_state_machine::state::Change;
+use raftmq_state_machine::store::StoreError;
+use raftmq_state_machine::store::checkpoint::{
+    Checkpoint, CheckpointStore, sealed_as_it_is, unseal,
+};
 
 use crate::dice::Dice;
 

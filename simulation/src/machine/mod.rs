@@ -16,11 +16,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_log::Fatal;
 use raft_log::fault::{Loss, SimDisk};
-use raftmq_engine::store::StoreError;
-use raftmq_engine::store::checkpoint::CheckpointStore;
-use raftmq_engine::store::worker::Worker;
+use raftmq_broker::Host;
 use raftmq_replication::FatalHandler;
-use raftmq_server::broker::Host;
+use raftmq_state_machine::store::StoreError;
+use raftmq_state_machine::store::checkpoint::CheckpointStore;
+use raftmq_state_machine::store::worker::Worker;
 
 pub use checkpoint::{CheckpointStorage, Saved};
 pub use disk::{DiskSpeed, DiskThrottle, TimedDisk};

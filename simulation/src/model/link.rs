@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use raftmq_base::clock;
+use raftmq_grpc::{Front, Options};
 use raftmq_model::{Frame, GrpcCall};
 use raftmq_net::remoting::{ClientOptions, Language, RemotingClient, RemotingCommand};
-use raftmq_server::front::grpc::{Front, Options};
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::NAME_SERVER;

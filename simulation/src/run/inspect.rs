@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use madsim::task::NodeId;
 use raft_log::fault::Loss;
-use raftmq_engine::state::State;
 use raftmq_protocol::names::{dead_letter_topic, retry_topic};
+use raftmq_state_machine::state::State;
 use tokio::time::sleep;
 
 use super::World;
@@ -441,7 +441,7 @@ impl Observations {
         let is_epilogue = self.strangers.is_some();
         let strangers = self.strangers.iter().flatten();
         let strangers = Vec::from_iter(strangers.map(|number| cluster.members[*number].node));
-        let applied = raftmq_engine::observe::take_applied().into_iter();
+        let applied = raftmq_state_machine::observe::take_applied().into_iter();
         for ((node, group), entry) in applied.filter(|((node, _), _)| !strangers.contains(node)) {
             let logs = &mut self.group(&group).equal_logs;
             let known = logs.entries().len();
@@ -455,7 +455,7 @@ impl Observations {
             }
         }
         cluster.work.count_origins();
-        for ((node, group), index, digest) in raftmq_engine::observe::take_digests() {
+        for ((node, group), index, digest) in raftmq_state_machine::observe::take_digests() {
             if !strangers.contains(&node) && !has_diverged_state(cluster, node, &group, index.0) {
                 let states = &mut self.group(&group).equal_state;
                 states.seen(name_of(cluster, node), index.0, digest, findings);
@@ -464,7 +464,7 @@ impl Observations {
         if is_epilogue {
             return;
         }
-        for mastery in raftmq_server::namesrv::observe::take_masteries() {
+        for mastery in raftmq_namesrv::observe::take_masteries() {
             self.newest_registration.seen(mastery, cluster.trace.elapsed(), findings);
         }
         for (number, group) in self.groups.iter_mut().enumerate() {

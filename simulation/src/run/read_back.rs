@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_log::Position;
-use raftmq_engine::store::StoreError;
 use raftmq_protocol::record::records;
+use raftmq_state_machine::store::StoreError;
 use tokio::time::{Instant, sleep};
 
 use super::World;

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftmq_config::FlushDiskType;
 use raftmq_replication::mischief;
 use raftmq_scenario::{Action, Change, Equipment, Playback, Scenario};
-use raftmq_server::config::FlushDiskType;
 use tokio::time::{Instant, sleep};
 
 use super::GROUP;

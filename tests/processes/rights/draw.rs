@@ -335,7 +335,7 @@ impl Draw<'_> {
 
     /// A call of gRPC: its method and its request.
     pub fn call(&mut self) -> (&'static str, Proto) {
-        let method = self.one(&raftmq_server::front::grpc::limits::METHODS.each_ref()).name;
+        let method = self.one(&raftmq_grpc::limits::METHODS.each_ref()).name;
         let topic_name = self.topic();
         let (group, topic) = (Proto::named(&self.group()), Proto::named(&topic_name));
         let both = Proto::new().with(1, group.clone()).with(2, topic.clone());
@@ -385,7 +385,7 @@ impl Draw<'_> {
 
     /// A call of the console: its name and its body.
     pub fn console_call(&mut self) -> (&'static str, Value) {
-        let (calls, commands) = raftmq_tools::console::requests::all();
+        let (calls, commands) = raftmq_admin::console::requests::all();
         let queue = json!({"topic": self.topic(), "brokerName": GROUP, "queueId": 0});
         let name =
             if self.dice.one_in(2) { self.one(&["command", "messages"]) } else { self.one(&calls) };

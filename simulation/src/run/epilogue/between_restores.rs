@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use madsim::net::NetSim;
 use raft_log::{HistoryFile, HistoryRecord, HistoryState};
-use raftmq_server::store::restore::{Purpose, Target};
+use raftmq_maintenance::restore::{Purpose, Target};
 use tokio::time::{Instant, sleep};
 
 use super::{Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL, STEP_LIMIT};

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use raftmq_engine::state::State;
+use raftmq_state_machine::state::State;
 use tokio::time::{Instant, sleep};
 
 use super::{Epilogue, GROUP, RETRY_INTERVAL};

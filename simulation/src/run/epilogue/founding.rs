@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use raftmq_engine::state::LEVEL;
+use raftmq_state_machine::state::LEVEL;
 use tokio::time::{Instant, sleep};
 
 use super::{Epilogue, GROUP, STEP_LIMIT};

@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle};
 use raft_log::GroupMembers;
+use raftmq_config::TieredStorageLevel;
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_server::config::TieredStorageLevel;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::World;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raftmq_server::survivor::Survivor;
+use raftmq_maintenance::survivor::Survivor;
 use tokio::time::sleep;
 
 use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL};

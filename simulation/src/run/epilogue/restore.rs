@@ -6,10 +6,10 @@
 
 use std::sync::atomic::AtomicU64;
 
-use raftmq_engine::host::Host as _;
-use raftmq_engine::state::payload;
+use raftmq_maintenance::restore::{Planner, Purpose, RestoreError, Target, restore};
 use raftmq_protocol::code::response;
-use raftmq_server::store::restore::{Planner, Purpose, RestoreError, Target, restore};
+use raftmq_state_machine::host::Host as _;
+use raftmq_state_machine::state::payload;
 use tokio::time::{Instant, sleep};
 
 use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL, STEP_LIMIT};

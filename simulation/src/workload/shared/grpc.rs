@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use futures_util::TryStreamExt as _;
 use hmac::Mac as _;
-use raftmq_net::remoting::signature;
-use raftmq_protocol::credentials::Credentials;
-use raftmq_server::front::grpc::wire::{
+use raftmq_grpc::wire::{
     AckMessageEntry, AckMessageRequest, AckMessageResponse, Broker, Duration, Message,
     MessageQueue, MessageType, ReceiveMessageRequest, ReceiveMessageResponse, Received, Resource,
     SendMessageRequest, SendMessageResponse, SystemProperties,
 };
-use raftmq_server::front::grpc::{Front, Options, Signatures};
+use raftmq_grpc::{Front, Options, Signatures};
+use raftmq_net::remoting::signature;
+use raftmq_protocol::credentials::Credentials;
 use tokio::time::timeout;
 
 use super::{Clients, REQUEST_TIMEOUT};

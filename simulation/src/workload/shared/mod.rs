@@ -23,11 +23,11 @@ use futures_util::future::join_all;
 use madsim::runtime::NodeHandle;
 use madsim::task::spawn_local;
 use parking_lot::Mutex;
+use raftmq_grpc::Front;
 use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::route::TopicRouteData;
-use raftmq_server::front::grpc::Front;
 use tokio::time::sleep;
 
 use super::message;

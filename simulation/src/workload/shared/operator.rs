@@ -3,11 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use raftmq_engine::state::State;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, signature};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::names::{is_system_group, is_system_topic};
+use raftmq_state_machine::state::State;
 use tokio::time::{Instant, sleep};
 
 use super::{Clients, PAUSE, PULLERS, REQUEST_TIMEOUT, TOPICS};

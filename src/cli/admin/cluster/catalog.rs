@@ -1,0 +1,88 @@
+//! Metadata that should match across a cluster's broker groups: users, ACLs, consumer groups and topics.
+
+use std::collections::BTreeMap;
+
+use raftmq_client::{Admin, BrokerAddress, ClientError};
+use raftmq_protocol::body::{AclInfo, UserInfo};
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::names;
+use raftmq_protocol::route::MASTER_ID;
+use raftmq_protocol::topic::TopicConfig;
+
+use crate::common::AdminError;
+
+/// One broker group's metadata by name, excluding system topics and groups.
+#[derive(Debug, Clone, Default)]
+pub struct Catalog {
+    pub users: BTreeMap<String, UserInfo>,
+    /// ACLs by subject.
+    pub rights: BTreeMap<String, AclInfo>,
+    pub groups: BTreeMap<String, SubscriptionGroupConfig>,
+    pub topics: BTreeMap<String, TopicConfig>,
+}
+
+impl Catalog {
+    /// Fetches the catalog from the member at `address`.
+    pub async fn of(admin: &Admin, address: &str) -> Result<Catalog, ClientError> {
+        let users = admin.users(address, "").await?.into_iter();
+        let rights = admin.acls(address, "", "").await?.into_iter();
+        let groups = admin.all_group_configs(address).await?.subscription_group_table.into_iter();
+        Ok(Catalog {
+            users: users.map(|user| (user.username.clone(), user)).collect(),
+            rights: rights.map(|acl| (acl.subject.clone(), acl)).collect(),
+            groups: groups.filter(|(name, _)| !names::is_system_group(name)).collect(),
+            topics: topics_of(admin, address).await?,
+        })
+    }
+}
+
+/// Returns a broker's application topics. Static topics are excluded, because they differ between groups.
+pub async fn topics_of(
+    admin: &Admin,
+    address: &str,
+) -> Result<BTreeMap<String, TopicConfig>, ClientError> {
+    let own = admin.system_topics(address).await?.topic_list;
+    let all = admin.all_topic_configs(address).await?;
+    let (mut topics, mappings) = (all.topic_config_table, all.topic_queue_mapping_detail_map);
+    topics.retain(|name, _| {
+        let is_derived = names::is_retry_topic(name) || names::is_dead_letter_topic(name);
+        !is_derived
+            && !names::is_system_topic(name)
+            && !own.contains(name)
+            && !mappings.contains_key(name)
+    });
+    Ok(topics)
+}
+
+/// Returns the leader of a group, and the leaders of the cluster's other non-retired groups.
+pub async fn leader_and_others(
+    admin: &Admin,
+    broker_name: &str,
+) -> Result<(BrokerAddress, Vec<BrokerAddress>), AdminError> {
+    let mut brokers = admin.brokers(None).await?;
+    brokers.dedup_by(|later, first| later.broker_name == first.broker_name);
+    let at = brokers.iter().position(|broker| broker.broker_name == broker_name);
+    let own = brokers.remove(at.ok_or_else(|| AdminError::NoBrokerName(broker_name.to_owned()))?);
+    brokers.retain(|broker| broker.cluster == own.cluster);
+    if let Some(unled) = brokers.iter().chain([&own]).find(|broker| broker.broker_id != MASTER_ID) {
+        return Err(ClientError::NoLeader(unled.broker_name.clone()).into());
+    }
+    let mut others = Vec::new();
+    for broker in brokers {
+        if admin.runtime_info(&broker.address).await?.get("retired").is_none_or(|it| it != "true") {
+            others.push(broker);
+        }
+    }
+    Ok((own, others))
+}
+
+/// Joins the first few names, followed by the number omitted.
+pub fn abbreviated_list(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    const SHOWN_MAX: usize = 10;
+    let mut names = names.into_iter();
+    let shown = Vec::from_iter(names.by_ref().take(SHOWN_MAX).map(|it| it.as_ref().to_owned()));
+    match names.count() {
+        0 => shown.join(", "),
+        more => format!("{}, … (+{more})", shown.join(", ")),
+    }
+}

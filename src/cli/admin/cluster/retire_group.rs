@@ -1,0 +1,137 @@
+//! `retireBrokerGroup`: stops the sends to a broker group, and shows what it still holds.
+//!
+//! Invariant: the exit code is 0 only if the group rejects sends and removing it would lose no data.
+
+use std::fmt::Write as _;
+
+use parking_lot::Mutex;
+use raftmq_cli_common::progress;
+use raftmq_client::Admin;
+use raftmq_protocol::code::response;
+use raftmq_protocol::remains::Remains;
+use raftmq_protocol::topic::permission;
+use serde_json::json;
+use tokio::time::{Duration, sleep};
+
+use super::catalog::{abbreviated_list, leader_and_others, topics_of};
+use crate::arguments::RetireBrokerGroupArgs;
+use crate::common::table::{left, render, right};
+use crate::common::{AdminError, print};
+use crate::raft::members::at_leader;
+
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+
+pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(), AdminError> {
+    let RetireBrokerGroupArgs { common, broker_name: name, wait, force, undo, .. } = arguments;
+    let look = async || {
+        let ask = |leader: String| async move { admin.remains(&leader).await };
+        at_leader(admin, name, ask).await.map_err(|error| match error {
+            AdminError::Client(it) if it.code() == Some(response::REQUEST_CODE_NOT_SUPPORTED) => {
+                AdminError::EarlierVersion(name.clone())
+            }
+            error => error,
+        })
+    };
+    if !look().await?.retired && !force && !undo {
+        check_others_take_its_topics(admin, name).await?;
+    }
+    at_leader(admin, name, |leader| async move { admin.set_retired(&leader, !undo).await }).await?;
+    if *undo {
+        return print(common, || format!("{name} takes sends.\n"), || json!({"retired": false}));
+    }
+    let doing = Mutex::new(String::new());
+    let emptied = async {
+        loop {
+            let remains = look().await?;
+            if !wait || !remains.retired || may_go(&remains, arguments) {
+                return Ok::<_, AdminError>(remains);
+            }
+            *doing.lock() = summary(&remains);
+            sleep(POLL_PERIOD).await;
+        }
+    };
+    let remains = progress::during(emptied, || format!("admin: {}", doing.lock())).await?;
+    let may_go = may_go(&remains, arguments);
+    let json = || {
+        let mut json = json!(remains);
+        json["mayGo"] = may_go.into();
+        json
+    };
+    let printed = print(common, || report(name, &remains, may_go), json);
+    if may_go { printed } else { Err(AdminError::NotEmpty(name.clone())) }
+}
+
+async fn check_others_take_its_topics(admin: &Admin, name: &str) -> Result<(), AdminError> {
+    let (own, others) = leader_and_others(admin, name).await?;
+    let mut alone = topics_of(admin, &own.address).await?;
+    alone.retain(|_, topic| permission::is_writable(topic.perm));
+    for other in others {
+        let topics = topics_of(admin, &other.address).await?;
+        alone
+            .retain(|name, _| !topics.get(name).is_some_and(|it| permission::is_writable(it.perm)));
+    }
+    if alone.is_empty() {
+        return Ok(());
+    }
+    Err(AdminError::Impossible(format!(
+        "no other group takes sends for {}: create these topics elsewhere (addBrokerGroup -g OTHER --from {name} \
+         --allTopics), or add --force",
+        abbreviated_list(alone.keys())
+    )))
+}
+
+fn may_go(remains: &Remains, arguments: &RetireBrokerGroupArgs) -> bool {
+    let left = [
+        remains.takes_sends_for_ms,
+        remains.unconsumed,
+        remains.waiting,
+        remains.open_transactions,
+    ];
+    remains.retired
+        && left == [0; 4]
+        && (arguments.ignore_unread || remains.unread == 0)
+        && (arguments.ignore_kept || remains.kept == 0)
+}
+
+fn summary(remains: &Remains) -> String {
+    let Remains { unconsumed, unread, waiting, open_transactions, .. } = remains;
+    let mut text = format!(
+        "{unconsumed} unconsumed, {unread} unread, {waiting} waiting, {open_transactions} transactions open"
+    );
+    if remains.kept > 0 {
+        let _ = write!(text, ", {} kept", remains.kept);
+    }
+    if remains.takes_sends_for_ms > 0 {
+        let _ =
+            write!(text, "; old routes are served for {} s", remains.takes_sends_for_ms / 1000 + 1);
+    }
+    text
+}
+
+fn report(name: &str, remains: &Remains, may_go: bool) -> String {
+    let unconsumed =
+        remains.unconsumed_by.iter().map(|(group, topic, count)| (&**group, topic, count));
+    let unread = remains.unread_by.iter().map(|(topic, count)| ("-", topic, count));
+    let row = |(group, topic, count): (&str, &String, &i64)| {
+        vec![group.to_owned(), topic.clone(), count.to_string()]
+    };
+    let rows = Vec::from_iter(unconsumed.chain(unread).map(row));
+    let columns = [left("#Group", 32), left("#Topic", 40), right("#Messages", 12)];
+    let mut text = if rows.is_empty() { String::new() } else { render(&columns, &rows) };
+    let state = if remains.retired { "is retired" } else { "is no longer retired" };
+    let _ = writeln!(text, "{name} {state}: {}.", summary(remains));
+    for (what, count) in &remains.kept_by {
+        let _ = writeln!(text, "It has the only copy of {count} {what}.");
+    }
+    if !may_go && remains.kept > 0 {
+        text.push_str("Move these to another group, or add --ignoreKept.\n");
+    }
+    if may_go {
+        text.push_str("It may go: stop its members.\n");
+    } else if remains.unread > 0 {
+        text.push_str(
+            "No consumer group reads the unread ones: read them, or add --ignoreUnread.\n",
+        );
+    }
+    text
+}

@@ -1,0 +1,496 @@
+//! Turns the collected cluster state into findings, each with a diagnosis and advice.
+//!
+//! Invariant: this module sends no requests. Findings depend only on the collected state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raftmq_base::member_name::MemberName;
+use raftmq_config::{KeyTrait, ROLE_FACTS};
+use serde_json::json;
+
+use super::{Broker, BrokerReport, ClusterState, chinese, silence};
+use crate::arguments::Language;
+
+/// Lag in entries at which a member is reported. It will not catch up immediately.
+const LAG_ENTRIES: u64 = 10_000;
+/// Clock skew threshold. Clocks synchronized by NTP differ by less.
+const CLOCK_SKEW_MS: i64 = 1_000;
+/// Skew at which a clock counts as wrong. Under load, members estimate each other's clocks to within a second.
+const CLOCK_WRONG_MS: i64 = 2_000;
+
+/// Client rejections older than this are not reported.
+const RECENT_REJECTION_S: u64 = 600;
+const CONNECTION_LIMIT_ADVICE: &str = "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or \
+                         serverConnectionsMax, or spread the clients over more groups";
+
+const ONE_CLOCK: &str =
+    "synchronize it with NTP: the group uses the other members' clocks, until one more is wrong";
+const ALL_CLOCKS: &str =
+    "synchronize both clocks with NTP: delays and retention depend on the clocks of most members";
+/// Downtime after which a peer link counts as broken. A normal reconnect takes less.
+const LINK_DOWN_AFTER_S: u64 = 3;
+
+/// Severity of a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Severity {
+    /// Nothing is wrong; the operator may want to know.
+    Information,
+    /// The cluster works, but with a reduced safety margin.
+    Warning,
+    /// Something does not work.
+    Error,
+}
+
+impl Severity {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Severity::Information => "info",
+            Severity::Warning => "warning",
+            Severity::Error => "error",
+        }
+    }
+}
+
+/// A problem or notice that `doctor` reports.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Finding {
+    pub severity: Severity,
+    pub place: String,
+    pub what: String,
+    pub advice: String,
+    /// Location of the affected message, if any.
+    pub message: Option<serde_json::Value>,
+    /// Whether the finding requires scanning every topic, which `status` does not do.
+    pub is_doctor_only: bool,
+}
+
+impl Finding {
+    pub(super) fn json(&self) -> serde_json::Value {
+        let mut json = json!({
+            "severity": self.severity.name(),
+            "where": self.place,
+            "what": self.what,
+            "todo": self.advice,
+        });
+        if let Some(message) = &self.message {
+            json["message"] = message.clone();
+        }
+        if self.is_doctor_only {
+            json["doctorOnly"] = true.into();
+        }
+        json
+    }
+
+    pub(super) fn doctor_only(self) -> Finding {
+        Finding { is_doctor_only: true, ..self }
+    }
+
+    pub(super) fn in_language(self, language: Language) -> Finding {
+        let text = |english: String| match language {
+            Language::En => english,
+            Language::Zh => chinese::of(&english).unwrap_or(english),
+        };
+        Finding { what: text(self.what), advice: text(self.advice), ..self }
+    }
+}
+
+/// The groups of a cluster, by name.
+pub(super) fn groups(facts: &ClusterState) -> Vec<Group<'_>> {
+    let mut groups: BTreeMap<&str, Vec<(&String, &Broker)>> = BTreeMap::new();
+    for (address, broker) in &facts.brokers {
+        groups.entry(&broker.group).or_default().push((address, broker));
+    }
+    groups.into_iter().map(|(name, brokers)| Group::of(name, &brokers)).collect()
+}
+
+/// Returns the findings for a cluster, most severe first.
+pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
+    let mut findings = silence::name_servers(facts);
+    findings.extend(silence::vanished_groups(facts));
+    let groups = groups(facts);
+    if groups.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error) {
+        findings.push(error(
+            "cluster",
+            "no broker is registered",
+            "start the brokers, and see that their namesrvAddr names these name servers",
+        ));
+    }
+    findings.extend(facts.fenced.iter().map(super::history::fenced));
+    findings.extend(super::differences::between(&groups).into_iter().map(Finding::doctor_only));
+    for group in groups {
+        group.histories(&mut findings);
+        group.silent_members(facts, &mut findings);
+        group.members(&mut findings);
+        group.links(&mut findings);
+        group.change(&mut findings);
+        group.standbys(&mut findings);
+        group.leader(&mut findings);
+        group.progress(&mut findings);
+        group.clocks(&mut findings);
+        group.disks(&mut findings);
+        group.clients(&mut findings);
+        group.subscriptions(&mut findings);
+        group.messages(&mut findings);
+        group.access(&mut findings);
+        group.copies(&mut findings);
+        group.configurations(&mut findings);
+        group.ignored(&mut findings);
+        group.storage(&mut findings);
+        group.versions(&mut findings);
+    }
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    findings
+}
+
+pub(super) fn error(
+    place: impl Into<String>,
+    what: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
+    let (place, what, advice) = (place.into(), what.into(), advice.into());
+    for text in [&what, &advice] {
+        debug_assert!(chinese::of(text).is_some(), "chinese.txt lacks {text:?}");
+    }
+    Finding { severity: Severity::Error, place, what, advice, message: None, is_doctor_only: false }
+}
+
+pub(super) fn warning(
+    place: impl Into<String>,
+    what: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
+    Finding { severity: Severity::Warning, ..error(place, what, advice) }
+}
+
+pub(super) fn information(
+    place: impl Into<String>,
+    what: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
+    Finding { severity: Severity::Information, ..error(place, what, advice) }
+}
+
+/// The members of one group.
+pub(super) struct Group<'a> {
+    pub(super) name: &'a str,
+    /// Members that responded, by Raft id.
+    pub(super) said: BTreeMap<u64, (&'a str, &'a BrokerReport)>,
+    pub(super) silent: Vec<(&'a str, &'a str)>,
+    /// Raft ids reported by any member.
+    pub(super) members: BTreeSet<u64>,
+}
+
+impl<'a> Group<'a> {
+    fn of(name: &'a str, brokers: &[(&'a String, &'a Broker)]) -> Group<'a> {
+        let mut group =
+            Group { name, said: BTreeMap::new(), silent: Vec::new(), members: BTreeSet::new() };
+        for (address, broker) in brokers {
+            match &broker.said {
+                Ok(said) => {
+                    let status = &said.status;
+                    group.members.insert(status.member);
+                    group.members.extend(status.peers.iter().map(|peer| peer.member));
+                    group.said.insert(status.member, (address, said));
+                }
+                Err(why) => group.silent.push((address, why)),
+            }
+        }
+        group
+    }
+
+    pub(super) fn place(&self, member: u64) -> String {
+        let name = MemberName(member);
+        match self.said.get(&member) {
+            Some((address, _)) => format!("{} {name} ({address})", self.name),
+            None => format!("{} {name}", self.name),
+        }
+    }
+
+    pub(super) fn voters_among<'b>(&self, members: impl Iterator<Item = &'b u64>) -> usize {
+        members.filter(|member| !self.is_learner(**member)).count()
+    }
+
+    pub(super) fn quorum(&self) -> usize {
+        self.voters_among(self.members.iter()) / 2 + 1
+    }
+
+    /// Returns whether both members responded and each is connected to the other.
+    pub(super) fn are_linked(&self, one: u64, other: u64) -> bool {
+        let reaches = |from: u64, to: u64| {
+            let peers = self.said.get(&from).map_or(&[][..], |(_, said)| &said.status.peers);
+            peers.iter().any(|peer| peer.member == to && peer.connected)
+        };
+        one == other || (reaches(one, other) && reaches(other, one))
+    }
+
+    fn members(&self, findings: &mut Vec<Finding>) {
+        if self.members.len() == 1 {
+            let what = "the group has one member: when its machine is lost, so are its messages";
+            let advice = "for data that must survive, run groups of three (dLegerPeers, addMember)";
+            findings.push(warning(self.name, what, advice));
+        }
+        if self.reported("retired").any(|is_retired| is_retired == "true") {
+            let advice =
+                format!("raftmq admin retireBrokerGroup -g {} says when it may go", self.name);
+            findings.push(information(self.name, "is retired: it takes no new messages", advice));
+        }
+        let unfit =
+            Vec::from_iter(self.reported("raftUnfitToLead").flat_map(|names| names.split(", ")));
+        for (member, (_, said)) in &self.said {
+            if said.is_stopping() {
+                let what = "is stopping: it serves its clients until they have a new route";
+                let advice = "wait for drainTimeoutMs, or send a second signal";
+                findings.push(warning(self.place(*member), what, advice));
+            } else if said.status.role == "Follower"
+                && unfit.contains(&&*MemberName(*member).to_string())
+            {
+                let what = "it is not asked to lead: its disk was slow, or it has just started";
+                let advice = "if this lasts, look at its disk and at raftmq_log_sync_seconds";
+                findings.push(information(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    /// Reports pairs of responsive members that cannot reach each other.
+    fn links(&self, findings: &mut Vec<Finding>) {
+        let misses = |one: u64, other: u64| {
+            let absent_s =
+                self.said[&one].1.runtime.get(&format!("raftAbsentSeconds.{}", MemberName(other)));
+            absent_s.and_then(|text| text.parse().ok()).is_some_and(|s: u64| s >= LINK_DOWN_AFTER_S)
+        };
+        for &one in self.said.keys() {
+            for &other in self.said.keys().filter(|other| **other > one) {
+                if misses(one, other) || misses(other, one) {
+                    let what = format!(
+                        "{} and {} run, but do not reach each other",
+                        MemberName(one),
+                        MemberName(other)
+                    );
+                    let advice = "check the network between their ports in dLegerPeers, and their keys tls.peer.*; \
+                                  their logs say what fails";
+                    findings.push(warning(self.name, what, advice));
+                }
+            }
+        }
+    }
+
+    fn newest_term(&self) -> u64 {
+        self.said.values().map(|(_, said)| said.status.term).max().unwrap_or(0)
+    }
+
+    /// Returns the serving leaders of the highest term. A healthy group has exactly one.
+    pub(super) fn leaders(&self) -> impl Iterator<Item = MemberName> {
+        let newest = self.newest_term();
+        let serves = move |said: &BrokerReport| said.status.serving && said.status.term == newest;
+        let serving = self.said.iter().filter(move |(_, (_, said))| serves(said));
+        serving.map(|(member, _)| MemberName(*member))
+    }
+
+    pub(super) fn committed(&self) -> u64 {
+        self.said.values().map(|(_, said)| said.status.commit).max().unwrap_or(0)
+    }
+
+    /// Returns the largest member lag in entries. Uses the leader's match index for unresponsive members.
+    pub(super) fn lag(&self) -> u64 {
+        let committed = self.committed();
+        let applied = self.said.values().map(|(_, said)| said.status.applied);
+        let led = self.said.values().filter(|(_, said)| said.status.serving);
+        let peers = led.flat_map(|(_, said)| &said.status.peers);
+        let silent = peers.filter(|peer| !self.said.contains_key(&peer.member));
+        let held = applied.chain(silent.map(|peer| peer.matched)).min();
+        held.map_or(0, |held| committed.saturating_sub(held))
+    }
+
+    fn leader(&self, findings: &mut Vec<Finding>) {
+        let (newest, serving) = (self.newest_term(), self.leaders().count());
+        if serving == 0 && self.voters_among(self.said.keys()) >= self.quorum() {
+            let what = "no member leads: the group's queues can be neither written nor read";
+            let advice = "an election takes about a second; if there is still no leader, run \
+                          raftStatus and check that the members reach each other on the ports in \
+                          dLegerPeers";
+            findings.push(error(self.name, what, advice));
+        }
+        if serving > 1 {
+            let what = format!("{serving} members say that they lead in term {newest}");
+            let advice = "this must never happen: stop the clients, keep the members' directories, \
+                          and report it";
+            findings.push(error(self.name, what, advice));
+        }
+    }
+
+    fn progress(&self, findings: &mut Vec<Finding>) {
+        let committed = self.committed();
+        for (member, (_, said)) in &self.said {
+            let status = &said.status;
+            if status.role.eq_ignore_ascii_case("recovering") {
+                let what = "it may have lost votes or entries, so it does not vote yet";
+                let advice = "start all other members: it needs an answer from each of them";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+            let lag = committed.saturating_sub(status.applied);
+            if lag > LAG_ENTRIES {
+                let what = format!("is {lag} entries behind what its group has committed");
+                let advice = "it is catching up, or its disk or network is too slow: run this \
+                              again, the number must fall";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    fn clocks(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let of_group_ms = said.status.clock_ahead_ms;
+            let (ahead_ms, error_ms, whose, advice) = match of_group_ms.abs() > CLOCK_WRONG_MS {
+                true => (of_group_ms, 0, "what most members' clocks show", ONE_CLOCK),
+                false => (said.clock_ahead_ms, said.clock_error_ms, "this machine's", ALL_CLOCKS),
+            };
+            let apart_ms = ahead_ms.abs() - error_ms;
+            if apart_ms > CLOCK_SKEW_MS {
+                let ahead = if ahead_ms > 0 { "ahead of" } else { "behind" };
+                let what = format!("its clock is {apart_ms} ms {ahead} {whose}");
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    fn disks(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let ratio = said.runtime.get("commitLogDiskRatio").and_then(|text| text.parse().ok());
+            let used: f64 = ratio.unwrap_or(0.0) * 100.0;
+            let limit = |key: &str| said.config.get(key).and_then(|text| text.parse::<f64>().ok());
+            let reaches = |key: &str| limit(key).is_some_and(|limit| used >= limit);
+            let what = format!("its disk is {used:.0} % full");
+            if reaches("diskSpaceWarningLevelRatio") {
+                let what = format!("{what}: sends are refused while it leads");
+                let advice = "free space, or lower fileReservedTime or diskMaxUsedSpaceRatio to \
+                              keep fewer messages";
+                findings.push(error(self.place(*member), what, advice));
+            } else if reaches("diskMaxUsedSpaceRatio") {
+                let what = format!("{what}: expired segments are deleted at any hour");
+                let advice = "enlarge the disk, or lower fileReservedTime to keep fewer messages";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    fn clients(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let figure =
+                |key: &str| said.runtime.get(key).and_then(|text| text.parse::<u64>().ok());
+            let ago_s = figure("clientsRefusedSecondsAgo");
+            let Some(ago_s) = ago_s.filter(|ago_s| *ago_s < RECENT_REJECTION_S) else { continue };
+            let what = format!(
+                "it has no room for more clients: it refused the last one {ago_s} s ago, and {} \
+                 since its start; it may have {} files open",
+                figure("clientsRefusedTotal").unwrap_or(1),
+                figure("openFilesLimit").unwrap_or(0),
+            );
+            findings.push(warning(self.place(*member), what, CONNECTION_LIMIT_ADVICE));
+        }
+    }
+
+    /// Reports consumer groups with inconsistent subscriptions. Consumers share the queues of all the group's topics,
+    /// so their subscriptions must match.
+    fn subscriptions(&self, findings: &mut Vec<Finding>) {
+        let named =
+            self.said.values().filter_map(|(_, said)| said.runtime.get("groupsThatDisagree"));
+        let groups: BTreeSet<&str> = named.flat_map(|names| names.split(',')).collect();
+        for group in groups.into_iter().filter(|group| !group.is_empty()) {
+            let what =
+                format!("members of consumer group {group} subscribe to different topics or tags");
+            let advice = "give all members the same subscriptions, or those with others another group: until then \
+                          each member skips messages that only the others want";
+            findings.push(warning(self.name, what, advice));
+        }
+    }
+
+    /// Reports deduplication windows that have shrunk because there are too many keys.
+    fn copies(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let number = |text: Option<&String>| text.and_then(|text| text.parse::<u64>().ok());
+            let now_ms = number(said.runtime.get("dedupWindowNowMs"));
+            let wanted_ms = number(said.config.get("dedupWindowMs"));
+            let (Some(now_ms), Some(wanted_ms)) = (now_ms, wanted_ms) else { continue };
+            if now_ms < wanted_ms {
+                let what = format!(
+                    "it recognises copies of a message for {} s only, and not for {} s (dedupWindowMs): it has too \
+                     many keys",
+                    now_ms / 1000,
+                    wanted_ms / 1000
+                );
+                let advice =
+                    "raise dedupKeysMax, about 70 bytes of memory each, or lower dedupWindowMs";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    /// Reports settings that differ between members, except per-member ones. Any member may become leader.
+    fn configurations(&self, findings: &mut Vec<Finding>) {
+        // For the group's settings, `config` has the values in effect and not those of the file.
+        let files = Vec::from_iter(self.said.iter().map(|(member, (_, said))| {
+            let own = said.runtime.get("fileSettings").and_then(|it| serde_json::from_str(it).ok());
+            let mut file = BTreeMap::from_iter(said.config.clone());
+            file.append(&mut own.unwrap_or_default());
+            (member, file)
+        }));
+        let keys: BTreeSet<&String> = files.iter().flat_map(|(_, file)| file.keys()).collect();
+        let own = |key: &&String| {
+            KeyTrait::Member.applies_to(key)
+                || ROLE_FACTS.contains(&key.as_str())
+                || (*key == "dLegerPeers" && self.has_changed())
+        };
+        for key in keys.into_iter().filter(|key| !own(key)) {
+            let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+            for (member, file) in &files {
+                // An earlier version does not have the key.
+                let Some(value) = file.get(key) else { continue };
+                members.entry(value).or_default().push(MemberName(**member).to_string());
+            }
+            if members.len() > 1 {
+                let each: Vec<String> = members
+                    .iter()
+                    .map(|(value, members)| format!("{key}={value} on {}", members.join(", ")))
+                    .collect();
+                let what = format!("members are configured differently: {}", each.join("; "));
+                let advice = "make their files equal and restart the members one after the other";
+                findings.push(warning(self.name, what, advice));
+            }
+        }
+    }
+
+    /// Reports an upgrade in progress, until the feature level is raised.
+    fn versions(&self, findings: &mut Vec<Finding>) {
+        let levels = || self.said.values().map(|(_, said)| &said.status);
+        let newest = levels().map(|status| status.known_feature_level).max().unwrap_or(0);
+        let group_level = levels().map(|status| status.feature_level).max().unwrap_or(0);
+        if newest <= group_level || self.said.len() < self.members.len() {
+            return;
+        }
+        let earlier: Vec<String> = self
+            .said
+            .iter()
+            .filter(|(_, (_, said))| said.status.known_feature_level < newest)
+            .map(|(member, _)| MemberName(*member).to_string())
+            .collect();
+        findings.push(match earlier.is_empty() {
+            true => information(
+                self.name,
+                format!(
+                    "all members know feature level {newest}, and the group is at {group_level}: it can \
+                     still go back to the earlier version"
+                ),
+                "the leader raises it after featureLevelRaiseAfterMs; raftmq admin \
+                 raiseFeatureLevel does so at once",
+            ),
+            false => information(
+                self.name,
+                format!("an earlier version runs on {}", earlier.join(", ")),
+                "upgrade the other members too: features of the newer version wait for them",
+            ),
+        });
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

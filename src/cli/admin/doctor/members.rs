@@ -1,0 +1,119 @@
+//! Findings about standbys, and about membership changes that are in progress or needed.
+
+use raftmq_base::member_name::MemberName;
+
+use super::examine::{Finding, Group, information, warning};
+
+/// Absence after which replacing a member is advised. A reboot takes less.
+const GONE_AFTER_S: u64 = 15 * 60;
+/// Lag at which a standby is reported. A healthy standby lags by about one round trip.
+const STANDBY_LAG_MAX_MS: u64 = 10_000;
+
+impl Group<'_> {
+    /// The values that the members report under a key.
+    pub(super) fn reported<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a String> {
+        self.said.values().filter_map(move |(_, said)| said.runtime.get(key))
+    }
+
+    /// Returns whether the membership comes from the log rather than from `dLegerPeers`.
+    pub(super) fn has_changed(&self) -> bool {
+        self.reported("raftMembersVersion").any(|version| version != "0")
+    }
+
+    /// Returns whether the list under `key` contains `member`. Uses the newest membership version, because a
+    /// partitioned member may have missed a site switch.
+    fn is_among(&self, key: &str, member: u64) -> bool {
+        let all = self.said.values().map(|(_, said)| &said.runtime);
+        let newest = all.max_by_key(|it| {
+            it.get("raftMembersVersion").and_then(|text| text.parse::<u64>().ok())
+        });
+        let mut names =
+            newest.and_then(|it| it.get(key)).into_iter().flat_map(|names| names.split(", "));
+        names.any(|name| MemberName::parse(name) == Some(MemberName(member)))
+    }
+
+    pub(super) fn is_standby(&self, member: u64) -> bool {
+        self.is_among("raftStandbys", member)
+    }
+
+    /// Returns whether a member is non-voting.
+    pub(super) fn is_learner(&self, member: u64) -> bool {
+        self.is_among("raftLearners", member) || self.is_standby(member)
+    }
+
+    pub(super) fn standbys(&self, findings: &mut Vec<Finding>) {
+        for member in self.members.iter().copied().filter(|member| self.is_standby(*member)) {
+            let key = format!("raftStandbyBehindMs.{}", MemberName(member));
+            let Some(behind_ms) =
+                self.reported(&key).filter_map(|text| text.parse::<u64>().ok()).max()
+            else {
+                continue;
+            };
+            let what = format!(
+                "is a standby, and lacks the last {:.1} s of the log",
+                behind_ms as f64 / 1_000.0
+            );
+            findings.push(match behind_ms < STANDBY_LAG_MAX_MS {
+                true => information(
+                    self.place(member),
+                    what,
+                    "so much would be lost with the voters' site",
+                ),
+                false => warning(
+                    self.place(member),
+                    what,
+                    "check the standby, and the network between the sites",
+                ),
+            });
+        }
+    }
+
+    pub(super) fn change(&self, findings: &mut Vec<Finding>) {
+        if let Some(goal) = self.reported("raftMembersGoal").next() {
+            let what = format!("its members are changing to {goal}");
+            let advice = "raftStatus shows how far the learners are; removeMember with a learner's \
+                          name takes the change back";
+            findings.push(information(self.name, what, advice));
+        }
+    }
+
+    /// Returns replacement advice for a voter that has been absent for a long time.
+    pub(super) fn replacement(&self, member: u64) -> Option<String> {
+        let name = MemberName(member);
+        let key = format!("raftAbsentSeconds.{name}");
+        let absent_s: u64 = self.reported(&key).filter_map(|text| text.parse().ok()).max()?;
+        let new = self.reported("raftUnusedName").next()?;
+        (absent_s >= GONE_AFTER_S && !self.is_learner(member)).then(|| {
+            format!(
+                "it has been gone for {} minutes; if its machine is lost, start {new} with \
+                 raftJoinsGroup=true and run raftmq admin replaceMember -g {} -m {name} --with \
+                 {new}-HOST:PORT",
+                absent_s / 60,
+                self.name
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::BrokerReport;
+    use super::*;
+
+    #[test]
+    fn a_replacement_is_proposed_after_a_quarter_of_an_hour() {
+        let reported = [
+            ("raftAbsentSeconds.n1", "899"),
+            ("raftAbsentSeconds.n2", "960"),
+            ("raftUnusedName", "n5"),
+        ];
+        let runtime = reported.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let leader = BrokerReport { runtime, ..BrokerReport::default() };
+        let said = [(1, ("host:1", &leader))].into();
+        let group = Group { name: "a", said, silent: Vec::new(), members: (1..=5).collect() };
+        assert_eq!(group.replacement(2), None);
+        let advice = group.replacement(3).unwrap();
+        assert!(advice.contains("gone for 16 minutes"), "{advice}");
+        assert!(advice.ends_with("replaceMember -g a -m n2 --with n5-HOST:PORT"), "{advice}");
+    }
+}

@@ -1,0 +1,149 @@
+//! Commands that start a membership change and wait for it to complete.
+
+use parking_lot::Mutex;
+use raft_log::GroupMembers;
+use raftmq_base::member_name::MemberName;
+use raftmq_cli_common::progress;
+use raftmq_client::{Admin, ClientError};
+use raftmq_protocol::body::RaftStatus;
+use raftmq_protocol::code::response;
+use serde_json::json;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::{leader_of, member_name};
+use crate::arguments::{AddMemberArgs, ChangeArgs, SwitchSiteArgs};
+use crate::common::{AdminError, print};
+
+const POLL_PERIOD: Duration = Duration::from_millis(200);
+/// How long to wait for a responsive leader. Allows for several elections.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) async fn change(
+    admin: &Admin,
+    arguments: &ChangeArgs,
+    add: &str,
+    remove: &str,
+) -> Result<(), AdminError> {
+    let begin =
+        |leader: String| async move { admin.change_group_members(&leader, add, remove).await };
+    carry_out(admin, arguments, begin).await
+}
+
+pub(crate) async fn add_standbys(
+    admin: &Admin,
+    arguments: &AddMemberArgs,
+) -> Result<(), AdminError> {
+    let begin =
+        |leader: String| async move { admin.add_standbys(&leader, &arguments.member).await };
+    carry_out(admin, &arguments.change, begin).await
+}
+
+pub(crate) async fn switch_site(
+    admin: &Admin,
+    arguments: &SwitchSiteArgs,
+) -> Result<(), AdminError> {
+    let begin = |leader: String| async move { admin.switch_site(&leader, &arguments.to).await };
+    carry_out(admin, &arguments.change, begin).await
+}
+
+async fn carry_out<F: Future<Output = Result<GroupMembers, ClientError>>>(
+    admin: &Admin,
+    arguments: &ChangeArgs,
+    begin: impl Fn(String) -> F,
+) -> Result<(), AdminError> {
+    let group = &arguments.broker_name;
+    let mut members = at_leader(admin, group, begin).await?;
+    if !arguments.no_wait {
+        let doing = Mutex::new(String::new());
+        let line = || format!("admin: {}", doing.lock());
+        members = progress::during(await_end(admin, group, members, &doing), line).await?;
+    }
+    let (mut names, peers) = (MemberName::list(&members.goal), peers_setting(&members));
+    if !members.standbys.is_empty() {
+        names += &format!(" and the standbys {}", MemberName::list(&members.standbys));
+    }
+    let text = || {
+        let has_peers = members.goal.len() + members.standbys.len() > 1;
+        let has = if members.is_changing() { "is changing to" } else { "has" };
+        format!(
+            "{group} {has} the members {names}. Write this into their files; no restart is needed:\n\
+             dLegerPeers={peers}\nraftJoinsGroup={has_peers}\n"
+        )
+    };
+    let json = || {
+        json!({
+            "brokerName": group,
+            "members": Vec::from_iter(members.goal.iter().copied().map(member_name)),
+            "standbys": Vec::from_iter(members.standbys.iter().copied().map(member_name)),
+            "finished": !members.is_changing(),
+            "dLegerPeers": peers,
+        })
+    };
+    print(&arguments.common, text, json)
+}
+
+/// Waits, without a deadline, for new members to catch up. Writes their progress to `doing`.
+async fn await_end(
+    admin: &Admin,
+    group: &str,
+    mut members: GroupMembers,
+    doing: &Mutex<String>,
+) -> Result<GroupMembers, AdminError> {
+    let goal = members.goal.clone();
+    while members.is_changing() {
+        sleep(POLL_PERIOD).await;
+        let look = |leader: String| async move { admin.group_members(&leader).await };
+        let (status, told) = at_leader(admin, group, look).await?;
+        // During an election the response comes from a follower and may be stale.
+        if told.version > members.version {
+            members = told;
+        }
+        if members.goal != goal {
+            return Err(AdminError::OtherMembers(MemberName::list(&members.goal)));
+        }
+        *doing.lock() = describe(&members, &status);
+    }
+    Ok(members)
+}
+
+/// Calls the group's leader, and retries on errors that a failover may cause.
+pub(crate) async fn at_leader<T, F: Future<Output = Result<T, ClientError>>>(
+    admin: &Admin,
+    group: &str,
+    call: impl Fn(String) -> F,
+) -> Result<T, AdminError> {
+    let deadline = Instant::now() + LEADER_TIMEOUT;
+    let may_pass = |error: &ClientError| {
+        error.is_transport() || error.code() == Some(response::SERVICE_NOT_AVAILABLE)
+    };
+    loop {
+        admin.renew_patience();
+        match call(leader_of(admin.brokers(None).await?, group)?).await {
+            Err(error) if may_pass(&error) && Instant::now() < deadline => sleep(POLL_PERIOD).await,
+            answer => return Ok(answer?),
+        }
+    }
+}
+
+fn describe(members: &GroupMembers, status: &RaftStatus) -> String {
+    let learners = status
+        .peers
+        .iter()
+        .filter(|peer| members.goal.contains(&peer.member) && !members.votes(peer.member));
+    let Some(last) = learners.min_by_key(|peer| (peer.connected, peer.matched)) else {
+        return format!("waiting for a majority of {}", MemberName::list(&members.goal));
+    };
+    let name = MemberName(last.member);
+    match last.connected {
+        true => format!("{name} has the log up to entry {} of {}", last.matched, status.commit),
+        false => format!("{name} does not answer: start it, or run removeMember -m {name}"),
+    }
+}
+
+fn peers_setting(members: &GroupMembers) -> String {
+    let of_goal = members
+        .addresses
+        .iter()
+        .filter(|(id, _)| members.goal.contains(id) || members.standbys.contains(id));
+    Vec::from_iter(of_goal.map(|(id, address)| format!("{}-{address}", MemberName(*id)))).join(";")
+}

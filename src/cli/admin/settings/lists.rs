@@ -1,0 +1,181 @@
+//! `updateTopicList` and `updateSubGroupList`: create or update topics and groups from a file, such as another
+//! cluster's export.
+//!
+//! Invariant: the whole file is validated before anything is changed.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use raftmq_base::text_file;
+use raftmq_client::Admin;
+use raftmq_protocol::body::{GroupConfigList, TopicConfigList};
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::topic::TopicConfig;
+use serde::de::{DeserializeOwned, Error as _};
+use serde_json::{Map, Value, json};
+
+use super::shares::{BROKERS, GROUPS, Kind, TOPICS};
+use crate::arguments::ListFileArgs;
+use crate::common::{AdminError, brokers, print};
+
+pub async fn topics(admin: &Admin, arguments: &ListFileArgs) -> Result<(), AdminError> {
+    let mut stored = Vec::new();
+    for (address, mut topic_config_list) in read::<TopicConfig>(admin, arguments, &TOPICS).await? {
+        topic_config_list.iter_mut().for_each(|topic| as_changes(&mut topic.attributes));
+        admin.update_topics(&address, &TopicConfigList { topic_config_list }).await?;
+        stored.push(address);
+    }
+    say(arguments, "topic", &stored)
+}
+
+pub async fn groups(admin: &Admin, arguments: &ListFileArgs) -> Result<(), AdminError> {
+    let mut stored = Vec::new();
+    let lists = read::<SubscriptionGroupConfig>(admin, arguments, &GROUPS).await?;
+    for (address, mut group_config_list) in lists {
+        group_config_list.iter_mut().for_each(|group| as_changes(&mut group.attributes));
+        admin.update_groups(&address, &GroupConfigList { group_config_list }).await?;
+        stored.push(address);
+    }
+    // mqadmin's wording differs between `-b` and `-c`.
+    let what = if arguments.place.broker.is_some() { "group" } else { "subscription group" };
+    say(arguments, what, &stored)
+}
+
+fn say(arguments: &ListFileArgs, what: &str, stored: &[String]) -> Result<(), AdminError> {
+    let line = |address: &String| {
+        format!(
+            "submit batch of {what} config to {address} success, please check the result later.\n"
+        )
+    };
+    print(&arguments.common, || stored.iter().map(line).collect(), || json!({"brokers": stored}))
+}
+
+/// Reads the file and returns the configs for each target broker, omitting brokers that get none.
+async fn read<T: DeserializeOwned>(
+    admin: &Admin,
+    arguments: &ListFileArgs,
+    kind: &Kind,
+) -> Result<Vec<(String, Vec<T>)>, AdminError> {
+    let file = || arguments.file.display().to_string();
+    let text = text_file::read(&arguments.file);
+    let text = text.map_err(|source| AdminError::File { file: file(), source })?;
+    let unreadable = |source| AdminError::List { file: file(), source };
+    let listed = Listed::from(&text, kind).map_err(unreadable)?;
+    let leaders = brokers(admin, &arguments.place, false).await?;
+    let names: Vec<&str> = leaders.iter().map(|leader| &*leader.broker_name).collect();
+    let mut lists = Vec::new();
+    for (at, leader) in leaders.iter().enumerate() {
+        let list = listed.of_broker(kind, &names, at).map_err(unreadable)?;
+        if !list.is_empty() {
+            lists.push((leader.address.clone(), list));
+        }
+    }
+    Ok(lists)
+}
+
+/// The topic or group configs in a file.
+struct Listed {
+    configs: Vec<Value>,
+    /// Per-broker-group data. Present for a cluster export, whose queue counts are totals.
+    of_cluster: Option<Value>,
+}
+
+impl Listed {
+    /// Parses a JSON list of configs, or the object that `exportMetadata` writes.
+    fn from(text: &str, kind: &Kind) -> Result<Listed, serde_json::Error> {
+        let mut read: Value = serde_json::from_str(text)?;
+        let Some(Value::Object(table)) = read.get_mut(kind.table).map(Value::take) else {
+            return Ok(Listed { configs: serde_json::from_value(read)?, of_cluster: None });
+        };
+        let of_one_broker = read.get("dataVersion").is_some();
+        let of_cluster = (!of_one_broker).then(|| read[BROKERS].take());
+        Ok(Listed { configs: table.into_iter().map(|(_, config)| config).collect(), of_cluster })
+    }
+
+    fn of_broker<T: DeserializeOwned>(
+        &self,
+        kind: &Kind,
+        names: &[&str],
+        at: usize,
+    ) -> Result<Vec<T>, serde_json::Error> {
+        let own = |config: &Value| match &self.of_cluster {
+            Some(exported) => kind.share(config, exported, names, at),
+            None => Some(config.clone()),
+        };
+        self.configs.iter().filter_map(own).map(|config| read_one(config, kind)).collect()
+    }
+}
+
+/// Reads one topic or group. A field that is null has its default. The error names the topic or group, and the field.
+fn read_one<T: DeserializeOwned>(config: Value, kind: &Kind) -> Result<T, serde_json::Error> {
+    let Value::Object(mut fields) = config else { return serde_json::from_value(config) };
+    fields.retain(|_, value| !value.is_null());
+    let name = fields.get(kind.name).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let wrong = |field: &str, error: &dyn Display| {
+        serde_json::Error::custom(format!("{field} of {name:?}: {error}"))
+    };
+    (kind.check_name)(&name).map_err(|error| wrong(kind.name, &error))?;
+    for (field, value) in &fields {
+        let alone = Value::Object(Map::from_iter([(field.clone(), value.clone())]));
+        serde_json::from_value::<T>(alone).map_err(|error| wrong(field, &error))?;
+    }
+    serde_json::from_value(Value::Object(fields))
+}
+
+/// Prefixes plain exported keys with `+`, because brokers expect attribute changes.
+pub fn as_changes(attributes: &mut BTreeMap<String, String>) {
+    let change = |(key, value): (String, String)| {
+        let key = if key.starts_with(['+', '-']) { key } else { format!("+{key}") };
+        (key, value)
+    };
+    *attributes = std::mem::take(attributes).into_iter().map(change).collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_was_exported_of_a_cluster_is_shared_out() {
+        let topic = r#"{"topicName": "T", "readQueueNums": 4, "writeQueueNums": 4}"#;
+        let queues = |text: String| {
+            let listed = Listed::from(&text, &TOPICS).unwrap();
+            [0, 1].map(|at| {
+                let topics: Vec<TopicConfig> = listed.of_broker(&TOPICS, &["a", "b"], at).unwrap();
+                topics[0].read_queue_nums
+            })
+        };
+        assert_eq!(queues(format!("[{topic}]")), [4, 4]);
+        let table = format!(r#""topicConfigTable": {{"T": {topic}}}"#);
+        assert_eq!(queues(format!(r#"{{"dataVersion": {{}}, {table}}}"#)), [4, 4]);
+        assert_eq!(queues(format!(r#"{{"exportTime": 1, {table}}}"#)), [2, 2]);
+    }
+
+    #[test]
+    fn a_list_is_read_as_people_write_it_and_an_error_names_its_place() {
+        let read = |fields: &str| -> Result<Vec<TopicConfig>, String> {
+            let text = format!(r#"[{{"topicName": "T", {fields}}}]"#);
+            let listed = Listed::from(&text, &TOPICS).unwrap();
+            listed.of_broker(&TOPICS, &["a"], 0).map_err(|error| error.to_string())
+        };
+        let topics = read(r#""perm": "4", "readQueueNums": 2.0, "writeQueueNums": null"#).unwrap();
+        let topic = &topics[0];
+        assert_eq!((topic.perm, topic.read_queue_nums, topic.write_queue_nums), (4, 2, 16));
+        assert!(read(r#""perm": "n/a""#).unwrap_err().starts_with(r#"perm of "T": "#));
+        let wrong = read(r#""topicName": "a b""#).unwrap_err();
+        assert!(
+            wrong.starts_with(r#"topicName of "a b": the specified topic contains"#),
+            "{wrong}"
+        );
+    }
+
+    #[test]
+    fn attributes_become_changes() {
+        let pairs = [("message.type", "FIFO"), ("+a", "b"), ("-c", "")];
+        let mut attributes: BTreeMap<String, String> =
+            pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        as_changes(&mut attributes);
+        let keys: Vec<&str> = attributes.keys().map(String::as_str).collect();
+        assert_eq!(keys, ["+a", "+message.type", "-c"]);
+    }
+}

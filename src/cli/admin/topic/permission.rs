@@ -1,0 +1,45 @@
+//! `updateTopicPerm`: sets a topic's read and write permissions.
+//!
+//! Invariant: nothing else of the topic's settings changes.
+
+use raftmq_client::Admin;
+use raftmq_protocol::topic::TopicConfig;
+use serde_json::json;
+
+use super::settings::one_line;
+use crate::arguments::TopicPermissionArgs;
+use crate::common::{AdminError, brokers, print};
+
+/// A topic's old permission and new configuration on one broker.
+struct Change {
+    address: String,
+    before: i32,
+    topic: TopicConfig,
+}
+
+pub async fn update(admin: &Admin, arguments: &TopicPermissionArgs) -> Result<(), AdminError> {
+    let mut changes = Vec::new();
+    for broker in brokers(admin, &arguments.place, false).await? {
+        let mut topic = admin.topic_config(&broker.address, &arguments.topic).await?;
+        let before = std::mem::replace(&mut topic.perm, arguments.permission);
+        admin.update_topic(&broker.address, &topic, None).await?;
+        changes.push(Change { address: broker.address, before, topic });
+    }
+    let one = arguments.place.broker.is_some();
+    let table = || changes.iter().map(|change| text(change, one)).collect();
+    let json = || {
+        let one = |change: &Change| json!({"address": change.address, "from": change.before, "to": change.topic.perm});
+        changes.iter().map(one).collect()
+    };
+    print(&arguments.common, table, json)
+}
+
+/// Formats a change. Like mqadmin, includes the topic's settings if a single broker was specified.
+fn text(change: &Change, one: bool) -> String {
+    let Change { address, before, topic } = change;
+    if one && *before == topic.perm {
+        return "new perm equals to the old one!\n".to_owned();
+    }
+    let line = format!("update topic perm from {before} to {} in {address} success.\n", topic.perm);
+    if one { format!("{line}{}.\n", one_line(topic)) } else { line }
+}

@@ -1,0 +1,156 @@
+//! `updateTopic`: creates a topic, or changes the settings that the command names.
+//!
+//! Invariant: an ordered topic is announced to the name servers only after its brokers have it.
+
+use raftmq_base::output;
+use raftmq_client::{Admin, BrokerAddress};
+use raftmq_namesrv::ORDER_TOPIC_CONFIG;
+use raftmq_protocol::route::MASTER_ID;
+use raftmq_protocol::topic::{TopicConfig, unit};
+use serde_json::json;
+
+use crate::arguments::{OutputFormat, UpdateTopicArgs};
+use crate::common::{AdminError, if_readable, print, warn_of_labels};
+
+pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), AdminError> {
+    let mut topic = wanted(arguments, None);
+    let changes_order = arguments.order || arguments.named.has("write_queues");
+    let as_table = arguments.common.output == OutputFormat::Table;
+    let mut lines = Vec::new();
+    // Update every broker even if the output cannot be written.
+    let mut tell = |line: String| match as_table {
+        true => output::announce(line),
+        false => lines.push(line),
+    };
+    let created = |address: &str| format!("create topic to {address} success.");
+    if let Some(address) = &arguments.broker {
+        topic = update_at(admin, address, arguments).await?;
+        if topic.order && changes_order {
+            let queues = queues_of_broker(admin, address, &topic).await?;
+            tell(format!("set broker orderConf. isOrder=true, orderConf=[{queues}]"));
+        }
+        tell(created(address));
+    }
+    if let Some(cluster) = &arguments.cluster {
+        let leaders = leaders(admin.brokers(Some(cluster)).await?, cluster)?;
+        let mut queues = Vec::new();
+        for leader in &leaders {
+            topic = update_at(admin, &leader.address, arguments).await?;
+            queues.push(format!("{}:{}", leader.broker_name, topic.write_queue_nums));
+            tell(created(&leader.address));
+        }
+        if topic.order && changes_order {
+            let queues = queues.join(";");
+            admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &queues).await?;
+            tell(format!("set cluster orderConf. isOrder=true, orderConf=[{queues}]"));
+        }
+    }
+    warn_of_labels(&topic.attributes);
+    let json = || json!({"done": lines, "topicConfig": topic});
+    print(&arguments.common.common(), || format!("{}\n", one_line(&topic)), json)
+}
+
+async fn update_at(
+    admin: &Admin,
+    address: &str,
+    arguments: &UpdateTopicArgs,
+) -> Result<TopicConfig, AdminError> {
+    let known = if_readable(admin.topic_config(address, &arguments.topic).await.map(Some))?;
+    let topic = wanted(arguments, known.as_ref());
+    admin.update_topic(address, &topic, arguments.attributes_text().as_deref()).await?;
+    Ok(topic)
+}
+
+/// Builds the requested topic configuration. Its attributes hold the changes, as in mqadmin's output.
+fn wanted(arguments: &UpdateTopicArgs, known: Option<&TopicConfig>) -> TopicConfig {
+    let kept = |field| known.filter(|_| !arguments.named.has(field));
+    let flag = |field, is_set, bit| {
+        kept(field).map_or(if is_set { bit } else { 0 }, |it| it.topic_sys_flag & bit)
+    };
+    TopicConfig {
+        topic_name: arguments.topic.clone(),
+        read_queue_nums: kept("read_queues").map_or(arguments.read_queues, |it| it.read_queue_nums),
+        write_queue_nums: kept("write_queues")
+            .map_or(arguments.write_queues, |it| it.write_queue_nums),
+        perm: kept("permission").map_or(arguments.permission, |it| it.perm),
+        order: kept("order").map_or(arguments.order, |it| it.order),
+        topic_sys_flag: flag("unit", arguments.unit, unit::UNIT)
+            | flag("unit_subscribed", arguments.unit_subscribed, unit::UNIT_SUBSCRIBED),
+        attributes: arguments.attributes.clone().unwrap_or_default(),
+        ..known.cloned().unwrap_or_default()
+    }
+}
+
+/// Adds one broker group to an ordered topic's configuration in the name servers. Returns only the added entry.
+async fn queues_of_broker(
+    admin: &Admin,
+    address: &str,
+    topic: &TopicConfig,
+) -> Result<String, AdminError> {
+    let mut brokers = admin.brokers(None).await?.into_iter();
+    let group = brokers.find(|broker| broker.address == address);
+    let group = group.ok_or_else(|| AdminError::NoBrokerName(address.to_owned()))?.broker_name;
+    let queues = format!("{group}:{}", topic.write_queue_nums);
+    let kept = admin.get_kv(ORDER_TOPIC_CONFIG, &topic.topic_name).await?.unwrap_or_default();
+    let all = with_group(&kept, &group, &queues);
+    admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &all).await?;
+    Ok(queues)
+}
+
+/// Replaces one group's entry in an order configuration and keeps the others.
+fn with_group(kept: &str, group: &str, queues: &str) -> String {
+    let name = |entry: &str| entry.split(':').next().unwrap_or_default().to_owned();
+    let others = kept.split(';').filter(|entry| !entry.is_empty() && name(entry) != group);
+    others.chain([queues]).collect::<Vec<_>>().join(";")
+}
+
+fn leaders(brokers: Vec<BrokerAddress>, cluster: &str) -> Result<Vec<BrokerAddress>, AdminError> {
+    let leaders: Vec<_> =
+        brokers.into_iter().filter(|broker| broker.broker_id == MASTER_ID).collect();
+    if leaders.is_empty() {
+        return Err(AdminError::NoMaster(cluster.to_owned()));
+    }
+    Ok(leaders)
+}
+
+pub fn one_line(topic: &TopicConfig) -> String {
+    let permission = |bit: i32, letter: char| if topic.perm & bit != 0 { letter } else { '-' };
+    let (read, write) = (permission(4, 'R'), permission(2, 'W'));
+    let attributes = topic.attributes.iter().map(|(key, value)| format!("{key}={value}"));
+    format!(
+        "TopicConfig [topicName={}, readQueueNums={}, writeQueueNums={}, perm={read}{write}-, \
+         topicFilterType={}, topicSysFlag={}, order={}, attributes={{{}}}]",
+        topic.topic_name,
+        topic.read_queue_nums,
+        topic.write_queue_nums,
+        topic.topic_filter_type.as_str(),
+        topic.topic_sys_flag,
+        topic.order,
+        attributes.collect::<Vec<_>>().join(", "),
+    )
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_without_leaders_is_an_error() {
+        let follower = BrokerAddress {
+            cluster: "c".into(),
+            broker_name: "b".into(),
+            broker_id: 1,
+            address: "h:1".into(),
+        };
+        assert!(matches!(leaders(vec![follower.clone()], "c"), Err(AdminError::NoMaster(_))));
+        let leader = BrokerAddress { broker_id: 0, address: "h:0".into(), ..follower.clone() };
+        assert_eq!(leaders(vec![follower, leader.clone()], "c").unwrap(), [leader]);
+    }
+
+    #[test]
+    fn one_group_of_an_ordered_topic_is_replaced() {
+        assert_eq!(with_group("", "b", "b:2"), "b:2");
+        assert_eq!(with_group("a:8;b:4;bb:1", "b", "b:2"), "a:8;bb:1;b:2");
+    }
+}

@@ -1,0 +1,13 @@
+//! What the commands share: progress lines, the credentials of the user, and the flags for TLS.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+pub mod progress;
+pub mod sign_in;
+pub mod tls_flags;

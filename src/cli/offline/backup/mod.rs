@@ -1,0 +1,333 @@
+//! The command lines of `raftmq backup` and `raftmq restore`, and what they print.
+//!
+//! Both take a member's configuration file. It names the group, the store, the archive and the keys.
+
+mod list;
+mod make;
+mod verify;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use clap::{Args, Subcommand, ValueEnum};
+use raft_log::{LogError, RealDisk};
+use raftmq_archive::{Archive, ArchiveError, Location, checked};
+use raftmq_base::{open_files, output};
+use raftmq_cli_common::progress;
+use raftmq_config::{BrokerConfig, ConfigError, Configuration as _};
+use raftmq_maintenance::KeyFileError;
+use raftmq_maintenance::restore::{
+    self, Plan, Planner, Purpose, RestoreError, Target, runs_of, time_text,
+};
+use raftmq_state_machine::host::ThisMachine;
+
+const MIB: u64 = 1 << 20;
+
+/// The command line of `raftmq backup`.
+#[derive(Debug, Args)]
+pub struct BackupArgs {
+    #[command(subcommand)]
+    command: BackupCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// Back up the committed log of a local member, running or stopped. Extends an existing backup.
+    Make {
+        /// Configuration file of the member.
+        #[arg(short = 'c', long = "configFile", value_name = "FILE")]
+        config: PathBuf,
+        /// A directory, or s3://BUCKET/FOLDER in the configured store.
+        #[arg(long, value_name = "LOCATION")]
+        to: String,
+    },
+    /// List the available restore points.
+    List {
+        #[command(flatten)]
+        source: Source,
+        /// A table, or JSON.
+        #[arg(short = 'o', long, value_name = "FORMAT", default_value = "table")]
+        output: Format,
+    },
+    /// Verify the whole archive without modifying it.
+    Verify(Source),
+    /// Reinitialize a lost archive so that the group can write to it again.
+    Init(Source),
+    /// Let consumers skip archived messages whose objects are missing or corrupt.
+    GiveUp {
+        #[command(flatten)]
+        source: Source,
+        /// Confirm. Otherwise only list the messages.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Delete data needed only by older restore points.
+    Prune {
+        #[command(flatten)]
+        source: Source,
+        /// A time such as 2026-12-01T09:00:00Z, or a duration before now such as 168h.
+        #[arg(long, value_name = "TIME", value_parser = time_ms)]
+        before: i64,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    Table,
+    Json,
+}
+
+#[derive(Debug, Args)]
+struct Source {
+    /// Configuration file of a member of the group.
+    #[arg(short = 'c', long = "configFile", value_name = "FILE")]
+    config: PathBuf,
+    /// A directory or s3://BUCKET/FOLDER, in place of the configured archive.
+    #[arg(long, value_name = "LOCATION")]
+    from: Option<String>,
+}
+
+/// The command line of `raftmq restore`.
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    source: Source,
+    /// `last`, the index of an entry, a time such as 2026-12-01T09:14:07.500Z, or a duration before now such as 90m.
+    #[arg(long, value_name = "TIME|INDEX", value_parser = target)]
+    to: Target,
+    /// Archive run to use if several cover the restore point.
+    #[arg(long, value_name = "RUN")]
+    run: Option<String>,
+    /// Show the plan without restoring.
+    #[arg(long)]
+    check: bool,
+    /// Test the restore alongside the live group, without writing to the archive or fencing members.
+    #[arg(long)]
+    rehearse: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Configuration(#[from] ConfigError),
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Keys(#[from] KeyFileError),
+    #[error("{0}; nothing was restored")]
+    NotRestored(RestoreError),
+    #[error("{0}; run the same command again, and it resumes")]
+    Interrupted(RestoreError),
+    #[error(transparent)]
+    Plan(#[from] RestoreError),
+    #[error(transparent)]
+    Output(#[from] output::Unwritten),
+    #[error(transparent)]
+    System(#[from] std::io::Error),
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// Parses a time or an age. The time zone is required, because a restore to the wrong hour would go unnoticed.
+fn time_ms(text: &str) -> Result<i64, String> {
+    if let Ok(time) = text.parse::<jiff::Timestamp>() {
+        return Ok(time.as_millisecond());
+    }
+    let ago = text.parse::<jiff::SignedDuration>().ok().filter(jiff::SignedDuration::is_positive);
+    let ago_ms = ago.and_then(|ago| i64::try_from(ago.as_millis()).ok());
+    ago_ms.map(|ago_ms| raftmq_base::clock::now_ms() - ago_ms).ok_or_else(|| {
+        "a time needs a zone, as in 2026-12-01T09:14:07Z or 2026-12-01T17:14:07+08:00, and a duration a unit, as in 90m"
+            .to_owned()
+    })
+}
+
+fn target(text: &str) -> Result<Target, String> {
+    match text.parse() {
+        _ if text == "last" => Ok(Target::Last),
+        Ok(index) => Ok(Target::Index(index)),
+        Err(_) => time_ms(text).map(Target::Time),
+    }
+}
+
+fn location(settings: &BrokerConfig, text: &str) -> Location {
+    match text.strip_prefix("s3://") {
+        Some(bucket) => settings.bucket(bucket),
+        None => Location::Directory(text.into()),
+    }
+}
+
+impl Source {
+    fn locate(&self) -> Result<(BrokerConfig, Location), Error> {
+        let settings = BrokerConfig::load(&self.config, &[])?;
+        let named = self.from.as_deref().map(|text| location(&settings, text));
+        let Some(location) = named.or_else(|| settings.archive_location()) else {
+            let file = self.config.display();
+            return Err(Error::Refused(format!("{file} names no archive: give one with --from")));
+        };
+        Ok((settings, location))
+    }
+
+    fn open(&self) -> Result<(BrokerConfig, Archive), Error> {
+        let (settings, location) = self.locate()?;
+        let archive = settings.archive_at(&location.with_retries());
+        Ok((settings, archive))
+    }
+}
+
+/// Runs `raftmq backup`.
+pub fn run(arguments: &BackupArgs) -> ExitCode {
+    finish(async {
+        match &arguments.command {
+            BackupCommand::Make { config, to } => {
+                let settings = BrokerConfig::load(config, &[])?;
+                make::make(&settings, &location(&settings, to).with_retries()).await
+            }
+            BackupCommand::List { source, output } => {
+                let (settings, location) = source.locate()?;
+                list::list(&settings.archive_at(&location), *output).await
+            }
+            BackupCommand::Verify(source) => {
+                let (settings, archive) = source.open()?;
+                verify::verify(&Planner::new(RealDisk::new(), &settings, &archive).await?).await
+            }
+            BackupCommand::GiveUp { source, yes } => {
+                let (settings, archive) = source.open()?;
+                verify::give_up(&Planner::new(RealDisk::new(), &settings, &archive).await?, *yes)
+                    .await
+            }
+            BackupCommand::Init(source) => init(&source.open()?.1).await,
+            BackupCommand::Prune { source, before } => prune(&source.open()?.1, *before).await,
+        }
+    })
+}
+
+/// Runs `raftmq restore`.
+pub fn restore(arguments: &RestoreArgs) -> ExitCode {
+    finish(async {
+        let (settings, archive) = arguments.source.open()?;
+        run_restore(arguments, &settings, &archive).await.map_err(|error| {
+            match error.is_resumable() {
+                true => Error::Interrupted(error),
+                false => Error::NotRestored(error),
+            }
+        })
+    })
+}
+
+async fn run_restore(
+    arguments: &RestoreArgs,
+    settings: &BrokerConfig,
+    archive: &Archive,
+) -> Result<(), RestoreError> {
+    let planner = Planner::new(RealDisk::new(), settings, archive).await?;
+    let planning = planner.plan(arguments.to, arguments.run.as_deref());
+    let plan = progress::during(planning, || "planning".to_owned()).await?;
+    if arguments.check {
+        output::announce(format_args!("{}", plan_text(&plan)));
+        return Ok(());
+    }
+    // Scripts read the result from the first line of the standard output.
+    output::remark(format_args!("{}", plan_text(&plan)));
+    let (start, position) = (plan.start(), AtomicU64::new(0));
+    let line = || {
+        let done = position.load(Ordering::Relaxed).saturating_sub(start);
+        format!("{} of {} MiB restored", done / MIB, (plan.cut.end - start).div_ceil(MIB))
+    };
+    let purpose = if arguments.rehearse { Purpose::Rehearse } else { Purpose::Replace };
+    let history =
+        progress::during(restore::restore(&ThisMachine, &plan, purpose, &position), line).await?;
+    let (member, group, moment) = (settings.member_id(), &settings.broker_name, plan.cut.moment());
+    let quiet_s = settings.restore_quiet_ms / 1_000;
+    let steps = match purpose {
+        Purpose::Rehearse => {
+            format!("This is a rehearsal. Start {member} with name servers of its own.")
+        }
+        Purpose::Replace => format!(
+            "1. Start {member}. It takes messages {quiet_s} s later, when running consumers have gone back.\n\
+             2. Start the other members with empty directories.\n\
+             3. Run raftmq admin addMember -g {group} -m 'NAME-HOST:PORT;NAME-HOST:PORT'.\n\
+             4. Set back the stopped consumers that keep their own offsets, such as broadcast consumers and Flink jobs."
+        ),
+    };
+    output::announce(format_args!(
+        "Restored entry {} of {} from run {}. The new history is {history}, generation {}.\n{steps}",
+        moment.index,
+        time_text(moment.stored_ms),
+        plan.head.run.name(),
+        history.generation,
+    ));
+    Ok(())
+}
+
+fn plan_text(plan: &Plan<'_>) -> String {
+    let (head, moment) = (plan.head, plan.cut.moment());
+    let mut lines = vec![
+        format!("run       {}, generation {}", head.run.name(), head.history.generation),
+        format!("moment    entry {} of {}", moment.index, time_text(moment.stored_ms)),
+        format!("left out  {} later entries of this run", head.last().index - moment.index),
+        format!("copies    {} MiB", (plan.cut.end - plan.start()).div_ceil(MIB)),
+    ];
+    for (run, positions) in plan.cut.tiers() {
+        let mib = (positions.end - positions.start).div_ceil(MIB);
+        lines.push(format!("tier      {mib} MiB stay in run {}", output::escaped(&run)));
+    }
+    lines.extend(plan.cut.seal.map(|seal| format!("key       {}", seal.key)));
+    lines.join("\n")
+}
+
+fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
+    open_files::raise_limit();
+    let runtime = tokio::runtime::Runtime::new().map_err(Error::from);
+    match runtime.and_then(|runtime| runtime.block_on(command)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(Error::Output(unwritten)) if unwritten.is_unread() => ExitCode::SUCCESS,
+        Err(error) => {
+            output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
+            match error {
+                Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
+                _ => ExitCode::FAILURE,
+            }
+        }
+    }
+}
+
+async fn init(archive: &Archive) -> Result<(), Error> {
+    if checked(archive.identity().await)?.is_err() {
+        archive.set_identity(None).await?;
+    }
+    output::announce(format_args!(
+        "This location is the group's archive. The leader uploads what its log has."
+    ));
+    Ok(())
+}
+
+async fn prune(archive: &Archive, before_ms: i64) -> Result<(), Error> {
+    runs_of(archive).await?;
+    for pruned in progress::during(archive.prune(before_ms), || "pruning".to_owned()).await? {
+        let (run, segments, from) =
+            (pruned.run, pruned.segments, time_text(pruned.whole_from.stored_ms));
+        output::line(format_args!("{run}: {segments} segments removed; restorable from {from}"))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_is_an_index_or_a_time_with_its_zone() {
+        assert_eq!((target("last"), target("812")), (Ok(Target::Last), Ok(Target::Index(812))));
+        for text in ["1970-01-01T00:00:01.5Z", "1970-01-01 08:00:01.500+08:00"] {
+            assert_eq!(target(text), Ok(Target::Time(1_500)));
+        }
+        let ago_ms = raftmq_base::clock::now_ms() - time_ms("90m").unwrap();
+        assert!((5_399_000..5_401_000).contains(&ago_ms));
+        for text in ["2026-12-01 09:14:07", "yesterday", "-5m", "", "-3"] {
+            assert!(target(text).unwrap_err().contains("zone"), "{text}");
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! The command line of `raftmq key`, which generates a master key and changes a machine's key file.
+//!
+//! Invariants: files are replaced atomically, and keys are never printed. A key is removed from a file only if the
+//! first key can unwrap the member's stored copy of it.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the key file is the operator's, and no simulation runs this command"
+)]
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+use raft_log::{Depth, FormerKeysFile, LogError, RealDisk, SpreadDisk, StoppedLog};
+use raftmq_base::output;
+use raftmq_config::{BrokerConfig, ConfigError, Configuration as _};
+use raftmq_encryption::{Cipher, Envelope, KeyError, KeyId, Keys};
+use raftmq_maintenance::read_key_file;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use tempfile::NamedTempFile;
+use tokio::time::{Duration, Instant, sleep};
+use zeroize::Zeroizing;
+
+const POLL_PERIOD: Duration = Duration::from_millis(500);
+
+/// The command line of `raftmq key`.
+#[derive(Debug, Args)]
+pub struct KeyArgs {
+    #[command(subcommand)]
+    command: KeyCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum KeyCommand {
+    /// Generate a key file. Run this once and copy the file to every machine.
+    Generate {
+        /// File to create.
+        file: PathBuf,
+    },
+    /// Prepend a key to a member's key file. The group rotates to it once all members have it.
+    Add {
+        /// Configuration file of the member.
+        #[arg(short = 'c', long = "configFile", value_name = "FILE")]
+        config: PathBuf,
+        /// The file with the new key.
+        file: PathBuf,
+    },
+    /// Wait until the first key in a member's key file is active, then remove the old keys.
+    Retire {
+        /// Configuration file of the member; give one for each member that uses this key file.
+        #[arg(short = 'c', long = "configFile", value_name = "FILE", required = true)]
+        config: Vec<PathBuf>,
+        /// How long to wait.
+        #[arg(long, value_name = "SECONDS", default_value = "60")]
+        timeout: u32,
+    },
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Configuration(#[from] ConfigError),
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error("{0}: {1}")]
+    File(PathBuf, io::Error),
+    #[error("{0}: {1}")]
+    Content(PathBuf, KeyError),
+    #[error("{0}; nothing was changed")]
+    Refused(String),
+}
+
+/// Runs `raftmq key`.
+pub fn run(arguments: &KeyArgs) -> ExitCode {
+    let outcome = match &arguments.command {
+        KeyCommand::Generate { file } => generate(file),
+        KeyCommand::Add { config, file } => add(config, file),
+        KeyCommand::Retire { config, timeout } => {
+            retire(config, Duration::from_secs((*timeout).into()))
+        }
+    };
+    let Err(error) = outcome else { return ExitCode::SUCCESS };
+    output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
+    match error {
+        Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
+        _ => ExitCode::FAILURE,
+    }
+}
+
+fn generate(path: &Path) -> Result<(), Error> {
+    let mut digits = Zeroizing::new([0; 64]);
+    let drawn = SystemRandom::new().fill(&mut *digits);
+    drawn.map_err(|_| Error::Refused("the system random generator failed".to_owned()))?;
+    digits.iter_mut().for_each(|digit| *digit = b"0123456789abcdef"[usize::from(*digit % 16)]);
+    let create = || {
+        let path = std::path::absolute(path)?;
+        written_beside(&path, [&digits[..]])?.persist_noclobber(&path)?;
+        File::open(directory_of(&path))?.sync_all()
+    };
+    create().map_err(|error| Error::File(path.to_owned(), error))?;
+    let key = KeyText::read(path)?.first().0;
+    output::announce(format_args!(
+        "Key {key} is generated. Copy the file to every machine, and keep a copy elsewhere."
+    ));
+    Ok(())
+}
+
+fn add(config: &Path, new: &Path) -> Result<(), Error> {
+    let (config, new) = (encrypting(config)?, KeyText::read(new)?);
+    let (file, (key, line)) = (KeyText::read(&config.encryption_key_file)?, new.first());
+    if key != file.first().0 && file.opened_by_first(&config)?.contains(&key) {
+        return Err(Error::Refused(format!("key {key} is retired: generate a new one")));
+    }
+    file.replace(
+        [line].into_iter().chain(file.text.lines().filter(|line| id_of(line) != Some(key))),
+    )?;
+    output::announce(format_args!(
+        "The key file begins with key {key}. Add the same key on all other machines."
+    ));
+    Ok(())
+}
+
+/// Waits for the key rotation and removes the old keys. Polls the log, because the broker is a separate process.
+#[tokio::main(flavor = "current_thread")]
+async fn retire(configs: &[PathBuf], limit: Duration) -> Result<(), Error> {
+    let configs = Result::<Vec<_>, _>::from_iter(configs.iter().map(|path| encrypting(path)))?;
+    let file = KeyText::read(&configs[0].encryption_key_file)?;
+    let (first, began) = (file.first().0, Instant::now());
+    let mut removed =
+        Vec::from_iter(file.text.lines().filter_map(id_of).filter(|key| *key != first));
+    let others = removed.len();
+    for config in &configs {
+        if config.encryption_key_file != file.path {
+            return Err(Error::Refused(
+                "these members have different key files: name one at a time".to_owned(),
+            ));
+        }
+        while key_in_use(config)? != Some(first) {
+            if began.elapsed() >= limit {
+                return Err(Error::Refused(format!(
+                    "{} has no entry with key {first} yet; raftmq admin doctor names the members that lack the key",
+                    config.member_id()
+                )));
+            }
+            sleep(POLL_PERIOD).await;
+        }
+        let opened = file.opened_by_first(config)?;
+        removed.retain(|key| opened.contains(key));
+    }
+    file.replace(
+        file.text.lines().filter(|line| id_of(line).is_none_or(|key| !removed.contains(&key))),
+    )?;
+    output::announce(format_args!(
+        "The group uses key {first}. Keys removed: {}. Keys that stay because it does not open them: {}.",
+        removed.len(),
+        others - removed.len()
+    ));
+    Ok(())
+}
+
+fn encrypting(path: &Path) -> Result<BrokerConfig, Error> {
+    let config = BrokerConfig::load(path, &[])?;
+    match config.encryption_key_file.as_os_str().is_empty() {
+        true => Err(Error::Refused(format!("{} has no encryptionKeyFile", path.display()))),
+        false => Ok(config),
+    }
+}
+
+/// Returns the key id of the last payload in a member's log. The member may be running.
+fn key_in_use(config: &BrokerConfig) -> Result<Option<KeyId>, LogError> {
+    let directory = &config.store_path_dledger_commit_log;
+    let log = StoppedLog::open(SpreadDisk::to_read(RealDisk::new(), directory)?, directory)?;
+    let last = log.overview(Depth::End)?.last_payload;
+    Ok(last.and_then(|entry| Some(Envelope::of(&entry.payload).ok()?.seal.key)))
+}
+
+fn loaded(text: &str, wrapped: &[u8]) -> Result<Keys, KeyError> {
+    let keys = Keys::default();
+    keys.load(text, wrapped, Cipher::Aes256Gcm).map(|()| keys)
+}
+
+/// Returns the id of the key on a line, or `None` for a comment or an empty line.
+fn id_of(line: &str) -> Option<KeyId> {
+    loaded(line, &[]).ok()?.current()
+}
+
+/// A key file that has at least one key, and no wrong line.
+struct KeyText {
+    path: PathBuf,
+    text: Zeroizing<String>,
+}
+
+impl KeyText {
+    fn read(path: &Path) -> Result<KeyText, Error> {
+        let text = read_key_file(&RealDisk::new(), path)
+            .map_err(|error| Error::File(path.to_owned(), error))?;
+        loaded(&text, &[]).map_err(|error| Error::Content(path.to_owned(), error))?;
+        Ok(KeyText { path: path.to_owned(), text })
+    }
+
+    fn first(&self) -> (KeyId, &str) {
+        self.text.lines().find_map(|line| Some((id_of(line)?, line))).expect("the file has a key")
+    }
+
+    fn opened_by_first(&self, config: &BrokerConfig) -> Result<Vec<KeyId>, Error> {
+        let stored =
+            FormerKeysFile::new(RealDisk::new(), &config.store_path_dledger_commit_log).load()?;
+        let keys = loaded(self.first().1, &stored)
+            .map_err(|error| Error::Content(self.path.clone(), error))?;
+        Ok(keys.known())
+    }
+
+    /// Keeps owner and mode, so that the broker can read a file that root has changed.
+    fn replace<'a>(&self, lines: impl Iterator<Item = &'a str>) -> Result<(), Error> {
+        let replace = || {
+            let path = self.path.canonicalize()?;
+            let (old, new) = (path.metadata()?, written_beside(&path, lines.map(str::as_bytes))?);
+            fchown(&new, Some(old.uid()), Some(old.gid()))?;
+            new.as_file().set_permissions(old.permissions())?;
+            new.persist(&path)?.sync_all()?;
+            File::open(directory_of(&path))?.sync_all()
+        };
+        replace().map_err(|error| Error::File(self.path.clone(), error))
+    }
+}
+
+fn directory_of(absolute: &Path) -> &Path {
+    absolute.parent().unwrap_or(absolute)
+}
+
+/// A synced temporary file that only its owner can read.
+fn written_beside<'a>(
+    path: &Path,
+    lines: impl IntoIterator<Item = &'a [u8]>,
+) -> io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new_in(directory_of(path))?;
+    for line in lines {
+        file.write_all(line)?;
+        file.write_all(b"\n")?;
+    }
+    file.as_file().sync_all()?;
+    Ok(file)
+}

@@ -1,0 +1,19 @@
+//! The commands that work on the files of a member or of an archive. Each module is one subcommand of `raftmq`.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+pub mod backup;
+pub mod disk;
+pub mod import;
+pub mod inspect;
+pub mod key;
+pub mod recover;
+
+/// `EX_CONFIG` of sysexits.h.
+const EXIT_CONFIGURATION: u8 = 78;

@@ -1,0 +1,397 @@
+//! Authenticates and authorizes requests.
+//!
+//! A client puts its user name in the field `AccessKey` and signs the request with the user's secret. Credentials from
+//! the configuration are valid too: the initial user, and the internal user of brokers and name servers. A replicated
+//! account of the same name overrides the initial user.
+//!
+//! Invariant: a request without a valid signature is not executed and leaves no state. Rejections use the code and
+//! texts that RocketMQ's clients expect.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use raftmq_net::remoting::{RemotingCommand, signature};
+use raftmq_protocol::code::response;
+use raftmq_protocol::credentials::Credentials;
+
+use super::account::{Account, subject};
+use super::accounts::Accounts;
+use super::asker::Principal;
+use super::needs::{self, Need, to_change_cluster};
+
+/// The access control settings.
+#[derive(Debug, Clone, Default)]
+pub struct GuardOptions {
+    /// The cluster, if it is known.
+    pub cluster: String,
+    /// Whether clients must sign their requests.
+    pub authenticates: bool,
+    /// Whether clients' permissions are checked.
+    pub authorizes: bool,
+    /// The initial super user, defined in the configuration.
+    pub first_user: Option<Credentials>,
+    /// The internal credentials with which brokers and name servers sign.
+    pub own: Option<Credentials>,
+    /// Requests that need no signature.
+    pub open: BTreeSet<i32>,
+    /// Requests that any authenticated user may send.
+    pub open_to_users: BTreeSet<i32>,
+}
+
+/// Authenticates and authorizes requests.
+#[derive(Debug, Clone, Default)]
+pub struct Guard {
+    options: GuardOptions,
+    first_user: Option<Arc<Account>>,
+    own: Option<Arc<Account>>,
+}
+
+/// The identity of a request's sender.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Caller {
+    /// The user name, or `None` if no authentication is required.
+    pub name: Option<Arc<str>>,
+    /// Whether the caller is a super user.
+    pub is_super: bool,
+    account: Option<Arc<Account>>,
+}
+
+/// The reason why a request was denied.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{remark}")]
+pub struct Denied {
+    /// The response code.
+    pub code: i32,
+    /// The reason.
+    pub remark: String,
+    /// Whether authentication failed, as opposed to authorization.
+    pub is_unknown: bool,
+}
+
+impl Denied {
+    fn unknown(remark: impl Into<String>) -> Denied {
+        Denied { code: response::NO_PERMISSION, remark: remark.into(), is_unknown: true }
+    }
+
+    pub(super) fn forbidden(remark: impl Into<String>) -> Denied {
+        Denied { is_unknown: false, ..Denied::unknown(remark) }
+    }
+
+    pub(super) fn lacks(user: &str, need: &Need<'_>, from: IpAddr, reason: &str) -> Denied {
+        let who = subject(user);
+        Denied::forbidden(format!(
+            "{who} has no permission to access {need} from {from}, {reason}."
+        ))
+    }
+}
+
+impl Caller {
+    /// Returns a user with its account.
+    pub fn user(name: &str, account: &Arc<Account>) -> Caller {
+        let (name, is_super) = (Some(Arc::from(name)), account.is_super);
+        Caller { name, is_super, account: Some(Arc::clone(account)) }
+    }
+
+    /// Returns the anonymous caller used when authentication is disabled.
+    pub fn anybody() -> Caller {
+        Caller { name: None, is_super: true, account: None }
+    }
+
+    /// Returns the user's account as JSON, without its secret.
+    pub fn describe(&self) -> Option<String> {
+        Some(self.account.as_ref()?.describe(self.name.as_ref()?))
+    }
+}
+
+impl Guard {
+    /// Returns a guard for these settings.
+    pub fn new(options: GuardOptions) -> Guard {
+        let account = |credentials: &Option<Credentials>| {
+            let secret = credentials.as_ref()?.secret_key.clone();
+            Some(Arc::new(Account::new(secret, true)))
+        };
+        Guard { first_user: account(&options.first_user), own: account(&options.own), options }
+    }
+
+    /// Returns the settings.
+    pub fn options(&self) -> &GuardOptions {
+        &self.options
+    }
+
+    /// Returns whether authentication is enabled.
+    pub fn authenticates(&self) -> bool {
+        self.options.authenticates
+    }
+
+    /// Returns the configured initial user, unless a stored account overrides it.
+    pub fn first_user(&self, accounts: &Accounts) -> Option<(&str, &Arc<Account>)> {
+        let name = self.options.first_user.as_ref()?.access_key.as_str();
+        accounts.get(name).is_none().then_some((name, self.first_user.as_ref()?))
+    }
+
+    /// Authenticates and authorizes a request from the address `from`.
+    ///
+    /// # Errors
+    /// When authentication or authorization fails.
+    pub fn admit(
+        &self,
+        accounts: &Accounts,
+        command: &RemotingCommand,
+        from: IpAddr,
+    ) -> Result<Caller, Denied> {
+        let caller = self.signer(accounts, command)?;
+        if self.needs_rights(command.code) {
+            self.check_request(&caller, command, from)?;
+        }
+        Ok(caller)
+    }
+
+    /// Authenticates the sender of a request, if the request needs a signature.
+    ///
+    /// # Errors
+    /// When authentication fails.
+    pub fn signer(&self, accounts: &Accounts, command: &RemotingCommand) -> Result<Caller, Denied> {
+        if !self.needs_signature(command.code) {
+            return Ok(Caller { is_super: !self.options.authenticates, ..Caller::default() });
+        }
+        let name = command.ext_fields.get(signature::ACCESS_KEY).filter(|name| !name.is_empty());
+        self.identify(accounts, name, |account| signature::is_signed_with(command, &account.secret))
+    }
+
+    /// Returns whether requests with this code have to be signed.
+    pub fn needs_signature(&self, code: i32) -> bool {
+        self.options.authenticates && !self.options.open.contains(&code)
+    }
+
+    /// Returns whether requests with this code need authorization.
+    pub fn needs_rights(&self, code: i32) -> bool {
+        self.needs_signature(code)
+            && self.options.authorizes
+            && !self.options.open_to_users.contains(&code)
+    }
+
+    /// Returns the cluster's internal user if it signed the request. Needs no stored accounts.
+    pub fn own_signer(&self, command: &RemotingCommand) -> Option<Caller> {
+        let caller = self.own_user(command.ext_fields.get(signature::ACCESS_KEY)?)?;
+        signature::is_signed_with(command, &caller.account.as_ref()?.secret).then_some(caller)
+    }
+
+    fn own_user(&self, name: &str) -> Option<Caller> {
+        self.options.own.as_ref().filter(|own| own.access_key == name)?;
+        Some(Caller::user(name, self.own.as_ref()?))
+    }
+
+    /// Looks up a user who was authenticated earlier or by another server. `was_super` distinguishes the cluster's
+    /// internal user from an account of the same name.
+    ///
+    /// # Errors
+    /// When the user is gone or disabled.
+    pub fn vouched(
+        &self,
+        accounts: &Accounts,
+        name: &str,
+        was_super: bool,
+    ) -> Result<Caller, Denied> {
+        match self.own_user(name).filter(|_| was_super) {
+            Some(own) => Ok(own),
+            None => self.of_accounts(accounts, name),
+        }
+    }
+
+    /// Returns the principal used for per-message authorization of a request with this code.
+    pub fn asker(&self, caller: &Caller, code: i32, from: IpAddr) -> Principal {
+        match (&caller.name, &caller.account) {
+            (Some(name), Some(account)) if !caller.is_super && self.needs_rights(code) => {
+                Principal::user(Arc::clone(name), Arc::clone(account), from)
+            }
+            _ => Principal::UNRESTRICTED,
+        }
+    }
+
+    /// Checks that a caller at `from` has the permissions that a request needs.
+    ///
+    /// # Errors
+    /// The first missing permission.
+    pub fn check_request(
+        &self,
+        caller: &Caller,
+        command: &RemotingCommand,
+        from: IpAddr,
+    ) -> Result<(), Denied> {
+        if caller.is_super || !self.options.authorizes {
+            return Ok(());
+        }
+        let cluster = self.options.cluster.as_str();
+        let needs =
+            needs::of(command, cluster).map_err(|error| Denied::forbidden(error.to_string()))?;
+        match needs {
+            Some(needs) => self.check(caller, &needs, from),
+            None => self.check(caller, &[to_change_cluster(cluster)], from),
+        }
+    }
+
+    /// Authenticates the named user. `signed` verifies the signature against the account's secret.
+    ///
+    /// # Errors
+    /// When authentication fails.
+    pub fn identify(
+        &self,
+        accounts: &Accounts,
+        name: Option<&str>,
+        signed: impl Fn(&Account) -> bool,
+    ) -> Result<Caller, Denied> {
+        let Some(name) = name else {
+            let remark =
+                "the request is not signed: give the client an access key and a secret key";
+            return Err(Denied::unknown(remark));
+        };
+        let has_signed = |caller: &Caller| caller.account.as_deref().is_some_and(&signed);
+        let known = match self.own_user(name) {
+            Some(own) if has_signed(&own) => return Ok(own),
+            Some(_) => self.of_accounts(accounts, name).ok(),
+            None => Some(self.of_accounts(accounts, name)?),
+        };
+        known.filter(has_signed).ok_or_else(|| Denied::unknown("check signature failed."))
+    }
+
+    fn of_accounts(&self, accounts: &Accounts, name: &str) -> Result<Caller, Denied> {
+        let first = || self.first_user(accounts).filter(|(first, _)| *first == name);
+        match accounts.get(name).or_else(|| first().map(|(_, account)| account)) {
+            Some(account) if account.is_enabled => Ok(Caller::user(name, account)),
+            Some(_) => Err(Denied::unknown(format!("{} is disabled.", subject(name)))),
+            None => Err(Denied::unknown(format!("{} is not found.", subject(name)))),
+        }
+    }
+
+    fn check(&self, caller: &Caller, needs: &[Need<'_>], from: IpAddr) -> Result<(), Denied> {
+        let (Some(name), Some(account)) = (&caller.name, &caller.account) else { return Ok(()) };
+        for need in needs {
+            account.allows(need, from).map_err(|reason| Denied::lacks(name, need, from, reason))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use raftmq_protocol::body::PolicyEntryInfo;
+    use raftmq_protocol::code::request;
+    use raftmq_protocol::credentials::Secret;
+
+    use super::*;
+    use crate::policy::Rule;
+
+    fn guard() -> Guard {
+        Guard::new(GuardOptions {
+            cluster: "c".into(),
+            authenticates: true,
+            authorizes: true,
+            first_user: Some(Credentials::new("first", "f")),
+            own: Some(Credentials::new("broker", "b")),
+            open: [request::GET_BROKER_CLUSTER_INFO].into(),
+            open_to_users: [request::GET_BROKER_CONFIG].into(),
+        })
+    }
+
+    fn accounts() -> Accounts {
+        let mut ann = Account::new(Secret::new("a"), false);
+        ann.custom.push(
+            Rule::read(&PolicyEntryInfo {
+                actions: vec!["Pub".into()],
+                decision: "Allow".into(),
+                resource: "Topic:t".into(),
+                source_ips: Vec::new(),
+            })
+            .unwrap(),
+        );
+        let mut accounts = Accounts::default();
+        accounts.set("ann", Some(ann.clone()));
+        accounts.set("gone", Some(Account { is_enabled: false, ..ann }));
+        accounts
+    }
+
+    fn ask(code: i32, topic: &str, signer: Option<(&str, &str)>) -> Result<Caller, String> {
+        let mut command = RemotingCommand::request(code).with_ext("topic", topic);
+        if let Some((name, secret)) = signer {
+            signature::sign(&mut command, &Credentials::new(name, secret));
+        }
+        let from = "10.0.0.1".parse().unwrap();
+        guard().admit(&accounts(), &command, from).map_err(|denied| denied.remark)
+    }
+
+    #[test]
+    fn only_who_signs_and_has_the_right_is_let_in() {
+        let send = request::SEND_MESSAGE;
+        let ann = ask(send, "t", Some(("ann", "a"))).unwrap();
+        assert_eq!((ann.name.as_deref(), ann.is_super), (Some("ann"), false));
+        for (topic, signer, reason) in [
+            ("t", None, "is not signed"),
+            ("t", Some(("ann", "b")), "check signature failed."),
+            ("t", Some(("bob", "a")), "User:bob is not found."),
+            ("t", Some(("gone", "a")), "User:gone is disabled."),
+            (
+                "u",
+                Some(("ann", "a")),
+                "User:ann has no permission to access Topic:u from 10.0.0.1, no matched policies.",
+            ),
+            ("t", Some(("broker", "x")), "check signature failed."),
+        ] {
+            let refused = ask(send, topic, signer).unwrap_err();
+            assert!(refused.contains(reason), "{refused}");
+        }
+    }
+
+    #[test]
+    fn a_denial_of_one_action_leaves_what_another_one_allows() {
+        let rule = |resource: &str, action: &str, decision: &str| {
+            let (actions, source_ips) = (vec![action.into()], Vec::new());
+            let (resource, decision) = (resource.into(), decision.into());
+            Rule::read(&PolicyEntryInfo { actions, decision, resource, source_ips }).unwrap()
+        };
+        let custom = vec![rule("*", "All", "Allow"), rule("Topic:t", "Pub", "Deny")];
+        let reader = Account { custom, ..Account::new(Secret::new("r"), false) };
+        let reader = Caller::user("reader", &Arc::new(reader));
+        let may = |code| {
+            let command = RemotingCommand::request(code).with_ext("topic", "t");
+            guard().check_request(&reader, &command, [0; 4].into()).is_ok()
+        };
+        assert!(may(request::GET_ROUTEINFO_BY_TOPIC) && may(request::PULL_MESSAGE));
+        assert!(!may(request::SEND_MESSAGE));
+    }
+
+    #[test]
+    fn a_user_for_whom_another_server_vouches_is_judged_by_these_accounts() {
+        let vouched = |name, was_super| guard().vouched(&accounts(), name, was_super);
+        assert!(!vouched("ann", true).unwrap().is_super);
+        assert!(vouched("broker", true).unwrap().is_super);
+        for refused in [("gone", false), ("bob", true), ("broker", false)] {
+            assert!(vouched(refused.0, refused.1).is_err(), "{refused:?}");
+        }
+    }
+
+    #[test]
+    fn configured_users_may_do_everything() {
+        for signer in [("first", "f"), ("broker", "b")] {
+            assert!(ask(request::UPDATE_BROKER_CONFIG, "", Some(signer)).unwrap().is_super);
+        }
+        let mut changed = accounts();
+        changed.set("first", Some(Account::new(Secret::new("new"), true)));
+        assert!(guard().first_user(&changed).is_none(), "an account takes its place");
+    }
+
+    #[test]
+    fn some_requests_may_be_open() {
+        assert!(!ask(request::GET_BROKER_CLUSTER_INFO, "", None).unwrap().is_super);
+        assert!(ask(request::GET_BROKER_CONFIG, "", Some(("ann", "a"))).is_ok());
+        assert!(ask(request::GET_BROKER_CONFIG, "", None).is_err());
+        assert!(
+            Guard::default()
+                .admit(&accounts(), &RemotingCommand::request(25), [0; 4].into())
+                .unwrap()
+                .is_super
+        );
+    }
+}

@@ -1,0 +1,40 @@
+//! Access control: accounts, ACL rules, and the authorization of each request.
+//!
+//! Invariant: this module does no I/O and reads no clock. Accounts are part of a group's replicated state, so every
+//! member makes the same decision.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`account`], [`accounts`] | one user with its permissions, and all users of a group |
+//! | [`policy`] | a rule: which actions on which resources, from where |
+//! | [`gateway_rules`] | rules for the names of MQTT and AMQP |
+//! | [`changes`] | what operators change about users and rules |
+//! | [`needs`] | the permissions that each request needs |
+//! | [`guard`] | authenticates and authorizes requests |
+//! | [`asker`] | per-message authorization |
+//! | [`quota`] | per-client rate limits |
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+pub mod account;
+pub mod accounts;
+pub mod asker;
+pub mod changes;
+pub mod gateway_rules;
+pub mod guard;
+pub mod needs;
+pub mod policy;
+pub mod quota;
+
+pub use account::Account;
+pub use accounts::Accounts;
+pub use asker::{Principal, Reading};
+pub use guard::{Caller, Denied, Guard};
+pub use needs::{Need, Needs};
+pub use policy::{Action, Decision, Resource, ResourceKind, Rule};

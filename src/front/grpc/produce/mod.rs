@@ -1,9 +1,0 @@
-//! Producer RPCs: send, end a transaction, and recall.
-
-mod check;
-mod recall;
-mod send;
-mod transactions;
-
-pub(in crate::grpc) use send::common_status;
-pub use transactions::Producers;

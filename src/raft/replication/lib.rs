@@ -1,0 +1,344 @@
+//! Replication: one member of one raft group, whose log is the broker's CommitLog.
+//!
+//! [`Replica::start`] aligns the state machine with the log, spawns the Raft task (which owns the `RawNode`), the
+//! applier and the peer connections, and returns a [`ReplicaHandle`]. Proposals are submitted with
+//! [`ReplicaHandle::propose`], batched into entries by the application's [`Sequencer`] on the leader, and applied by
+//! its [`Machine`] on every member once committed.
+//!
+//! Invariant: in a broker, only this crate uses types of the `raft` crate.
+//!
+//! This crate is internal to raftmq: any release may change it.
+//!
+//! [`Sequencer`]: machine::Sequencer
+//! [`Machine`]: machine::Machine
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+#[macro_use]
+extern crate raftmq_base;
+
+mod alarm;
+mod applier;
+mod change;
+mod clock_reading;
+mod conf_change;
+mod disks;
+mod exit;
+mod fatal;
+pub mod forced;
+mod group_clock;
+mod handle;
+mod heard;
+pub mod history;
+pub mod machine;
+#[cfg(madsim)]
+pub mod mischief;
+#[cfg(madsim)]
+pub mod observe;
+mod options;
+mod owner;
+mod peers;
+mod queue;
+mod recovery;
+mod released;
+mod repair;
+mod slog_bridge;
+mod standing;
+mod stats;
+#[cfg(test)]
+mod tests;
+mod versions;
+mod wire;
+
+use std::sync::Arc;
+
+use raft::{RawNode, Storage as _};
+use raft_log::{Disk, ENTRY_HEADER_BYTES, GroupMembers, Log, LogReader};
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, mpsc, watch};
+
+pub use self::exit::FatalHandler;
+pub use self::exit::exit;
+pub use change::{ChangeError, Reconfiguration};
+pub use disks::GroupDisks;
+pub use handle::{PeerState, PeerStatus, ReplicaHandle, ReplicaStatus, Role};
+pub use options::{FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, handover_limit};
+pub use owner::linger;
+pub use raftmq_base::member_name::MemberName;
+pub use released::MemberChange;
+pub use repair::{MendedLog, mend_log, open_log};
+pub use stats::ReplicaFigures;
+
+use applier::{Applier, ApplierTask};
+use disks::Disks;
+use fatal::{MemberError, end_member};
+use group_clock::GroupClock;
+use handle::HandleParts;
+use history::Founding;
+use machine::{Machine, Sequencer};
+use owner::{RaftTask, RaftTaskParts};
+use peers::identity::Identity;
+use peers::peer::PeerBounds;
+use peers::{Peers, Roster};
+use queue::{ProposalQueue, QueueBounds};
+use raftmq_net::spare_port;
+use repair::{LiveLog, Repairer};
+
+/// Capacity of the Raft task's command channel. Senders wait when it is full.
+const COMMANDS_MAX: usize = 1024;
+/// Entry size that a member accepts regardless of its own settings, because the leader's limit may differ. Members at
+/// feature level 2 accept 16 MiB.
+const ENTRY_BYTES_ACCEPTED: usize = 130 << 20;
+/// A frame may be this much larger than the largest entry: it also holds headers, or several small
+/// entries.
+const FRAME_SLACK_BYTES: usize = 2 << 20;
+
+/// One member of a group.
+pub struct Replica;
+
+impl Replica {
+    /// Starts the member on the current tokio runtime.
+    ///
+    /// # Errors
+    /// When the settings contradict each other, the address for peers cannot be bound, or log and state machine cannot
+    /// be aligned.
+    pub async fn start<D, S, M>(
+        options: ReplicaOptions,
+        log: Log<D>,
+        sequencer: S,
+        machine: M,
+    ) -> Result<ReplicaHandle<S::Proposal>, StartError>
+    where
+        D: Disk,
+        S: Sequencer,
+        M: Machine<Pending = S::Pending>,
+    {
+        Self::start_as(Founding::Allowed, options, log, sequencer, machine).await
+    }
+
+    /// Like [`Replica::start`], for a caller that runs further checks before a new member may bootstrap its group.
+    pub async fn start_as<D, S, M>(
+        founding: Founding,
+        mut options: ReplicaOptions,
+        mut log: Log<D>,
+        sequencer: S,
+        mut machine: M,
+    ) -> Result<ReplicaHandle<S::Proposal>, StartError>
+    where
+        D: Disk,
+        S: Sequencer,
+        M: Machine<Pending = S::Pending>,
+    {
+        let payload_bytes_max = log.payload_bytes_max();
+        options.entry_bytes_limit = options.entry_bytes_limit.min(payload_bytes_max);
+        options.entry_bytes_target = options.entry_bytes_target.min(payload_bytes_max);
+        // Cap uncommitted bytes at the size of the in-memory log tail, which has to hold their payloads.
+        options.uncommitted_bytes_max = options.uncommitted_bytes_max.min(log.tail_bytes_max());
+        options.validate()?;
+        let aligned = recovery::align(&mut log, &mut machine)?;
+        let (reader, snapshots) = (log.reader(), log.snapshots());
+        let config = options.raft_config(aligned.applied.0);
+        let heard_file = log.heard_file();
+        let heard = heard_file.load();
+        log.read_beside_raft();
+        let membership = membership_of(&log, &options)?;
+        let roster =
+            Roster::open(&options, membership.clone(), log.history_file(), has_entries(&log))?;
+        roster.lineage.set_founding(founding);
+        let mut raft = RawNode::new(&config, log, &slog_bridge::logger(&options.group))?;
+        match membership.version {
+            0 => refuse_second_group(&options, &membership)?,
+            _ => conf_change::configure(&mut raft.raft, &membership)?,
+        }
+        let listener = listen(&mut options).await?;
+        let (status, status_seen) = watch::channel(ReplicaStatus {
+            member: options.member,
+            first_index: reader.first_index(),
+            last_index: reader.last_index(),
+            first_position: reader.first_position(),
+            last_position: reader.tail(),
+            ..ReplicaStatus::default()
+        });
+        let source = LiveLog { reader: reader.clone(), status: status_seen.clone() };
+        let (peers, events) = Peers::start(
+            Identity {
+                level: machine.level(),
+                former_keys: machine.former_keys(),
+                ..identity_of(&options, Arc::clone(&roster))
+            },
+            listener,
+            peer_bounds(&options),
+            Arc::new(source),
+            &heard,
+        );
+        peers.spawn(heard::keep(Arc::clone(&roster), heard_file, heard));
+
+        let wake = Arc::clone(&roster.wakeup);
+        let bounds = QueueBounds {
+            proposals_max: options.waiting_proposals_max,
+            bytes_max: options.waiting_bytes_max,
+            wake_bytes: options.entry_bytes_target,
+        };
+        let queue = Arc::new(ProposalQueue::new(bounds, Arc::clone(&wake)));
+        let (applier, work) = Applier::new(aligned.applied, Arc::clone(&wake));
+        applier.progress().allow_compaction(machine.retained_from());
+        spawn_repair_tasks(&options, &peers, &reader, applier.progress());
+        let applier_task = ApplierTask {
+            machine,
+            work,
+            progress: applier.progress(),
+            reader,
+            snapshots,
+            roster: Arc::clone(&roster),
+            read_bytes: usize::try_from(options.committed_bytes_max).unwrap_or(usize::MAX),
+            last: (aligned.applied, aligned.term),
+            #[cfg(madsim)]
+            group: options.group.as_str().into(),
+        };
+        let (group, member) = (options.group.clone(), options.member);
+        let on_fatal = Arc::clone(&options.on_fatal);
+        let applying = tokio::spawn(async move {
+            if let Err(error) = applier_task.run().await {
+                end_member(&group, member, &MemberError::Apply(error), &on_fatal);
+            }
+        });
+
+        let applying_abort = applying.abort_handle();
+        let (commands, commanded) = mpsc::channel(COMMANDS_MAX);
+        let clock = Arc::new(GroupClock::new(Arc::clone(&roster)));
+        let client_addr = options.client_addr.clone();
+        let disks = Arc::new(Disks::new());
+        let figures = Arc::new(ReplicaFigures::default());
+        let owner = RaftTask::new(RaftTaskParts {
+            options,
+            raft,
+            peers,
+            events,
+            commands: commanded,
+            wake,
+            sequencer,
+            queue: Arc::clone(&queue),
+            applier,
+            applying,
+            status,
+            figures: Arc::clone(&figures),
+            clock: Arc::clone(&clock),
+            disks: Arc::clone(&disks),
+        });
+        let owning = tokio::spawn(owner.run());
+        Ok(ReplicaHandle::new(HandleParts {
+            queue,
+            weight: S::weight,
+            commands,
+            status: status_seen,
+            roster,
+            client_addr,
+            figures,
+            clock,
+            disks,
+            owning: owning.abort_handle(),
+            applying: applying_abort,
+        }))
+    }
+}
+
+/// Returns whether the log has ever had an entry with a payload. Otherwise it consists only of entry headers.
+fn has_entries<D: Disk>(log: &Log<D>) -> bool {
+    log.tail().0 != log.last_index().0 * ENTRY_HEADER_BYTES
+}
+
+/// The stored membership, or the group's first members with their configured addresses.
+fn membership_of<D: Disk>(
+    log: &Log<D>,
+    options: &ReplicaOptions,
+) -> Result<GroupMembers, StartError> {
+    if let Some(changed) = log.members_file().read()? {
+        return Ok(changed);
+    }
+    let own = match &options.listen {
+        Listen::Address(address) => Some(address.clone()),
+        Listen::Bound(listener) => listener.local_addr().ok().map(|address| address.to_string()),
+    };
+    let mut addresses = options.peers.clone();
+    addresses.extend(own.map(|address| (options.member, address)));
+    Ok(GroupMembers::first(log.initial_state()?.conf_state.voters.into_iter().collect(), addresses))
+}
+
+/// Refuses to start if a majority of the configured members is not in the stored membership. Those members could
+/// bootstrap a second group with the same name, causing a split brain.
+fn refuse_second_group(
+    options: &ReplicaOptions,
+    membership: &GroupMembers,
+) -> Result<(), StartError> {
+    let strangers = options.peers.keys().filter(|member| !membership.is_member(**member)).count();
+    if strangers * 2 <= options.peers.len() + 1 {
+        return Ok(());
+    }
+    Err(StartError::Options(format!(
+        "{strangers} of the configured members are not in the group that this directory belongs to; start this \
+         one with the members that its group has, and add the others with raftmq admin addMember"
+    )))
+}
+
+async fn listen(options: &mut ReplicaOptions) -> Result<TcpListener, StartError> {
+    let address = match std::mem::replace(&mut options.listen, Listen::Address(String::new())) {
+        Listen::Bound(listener) => return Ok(listener),
+        Listen::Address(address) => address,
+    };
+    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(0);
+    match spare_port::listen(port, || TcpListener::bind(address.as_str())).await {
+        Ok(listener) => Ok(listener),
+        Err(source) => Err(StartError::Listen { address, source }),
+    }
+}
+
+/// Spawns the background tasks that detect and repair log corruption. They stop with the peer transport.
+fn spawn_repair_tasks<D: Disk>(
+    options: &ReplicaOptions,
+    peers: &Peers,
+    reader: &LogReader<D>,
+    progress: Arc<applier::Progress>,
+) {
+    let hurt = Arc::new(Notify::new());
+    let tell = Arc::clone(&hurt);
+    reader.on_damage(move || tell.notify_one());
+    // Corruption may have been detected before the callback was registered.
+    hurt.notify_one();
+    let mender = Repairer {
+        identity: Arc::clone(peers.identity()),
+        reader: reader.clone(),
+        progress: Some(progress),
+    };
+    peers.spawn(mender.run(hurt));
+    if let Some(pace) = options.scrub {
+        peers.spawn(repair::scrub(reader.clone(), pace));
+    }
+}
+
+fn identity_of(options: &ReplicaOptions, roster: Arc<Roster>) -> Identity {
+    Identity {
+        cluster: options.cluster.clone(),
+        group: options.group.clone(),
+        member: options.member,
+        client_addr: options.client_addr.clone(),
+        // The instance id only has to change with every restart.
+        instance: history::random_id(),
+        level: 0,
+        tls: options.tls.clone(),
+        roster,
+        former_keys: None,
+    }
+}
+
+fn peer_bounds(options: &ReplicaOptions) -> PeerBounds {
+    PeerBounds {
+        queue_bytes_max: options.peer_queue_bytes_max,
+        frame_bytes_max: options.entry_bytes_limit.max(ENTRY_BYTES_ACCEPTED)
+            + usize::try_from(options.message_bytes_max).unwrap_or(usize::MAX / 2)
+            + FRAME_SLACK_BYTES,
+    }
+}

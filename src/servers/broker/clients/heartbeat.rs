@@ -1,0 +1,270 @@
+//! Handles heartbeats and unregistrations, and lists the connected clients.
+//!
+//! Each member keeps its own client table. Consumers send heartbeats to every member, so a new leader already knows
+//! them. Behind a load balancer a consumer may reach only a follower, which then sends new groups and subscriptions to
+//! the leader for storing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+use raftmq_access::Caller;
+use raftmq_net::remoting::header::UnregisterClientHeader;
+use raftmq_net::remoting::{Connection, RemotingCommand, Request, Responder};
+use raftmq_protocol::body::{
+    ClientConnection, ConsumerConnection, FrontEndClients, ProducerConnection, ProducerInfo,
+    ProducerTable,
+};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::heartbeat::{HeartbeatData, SubscriptionData};
+use raftmq_protocol::names;
+use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_state_machine::state::Command;
+
+use super::manager::{GroupDescription, Member, Subscription};
+use super::{ids, kept_subscriptions};
+use crate::answer::{Failure, Outcome, refuse, success, success_json, success_with};
+use crate::consume::queue_locks;
+use crate::core::Core;
+use crate::fields::{body, named};
+use crate::forward::FORWARD_TIMEOUT;
+use crate::long_names;
+
+/// Maximum number of a heartbeat's commands that are proposed together, and so share a log entry.
+const COMMANDS_AT_ONCE: usize = 64;
+
+/// Registers a client and its subscriptions.
+pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
+    let command = &request.command;
+    let data = match HeartbeatData::decode(&command.body) {
+        Ok(mut data) if !data.client_id.is_empty() => {
+            long_names::shorten_subscriptions(&mut data);
+            data
+        }
+        Ok(_) => {
+            let failure = Failure::invalid("a heartbeat needs a clientID");
+            return refuse(request.responder, &failure);
+        }
+        Err(error) => {
+            return refuse(request.responder, &Failure::invalid(error.to_string()));
+        }
+    };
+    core.clients.signed_by(request.connection.id(), caller);
+    let groups = data.consumer_data_set.iter().map(|consumer| consumer.group_name.as_str());
+    let groups = BTreeSet::from_iter(groups);
+    let new_in =
+        Vec::from_iter(groups.iter().filter(|it| !core.clients.is_member(it, &data.client_id)));
+    let wants_full = core.clients.heartbeat(
+        &request.connection,
+        command.language,
+        command.version,
+        &data,
+        |group| core.accepts_group(group),
+    );
+    let mut answer = success();
+    answer.ext_fields.insert("IS_SUPPORT_HEART_BEAT_V2", true);
+    answer.ext_fields.insert("IS_SUB_CHANGE", wants_full);
+    let joined = new_in.into_iter().filter(|group| core.clients.is_member(group, &data.client_id));
+    joined.for_each(|group| ids::notify_members(core, group));
+    let mut commands = missing_groups(core, groups.iter().copied());
+    let subscribed = groups.iter().map(|group| (*group, core.clients.subscriptions_of(group)));
+    commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
+    if !commands.is_empty()
+        && core.has_own_consumers()
+        && let Some(leader) = core.leader_elsewhere()
+    {
+        let mut store =
+            RemotingCommand::request(request::STORE_SUBSCRIPTIONS).with_body(command.body.clone());
+        store.language = command.language;
+        // Errors are ignored: the next heartbeat retries whatever was not stored.
+        return core
+            .client
+            .invoke_with(&leader, store, FORWARD_TIMEOUT, |_| request.responder.respond(answer));
+    }
+    answer_after(core, commands, request.responder, answer);
+}
+
+/// Stores the groups and subscriptions of a heartbeat relayed by a follower.
+pub fn of_follower(core: &Arc<Core>, Request { command, responder, .. }: Request) {
+    let mut data: HeartbeatData = match body(&command) {
+        Ok(data) => data,
+        Err(failure) => return refuse(responder, &failure),
+    };
+    long_names::shorten_subscriptions(&mut data);
+    let consumers = data.consumer_data_set.iter().filter(|it| core.accepts_group(&it.group_name));
+    let groups = BTreeMap::from_iter(consumers.map(|it| (it.group_name.as_str(), it)));
+    let mut commands = missing_groups(core, groups.keys().copied());
+    let subscribed = groups.into_iter().map(|(group, consumer)| {
+        let subscriptions = consumer.subscription_data_set.iter();
+        (group, subscriptions.map(|data| Arc::new(Subscription::new(data))).collect())
+    });
+    commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
+    answer_after(core, commands, responder, success());
+}
+
+/// Records the clients of a front end for another protocol.
+pub fn front_end(core: &Arc<Core>, request: Request) {
+    let clients = match FrontEndClients::decode(&request.command.body) {
+        Ok(clients) => clients,
+        Err(error) => return refuse(request.responder, &Failure::invalid(error.to_string())),
+    };
+    let groups: Vec<String> = clients.consumers.keys().cloned().collect();
+    core.front_ends.told(request.connection.id(), clients);
+    let missing = missing_groups(core, groups.iter().map(String::as_str));
+    answer_after(core, missing, request.responder, success());
+}
+
+/// Proposes the commands that result from a heartbeat, then responds.
+fn answer_after(
+    core: &Arc<Core>,
+    commands: Vec<Command>,
+    responder: Responder,
+    answer: RemotingCommand,
+) {
+    if commands.is_empty() || !core.serving() {
+        return responder.respond(answer);
+    }
+    let core = core.clone();
+    tokio::spawn(async move {
+        for some in commands.chunks(COMMANDS_AT_ONCE) {
+            let proposed = Vec::from_iter(some.iter().map(|command| core.propose(command.clone())));
+            if let Err(refusal) = try_join_all(proposed).await {
+                tracing::debug!(%refusal, "heartbeat data not stored; retrying at the next one");
+                break;
+            }
+        }
+        responder.respond(answer);
+    });
+}
+
+/// The commands that create the missing groups and their retry topics.
+fn missing_groups<'a>(core: &Core, groups: impl Iterator<Item = &'a str>) -> Vec<Command> {
+    let mut missing = Vec::new();
+    for group in groups {
+        if !core.accepts_group(group) {
+            continue;
+        }
+        let config = core.view.group(group);
+        if config.is_none() {
+            let config = SubscriptionGroupConfig::new(group);
+            missing.push(Command::create_group_if_absent(&config));
+        }
+        let retry_topic = names::kept_topic(names::retry_topic(group));
+        let retry_queue_nums = config.map_or(1, |config| config.retry_queue_nums);
+        if retry_queue_nums > 0 && core.view.topic(&retry_topic).is_none() {
+            let config = TopicConfig::new(retry_topic, retry_queue_nums, permission::READ_WRITE);
+            missing.push(Command::create_topic_if_absent(&config));
+        }
+    }
+    missing
+}
+
+/// Removes a client from its groups.
+pub fn unregister(
+    core: &Arc<Core>,
+    who: &UnregisterClientHeader,
+    connection: &Connection,
+) -> Outcome {
+    named("clientID", &who.client_id)?;
+    connection.take_leave();
+    let group = |name: &'_ Option<String>| name.clone().filter(|group| !group.is_empty());
+    let (producer, consumer) = (group(&who.producer_group), group(&who.consumer_group));
+    let departure =
+        core.clients.unregister(connection.id(), producer.as_deref(), consumer.as_deref());
+    queue_locks::left(core, departure.into_iter().collect(), false);
+    Ok(success())
+}
+
+/// The connections and subscriptions of a consumer group.
+pub fn consumers(core: &Core, group: &str) -> Outcome {
+    let own = core.clients.describe_consumers(group).map(|found| connection_of(core, &found));
+    let body = match (own, core.front_ends.consumers(group)) {
+        (Some(mut own), Some(of_front_ends)) => {
+            own.connection_set.extend(of_front_ends.connection_set);
+            for (topic, subscription) in of_front_ends.subscription_table {
+                own.subscription_table.entry(topic).or_insert(subscription);
+            }
+            own
+        }
+        (Some(one), None) | (None, Some(one)) => one,
+        (None, None) => {
+            let remark = format!("the consumer group[{group}] not online");
+            return Err(Failure::new(response::CONSUMER_NOT_ONLINE, remark));
+        }
+    };
+    Ok(success_with(body.encode()))
+}
+
+fn connection_of(core: &Core, description: &GroupDescription<Connection>) -> ConsumerConnection {
+    let whole = |subscription: &SubscriptionData| {
+        let topic = core.whole_topic(&subscription.topic).into_owned();
+        (topic.clone(), SubscriptionData { topic, ..subscription.clone() })
+    };
+    ConsumerConnection {
+        connection_set: description.members.iter().map(client_connection).collect(),
+        consume_from_where: description.consume_from_where,
+        consume_type: description.consume_type,
+        message_model: description.message_model,
+        subscription_table: description
+            .subscriptions
+            .values()
+            .map(|known| whole(&known.data))
+            .collect(),
+    }
+}
+
+/// Lists a producer group's connections. A front end joins its clients' groups to receive their transaction checks, but
+/// the list shows its clients instead.
+pub fn producers(core: &Core, group: &str) -> Outcome {
+    let members = core.clients.producers(group);
+    let own = members.iter().filter(|member| !core.front_ends.has(member.channel.id()));
+    let mut connection_set: Vec<ClientConnection> = own.map(client_connection).collect();
+    connection_set.extend(core.front_ends.producers(group));
+    if connection_set.is_empty() {
+        let remark = format!("the producer group[{group}] not exist");
+        return Err(Failure::new(response::SYSTEM_ERROR, remark));
+    }
+    Ok(success_with(ProducerConnection { connection_set }.encode()))
+}
+
+/// All producers that are connected to this member, by group (328).
+pub fn all_producers(core: &Core) -> Outcome {
+    let now_ms = raftmq_base::clock::now_ms();
+    let info = |member: &Member<Connection>| ProducerInfo {
+        client_id: member.client_id.clone(),
+        remote_ip: member.channel.peer_addr().to_string(),
+        language: member.language.name().to_owned(),
+        version: member.version,
+        last_update_timestamp: now_ms - i64::try_from(member.silence().as_millis()).unwrap_or(0),
+    };
+    let of_front_end = |client: ClientConnection| ProducerInfo {
+        client_id: client.client_id,
+        remote_ip: client.client_addr,
+        language: client.language,
+        version: client.version,
+        last_update_timestamp: now_ms,
+    };
+    let mut data: BTreeMap<String, Vec<ProducerInfo>> = BTreeMap::new();
+    for (group, members) in core.clients.all_producers() {
+        let own = members.iter().filter(|member| !core.front_ends.has(member.channel.id()));
+        data.entry(group).or_default().extend(own.map(info));
+    }
+    for group in core.front_ends.producer_groups() {
+        let clients = core.front_ends.producers(&group).into_iter();
+        data.entry(group).or_default().extend(clients.map(of_front_end));
+    }
+    data.retain(|_, producers| !producers.is_empty());
+    success_json(&ProducerTable { data })
+}
+
+/// Describes a connected client for admin tools.
+pub fn client_connection(member: &Member<Connection>) -> ClientConnection {
+    ClientConnection {
+        client_addr: member.channel.peer_addr().to_string(),
+        client_id: member.client_id.clone(),
+        language: member.language.name().to_owned(),
+        version: member.version,
+    }
+}

@@ -1,0 +1,87 @@
+//! The client ids of a consumer group. Clients need them to distribute the group's queues.
+//!
+//! Clients send a heartbeat to each member every 30 s, so a member that has just started knows only some of them. A
+//! client relying on that partial list would take queues that others still consume. Such a member therefore also
+//! queries the other members, as does a member behind a load balancer, where each client may reach only one member.
+//!
+//! Invariant: while the other members are reachable, a restarted member lists every client that they know.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::header::ConsumerGroupHeader;
+use raftmq_protocol::body::ConsumerIdList;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody;
+use tokio::time::{Duration, timeout};
+
+use crate::answer::{Failure, Outcome, success_with};
+use crate::core::Core;
+use crate::fields::header;
+use crate::forward::{FORWARD_TIMEOUT, HOP, is_forwarded};
+
+/// Within this time every running client sends a heartbeat. By default clients send one every thirty seconds.
+const ALL_HEARD_AFTER: Duration = Duration::from_secs(45);
+/// Timeout for querying another member. Well below the client's own 3 s timeout.
+const PEER_LIMIT: Duration = Duration::from_millis(500);
+
+/// The client ids of a consumer group.
+pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
+    let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
+    let knows_few =
+        core.identity.started_at.elapsed() < ALL_HEARD_AFTER || core.has_own_consumers();
+    let list = if knows_few && !is_forwarded(command) {
+        core.known_lists.of_all(&core.clients, group, async || made_now(core, group).await).await
+    } else {
+        core.known_lists.forget();
+        core.clients.id_list(group)
+    };
+    let none = || {
+        let remark = format!("no consumer for this group, {group}");
+        Failure::new(response::SYSTEM_ERROR, remark)
+    };
+    list.map(success_with).ok_or_else(none)
+}
+
+/// Reports a local change in a consumer group to the other members, so that they notify their clients to rebalance.
+pub fn notify_members(core: &Core, group: &str) {
+    if core.has_own_consumers() {
+        let notice = RemotingCommand::request(request::NOTE_CONSUMERS_CHANGED)
+            .with_ext("consumerGroup", group);
+        core.members_elsewhere()
+            .iter()
+            .for_each(|at| core.client.invoke_oneway(at, notice.clone()));
+    }
+}
+
+/// Returns the union of a consumer group's client ids across all members.
+pub async fn of_all_members(core: &Core, group: &str) -> BTreeSet<String> {
+    let elsewhere = known_to_others(core, group).await;
+    let mut ids = core.clients.consumer_ids(group);
+    ids.extend(elsewhere);
+    ids
+}
+
+async fn made_now(core: &Core, group: &str) -> Option<Bytes> {
+    let consumer_id_list = Vec::from_iter(of_all_members(core, group).await);
+    (!consumer_id_list.is_empty()).then(|| ConsumerIdList { consumer_id_list }.encode())
+}
+
+async fn known_to_others(core: &Core, group: &str) -> Vec<String> {
+    let command = RemotingCommand::request(request::GET_CONSUMER_LIST_BY_GROUP)
+        .with_ext("consumerGroup", group)
+        .with_ext(HOP, 1);
+    let asked = core.members_elsewhere().into_iter().map(|address| {
+        let command = command.clone();
+        async move {
+            // A member that knows no client, or does not respond, adds nothing. The RPC's own timeout is longer,
+            // because its expiry resets the connection on which sends are forwarded.
+            let asked = core.client.invoke(&address, command, FORWARD_TIMEOUT);
+            let answer = timeout(PEER_LIMIT, asked).await.ok()?.ok()?;
+            ConsumerIdList::decode(&answer.body).ok().map(|list| list.consumer_id_list)
+        }
+    });
+    join_all(asked).await.into_iter().flatten().flatten().collect()
+}

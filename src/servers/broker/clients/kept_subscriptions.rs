@@ -1,0 +1,71 @@
+//! Keeps subscriptions in the replicated state, for members that have had no heartbeat of the group yet.
+//!
+//! Consumers re-check tags, so such a member may return all messages unfiltered. They do not re-check SQL92
+//! expressions, so SQL92 subscriptions are persisted. Go's push consumer labels every pull `TAG`, so for its groups the
+//! state also records that they really subscribe by tags.
+//!
+//! Invariant: the leader answers a heartbeat after it has tried to store the subscriptions in it.
+
+use std::sync::Arc;
+
+use raftmq_net::remoting::Language;
+use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, SubscriptionData};
+use raftmq_protocol::names;
+use raftmq_state_machine::state::{Command, StoredSubscription, level};
+
+use super::manager::Subscription;
+use crate::core::Core;
+
+/// Returns whether this client labels its pulls `TAG` only when it really subscribes by tags.
+pub fn has_reliable_filter_type(language: Language) -> bool {
+    language != Language::GO
+}
+
+/// Returns a group's persisted subscription to a topic.
+pub fn kept(core: &Core, group: &str, topic: &str) -> Option<StoredSubscription> {
+    core.view.with_state(|state| state.subscriptions().get(group, topic).cloned())
+}
+
+/// Returns the commands that update these groups' persisted subscriptions after a heartbeat.
+pub(super) fn changes<'a>(
+    core: &Core,
+    groups: impl Iterator<Item = (&'a str, Vec<Arc<Subscription>>)>,
+    language: Language,
+) -> Vec<Command> {
+    if !(core.serving() || core.has_own_consumers()) || core.view.level() < level::SUBSCRIPTIONS {
+        return Vec::new();
+    }
+    let mut commands = Vec::new();
+    for (group, subscriptions) in groups {
+        for subscription in subscriptions {
+            let topic = &subscription.data.topic;
+            // The view shows light queues as topics too, but the state keeps no subscription to them.
+            let is_topic = core.view.with_state(|state| state.topics().get(topic).is_some());
+            if names::is_retry_topic(topic) || !is_topic {
+                continue;
+            }
+            let change = change(&subscription, kept(core, group, topic), language);
+            commands.extend(change.map(|new| Command::set_subscription(group, topic, new)));
+        }
+    }
+    commands
+}
+
+/// Returns the new value of a persisted subscription, if it needs an update.
+fn change(
+    Subscription { data, filter }: &Subscription,
+    kept: Option<StoredSubscription>,
+    language: Language,
+) -> Option<StoredSubscription> {
+    let SubscriptionData { expression_type, sub_string, sub_version, .. } = data;
+    let new = match expression_type == EXPRESSION_SQL92 {
+        // Only an expression that was parsed has a bounded length.
+        true if filter.is_err() => return None,
+        true => StoredSubscription { expression: Some(sub_string.clone()), version: *sub_version },
+        false if kept.is_none() && has_reliable_filter_type(language) => return None,
+        // Non-Go clients bump the version at each rebalance, and the filter type in their pulls is trusted anyway.
+        false if has_reliable_filter_type(language) => StoredSubscription::default(),
+        false => StoredSubscription { expression: None, version: *sub_version },
+    };
+    (kept.as_ref() != Some(&new)).then_some(new)
+}

@@ -1,0 +1,111 @@
+//! Serves consumers: pulls, pops, offsets, and the locks of queues that are consumed in order.
+
+use std::sync::Arc;
+
+use raftmq_config::BrokerConfig;
+use raftmq_replication::machine::Refusal;
+use raftmq_state_machine::host::Host;
+use tokio::sync::Semaphore;
+use tokio::time::{Duration, Instant};
+
+use self::backlog::Pulled;
+use self::catch_up::CatchUp;
+use self::commits::OffsetCommits;
+use self::long_polling::LongPolling;
+use self::parked_pull::Pull;
+use self::pop::Popping;
+use self::pop::lite::subscriptions::LiteSubscriptions;
+use self::pop::waiting::WaitingPops;
+use self::reset_notices::ResetNotices;
+
+pub mod assignment;
+pub mod backlog;
+pub mod catch_up;
+pub mod commits;
+pub mod filter;
+pub mod flush;
+pub mod long_polling;
+pub mod offsets;
+pub(super) mod paced_fetch;
+pub mod parked_pull;
+pub mod pop;
+pub mod pull;
+mod pull_filter;
+pub mod queue_locks;
+pub mod reset_notices;
+pub mod retry_owner;
+pub mod stuck;
+
+/// Maximum number of offset commits that wait to be written to the log.
+const COMMITS_MAX: usize = 100_000;
+/// Maximum number of backward offset commits that are held to see whether their connection closes.
+const COMMITS_BACK_MAX: usize = 10_000;
+/// Default catch-up read rate for lagging consumers, per second and core.
+const CATCH_UP_BYTES_PER_CORE: u64 = 40 << 20;
+/// The percentage of physical memory that is assumed to hold the newest part of the log, as in RocketMQ.
+const MEMORY_REACH_PERCENT: u64 = 40;
+
+/// Shared state used only for serving consumers.
+pub struct Consuming {
+    /// Pulls that wait for messages.
+    pub long_polling: Arc<LongPolling<Pull>>,
+    /// Offset commits that wait to be written to the log.
+    pub commits: OffsetCommits,
+    /// Shared state for POP.
+    pub popping: Popping,
+    /// Tracks which consumers have seen an operator's offset resets.
+    pub reset_notices: ResetNotices,
+    /// How far groups have pulled.
+    pub pulled: Pulled,
+    /// Tracks ordered-consumption queues whose offset is not advancing.
+    pub standstills: stuck::StalledQueues,
+    /// Limits the reads of consumers that are far behind.
+    pub catch_up: CatchUp,
+    /// Permits for commits that move an offset backwards, which are held briefly.
+    commits_back: Arc<Semaphore>,
+    /// A message within this distance of the log's end counts as recent, because memory is assumed to hold it.
+    memory_reach_bytes: u64,
+}
+
+impl Consuming {
+    /// Creates the consumer-side state, sized for this configuration and host.
+    pub fn new<H: Host>(
+        config: &BrokerConfig,
+        host: &H,
+        long_polling: Arc<LongPolling<Pull>>,
+        waiting_pops: Arc<WaitingPops>,
+        lite: Arc<LiteSubscriptions>,
+    ) -> Consuming {
+        let period = Duration::from_millis(config.consumer_offset_propose_interval_ms);
+        let catch_up_bytes_per_second = match config.catch_up_bytes_per_second {
+            0 => CATCH_UP_BYTES_PER_CORE * host.cores(),
+            bytes_per_second => bytes_per_second,
+        };
+        Consuming {
+            long_polling,
+            commits: OffsetCommits::new(period, COMMITS_MAX),
+            popping: Popping::new(waiting_pops, lite),
+            reset_notices: ResetNotices::default(),
+            pulled: Pulled::default(),
+            standstills: stuck::StalledQueues::default(),
+            catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
+            commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
+            memory_reach_bytes: host.memory_bytes() / 100 * MEMORY_REACH_PERCENT,
+        }
+    }
+
+    /// Handles a step-down: rejects buffered commits, which must go to the next leader, and releases parked pulls.
+    pub fn on_step_down(&self, refusal: &Refusal) {
+        self.commits.abandon(refusal);
+        self.reset_notices.clear();
+        self.pulled.clear();
+        self.release_waiting();
+    }
+
+    /// Releases all long-polling pulls and POPs, so that they return whatever is available.
+    pub fn release_waiting(&self) {
+        self.long_polling.release_all();
+        self.popping.waiting.release_all();
+        self.popping.lite.release_all();
+    }
+}

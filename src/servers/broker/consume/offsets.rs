@@ -1,0 +1,326 @@
+//! Offsets: the progress of groups, and the first and last offset of queues.
+//!
+//! Only the leader serves these requests, after confirming its leadership. A response thus never comes from a lagging
+//! member, and never makes a client rewind.
+//!
+//! Invariant: a response includes every commit that was accepted before the request. "No offset" is answered only if
+//! the group certainly has none.
+
+use std::sync::Arc;
+
+use raft_log::Position;
+use raftmq_net::remoting::header::{
+    self, GetMaxOffsetHeader, QueryConsumerOffsetHeader, QueueHeader, SearchOffsetHeader,
+    UpdateConsumerOffsetHeader,
+};
+use raftmq_net::remoting::{RemotingCommand, Request};
+use raftmq_protocol::code::response;
+use raftmq_protocol::mirror::AllOffsets;
+use raftmq_protocol::{lite_topic, names};
+use raftmq_replication::machine::Refusal;
+use raftmq_state_machine::Boundary;
+use tokio::sync::oneshot;
+use tokio::time::{Duration, Instant, timeout};
+
+use super::COMMITS_BACK_MAX;
+use super::commits::{CommitReply, OffsetKey};
+use crate::answer::{Failure, Outcome, refuse, success};
+use crate::core::Core;
+use crate::fields::header;
+use crate::forward::{hand_over, is_forwarded, no_leader};
+
+/// How many times a late commit waits for other commits of its queue before it is refused.
+const LATE_TRIES: usize = 3;
+
+/// How long a backward offset commit is held to see whether its connection closes.
+const ABANDONED_WITHIN: Duration = Duration::from_millis(500);
+
+/// Handles an offset commit.
+pub fn commit(core: &Arc<Core>, request: Request) {
+    let began = Instant::now();
+    if !core.serving() || is_forwarded(&request.command) {
+        return take_late(core, request, began);
+    }
+    let (key, offset) = match parse_commit(core, &request.command) {
+        Ok(commit) => commit,
+        Err(failure) => return refuse(request.responder, &failure),
+    };
+    match newest(core, &key) {
+        Some(newest) if offset < newest => commit_back(core, request, (key, offset), newest, began),
+        _ => take(core, request, key, offset, began),
+    }
+}
+
+/// The last offset that a group has committed, whether it is applied or not.
+fn newest(core: &Core, key: &OffsetKey) -> Option<i64> {
+    core.consuming
+        .commits
+        .newest(key)
+        .or_else(|| core.view.offset(&key.group, &key.topic, key.queue_id))
+}
+
+/// Handles a commit that moves the offset backwards. The consumer may intend this, but the commit may also have been
+/// delayed on an abandoned connection while the client committed a higher offset through another member. In that case
+/// the connection closes right after the commit, so the commit is held briefly to see whether it does.
+fn commit_back(
+    core: &Arc<Core>,
+    request: Request,
+    (key, offset): (OffsetKey, i64),
+    from: i64,
+    began: Instant,
+) {
+    let Ok(room) = core.consuming.commits_back.clone().try_acquire_owned() else {
+        let remark = format!(
+            "{COMMITS_BACK_MAX} commits of lower offsets are already waiting; try again later"
+        );
+        return refuse(request.responder, &Failure::new(response::SYSTEM_BUSY, remark));
+    };
+    let core = core.clone();
+    // A waiting request must not keep the connection's read buffer.
+    let request = Request { command: request.command.detached(), ..request };
+    tokio::spawn(async move {
+        let _room = room;
+        // The checks below apply whether or not the wait timed out.
+        drop(timeout(ABANDONED_WITHIN, request.connection.closing()).await);
+        let is_abandoned = request.connection.is_abandoned() && !core.is_stopping();
+        let has_advanced = newest(&core, &key).is_some_and(|newest| from < newest);
+        match (is_abandoned, has_advanced) {
+            (true, _) => request.responder.respond(success()),
+            // The higher offset may never be committed, if this member is partitioned.
+            (false, true) => take_late(&core, request, began),
+            (false, false) => take(&core, request, key, offset, began),
+        }
+    });
+}
+
+/// Commits an offset, unless an operator's reset prevents it.
+fn take(core: &Arc<Core>, request: Request, key: OffsetKey, offset: i64, began: Instant) {
+    if is_reset_pending(core, &key) {
+        // This member may no longer lead, so the current leader has to decide.
+        return take_late(core, request, began);
+    }
+    if missed_reset(core, &key, request.connection.id(), offset).is_some() {
+        let remark =
+            "the group's offset was reset; query the offset or pull before the next commit";
+        return refuse(request.responder, &Failure::new(response::SYSTEM_BUSY, remark));
+    }
+    if request.command.is_oneway() {
+        return core.consuming.commits.commit(key, offset, None);
+    }
+    let reply_core = core.clone();
+    let reply: CommitReply = Box::new(move |outcome| match outcome {
+        Ok(()) => request.responder.respond(success()),
+        Err(Refusal::NotLeader { .. }) => {
+            take_late(&reply_core, request, began);
+        }
+        Err(refusal) => refuse(request.responder, &refusal.into()),
+    });
+    core.consuming.commits.commit(key, offset, Some(reply));
+}
+
+/// Hands an offset commit to the current leader. It is treated as possibly stale, because it may have been delayed.
+fn take_late(core: &Arc<Core>, request: Request, began: Instant) {
+    hand_over(core, request, began, |core, command, _| async move {
+        commit_and_wait(&core, &command).await
+    });
+}
+
+/// Handles a commit that did not come directly from its client, and never moves the offset back. It may have been stuck
+/// at a paused or partitioned member while the client timed out and committed a higher offset elsewhere.
+async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
+    let (key, offset) = parse_commit(core, command)?;
+    let (tell, told) = oneshot::channel();
+    let mut reply: CommitReply = Box::new(move |outcome| {
+        // Sending on the channel fails if the request was cancelled.
+        let _ = tell.send(outcome);
+    });
+    for _ in 0..LATE_TRIES {
+        core.consuming.commits.settled(Some(&key)).await;
+        // The answers below need no proposal, so this member has to make sure that it still leads.
+        core.read_barrier().await?;
+        if is_reset_pending(core, &key) {
+            return Ok(success());
+        }
+        let known = || core.view.offset(&key.group, &key.topic, key.queue_id);
+        match core.consuming.commits.commit_late(key.clone(), offset, reply, known) {
+            Ok(()) => {
+                told.await.unwrap_or(Err(Refusal::Unknown))?;
+                return Ok(success());
+            }
+            Err(back) => reply = back,
+        }
+    }
+    // The outcome of another commit for the queue is unknown, which also happens when this member loses leadership.
+    Err(no_leader())
+}
+
+/// Returns whether an offset reset is pending: the group has not pulled from the new offset yet. Until it does, commits
+/// are ignored, and none may be buffered that would reach the log after the reset is adopted.
+fn is_reset_pending(core: &Core, key: &OffsetKey) -> bool {
+    mistake!(CommitsUndoResets => return false);
+    pending_reset(core, key).is_some()
+}
+
+/// Returns the target offset of a pending reset. The leader treats a reset as adopted as soon as the group pulls from
+/// the new offset, before the log records that.
+pub fn pending_reset(core: &Core, key: &OffsetKey) -> Option<i64> {
+    // Read before the state: a reset that is no longer listed here is already applied.
+    let taken = core.consuming.commits.taken_reset(key);
+    let reset = core.view.reset(&key.group, &key.topic, key.queue_id);
+    reset.filter(|offset| taken != Some(*offset))
+}
+
+/// Returns a group's current offset, if a consumer at `offset` may have missed an offset reset.
+pub fn missed_reset(core: &Core, key: &OffsetKey, connection_id: u64, offset: i64) -> Option<i64> {
+    if core.consuming.reset_notices.is_empty() {
+        return None;
+    }
+    let committed = core.view.offset(&key.group, &key.topic, key.queue_id)?;
+    let now = Instant::now();
+    core.consuming
+        .reset_notices
+        .has_missed(key, connection_id, offset, committed, now)
+        .then_some(committed)
+}
+
+fn parse_commit(core: &Core, command: &RemotingCommand) -> Result<(OffsetKey, i64), Failure> {
+    let header: UpdateConsumerOffsetHeader = header(command)?;
+    let (group, topic, queue_id) = (header.consumer_group, header.topic, header.queue_id);
+    let offset = header.commit_offset;
+    if offset < 0 {
+        return Err(Failure::invalid(format!(
+            "commitOffset is {offset}, but must not be negative"
+        )));
+    }
+    check_commit(core, &group, &topic, queue_id)?;
+    Ok((OffsetKey { group, topic, queue_id }, offset))
+}
+
+fn check_commit(core: &Core, group: &str, topic: &str, queue_id: i32) -> Result<(), Failure> {
+    if core.view.group(group).is_none() {
+        return Err(Failure::no_group(group));
+    }
+    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    check_queue(queue_id, known.config.queue_nums(), topic)
+}
+
+/// Checks that a topic has a queue with this id.
+pub fn check_queue(queue_id: i32, queue_nums: i32, topic: &str) -> Result<(), Failure> {
+    if (0..queue_nums).contains(&queue_id) {
+        return Ok(());
+    }
+    let remark = format!("queueId {queue_id} is illegal, topic [{topic}] has {queue_nums} queues");
+    Err(Failure::invalid(remark))
+}
+
+/// The committed offset of a group in a queue, for a client that is connected to this member.
+pub async fn query(
+    core: &Core,
+    asked: QueryConsumerOffsetHeader,
+    connection_id: u64,
+) -> Result<i64, Failure> {
+    let zero_allowed = asked.set_zero_if_not_found.unwrap_or(true);
+    let (group, topic, queue_id) = (asked.consumer_group, asked.topic, asked.queue_id);
+    let key = OffsetKey { group, topic, queue_id };
+    if core.consuming.commits.unsettled(&key) {
+        core.consuming.commits.settled(Some(&key)).await;
+    }
+    core.read_barrier().await?;
+    if let Some(offset) = core.view.offset(&key.group, &key.topic, queue_id) {
+        core.consuming.reset_notices.heard(&key, connection_id, offset);
+        return Ok(offset);
+    }
+    if let Some(first) = young_queue(core, &key)?.filter(|_| zero_allowed) {
+        return Ok(first);
+    }
+    let remark = "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
+    Err(Failure::new(response::QUERY_NOT_FOUND, remark))
+}
+
+/// The applied offsets of all groups.
+pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
+    core.read_barrier().await?;
+    let key = |topic: &str, group: &str| format!("{}@{group}", core.whole_topic(topic));
+    let rows = core.view.offsets().0.into_iter();
+    let rows = rows.map(|(group, topic, queues)| (key(&topic, &group), queues));
+    let mut all = AllOffsets { offset_table: rows.collect(), ..AllOffsets::default() };
+    // In-flight messages are read after the offsets, so every POP that has advanced one of the offsets is seen.
+    let in_flight = core.view.with_state(|state| {
+        Vec::from_iter(
+            state.popped().queues().filter_map(|(queue, _)| state.popped().first_in(&queue)),
+        )
+    });
+    for first in in_flight {
+        all.first_in_flight
+            .entry(key(&first.topic, &first.group))
+            .or_default()
+            .insert(first.queue_id, first.offset);
+    }
+    let marked = core.view.with_state(|state| {
+        Vec::from_iter(state.done_inputs().pipelines().map(|it| it.topic.clone()))
+    });
+    all.marked_topics.extend(marked.iter().map(|topic| core.whole_topic(topic).into_owned()));
+    Ok(all)
+}
+
+/// Returns the first offset of a recently created queue. A group with no offset in it starts there, regardless of its
+/// clients' start policy.
+///
+/// Clients notice a new queue only after a while. Those that begin at the end would skip all messages that were sent
+/// until then.
+pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, Failure> {
+    let OffsetKey { topic, queue_id, .. } = key;
+    let (bounds, units) = core.view.units(topic, *queue_id, 0, 1)?;
+    // Offsets end with a lite topic, so even a long-time subscriber may have none. It must not skip recent messages
+    // because retention has removed older ones.
+    let has_start =
+        bounds.min <= core.view.first_offset(topic, *queue_id) || lite_topic::is_queue(topic);
+    let is_young = units.first().map_or(has_start, |first| {
+        let distance_bytes = core.view.max_position().0.saturating_sub(first.position.0);
+        (has_start && distance_bytes <= core.consuming.memory_reach_bytes)
+            || was_added_while_consuming(core, key, first.position).unwrap_or(has_start)
+    });
+    Ok(is_young.then_some(bounds.min))
+}
+
+/// Returns whether the queue, whose oldest message is at `first`, was added to the topic while the group already
+/// consumed the other queues. New queues get the highest ids. A group's retry topic exists since its first heartbeat.
+/// If the retry topic is younger than the queue, the group is new: it may have begun at the end of some queues and not
+/// have reached this one yet. Without a retry topic the group's age is unknown, and the result is `None`.
+fn was_added_while_consuming(core: &Core, key: &OffsetKey, first: Position) -> Option<bool> {
+    let progress = core.view.progress(&key.group, &key.topic);
+    if progress.range(..key.queue_id).next().is_none() {
+        return Some(false);
+    }
+    let retry_topic = core.view.topic(&names::kept_topic(names::retry_topic(&key.group)));
+    retry_topic.map(|topic| topic.created_position < first)
+}
+
+/// The offset that the next message gets.
+pub async fn max(core: &Core, queue: &GetMaxOffsetHeader) -> Result<i64, Failure> {
+    core.read_barrier().await?;
+    Ok(core.view.max_offset(&queue.topic, queue.queue_id))
+}
+
+/// Returns the offset of the oldest retained message.
+pub async fn min(core: &Core, queue: &QueueHeader) -> Result<i64, Failure> {
+    core.read_barrier().await?;
+    Ok(core.view.min_offset(&queue.topic, queue.queue_id)?)
+}
+
+/// The offset for a store time.
+pub async fn search_by_time(core: &Core, asked: &SearchOffsetHeader) -> Result<i64, Failure> {
+    let boundary = match asked.boundary() {
+        header::Boundary::Lower => Boundary::Lower,
+        header::Boundary::Upper => Boundary::Upper,
+    };
+    core.read_barrier().await?;
+    Ok(core.view.offset_by_time(&asked.topic, asked.queue_id, asked.timestamp, boundary)?)
+}
+
+/// Returns the store time of the oldest retained message, or -1 if there is none.
+pub async fn earliest_time_ms(core: &Core, queue: &QueueHeader) -> Result<i64, Failure> {
+    core.read_barrier().await?;
+    let first = core.view.min_offset(&queue.topic, queue.queue_id)?;
+    Ok(core.store_time_ms(&queue.topic, queue.queue_id, first)?.unwrap_or(-1))
+}

@@ -1,0 +1,90 @@
+//! Requests that consume nothing: peek (200052), message notification (200054), and the count of waiting POPs (200055).
+
+use std::future::Future;
+use std::pin::pin;
+
+use bytes::Bytes;
+use raftmq_access::Principal;
+use raftmq_net::remoting::header::{NotificationHeader, PeekHeader, PollingInfoHeader};
+use raftmq_state_machine::FetchLimits;
+use tokio::time::{Instant, timeout};
+
+use super::receive::own_copies;
+use super::target::{Target, message_count};
+use super::waiting::{Interest, hold};
+use crate::answer::Failure;
+use crate::core::Core;
+
+/// Whether there are messages for a group.
+pub struct Notice {
+    /// Whether messages are available.
+    pub has_message: bool,
+    /// The request did not wait, because the long-polling table is full.
+    pub is_full: bool,
+}
+
+/// Waits until there are messages for a group, for as long as the consumer asks.
+pub async fn wait(
+    core: &Core,
+    asked: &NotificationHeader,
+    gone: impl Future<Output = ()>,
+) -> Result<Notice, Failure> {
+    let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
+    let target = Target { group, topic, queue_id, in_order: asked.order };
+    target.check(core).await?;
+    let deadline = Instant::now() + hold(asked.poll_ms);
+    let mut gone = pin!(gone);
+    loop {
+        let interest = Interest { takes: false, ..target.interest() };
+        let waiting = core.consuming.popping.waiting.enter(interest);
+        let has_message = target.rest(core) > 0;
+        let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
+        let Some(waiting) = waiting.filter(|_| !has_message && !is_over) else {
+            return Ok(Notice { has_message, is_full: !has_message && !is_over });
+        };
+        tokio::select! {
+            biased;
+            () = &mut gone => return Ok(Notice { has_message: false, is_full: false }),
+            // Woken or timed out, the loop checks once more.
+            _ = timeout(target.patience(core, deadline), waiting.woken()) => {}
+        }
+    }
+}
+
+/// Messages that a group would get next.
+pub struct Peeked {
+    /// Total number of messages available to the group.
+    pub rest: i64,
+    /// The records of the peeked messages.
+    pub records: Vec<Bytes>,
+}
+
+/// Returns a group's next messages without consuming them.
+pub async fn peek(core: &Core, asked: &PeekHeader, asker: &Principal) -> Result<Peeked, Failure> {
+    let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
+    let target = Target { group, topic, queue_id, in_order: false };
+    target.check(core).await?;
+    let mut left = message_count(asked.max_msg_nums)?;
+    let mut records = Vec::new();
+    for (kind, topic, queue_id) in target.queues_in_turn(core).iter() {
+        if left == 0 {
+            break;
+        }
+        let min = core.view.min_offset(topic, queue_id)?;
+        let begin = core.view.offset(group, topic, queue_id).unwrap_or(min).max(min);
+        let limits = FetchLimits::of_pull(left, core.config.max_transfer_bytes);
+        let fetched = core.view.fetch(topic, queue_id, begin, limits, None)?;
+        left -= fetched.message_count;
+        let own = own_copies((group, target.topic), kind, fetched.records);
+        core.check_copies(asker, target.topic, &own)?;
+        records.push(own);
+    }
+    Ok(Peeked { rest: target.rest(core), records })
+}
+
+/// The number of pops that wait for the messages of a group.
+pub async fn polling(core: &Core, asked: &PollingInfoHeader) -> Result<usize, Failure> {
+    let PollingInfoHeader { consumer_group: group, topic, queue_id } = asked;
+    Target { group, topic, queue_id: *queue_id, in_order: false }.check(core).await?;
+    Ok(core.consuming.popping.waiting.count_for(group, topic, *queue_id))
+}

@@ -1,0 +1,241 @@
+//! The parts of a broker that all request processors share.
+//!
+//! Invariant: nothing here is state that must survive a restart. Such state is read through [`Core::view`] and
+//! changes only through [`Core::replica`].
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use raft_log::Term;
+use raftmq_access::Guard;
+use raftmq_access::quota::Quotas;
+use raftmq_base::read_lock::Watched;
+use raftmq_config::BrokerConfig;
+use raftmq_net::remoting::{Admission, RemotingClient};
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::names;
+use raftmq_replication::{GroupDisks, ReplicaHandle, ReplicaStatus};
+use raftmq_state_machine::state::Command;
+use raftmq_state_machine::{GroupView, Write};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::answer::Failure;
+use super::clients::front_ends::FrontEnds;
+use super::clients::known_lists::ClientListCache;
+use super::clients::lost_pulls::LostPulls;
+use super::clients::manager::ClientManager;
+use super::consume::Consuming;
+use super::current_accounts::CurrentAccounts;
+use super::disk::LogDisk;
+use super::drain::Drain;
+use super::failover::Failover;
+use super::gateways::Gateways;
+use super::group_settings::LiveSettings;
+use super::lead::agreement::Agreement;
+use super::lead::kept_topics::KeptTopics;
+use super::lead::registrar::Registrar;
+use super::produce::Producing;
+use super::seen_callers::{DeniedLog, SeenUsers};
+use super::static_topics::GroupAddresses;
+use super::stats::counters::BrokerStats;
+use super::storage::Storage;
+
+/// The addresses and the start time of a broker.
+pub struct Identity {
+    /// This member's address, as recorded in messages and message ids.
+    pub address: SocketAddr,
+    /// The address advertised to clients: `address`, or one with a host name.
+    pub told_address: String,
+    /// The address of the metrics, if they are exported.
+    pub metrics_address: Option<SocketAddr>,
+    /// The wall-clock time at which this broker started.
+    pub started_at_ms: i64,
+    /// The monotonic time at which this broker started.
+    pub started_at: Instant,
+}
+
+/// The shared state of one broker.
+pub struct Core {
+    /// The settings from the configuration file.
+    pub config: BrokerConfig,
+    /// See [`Core::settings`].
+    pub live: LiveSettings,
+    /// Authenticates and authorizes requests.
+    pub guard: Guard,
+    /// Tracks whether this member's accounts are fresh enough for access checks.
+    pub current_accounts: CurrentAccounts,
+    /// Per-client rate limits.
+    pub quotas: Quotas,
+    /// The users who have signed a request.
+    pub seen_users: SeenUsers,
+    /// Rate-limits log lines about denied requests.
+    pub denied_log: DeniedLog,
+    /// The addresses and the start time of this broker.
+    pub identity: Identity,
+    /// The applied state of the group.
+    pub view: GroupView,
+    /// Proposes entries for the log.
+    pub replica: ReplicaHandle<Write>,
+    /// Whether this member's state agrees with that of the other members.
+    pub agreement: Agreement,
+    /// This member's role. `serving` is true only after its state was confirmed.
+    pub status: Watched<ReplicaStatus>,
+    /// Connected clients.
+    pub clients: ClientManager,
+    /// The clients of front ends for other protocols.
+    pub front_ends: FrontEnds,
+    /// The gateways for MQTT and AMQP.
+    pub gateways: Arc<Gateways>,
+    /// Cached client lists of large consumer groups, used while other members must be queried too.
+    pub known_lists: ClientListCache,
+    /// Tracks consumers that may be waiting on pulls lost with a previous connection.
+    pub lost_pulls: LostPulls,
+    /// Counts the clients that were refused because of a limit on connections or open files.
+    pub admission: Arc<Admission>,
+    /// Shared state for storing messages.
+    pub producing: Producing,
+    /// Shared state for serving consumers.
+    pub consuming: Consuming,
+    /// The leader's bookkeeping for topics with per-topic retention.
+    pub kept_topics: KeptTopics,
+    /// Addresses of the other broker groups that host static topics.
+    pub static_topics: GroupAddresses,
+    /// The disk that holds the log.
+    pub disk: LogDisk,
+    /// Disk usage of the members needed for a quorum, while this member is the leader.
+    pub disks: watch::Receiver<GroupDisks>,
+    /// Connections to other members and to the name servers.
+    pub client: RemotingClient,
+    /// Registration with the name servers.
+    pub registrar: Arc<Registrar>,
+    /// The directories, the archive and the keys.
+    pub storage: Storage,
+    /// Counters.
+    pub stats: BrokerStats,
+    /// The clients that a graceful shutdown waits for.
+    pub drain: Drain,
+    /// Tracks whether this member is partitioned from its group.
+    pub failover: Failover,
+    /// True while the broker is stopping.
+    pub stopping: watch::Sender<bool>,
+}
+
+impl Core {
+    /// Returns whether this member leads and may act for the group.
+    pub fn serving(&self) -> bool {
+        self.status.borrow().serving
+    }
+
+    /// Returns whether this member is still the serving leader of `term`, so that term's background tasks may continue.
+    pub fn leads_in(&self, term: Term) -> bool {
+        let status = self.status.borrow();
+        status.serving && status.term == term && !self.is_stopping()
+    }
+
+    /// Returns whether the broker is stopping.
+    pub fn is_stopping(&self) -> bool {
+        *self.stopping.borrow()
+    }
+
+    /// The client address of the leader, if another member leads.
+    pub fn leader_elsewhere(&self) -> Option<String> {
+        {
+            let status = self.status.borrow();
+            if status.leader? == status.member {
+                return None;
+            }
+        }
+        self.replica.leader_client_addr()
+    }
+
+    /// The address of the group's balancer, if it has one.
+    pub fn group_address(&self) -> Option<&str> {
+        self.config.group_address.0.as_deref()
+    }
+
+    /// Returns whether a consumer may be connected to just one member, rather than sending heartbeats to all. Ignores
+    /// `groupAddressOnly`, which may be set differently on the leader.
+    pub fn has_own_consumers(&self) -> bool {
+        self.group_address().is_some()
+    }
+
+    /// The group's members, as far as this member knows.
+    pub fn members(&self) -> Arc<raft_log::GroupMembers> {
+        Arc::clone(&self.replica.group_members().borrow())
+    }
+
+    /// False before this broker is added to its group, and after it was removed or fenced.
+    pub fn is_member(&self) -> bool {
+        self.members().is_member(self.config.raft_id()) && !self.replica.lineage().is_fenced()
+    }
+
+    /// Returns whether routes should list this broker. A non-member receives no messages, and a standby is at a remote
+    /// site.
+    pub fn is_routed(&self) -> bool {
+        self.is_member() && !self.members().is_standby(self.config.raft_id())
+    }
+
+    /// The client addresses of the other members, as far as they are known. A standby keeps its clients for a while
+    /// after a switch, so it counts while it is connected.
+    pub fn members_elsewhere(&self) -> Vec<String> {
+        let (members, status) = (self.members(), self.status.borrow());
+        let peers =
+            status.peers.iter().filter(|peer| peer.connected || !members.is_standby(peer.id));
+        peers.filter_map(|peer| peer.client_addr.clone()).collect()
+    }
+
+    /// Waits until this member's state contains everything that was acknowledged before the call.
+    pub async fn read_barrier(&self) -> Result<(), Failure> {
+        self.replica.read_index().await.map(|_| ()).map_err(Failure::from)
+    }
+
+    /// Rejects a send if the leader's disk, or the disks needed for a quorum, are full.
+    pub fn check_disk_space(&self) -> Result<(), Failure> {
+        let disks = *self.disks.borrow();
+        if disks.lacks_own_room || self.disk.is_full() {
+            let remark = "the broker's disk is full; free space or add brokers";
+            return Err(Failure::unavailable(remark));
+        }
+        if disks.lacks_majority {
+            let remark = "the disks of the other members are full, so no majority can store a message; free \
+                          space there (`raftmq admin doctor` names them) or add brokers";
+            return Err(Failure::unavailable(remark));
+        }
+        Ok(())
+    }
+
+    /// Returns whether a consumer group exists or may be created by its first use.
+    pub fn accepts_group(&self, group: &str) -> bool {
+        self.view.group(group).is_some()
+            || (names::validate_group(group).is_ok()
+                && (self.settings().auto_create_subscription_group
+                    || names::is_system_group(group)))
+    }
+
+    /// The settings of a consumer group. Creates the group if that is allowed and this member leads.
+    pub async fn group_or_create(
+        &self,
+        group: &str,
+    ) -> Result<Arc<SubscriptionGroupConfig>, Failure> {
+        if let Some(config) = self.view.group(group) {
+            return Ok(config);
+        }
+        if !self.accepts_group(group) {
+            return Err(Failure::no_group(group));
+        }
+        let config = SubscriptionGroupConfig::new(group);
+        self.propose(Command::create_group_if_absent(&config)).await?;
+        self.view.group(group).ok_or_else(|| Failure::no_group(group))
+    }
+
+    /// The store time of a message, if it is still kept.
+    pub fn store_time_ms(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: i64,
+    ) -> Result<Option<i64>, Failure> {
+        Ok(self.view.store_time(topic, queue_id, offset)?)
+    }
+}

@@ -1,0 +1,389 @@
+//! Dispatches requests to their handlers by request code.
+//!
+//! Sends, pulls, commits and heartbeats run on the task that reads the connection, because they only look something
+//! up and submit something. All other requests, and everything that has to wait, run on tasks of their own.
+//!
+//! Invariant: every request is answered exactly once, and one-way requests never. A request with an unknown code is
+//! refused with a response.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use raftmq_access::Principal;
+use raftmq_net::remoting::header::{
+    AllConsumeStatsHeader, ConsumerGroupHeader, GroupHeader, ProducerGroupHeader, TopicHeader,
+};
+use raftmq_net::remoting::{Connection, RemotingCommand, Request, RequestHandler};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::front_end::{MAY_BE_RENEWED, MAY_BE_REPEATED};
+use tokio::time::Instant;
+
+use super::answer::{Failure, Outcome, refuse, respond, success, success_with};
+use super::audit_record;
+use super::audit_record::Operator;
+use super::auth::Admitted;
+use super::core::Core;
+use super::fields::{body, header};
+use super::forward::lead_or_forward;
+use super::requests::HandledBy;
+use super::{
+    aliases, audit, auth, clients, consume, current_accounts, follower_read, gateways, lead,
+    long_names, operate, produce, repair_wait, static_topics, stats,
+};
+
+/// Handles the requests of clients, tools and other members to one broker.
+pub struct Dispatcher {
+    core: Arc<Core>,
+}
+
+impl Dispatcher {
+    /// A dispatcher for one broker.
+    pub fn new(core: Arc<Core>) -> Self {
+        Dispatcher { core }
+    }
+}
+
+impl RequestHandler for Dispatcher {
+    fn handle(&self, request: Request) {
+        let (core, peer) = (&self.core, request.connection.peer_addr().ip());
+        if current_accounts::can_authorize_locally(core, &request.command, peer) {
+            let judged = auth::authorize(core, &request.command, peer);
+            return dispatch(core, request, judged.map_err(Failure::from));
+        }
+        let core = core.clone();
+        tokio::spawn(async move {
+            let judged = current_accounts::authorize_at_leader(&core, &request.command, peer).await;
+            let connection = Arc::clone(&request.connection);
+            dispatch(&core, request, judged);
+            // A delayed heartbeat must not re-register a client that has disconnected meanwhile.
+            if connection.closing().now_or_never().is_some() {
+                forget(&core, &connection);
+            }
+        });
+    }
+
+    fn connection_closed(&self, connection: &Arc<Connection>) {
+        forget(&self.core, connection);
+    }
+}
+
+fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Failure>) {
+    let command = &mut request.command;
+    let admitted = match judged.and_then(|it| auth::admit(core, command, &it).map(|()| it)) {
+        Ok(admitted) => admitted,
+        Err(failure) => return refuse(request.responder, &failure),
+    };
+    core.drain.note(command, &request.connection, core.config.route_alias_enable);
+    if matches!(
+        command.code,
+        request::PULL_MESSAGE | request::LITE_PULL_MESSAGE | request::UPDATE_CONSUMER_OFFSET
+    ) {
+        clients::lost_pulls::note(core, command, &request.connection);
+    }
+    long_names::shorten(command);
+    if let Some(logical) = static_topics::translate(core, command) {
+        auth::sent_by(command, &admitted);
+        return static_topics::serve(core, request, logical);
+    }
+    let (code, duty) = (command.code, HandledBy::of(command.code));
+    // A send on the leader never reads the sender fields, so skip the cost of adding them.
+    if duty.is_some() || !core.serving() {
+        auth::sent_by(command, &admitted);
+    }
+    match (code, duty) {
+        (request::SEND_MESSAGE | request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE, _) => {
+            produce::send::handle(core, request, &admitted);
+        }
+        (request::PULL_MESSAGE | request::LITE_PULL_MESSAGE, _) => {
+            consume::pull::handle(core, request, admitted.asker(core, code));
+        }
+        (request::UPDATE_CONSUMER_OFFSET, _) => consume::offsets::commit(core, request),
+        (request::HEART_BEAT, _) => clients::heartbeat::heartbeat(core, request, &admitted.caller),
+        (request::TELL_FRONT_END_CLIENTS, _) => clients::heartbeat::front_end(core, request),
+        (request::STORE_SUBSCRIPTIONS, _) => clients::heartbeat::of_follower(core, request),
+        (request::RELAY_CONNECTION, _) => {
+            gateways::relay::handle(core, request, admitted.caller.is_super)
+        }
+        (_, Some(duty)) => spawn(core, request, duty, admitted.asker(core, code)),
+        (_, None) => {
+            let remark = format!(" request type {code} not supported");
+            refuse(request.responder, &Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark));
+        }
+    }
+}
+
+/// Forgets the clients of a connection that has ended.
+fn forget(core: &Arc<Core>, connection: &Connection) {
+    let departures = core.clients.connection_closed(connection.id());
+    core.front_ends.connection_closed(connection.id());
+    core.gateways.connection_closed(connection.id());
+    core.lost_pulls.connection_closed(connection.id());
+    core.drain.connection_closed(connection.id());
+    consume::queue_locks::left(core, departures, true);
+    core.consuming.long_polling.connection_closed(connection.id());
+}
+
+fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, asker: Principal) {
+    let (core, began) = (core.clone(), Instant::now());
+    let Request { mut command, connection, responder } = request;
+    if command.code == request::END_TRANSACTION {
+        // Clients do not wait for a response to this request. The broker needs one nevertheless, to repeat the request
+        // if the leader changes.
+        command = command.with_answer();
+    }
+    if consume::pop::waiting::may_wait(command.code) {
+        // The request may be held for long, so it must not keep the connection's read buffer.
+        command = command.detached();
+    }
+    tokio::spawn(async move {
+        if let Some(nothing) = aliases::empty_alias_response(&core, &command).await {
+            return respond(responder, nothing);
+        }
+        let outcome = match duty {
+            HandledBy::Anyone => process(&core, &command, &connection, &asker).await,
+            HandledBy::AnyoneCurrent => {
+                follower_read::carry_out(&core, || process(&core, &command, &connection, &asker))
+                    .await
+            }
+            HandledBy::Leader => {
+                let peer = connection.peer_addr();
+                let run = || process(&core, &command, &connection, &asker);
+                lead_or_forward(&core, &command, peer, began, run).await
+            }
+        };
+        respond(responder, outcome);
+    });
+}
+
+async fn process(
+    core: &Arc<Core>,
+    command: &RemotingCommand,
+    connection: &Arc<Connection>,
+    asker: &Principal,
+) -> Outcome {
+    let operator = Operator::of(command, connection.peer_addr());
+    let carried_out = repair_wait::carry_out(|| carry_out(core, command, connection, asker));
+    audit_record::on_behalf(operator, carried_out).await
+}
+
+async fn carry_out(
+    core: &Arc<Core>,
+    command: &RemotingCommand,
+    connection: &Arc<Connection>,
+    asker: &Principal,
+) -> Outcome {
+    use consume::{assignment, offsets, pop, queue_locks};
+    use operate::{access, broker, group, message, offset, replication, settings, topic, upkeep};
+    let may_be_renewed = || command.ext_fields.get(MAY_BE_RENEWED).is_some();
+    match command.code {
+        request::CONSUMER_SEND_MSG_BACK => {
+            produce::send_back::take(core, &header(command)?, command.version, asker).await?;
+            Ok(success())
+        }
+        request::SEND_REPLY_MESSAGE | request::SEND_REPLY_MESSAGE_V2 => {
+            produce::reply::take(core, command, connection.peer_addr()).await
+        }
+        request::END_TRANSACTION => {
+            let decision = header(command)?;
+            let may_be_repeated = command.ext_fields.get(MAY_BE_REPEATED).is_some();
+            match produce::transactions::end(core, &decision, asker).await {
+                Err(ended) if may_be_repeated && ended.code == response::ILLEGAL_OPERATION => {
+                    produce::ended_transaction::confirm(core, &decision, command)?;
+                }
+                outcome => outcome?,
+            }
+            Ok(success())
+        }
+        request::RESUME_CHECK_HALF_MESSAGE => {
+            produce::transactions::resume(core, &header(command)?, asker).await?;
+            Ok(success())
+        }
+        request::RECALL_MESSAGE => {
+            let id = produce::recall::recall(core, &header(command)?).await?;
+            Ok(success().with_ext("msgId", id))
+        }
+        request::CHECK_TRANSACTION_STATE => lead::transactions::pass_on(core, command),
+        request::STORE_COPIES => produce::mirrored::store(core, command).await,
+        request::GET_MIRROR_PROGRESS => produce::mirrored::progress(core, command).await,
+        request::GET_ALL_CONSUMER_OFFSET => Ok(success_with(offsets::all(core).await?.encode())),
+        request::QUERY_CONSUMER_OFFSET => {
+            at_offset(offsets::query(core, header(command)?, connection.id()).await)
+        }
+        request::SEARCH_OFFSET_BY_TIMESTAMP => {
+            at_offset(offsets::search_by_time(core, &header(command)?).await)
+        }
+        request::GET_MAX_OFFSET => at_offset(offsets::max(core, &header(command)?).await),
+        request::GET_MIN_OFFSET => at_offset(offsets::min(core, &header(command)?).await),
+        request::GET_EARLIEST_MSG_STORETIME => {
+            let timestamp_ms = offsets::earliest_time_ms(core, &header(command)?).await?;
+            Ok(success().with_ext("timestamp", timestamp_ms))
+        }
+        request::QUERY_ASSIGNMENT => {
+            Ok(success_with(assignment::query(core, &body(command)?).await.encode()))
+        }
+        request::SET_MESSAGE_REQUEST_MODE => assignment::set_mode(core, &body(command)?).await,
+        request::LOCK_BATCH_MQ => {
+            Ok(success_with(queue_locks::lock(core, body(command)?).await?.encode()))
+        }
+        request::UNLOCK_BATCH_MQ => {
+            queue_locks::unlock(core, body(command)?).await?;
+            Ok(success())
+        }
+        request::POP_MESSAGE => {
+            let gone = connection.closing();
+            Ok(pop::remoting::popped(
+                &pop::receive::pop(core, &header(command)?, asker, gone).await?,
+            ))
+        }
+        request::POP_LITE_MESSAGE => {
+            let gone = connection.closing();
+            let popped = pop::lite::receive::pop(core, &header(command)?, gone).await?;
+            Ok(pop::remoting::popped_lite(&popped))
+        }
+        request::LITE_SUBSCRIPTION_CTL => {
+            let channel = Arc::clone(connection) as _;
+            pop::lite::subscribe::change(core, &body(command)?, channel).await?;
+            Ok(success())
+        }
+        request::NOTIFICATION => {
+            let gone = connection.closing();
+            Ok(pop::remoting::notice(
+                &pop::notification::wait(core, &header(command)?, gone).await?,
+            ))
+        }
+        request::PEEK_MESSAGE => Ok(pop::remoting::peeked(
+            &pop::notification::peek(core, &header(command)?, asker).await?,
+        )),
+        request::POLLING_INFO => {
+            let count = pop::notification::polling(core, &header(command)?).await?;
+            Ok(success().with_ext("pollingNum", count as u64))
+        }
+        request::ACK_MESSAGE => pop::ack::one(core, &header(command)?, may_be_renewed()).await,
+        request::BATCH_ACK_MESSAGE => {
+            pop::ack::many(core, &body(command)?).await?;
+            Ok(success())
+        }
+        request::CHANGE_MESSAGE_INVISIBLETIME => {
+            let changed =
+                pop::invisible_time::change(core, &header(command)?, may_be_renewed()).await?;
+            Ok(pop::remoting::changed(&changed))
+        }
+        request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?, asker).await,
+        request::UPDATE_AND_CREATE_TOPIC_LIST => {
+            topic::update_all(core, body(command)?, asker).await
+        }
+        request::UPDATE_AND_CREATE_STATIC_TOPIC => {
+            static_topics::update(core, header(command)?, body(command)?, asker).await
+        }
+        request::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
+        request::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
+        request::GET_ALL_TOPIC_CONFIG => topic::all(core),
+        request::GET_TOPIC_CONFIG => topic::one(core, &named_topic(command)?),
+        request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER => topic::system_topics(core),
+        request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => group::update(core, body(command)?).await,
+        request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
+            group::update_all(core, body(command)?).await
+        }
+        request::DELETE_SUBSCRIPTIONGROUP => group::delete(core, &header(command)?).await,
+        request::GET_CONSUME_STATS => group::consume_stats(core, &header(command)?).await,
+        request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => group::all(core),
+        request::GET_SUBSCRIPTIONGROUP_CONFIG => group::one(core, &named_group(command)?),
+        request::QUERY_TOPIC_CONSUME_BY_WHO => group::groups_of_topic(core, &named_topic(command)?),
+        request::GET_BROKER_CONSUME_STATS => {
+            let AllConsumeStatsHeader { is_order } = header(command)?;
+            group::all_consume_stats(core, is_order).await
+        }
+        request::QUERY_CONSUME_TIME_SPAN => group::time_spans(core, &header(command)?).await,
+        request::QUERY_SUBSCRIPTION_BY_CONSUMER => group::subscription(core, header(command)?),
+        request::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, command).await,
+        request::CLONE_GROUP_OFFSET => offset::clone_offsets(core, &header(command)?).await,
+        request::QUERY_TOPICS_BY_CONSUMER => offset::topics_of_group(core, &named_group(command)?),
+        request::GET_CONSUMER_RUNNING_INFO => clients::asked::running_info(core, command).await,
+        request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS => {
+            clients::asked::consumer_status(core, &header(command)?).await
+        }
+        request::CONSUME_MESSAGE_DIRECTLY => {
+            clients::asked::consume_directly(core, command, asker).await
+        }
+        request::UNREGISTER_CLIENT => {
+            clients::heartbeat::unregister(core, &header(command)?, connection)
+        }
+        request::CHECK_CLIENT_CONFIG => {
+            consume::filter::check_client(&core.config, &body(command)?)
+        }
+        request::GET_CONSUMER_LIST_BY_GROUP => {
+            match core.lost_pulls.list_without(connection, command) {
+                Some(list) => Ok(list),
+                None => clients::ids::list(core, command).await,
+            }
+        }
+        request::NOTE_CONSUMERS_CHANGED => {
+            core.clients.notify_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
+            Ok(success())
+        }
+        request::GET_CONSUMER_CONNECTION_LIST => {
+            let ConsumerGroupHeader { consumer_group } = header(command)?;
+            clients::heartbeat::consumers(core, &consumer_group)
+        }
+        request::GET_PRODUCER_CONNECTION_LIST => {
+            let ProducerGroupHeader { producer_group } = header(command)?;
+            clients::heartbeat::producers(core, &producer_group)
+        }
+        request::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(core),
+        request::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
+        request::GET_READ_INDEX => follower_read::read_index(core).await,
+        request::RAFT_STATUS => broker::raft_status(core),
+        request::COMPARE_STATE => lead::comparison::answer(core, command).await,
+        request::RAISE_FEATURE_LEVEL => lead::feature_level::raise_on_request(core).await,
+        request::CHANGE_MEMBERS | request::ADD_STANDBYS | request::SWITCH_SITE => {
+            lead::members::change_on_request(core, command).await
+        }
+        request::SET_RETIRED => operate::retirement::set(core, command).await,
+        request::UPDATE_GATEWAY => gateways::operate(core, command).await,
+        request::GET_REMAINS => operate::retirement::remains(core).await,
+        request::GET_BROKER_CONFIG => broker::config(core),
+        request::UPDATE_BROKER_CONFIG => {
+            settings::update(core, command, connection.peer_addr(), asker).await
+        }
+        request::AUTH_CREATE_USER
+        | request::AUTH_UPDATE_USER
+        | request::AUTH_DELETE_USER
+        | request::AUTH_CREATE_ACL
+        | request::AUTH_UPDATE_ACL
+        | request::AUTH_DELETE_ACL => access::change(core, command).await,
+        request::AUTH_GET_USER
+        | request::AUTH_LIST_USER
+        | request::AUTH_GET_ACL
+        | request::AUTH_LIST_ACL => access::read(core, command).await,
+        request::GET_AUDIT_LOG => access::audit_log(core, command).await,
+        request::NOTE_CHANGE => audit::take(core, command).await,
+        request::CHECK_ACCESS => current_accounts::answer(core, command).await,
+        request::GET_BROKER_RUNTIME_INFO => broker::runtime_info(core).await,
+        request::VIEW_BROKER_STATS_DATA => stats::named::view(core, &header(command)?),
+        request::GET_BROKER_HA_STATUS => replication::ha_status(core),
+        request::GET_BROKER_EPOCH_CACHE => replication::epochs(core),
+        request::CLEAN_EXPIRED_CONSUMEQUEUE => upkeep::clean_expired_queues(),
+        request::CLEAN_UNUSED_TOPIC => upkeep::clean_unused_topics(),
+        request::DELETE_EXPIRED_COMMITLOG => upkeep::delete_expired(core),
+        request::QUERY_CONSUME_QUEUE => upkeep::queue_units(core, &header(command)?),
+        request::QUERY_MESSAGE => message::by_key(core, &header(command)?, asker),
+        request::VIEW_MESSAGE_BY_ID => message::by_id(core, &header(command)?, asker),
+        code => Err(Failure::new(
+            response::REQUEST_CODE_NOT_SUPPORTED,
+            format!(" request type {code} not supported"),
+        )),
+    }
+}
+
+fn named_topic(command: &RemotingCommand) -> Result<String, Failure> {
+    header(command).map(|TopicHeader { topic }| topic)
+}
+
+fn named_group(command: &RemotingCommand) -> Result<String, Failure> {
+    header(command).map(|GroupHeader { group }| group)
+}
+
+fn at_offset(found: Result<i64, Failure>) -> Outcome {
+    found.map(|offset| success().with_ext("offset", offset))
+}

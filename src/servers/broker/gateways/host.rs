@@ -1,0 +1,210 @@
+//! Implements the gateways' `Host` on the group's applied state, under the same rules as for all other clients.
+//!
+//! Invariant: every permission is checked against current accounts. A gateway runs only on the leader, which has them.
+
+use std::sync::Arc;
+
+use raftmq_access::{Denied, Principal, gateway_rules};
+use raftmq_gateway::{Batch, Host, Permission, Refusal, StoredMessage, User};
+use raftmq_grpc::plain_body;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::gateway::{Gateway, Target};
+use raftmq_protocol::record::records;
+use raftmq_protocol::topic::permission;
+use raftmq_protocol::{light_queue, sysflag};
+use raftmq_state_machine::state::level;
+use raftmq_state_machine::{FetchLimits, FetchStatus};
+use tokio::time::Instant;
+
+use crate::answer::Failure;
+use crate::core::Core;
+use crate::produce::admission::Origin;
+use crate::produce::send::check_body;
+
+/// Approximate size limit of one read. At least one message is always returned.
+const READ_BYTES: usize = 256 << 10;
+
+pub struct BrokerHost {
+    pub core: Arc<Core>,
+    pub gateway: Gateway,
+}
+
+/// Compares two secrets in constant time.
+fn are_equal(one: &[u8], other: &[u8]) -> bool {
+    subtle::ConstantTimeEq::ct_eq(one, other).into()
+}
+
+impl BrokerHost {
+    fn asker(&self, user: &User) -> Result<Principal, Denied> {
+        let (guard, accounts) = (&self.core.guard, self.core.accounts());
+        let name = Some(&*user.name).filter(|name| !name.is_empty());
+        let caller = guard.identify(&accounts, name, |account| {
+            user.password
+                .as_ref()
+                .is_none_or(|it| are_equal(it, account.secret.expose().as_bytes()))
+        })?;
+        // Use the relay request code, so that whitelisted remoting requests grant nothing here.
+        Ok(guard.asker(&caller, request::RELAY_CONNECTION, user.address.ip()))
+    }
+
+    fn check_topic(&self, topic: &str) -> Result<(), Refusal> {
+        let view = &self.core.view;
+        if view.rules(topic).is_some_and(|rules| rules.is_compacted || rules.mapping.is_some()) {
+            return Err(Refusal::Invalid(format!(
+                "{topic} is compacted or static: publish under another name"
+            )));
+        }
+        Ok(())
+    }
+}
+
+impl Host for BrokerHost {
+    fn now_ms(&self) -> i64 {
+        self.core.replica.now_ms()
+    }
+
+    fn has_accounts(&self) -> bool {
+        self.core.guard.authenticates()
+    }
+
+    fn has_account(&self, name: &str) -> bool {
+        self.core.accounts().get(name).is_some() || self.asker(&User::trusted(name, "")).is_ok()
+    }
+
+    fn may_replace(&self, name: &str, former: &str) -> bool {
+        let accounts = self.core.accounts();
+        let both = accounts.get(name).zip(accounts.get(former).filter(|it| it.is_enabled));
+        both.is_some_and(|(new, former)| gateway_rules::have_same_rights(new, former))
+    }
+
+    fn accounts_version(&self) -> u64 {
+        self.core.accounts().changes()
+    }
+
+    fn check(&self, user: &User, right: Permission<'_>) -> Result<(), String> {
+        if !self.has_accounts() || user.is_operator {
+            return Ok(());
+        }
+        let checked = self.asker(user).and_then(|asker| match right {
+            Permission::SignIn => Ok(()),
+            Permission::Open(virtual_host) => asker.may_open(virtual_host),
+            Permission::Send(target) => asker.may_publish(target, &user.client_id),
+            Permission::Consume(target) => asker.may_subscribe(target, &user.client_id),
+            Permission::Join(group) => asker.may_consume_as(group),
+            Permission::Queue(virtual_host, name) => asker.may_use_queue(virtual_host, name),
+            Permission::Read(message, queue) => {
+                asker.may_receive((&message.topic, &message.properties), &user.client_id, queue)
+            }
+        });
+        checked.map_err(|denied| denied.remark)
+    }
+
+    fn note_denied(&self, user: &User, reason: &str) {
+        let remark = format!("{}: {}", self.gateway.name(), reason.escape_debug());
+        let denied = Denied { code: response::NO_PERMISSION, remark, is_unknown: false };
+        self.core.note_refusal(user.address.ip(), request::RELAY_CONNECTION, denied);
+    }
+
+    fn is_topic(&self, name: &str) -> bool {
+        let view = &self.core.view;
+        light_queue::has_light_queues(name)
+            && view.topic(name).is_some()
+            && !view.is_light_queue(name)
+    }
+
+    fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
+        let (core, topic) = (&self.core, target.topic);
+        self.check(user, Permission::Send(target)).map_err(|reason| {
+            self.note_denied(user, &reason);
+            Refusal::Denied(reason)
+        })?;
+        self.check_topic(topic)?;
+        let config = core.view.topic(topic).map(|known| Arc::clone(&known.config));
+        let is_closed = config.as_ref().is_some_and(|it| !permission::is_writable(it.perm));
+        let checked = check_body(core, body_bytes)
+            .and_then(|()| core.admit(Origin::Producer, config.as_deref()));
+        checked.map_err(|Failure { code, remark, .. }| match code {
+            response::MESSAGE_ILLEGAL => Refusal::Invalid(remark),
+            _ if is_closed => Refusal::Denied(remark),
+            _ => Refusal::Busy(remark),
+        })?;
+        if core.quotas.are_limited() {
+            let client = if user.name.is_empty() {
+                user.address.ip().to_string()
+            } else {
+                user.name.clone()
+            };
+            if !core.quotas.take(&client, body_bytes, Instant::now()) {
+                let keys = "clientRequestsPerSecond, clientBytesPerSecond";
+                return Err(Refusal::Busy(format!(
+                    "{client} asks for more than it may in a second ({keys})"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_disk_full(&self) -> bool {
+        self.core.check_disk_space().is_err()
+    }
+
+    fn accepts_dead_letters(&self) -> bool {
+        self.core.admit(Origin::Redelivery, None).is_ok()
+    }
+
+    fn has_extensions(&self) -> bool {
+        self.core.view.level() >= level::GATEWAY_EXTENSIONS
+    }
+
+    fn check_state_quota(&self) -> Result<(), String> {
+        let bytes_max = self.core.settings().gateway_state_bytes_max;
+        if self.core.view.with_state(|state| state.rows(self.gateway).bytes()) < bytes_max {
+            return Ok(());
+        }
+        Err(format!(
+            "the state of {} has reached gatewayStateBytesMax, {bytes_max} bytes",
+            self.gateway.name()
+        ))
+    }
+
+    fn end(&self, queue: u64) -> i64 {
+        self.core
+            .view
+            .with_state(|state| state.light_queues().next_offset(&self.gateway.queue(queue)))
+    }
+
+    fn read(&self, queue: u64, from: i64, count: usize) -> Option<Batch> {
+        let (name, limits) = (self.gateway.queue(queue), FetchLimits::of_pull(count, READ_BYTES));
+        // The error can be dropped: the log reports and repairs its own corruption.
+        let found = self.core.view.fetch_for_gateway(&name, from, limits).ok()?;
+        if found.status == FetchStatus::NotYet {
+            return None;
+        }
+        let (mut batch, mut bytes) =
+            (Batch { messages: Vec::new(), next: found.next_begin_offset }, 0);
+        for record in records(&found.records) {
+            let record = record.ok()?;
+            let offset = light_queue::offset_in(record.properties, &name)?;
+            if bytes > READ_BYTES {
+                // Decompression has pushed the batch over its size limit.
+                batch.next = offset;
+                break;
+            }
+            let is_plain = record.sys_flag & sysflag::COMPRESSED == 0;
+            let body =
+                if is_plain { found.records.slice_ref(record.body) } else { plain_body(&record) };
+            bytes += body.len();
+            let (topic, properties) =
+                (record.topic.to_owned(), found.records.slice_ref(record.properties));
+            batch.messages.push(StoredMessage {
+                offset,
+                position: record.physical_offset,
+                topic,
+                stored_ms: record.store_timestamp_ms,
+                properties,
+                body,
+            });
+        }
+        Some(batch)
+    }
+}

@@ -1,0 +1,218 @@
+//! The effective [`GroupSettings`], and how values from the members' config files are adopted into the log.
+//!
+//! A value is adopted when all voters' config files newly agree on it. Editing the files and doing a rolling restart
+//! thus changes it, but one wrong file does not. Until the log has a value, the member's own applies.
+//!
+//! Invariant: while config files differ, no leader retains fewer messages than the replicated settings require.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use raft_log::Term;
+use raftmq_base::read_lock::RwLock;
+use raftmq_config::group::GroupSettings;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use raftmq_replication::machine::Refusal;
+use raftmq_state_machine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
+use tokio::time::{Duration, sleep};
+
+use super::core::Core;
+use super::lead::duties::bootstrap;
+use super::lead::name_server_list;
+
+/// `RAFT_STATUS` response field: the values in the member's config file, as a JSON object.
+pub const FILE_SETTINGS: &str = "fileSettings";
+/// `RAFT_STATUS` response field: the group has an archive, but the member's config file has none.
+pub const LACKS_ARCHIVE: &str = "lacksArchive";
+
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// This member's locally configured settings, and a cache of the effective ones.
+pub struct LiveSettings {
+    cache: RwLock<Cache>,
+    /// Held from reading the stored settings until their change is applied.
+    pub turn: tokio::sync::Mutex<()>,
+}
+
+struct Cache {
+    own: GroupSettings,
+    /// What `effective` was computed from.
+    stored: Arc<StoredSettings>,
+    effective: GroupSettings,
+}
+
+impl Cache {
+    fn new(own: GroupSettings) -> Cache {
+        Cache { own, stored: Arc::default(), effective: own }
+    }
+}
+
+impl LiveSettings {
+    /// Creates the settings from this member's config file.
+    pub fn new(own: GroupSettings) -> LiveSettings {
+        LiveSettings { cache: RwLock::new(Cache::new(own)), turn: tokio::sync::Mutex::default() }
+    }
+
+    /// Returns this member's locally configured settings.
+    pub fn own(&self) -> GroupSettings {
+        self.cache.read().own
+    }
+
+    /// Overrides this member's local settings until the process exits.
+    pub fn set_own(&self, own: GroupSettings) {
+        *self.cache.write() = Cache::new(own);
+    }
+}
+
+impl Core {
+    /// The settings in effect. This reads the state, so it must not be called from a query of the state.
+    pub fn settings(&self) -> GroupSettings {
+        let cached = self.view.with_state(|state| {
+            let cache = self.live.cache.read();
+            Arc::ptr_eq(&cache.stored, state.settings()).then_some(cache.effective)
+        });
+        cached.unwrap_or_else(|| {
+            let (stored, is_alone) = (self.stored_settings(), self.is_only_voter());
+            let mut cache = self.live.cache.write();
+            (cache.effective, cache.stored) = (effective(cache.own, &stored, is_alone), stored);
+            cache.effective
+        })
+    }
+
+    /// Returns the replicated settings.
+    pub fn stored_settings(&self) -> Arc<StoredSettings> {
+        self.view.with_state(|state| Arc::clone(state.settings()))
+    }
+
+    /// Writes settings to the log. The caller holds [`LiveSettings::turn`].
+    pub async fn store_settings(&self, settings: StoredSettings) -> Result<(), Refusal> {
+        let (before, term) = (self.settings(), self.status.borrow().term);
+        self.propose(Kind::SetSettings(SetSettings { settings }).into()).await?;
+        // Clients send to an unknown topic only if the default topic has a route.
+        if self.settings().auto_create_topic_enable && !before.auto_create_topic_enable {
+            bootstrap(self, term).await;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the group has an archive that this member is not configured for, so backups stop while it leads.
+    pub fn lacks_archive(&self) -> bool {
+        self.settings().has_archive && !self.storage.has_archive()
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.members().voters.iter().eq([&self.config.raft_id()])
+    }
+}
+
+/// Computes the effective settings. A local value that is not adopted yet already applies if it retains more messages,
+/// or if this member is the only voter.
+pub fn effective(
+    own: GroupSettings,
+    stored: &StoredSettings,
+    is_only_voter: bool,
+) -> GroupSettings {
+    let of_group = own.with(|key| Some(&stored.get(key)?.value));
+    let pending = pending(own, stored);
+    let wanted = of_group.with(|key| pending.get(key).map(String::as_str));
+    if is_only_voter { wanted } else { of_group.merge_max_retention(wanted) }
+}
+
+/// Returns the config file values that the group has not adopted.
+fn pending(file: GroupSettings, stored: &StoredSettings) -> BTreeMap<&'static str, String> {
+    let mut texts = file.texts();
+    texts.retain(|key, text| stored.get(*key).is_none_or(|known| known.file_value != *text));
+    texts
+}
+
+/// Returns the setting changes on which all voters' config files agree. A key's first value needs no agreement.
+fn adopted(
+    own: GroupSettings,
+    others: &[GroupSettings],
+    stored: &StoredSettings,
+) -> StoredSettings {
+    let chosen = others.iter().copied().fold(own, GroupSettings::merge_max_retention);
+    let files = Vec::from_iter(others.iter().chain([&own]).map(GroupSettings::texts));
+    let mut changes = pending(chosen, stored);
+    changes.retain(|key, text| {
+        !stored.contains_key(*key) || files.iter().all(|file| file[key] == *text)
+    });
+    let setting = |(key, value): (&str, String)| {
+        (key.to_owned(), StoredSetting { file_value: value.clone(), value })
+    };
+    changes.into_iter().map(setting).collect()
+}
+
+/// Adopts config file values into the log. Runs while this member leads in `term` and its file has an unadopted value.
+pub async fn adopt_files(core: Arc<Core>, term: Term) {
+    let own_list = name_server_list::of_file(&core);
+    let is_new = || {
+        !pending(core.live.own(), &core.stored_settings()).is_empty()
+            || name_server_list::is_outdated(&core, [&own_list].into_iter())
+    };
+    while core.leads_in(term) && is_new() {
+        if core.view.level() >= level::GROUP_SETTINGS
+            && let Some(files) = Option::<Vec<_>>::from_iter(files_of_other_voters(&core).await)
+        {
+            let _turn = core.live.turn.lock().await;
+            let own = core.live.own();
+            let others = Vec::from_iter(
+                files.iter().map(|file| own.with(|key| file.get(key).map(String::as_str))),
+            );
+            let mut settings = adopted(own, &others, &core.stored_settings());
+            let lists = files.iter().filter_map(|file| file.get(name_server_list::KEY));
+            if name_server_list::is_outdated(&core, lists.chain([&own_list])) {
+                settings.insert(name_server_list::KEY.to_owned(), StoredSetting::default());
+            }
+            let keys = Vec::from_iter(settings.keys().cloned());
+            if !keys.is_empty() && core.store_settings(settings).await.is_ok() {
+                tracing::info!(?keys, "the group has adopted settings from its members' files");
+            }
+        }
+        sleep(POLL_PERIOD).await;
+    }
+}
+
+/// Fetches the [`FILE_SETTINGS`] of each other voter; `None` for one that does not respond.
+pub async fn files_of_other_voters(core: &Core) -> Vec<Option<BTreeMap<String, String>>> {
+    let (status, members) = (&core.status.borrow().clone(), core.members());
+    let ask = |id: u64| async move {
+        let address = status.peers.iter().find(|peer| peer.id == id)?.client_addr.as_ref()?;
+        let question = RemotingCommand::request(request::RAFT_STATUS);
+        let answer = core.client.invoke(address, question, STATUS_TIMEOUT).await.ok()?;
+        serde_json::from_str(answer.ext_fields.get(FILE_SETTINGS)?).ok()
+    };
+    let asked =
+        Vec::from_iter(members.voters.iter().copied().filter(|id| *id != status.member).map(ask));
+    join_all(asked).await
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use raftmq_config::{BrokerConfig, Configuration as _};
+
+    const YEAR: &str = "tieredStoreFilePath=/a\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime=8760\n\
+                        cleanFileForciblyEnable=false\nfileReservedTime=100";
+
+    fn file(lines: &str) -> GroupSettings {
+        GroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
+    }
+
+    #[test]
+    fn one_file_shortens_nothing_and_all_files_do() {
+        let (year, bare) = (file(YEAR), file("archiveReservedTime=5"));
+        let mut stored = adopted(bare, &[year, year], &StoredSettings::new());
+        assert_eq!(effective(bare, &stored, false), year);
+        assert!(adopted(bare, &[bare, year], &stored).is_empty());
+        assert_eq!(effective(bare, &stored, true), bare);
+        stored.extend(adopted(bare, &[bare, bare], &stored));
+        assert_eq!(effective(bare, &stored, false), bare);
+        assert_eq!(effective(year, &stored, false), year, "a longer time counts at once");
+        assert!(adopted(bare, &[year, year], &stored).is_empty());
+    }
+}

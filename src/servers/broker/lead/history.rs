@@ -1,0 +1,82 @@
+//! Exchanges the group's history id between a broker and its name servers.
+//!
+//! Invariant: a member with an empty data directory does not bootstrap a group before querying its name servers.
+
+use std::sync::Arc;
+
+use raft_log::{History, Term};
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, UNSURE_MS};
+use raftmq_replication::history::Founding;
+use raftmq_state_machine::state::level;
+use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
+
+use super::registrar::NAME_SERVER_WAIT;
+use crate::core::Core;
+
+/// How long a group smaller than [`ENOUGH_FOUNDERS`] delays its bootstrap to hear from members missing from its config.
+/// Those try to connect every second.
+const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_millis(1500);
+const ENOUGH_FOUNDERS: usize = 3;
+/// The longest wait for a name server that has just started.
+const UNSURE_MAX: Duration = Duration::from_secs(30);
+/// Interval for checking whether the feature level allows a history id.
+const LEVEL_PERIOD: Duration = Duration::from_secs(1);
+
+/// Allows a new member to bootstrap its group once no sign of an existing group can be expected. Later allows a group
+/// created by an earlier release to get a history id.
+pub async fn allow(core: Arc<Core>) {
+    let (started, lineage) = (Instant::now(), core.replica.lineage());
+    // Name servers that stay silent must not keep a new cluster from starting.
+    let _ = timeout(NAME_SERVER_WAIT, core.registrar.first_answers()).await;
+    if lineage.founding() == Founding::Waits && !core.config.is_standalone() {
+        core.registrar.sure_answers().await;
+    }
+    if core.config.dleger_peers.len() < ENOUGH_FOUNDERS && !core.config.is_standalone() {
+        sleep_until(started + UNKNOWN_MEMBER_WAIT).await;
+    }
+    lineage.set_founding(Founding::Allowed);
+    while core.view.level() < level::HISTORY {
+        sleep(LEVEL_PERIOD).await;
+    }
+    lineage.allow_naming();
+}
+
+/// Adds this member's history to a registration. Returns whether it has one.
+pub(super) fn describe(core: &Core, registration: &mut RemotingCommand) -> bool {
+    let history = core.replica.lineage().watch().borrow().history.as_ref().map(History::encode);
+    history.inspect(|history| registration.ext_fields.insert(HISTORY, history.as_str())).is_some()
+}
+
+/// Processes a registration response. Returns the competing history that the name server lists instead of this
+/// member's, if any.
+pub(super) fn learn(core: &Core, answer: &RemotingCommand) -> Option<History> {
+    let (fields, lineage) = (&answer.ext_fields, core.replica.lineage());
+    // Name servers that do not send this field show only whether the group has a leader.
+    let has_leader = || fields.get("masterAddr").is_some_and(|address| !address.is_empty());
+    if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
+        lineage.set_founding(Founding::Forbidden);
+    }
+    let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
+    core.registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
+    fields.get(HISTORY).and_then(History::decode).inspect(|listed| lineage.hear_of(listed))
+}
+
+/// Returns the higher term reported by a name server, if a quorum still confirms this leader afterwards. Raft rules
+/// that out, unless the whole group was rolled back to backups.
+pub(super) async fn set_back_from(
+    core: &Core,
+    answer: &RemotingCommand,
+    term: Term,
+) -> Option<i64> {
+    let highest = answer.ext_fields.get_i64(HIGHEST_TERM).ok()??;
+    let is_confirmed = core.leads_in(term) && core.read_barrier().await.is_ok();
+    (is_confirmed && core.leads_in(term)).then(|| {
+        tracing::warn!(
+            broker = core.config.broker_name, %term, highest,
+            "a name server knows a higher term than a majority of the members: the group was set \
+             back, and what it acknowledged since then is lost"
+        );
+        highest
+    })
+}

@@ -1,0 +1,176 @@
+//! Removes a prefix of the log, as far as every kind of live data ([`LiveDataKind`]) allows.
+
+use raft_log::{Disk, LogReader, Position};
+use raftmq_state_machine::state::{Command, Kind, Tier};
+use tokio::sync::MutexGuard;
+use tokio::time::{Duration, sleep};
+
+use crate::core::Core;
+use crate::lead::inventory::{LiveDataKind, RequiredTier};
+use crate::storage::{UploadProgress, read_back};
+
+/// How long deletion on a too-full disk waits for segments to be verified in the archive.
+const FULL_WAIT_SECONDS: u32 = 5;
+
+/// What happens to the segments.
+pub(super) enum Removal {
+    /// Delete the segments permanently. If a full disk forces this, POPs stop delivering from them.
+    Delete { is_forced: bool },
+    /// Delete the local segments, but keep them in this archive run.
+    Offload { written: Box<UploadProgress> },
+    /// Expire segments that exist only in the archive.
+    Expire,
+}
+
+impl Removal {
+    fn threatens(&self, holding: LiveDataKind) -> bool {
+        match holding.needs() {
+            RequiredTier::LocalLog => !matches!(self, Removal::Expire),
+            RequiredTier::AnyTier => !matches!(self, Removal::Offload { .. }),
+            RequiredTier::Nothing => false,
+        }
+    }
+
+    /// Removes as much of the log below `wanted` as possible. Returns the position reached, or `None` if nothing was
+    /// removed.
+    pub(super) async fn below<D: Disk>(
+        self,
+        core: &Core,
+        log: &LogReader<D>,
+        wanted: Position,
+    ) -> Option<Position> {
+        let threatened =
+            Vec::from_iter(LiveDataKind::ALL.iter().copied().filter(|it| self.threatens(*it)));
+        let pin = |holding: &LiveDataKind| {
+            Some((log.segment_start(holding.pinned_from(core)?), *holding))
+        };
+        let mut pins =
+            Vec::from_iter(threatened.iter().filter_map(pin).filter(|(at, _)| *at < wanted));
+        pins.sort_by_key(|(at, _)| *at);
+        let closed_below = match self {
+            Removal::Delete { is_forced: true } => pins
+                .iter()
+                .find(|(_, by)| *by != LiveDataKind::Popped)
+                .map_or(wanted, |(at, _)| *at),
+            _ => Position(0),
+        };
+        core.disk.note_leaving_below(closed_below);
+        let outcome = match pins.first() {
+            Some((at, holding)) if *at <= self.begin(core) => Err(*holding),
+            first => self.remove(core, log, &threatened, first.map_or(wanted, |(at, _)| *at)).await,
+        };
+        let obstacle = outcome.err();
+        // If something other than unacked POPs keeps the segments, let POPs read from them again.
+        let stays = obstacle.is_some_and(|holding| holding != LiveDataKind::Popped);
+        core.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
+        if !matches!(self, Removal::Expire) {
+            let waits = !pins.is_empty()
+                || matches!(obstacle, Some(LiveDataKind::AmqpQueues | LiveDataKind::Delayed));
+            core.disk.note_retention(
+                waits,
+                obstacle.filter(|_| core.serving()).map(LiveDataKind::remedy),
+            );
+        }
+        outcome.ok()?
+    }
+
+    fn begin(&self, core: &Core) -> Position {
+        match self {
+            Removal::Offload { .. } => core.view.local_position(),
+            Removal::Delete { .. } | Removal::Expire => core.view.min_position(),
+        }
+    }
+
+    /// Relocates live data and proposes the removal. The error is the kind of data that could not be moved.
+    async fn remove<D: Disk>(
+        &self,
+        core: &Core,
+        log: &LogReader<D>,
+        threatened: &[LiveDataKind],
+        mut position: Position,
+    ) -> Result<Option<Position>, LiveDataKind> {
+        let is_archived = match self {
+            Removal::Offload { .. } => true,
+            Removal::Delete { .. } => core.settings().has_archive && !core.is_rehearsal(),
+            Removal::Expire => false,
+        };
+        if is_archived {
+            // Release first and drop the guards: pinned segments are then not read back, and no lock is held during
+            // archive I/O.
+            position = release(core, threatened, position).await?.0;
+            position = self.confirmed_by_archive(core, log, position).await;
+            if position <= self.begin(core) {
+                return Ok(None);
+            }
+        }
+        let (position, _guards) = release(core, threatened, position).await?;
+        let command = match self {
+            Removal::Offload { written } => {
+                Kind::Offload(Tier { until: position.0, run: written.run.clone() }).into()
+            }
+            Removal::Delete { .. } | Removal::Expire => Command::retain(position),
+        };
+        let proposed = core.propose(command).await;
+        Ok(proposed
+            .inspect_err(|refusal| tracing::debug!(%refusal, "retention is tried again later"))
+            .ok()
+            .map(|()| position))
+    }
+
+    /// Caps `wanted` at what can be verified in the archive now. Without tiered storage, freeing a too-full disk takes
+    /// priority over the backup.
+    async fn confirmed_by_archive<D: Disk>(
+        &self,
+        core: &Core,
+        log: &LogReader<D>,
+        wanted: Position,
+    ) -> Position {
+        if let Removal::Offload { written } = self {
+            return read_back(core, log, written, wanted).await;
+        }
+        let written = core.storage.status.lock().written.clone();
+        let confirmed = match &written {
+            Some(written) => tokio::select! {
+                biased;
+                () = disk_cannot_wait(core) => wanted,
+                confirmed = read_back(core, log, written, wanted) => confirmed,
+            },
+            None => Position(0),
+        };
+        let is_too_full = used_percent(core) >= core.config.disk_space_clean_forcibly_ratio;
+        if is_too_full && confirmed <= core.view.local_position() { wanted } else { confirmed }
+    }
+}
+
+/// Returns the usage of the fullest disk needed for a quorum.
+fn used_percent(core: &Core) -> u8 {
+    core.disk.used_percent().max(core.disks.borrow().needed_used_percent)
+}
+
+/// Returns when sends are refused, or the disk has been too full for some seconds.
+async fn disk_cannot_wait(core: &Core) {
+    let mut full_seconds = 0;
+    while full_seconds < FULL_WAIT_SECONDS
+        && used_percent(core) < core.config.disk_space_warning_level_ratio
+    {
+        full_seconds +=
+            u32::from(used_percent(core) >= core.config.disk_space_clean_forcibly_ratio);
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// Moves live data out of the log below `position`. Returns the position reached, which stays valid while the guards
+/// are held.
+async fn release<'a>(
+    core: &'a Core,
+    threatened: &[LiveDataKind],
+    mut position: Position,
+) -> Result<(Position, Vec<MutexGuard<'a, ()>>), LiveDataKind> {
+    let mut guards = Vec::new();
+    for holding in threatened {
+        let reached = holding.release_below(core, position, &mut guards).await.ok_or(*holding)?;
+        assert!(reached <= position, "earlier kinds of data were released only this far");
+        position = reached;
+    }
+    Ok((position, guards))
+}

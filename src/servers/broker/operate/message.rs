@@ -1,0 +1,82 @@
+//! Finds single messages by their position or by a key.
+//!
+//! Every member answers from its own applied entries. A follower that finds no message catches up first. If it finds
+//! some messages with a key, the newest ones may be missing.
+
+use bytes::{Bytes, BytesMut};
+use raft_log::Position;
+use raftmq_access::{Principal, Reading};
+use raftmq_net::remoting::header::{QueryMessageHeader, ViewMessageHeader};
+use raftmq_protocol::code::response;
+use raftmq_state_machine::KeyQuery;
+
+use crate::answer::{Failure, Outcome, success, success_with};
+use crate::core::Core;
+use crate::fields::named;
+
+/// Maximum number of messages with the same unique key. Clients use the last of them.
+const UNIQUE_KEY_MESSAGES_MAX: usize = 32;
+/// Maximum number of messages that one query may return.
+const MESSAGES_MAX: usize = 1_000;
+/// Maximum number of bytes in one response, unless its first message alone is larger.
+const ANSWER_BYTES_MAX: usize = 8 << 20;
+
+/// The message stored at a position.
+pub fn by_id(core: &Core, asked: &ViewMessageHeader, asker: &Principal) -> Outcome {
+    let stored = stored_at(core, asked.offset)?;
+    core.check_reads(asker, &stored, Reading::LooksUp)?;
+    Ok(success_with(stored))
+}
+
+/// The record of the message that begins at an offset of the log.
+pub fn stored_at(core: &Core, offset: i64) -> Result<Bytes, Failure> {
+    let position = u64::try_from(offset).ok().map(Position);
+    let found = position.map(|position| core.view.read_message_at(position)).transpose()?;
+    found.flatten().ok_or_else(|| {
+        let remark = format!("can not find message by the offset: {offset}");
+        Failure::new(response::SYSTEM_ERROR, remark)
+    })
+}
+
+/// Returns a topic's messages with a given key and store time range, filtered by the caller's permissions.
+pub fn by_key(core: &Core, asked: &QueryMessageHeader, asker: &Principal) -> Outcome {
+    let (topic, key) = (named("topic", &asked.topic)?, named("key", &asked.key)?);
+    let (begin_ms, end_ms) = (asked.begin_timestamp, asked.end_timestamp);
+    let wanted = asked.max_num;
+    let messages_max = match usize::try_from(wanted) {
+        _ if asked.is_unique_key => UNIQUE_KEY_MESSAGES_MAX,
+        Ok(wanted) => wanted.clamp(1, MESSAGES_MAX),
+        Err(_) => {
+            return Err(Failure::invalid(format!("maxNum is {wanted}, but must not be negative")));
+        }
+    };
+    let query = KeyQuery { topic, key, messages: messages_max, begin_ms, end_ms };
+    let mut found = core.view.query_keys(query)?;
+    let mut denial = None;
+    found.records.retain(|stored| {
+        core.check_reads(asker, stored, Reading::LooksUp).map_err(|it| denial = Some(it)).is_ok()
+    });
+    if found.records.is_empty() {
+        if denial.is_none() {
+            core.view.check_keys_are_indexed(topic)?;
+        }
+        let remark = "can not find message, maybe time range not correct";
+        return Err(denial.unwrap_or_else(|| Failure::new(response::QUERY_NOT_FOUND, remark)));
+    }
+    let mut answer = success();
+    answer.ext_fields.insert("indexLastUpdateTimestamp", found.last_store_timestamp_ms);
+    answer.ext_fields.insert("indexLastUpdatePhyoffset", found.last_position.0);
+    answer.body = gather(&found.records);
+    Ok(answer)
+}
+
+fn gather(records: &[Bytes]) -> Bytes {
+    let mut body = BytesMut::new();
+    for record in records {
+        if !body.is_empty() && body.len() + record.len() > ANSWER_BYTES_MAX {
+            break;
+        }
+        body.extend_from_slice(record);
+    }
+    body.freeze()
+}

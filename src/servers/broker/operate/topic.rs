@@ -1,0 +1,465 @@
+//! Topics: create, change, delete and list them, and report the bounds of their queues.
+//!
+//! Invariant: a change is answered after it was applied and the name servers know it, except for name servers that
+//! do not answer within a moment. So a client can use a topic as soon as its creation is answered.
+
+use std::sync::Arc;
+
+use futures_util::future::{OptionFuture, try_join_all};
+use raftmq_access::Principal;
+use raftmq_net::remoting::header::CreateTopicHeader;
+use raftmq_protocol::attributes::OF_TOPICS;
+use raftmq_protocol::body::{
+    TopicConfigList, TopicConfigSerializeWrapper, TopicOffset, TopicStatsTable,
+};
+use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::names;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
+use raftmq_protocol::route::TopicList;
+use raftmq_protocol::static_topic::Mapping;
+use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
+use raftmq_state_machine::state::{Command, CommittedOffset, EnabledRules, level};
+use raftmq_state_machine::{DEDUP_ATTRIBUTE, may_deduplicate};
+use serde_json::json;
+use tokio::sync::MutexGuard;
+
+use super::attributes::{self, Attributes};
+use crate::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::consume::backlog;
+use crate::core::Core;
+use crate::lead::feature_level;
+use crate::lead::retention::log_keeps_ms;
+
+/// Maximum number of queues of a topic. Each queue costs memory on every member.
+pub const QUEUES_MAX: i32 = 65_536;
+/// Maximum number of topics or groups in one request.
+pub const LIST_MAX: usize = 10_000;
+const PERMISSION_MAX: i32 =
+    permission::PRIORITY | permission::READ | permission::WRITE | permission::INHERIT;
+
+/// Creates a topic or changes its settings.
+pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Principal) -> Outcome {
+    let turn = lock_rules_for(
+        core,
+        [&*wanted.topic],
+        wanted.attributes.as_deref().is_some_and(names_rule),
+    )
+    .await;
+    let (config, rules) = changed(core, wanted)?;
+    check(core, &config, &rules, asker)?;
+    store(core, &config, rules).await?;
+    drop(turn);
+    core.registrar.register_topics_now(&[config.topic_name.as_str().into()]).await;
+    Ok(success())
+}
+
+/// Creates topics or changes their settings. If one of them is invalid, none is stored. If leadership is lost
+/// meanwhile, some may have been stored, and the request can be repeated safely.
+pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Principal) -> Outcome {
+    let count = list.topic_config_list.len();
+    if count > LIST_MAX {
+        let remark = format!("the request has {count} topics, but at most {LIST_MAX} are allowed");
+        return Err(Failure::invalid(remark));
+    }
+    let wanted = &list.topic_config_list;
+    let may_get_rules =
+        wanted.iter().flat_map(|config| config.attributes.keys()).any(|key| names_rule(key));
+    let turn =
+        lock_rules_for(core, wanted.iter().map(|config| &*config.topic_name), may_get_rules).await;
+    let mut configs = Vec::with_capacity(count);
+    for mut config in list.topic_config_list {
+        let changes = std::mem::take(&mut config.attributes);
+        config.attributes = attributes::changed_by_pairs(
+            OF_TOPICS,
+            known_attributes(core, &config.topic_name),
+            &changes,
+        )?;
+        let rules = confirmed(&config, |key| changes.contains_key(&format!("+{key}")));
+        check(core, &config, &rules, asker)?;
+        configs.push((config, rules));
+    }
+    try_join_all(configs.iter().map(|(config, rules)| store(core, config, rules.clone()))).await?;
+    drop(turn);
+    let topics: Vec<Arc<str>> =
+        configs.iter().map(|(topic, _)| topic.topic_name.as_str().into()).collect();
+    core.registrar.register_topics_now(&topics).await;
+    Ok(success())
+}
+
+fn names_rule(changes: &str) -> bool {
+    changes.contains(RESERVE_TIME) || changes.contains(CLEANUP_POLICY)
+}
+
+/// Acquires the retention rule lock, if any of these topics has rules or may gain some.
+fn lock_rules_for<'a>(
+    core: &Core,
+    topics: impl IntoIterator<Item = &'a str>,
+    may_get_rules: bool,
+) -> OptionFuture<impl Future<Output = MutexGuard<'_, ()>>> {
+    let is_needed =
+        may_get_rules || topics.into_iter().any(|topic| core.view.rules(topic).is_some());
+    is_needed.then(|| core.kept_topics.turn.lock()).into()
+}
+
+/// Returns the retention attributes that take effect now, because the request sets them explicitly.
+fn confirmed(config: &TopicConfig, is_named: impl Fn(&str) -> bool) -> EnabledRules {
+    EnabledRules {
+        confirms_reserve_time: config.reserve_ms().is_some() && is_named(RESERVE_TIME),
+        confirms_cleanup_policy: config.is_compacted() && is_named(CLEANUP_POLICY),
+        mapping_json: None,
+    }
+}
+
+async fn store(core: &Core, config: &TopicConfig, rules: EnabledRules) -> Result<(), Failure> {
+    core.propose(Command::upsert_topic_with(config, rules)).await?;
+    tracing::info!(
+        topic = config.topic_name,
+        perm = config.perm,
+        read_queues = config.read_queue_nums,
+        write_queues = config.write_queue_nums,
+        "topic settings stored"
+    );
+    Ok(())
+}
+
+/// Returns a topic's settings after a request, and the retention attributes that the request sets explicitly.
+pub fn changed(
+    core: &Core,
+    wanted: CreateTopicHeader,
+) -> Result<(TopicConfig, EnabledRules), Failure> {
+    let known = known_attributes(core, &wanted.topic);
+    let changes = wanted.attributes.unwrap_or_default();
+    let config = TopicConfig {
+        attributes: attributes::changed_by_text(OF_TOPICS, known, &changes)?,
+        order: wanted.order,
+        perm: wanted.perm,
+        read_queue_nums: wanted.read_queue_nums,
+        write_queue_nums: wanted.write_queue_nums,
+        topic_filter_type: TopicFilterType::from_name(&wanted.topic_filter_type)
+            .unwrap_or_default(),
+        topic_name: wanted.topic,
+        topic_sys_flag: wanted.topic_sys_flag,
+    };
+    let is_named =
+        |key: &str| changes.split(',').any(|it| it.trim().starts_with(&format!("+{key}=")));
+    let rules = confirmed(&config, is_named);
+    Ok((config, rules))
+}
+
+fn known_attributes(core: &Core, topic: &str) -> Attributes {
+    core.view.topic(topic).map(|known| known.config.attributes.clone()).unwrap_or_default()
+}
+
+/// Checks the settings of a topic whose mapping stays as it is, if it has one.
+fn check(
+    core: &Core,
+    config: &TopicConfig,
+    given: &EnabledRules,
+    asker: &Principal,
+) -> Result<(), Failure> {
+    check_settings(core, config, given, asker)?;
+    match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
+        Some(_) if config.has_priorities() => {
+            Err(Failure::invalid("a static topic cannot have priorities"))
+        }
+        Some(mapping) => {
+            refuse_compaction_after_move(core, config, mapping)?;
+            mapping
+                .check(config.read_queue_nums.min(config.write_queue_nums))
+                .map_err(Failure::invalid)
+        }
+        None if config.queue_nums() == 0 => {
+            Err(Failure::invalid("a topic needs at least one queue"))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Rejects enabling compaction after a queue has moved, because a group compacts only its own part of a logical queue.
+pub fn refuse_compaction_after_move(
+    core: &Core,
+    config: &TopicConfig,
+    mapping: &Mapping,
+) -> Result<(), Failure> {
+    let was_compacted =
+        core.view.topic(&config.topic_name).is_some_and(|known| known.config.is_compacted());
+    let has_moved = mapping.hosted_queues.values().any(|items| items.len() > 1);
+    if config.is_compacted() && !was_compacted && has_moved {
+        return Err(Failure::invalid(
+            "a queue of this topic has moved, so deleted keys would come back: compact a new topic instead",
+        ));
+    }
+    Ok(())
+}
+
+/// Validates the settings common to ordinary and static topics.
+pub fn check_settings(
+    core: &Core,
+    config: &TopicConfig,
+    given: &EnabledRules,
+    asker: &Principal,
+) -> Result<(), Failure> {
+    refuse_system_topic(&config.topic_name, names::is_system_topic)?;
+    refuse_light_queue(core, &config.topic_name)?;
+    check_dedup(core, config)?;
+    check_retention(core, config, given)?;
+    if keeps_less(core, config, given) {
+        asker.may_delete(&core.whole_topic(&config.topic_name))?;
+    }
+    let (read_queue_nums, write_queue_nums) = (config.read_queue_nums, config.write_queue_nums);
+    for (name, queue_nums) in
+        [("readQueueNums", read_queue_nums), ("writeQueueNums", write_queue_nums)]
+    {
+        if !(0..=QUEUES_MAX).contains(&queue_nums) {
+            let remark = format!("{name} is {queue_nums}, but must be from 0 to {QUEUES_MAX}");
+            return Err(Failure::invalid(remark));
+        }
+    }
+    let perm = config.perm;
+    if !(0..=PERMISSION_MAX).contains(&perm) {
+        return Err(Failure::invalid(format!(
+            "perm is {perm}, but must be 2 to write, 4 to read or 6 for both"
+        )));
+    }
+    Ok(())
+}
+
+/// Validates a topic's deduplication attribute.
+fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
+    match config.attributes.get(DEDUP_ATTRIBUTE).map(String::as_str) {
+        Some("true") if !may_deduplicate(&config.topic_name) => Err(Failure::invalid(
+            "a retry or dead letter topic cannot have dedup=true: its messages keep their unique keys",
+        )),
+        Some("true") => {
+            feature_level::require(core.view.level(), level::DEDUPLICATION, "dedup=true")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Validates the retention attributes that a request sets explicitly.
+fn check_retention(core: &Core, config: &TopicConfig, given: &EnabledRules) -> Result<(), Failure> {
+    if !given.confirms_reserve_time && !given.confirms_cleanup_policy {
+        return Ok(());
+    }
+    feature_level::require(core.view.level(), level::TOPIC_RULES, "a topic's own retention")?;
+    let is_for_queues =
+        config.has_lite_topics() || config.has_priorities() || !may_deduplicate(&config.topic_name);
+    let remark = match config.is_compacted() {
+        true if config.reserve_ms().is_some() => {
+            "a compacted topic keeps its keys for ever: remove reserve.time"
+        }
+        true if is_for_queues => "retry, dead letter, lite and priority topics cannot be compacted",
+        _ if config.has_lite_topics() => {
+            "lite topics are kept as long as the log: remove reserve.time"
+        }
+        _ => return Ok(()),
+    };
+    Err(Failure::invalid(remark))
+}
+
+/// Returns whether a topic that exists would lose messages earlier with these settings.
+fn keeps_less(core: &Core, config: &TopicConfig, given: &EnabledRules) -> bool {
+    let (before, log_ms) =
+        (core.view.rules(&config.topic_name).unwrap_or_default(), log_keeps_ms(core));
+    let reserve_ms =
+        config.reserve_ms().filter(|_| given.confirms_reserve_time || before.reserve_ms.is_some());
+    let is_shorter = reserve_ms.unwrap_or(log_ms) < before.reserve_ms.unwrap_or(log_ms);
+    core.view.topic(&config.topic_name).is_some()
+        && (is_shorter || (before.is_compacted && !config.is_compacted()))
+}
+
+fn refuse_system_topic(topic: &str, is_system: impl Fn(&str) -> bool) -> Result<(), Failure> {
+    names::validate_topic(topic).map_err(|error| Failure::invalid(error.to_string()))?;
+    if is_system(topic) {
+        let remark = format!("the topic[{topic}] is conflict with system topic.");
+        return Err(Failure::invalid(remark));
+    }
+    Ok(())
+}
+
+fn refuse_light_queue(core: &Core, topic: &str) -> Result<(), Failure> {
+    if core.view.is_light_queue(topic) {
+        let remark = format!(
+            "{topic} is a light queue: it begins with its first message, and ends when its last one is removed"
+        );
+        return Err(Failure::invalid(remark));
+    }
+    Ok(())
+}
+
+/// Deletes a topic with its messages and the committed offsets of all groups.
+pub async fn delete(core: &Core, topic: &str) -> Outcome {
+    refuse_system_topic(topic, |topic| core.is_system_topic(topic))?;
+    refuse_light_queue(core, topic)?;
+    // Flush buffered offset commits first, or they would apply to a recreated topic of this name.
+    core.consuming.commits.settled(None).await;
+    let groups = core.view.groups_of_topic(topic);
+    let retry_topics: Vec<_> =
+        groups.iter().filter_map(|group| pop_retry_topic(core, group, topic)).collect();
+    let popped = Vec::from_iter(groups.iter().map(|group| (&**group, topic)));
+    let mut topics =
+        delete_with_retries(core, vec![Command::delete_topic(topic)], &retry_topics, &popped)
+            .await?;
+    topics.push(topic.into());
+    tracing::info!(topic, "topic removed");
+    core.registrar.register_topics_now(&topics).await;
+    Ok(success())
+}
+
+/// Returns the name of a group's POP retry topic for `topic`, whether or not it exists. Returns `None` if another group
+/// uses the same name, which can happen because group and topic names may contain `_`.
+pub(super) fn pop_retry_topic(core: &Core, group: &str, topic: &str) -> Option<Arc<str>> {
+    let both = format!("{group}_{topic}");
+    let mut splits = both.match_indices('_').map(|(at, _)| (&both[..at], &both[at + 1..]));
+    let is_shared = core.view.group(&both).is_some()
+        || splits.any(|(other, its)| other != group && !core.view.progress(other, its).is_empty());
+    let is_own = !is_shared && !names::is_retry_topic(topic);
+    is_own.then(|| names::kept_topic(names::pop_retry_topic(group, topic)).into())
+}
+
+/// Proposes `commands`, which drop the in-flight state of popped messages, and deletes their retry topics. Returns the
+/// retry topics that existed. `popped` lists each group with the topic that it pops.
+pub(super) async fn delete_with_retries(
+    core: &Core,
+    commands: Vec<Command>,
+    retry_topics: &[Arc<str>],
+    popped: &[(&str, &str)],
+) -> Result<Vec<Arc<str>>, Failure> {
+    let (mut deleted, mut skipped) = (Vec::new(), Vec::new());
+    // The second pass catches retry topics or retry messages created by entries that were still in flight.
+    for mut commands in [commands, Vec::new()] {
+        let ends = ends_of_shared_retries(core, popped, retry_topics);
+        if ends != skipped && !ends.is_empty() {
+            // An offset reset also drops the in-flight state of the retry messages that the group has popped.
+            commands.push(Command::reset_offsets(ends.clone()));
+            skipped = ends;
+        }
+        let mut existing = retry_topics.to_vec();
+        existing.retain(|topic| core.view.topic(topic).is_some());
+        let deletions = existing.iter().map(|topic| Command::delete_topic(topic));
+        // All commands are proposed together, so that they share one entry.
+        let proposed: Vec<_> = deletions.chain(commands).map(|one| core.propose(one)).collect();
+        try_join_all(proposed).await?;
+        deleted.extend(existing);
+    }
+    Ok(deleted)
+}
+
+/// Returns the end offsets of the shared retry topics, which must stay for other groups.
+fn ends_of_shared_retries(
+    core: &Core,
+    popped: &[(&str, &str)],
+    deleted: &[Arc<str>],
+) -> Vec<CommittedOffset> {
+    let mut ends = Vec::new();
+    for &(group, topic) in popped {
+        // After an earlier deletion, the group has an offset in the retry topic only.
+        let shared = match topic.starts_with(&names::pop_retry_topic(group, "")) {
+            true => Some(topic.into()),
+            false => core.view.with_state(|state| backlog::pop_retry_topic(state, group, topic)),
+        };
+        let shared = shared.filter(|name| !deleted.contains(name));
+        let Some(shared) = shared.and_then(|name| core.view.topic(&name)) else { continue };
+        ends.extend((0..shared.config.queue_nums()).map(|queue_id| CommittedOffset {
+            group: group.to_owned(),
+            topic: shared.name.to_string(),
+            queue_id,
+            offset: core.view.max_offset(&shared.name, queue_id),
+        }));
+    }
+    ends
+}
+
+/// The first and the next offset of each queue of a topic.
+pub async fn stats(core: &Core, topic: &str) -> Outcome {
+    core.read_barrier().await?;
+    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let mut table =
+        TopicStatsTable { topic_put_tps: core.put_tps(topic), ..TopicStatsTable::default() };
+    for queue_id in 0..known.config.queue_nums() {
+        let bounds = core.view.bounds(topic, queue_id)?;
+        let last_stored_ms = core.store_time_ms(topic, queue_id, bounds.max - 1)?;
+        let offset = TopicOffset {
+            last_update_timestamp: last_stored_ms.unwrap_or(0),
+            max_offset: bounds.max,
+            min_offset: bounds.min,
+        };
+        table.offset_table.0.insert(core.queue(topic, queue_id), offset);
+    }
+    Ok(success_with(table.encode()))
+}
+
+/// The settings of all topics.
+pub fn all(core: &Core) -> Outcome {
+    let mut wrapper = core.topic_table();
+    for (topic, rules) in core.view.all_rules() {
+        let mapping = rules.mapping.as_ref().map(|mapping| (topic.to_string(), json!(mapping)));
+        wrapper.topic_queue_mapping_detail_map.extend(mapping);
+    }
+    let mut answer = success_with(wrapper.encode());
+    answer.ext_fields.insert("totalTopicNum", wrapper.topic_config_table.len());
+    Ok(answer)
+}
+
+/// The settings of one topic.
+pub fn one(core: &Core, topic: &str) -> Outcome {
+    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let rules = core.view.rules(topic);
+    let Some(mapping) = rules.as_ref().and_then(|rules| rules.mapping.as_ref()) else {
+        return Ok(success_with(known.config.encode()));
+    };
+    let mut config = json!(*known.config);
+    config["mappingDetail"] = json!(mapping);
+    success_json(&config)
+}
+
+/// The system topics.
+pub fn system_topics(core: &Core) -> Outcome {
+    let table = core.topic_table().topic_config_table;
+    let topic_list = table.into_keys().filter(|topic| core.is_system_topic(topic)).collect();
+    success_json(&TopicList { topic_list, ..TopicList::default() })
+}
+
+impl Core {
+    /// Returns whether a topic is a system topic: its name is reserved in every cluster, or the brokers of this cluster
+    /// create it.
+    pub fn is_system_topic(&self, topic: &str) -> bool {
+        let cluster = &self.config.broker_cluster_name;
+        names::is_system_topic(topic)
+            || [cluster.as_str(), &self.config.broker_name].contains(&topic)
+            || names::is_reply_topic(topic, cluster)
+            || self.trace_topic() == Some(topic)
+    }
+
+    /// The topic for traces, if this group has one from its first start on.
+    pub fn trace_topic(&self) -> Option<&str> {
+        self.config.trace_topic_enable.then_some(self.config.msg_trace_topic_name.as_str())
+    }
+
+    /// The name of a queue of this broker group.
+    pub fn queue(&self, topic: &str, queue_id: i32) -> MessageQueue {
+        let broker_name = self.config.broker_name.clone();
+        MessageQueue { broker_name, queue_id, topic: self.whole_topic(topic).into_owned() }
+    }
+
+    /// All topics, with the version of their table.
+    pub fn topic_table(&self) -> TopicConfigSerializeWrapper {
+        let (topics, version) = self.view.topics();
+        let named = topics.into_iter().map(|topic| {
+            let topic_name = self.whole_topic(&topic.name).into_owned();
+            (topic_name.clone(), TopicConfig { topic_name, ..(*topic.config).clone() })
+        });
+        // Read the mappings after the topics, so that the topic table's version is never newer than a mapping.
+        let routed = self.view.all_rules().into_iter().filter_map(|(topic, rules)| {
+            Some((topic.to_string(), json!(rules.mapping.as_ref()?.for_route())))
+        });
+        TopicConfigSerializeWrapper {
+            data_version: version,
+            topic_queue_mapping_info_map: routed.collect(),
+            topic_config_table: named.collect(),
+            ..TopicConfigSerializeWrapper::default()
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Admission control for writes. Every rule matches exhaustively on every [`Origin`].
+//!
+//! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from [`Core::admit`].
+
+use raftmq_protocol::code::response;
+use raftmq_protocol::topic::{TopicConfig, permission};
+
+use crate::answer::Failure;
+use crate::core::Core;
+
+/// Where the records of a write come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A client of any protocol sends or publishes.
+    Producer,
+    /// An exactly-once pipeline stage sends its output messages.
+    Output,
+    /// A producer deletes keys of a compacted topic.
+    Tombstone,
+    /// A consumer gives a message back, for a retry or as a dead letter.
+    Retry,
+    /// A mirror copies from another cluster.
+    Mirror,
+    /// A transaction is committed, or resumed by an operator.
+    Commit,
+    /// Timers are due.
+    Timer,
+    /// Messages are moved out of a delay level, the POP in-flight set or an AMQP queue, where they can pin the log.
+    Redelivery,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Rule {
+    /// The broker's and the topic's permission to write.
+    Permission,
+    /// The write fence after a restore: nothing is enqueued during `restoreQuietMs`.
+    RestoreFence,
+    /// Disk usage is below `diskSpaceWarningLevelRatio`.
+    DiskWatermark,
+    Retirement,
+}
+
+impl Rule {
+    const ALL: [Rule; 4] =
+        [Rule::Permission, Rule::RestoreFence, Rule::DiskWatermark, Rule::Retirement];
+
+    /// Returns whether this rule applies to `origin`. `retention_waits` means that messages pin the oldest segment.
+    fn binds(self, origin: Origin, retention_waits: bool) -> bool {
+        use Origin::{Commit, Mirror, Output, Producer, Redelivery, Retry, Timer, Tombstone};
+        match self {
+            Rule::Permission => match origin {
+                Producer | Output | Tombstone | Retry => true,
+                // A secondary site rejects producers but accepts mirrored messages. The other origins were already
+                // acknowledged with SEND_OK.
+                Mirror | Commit | Timer | Redelivery => false,
+            },
+            Rule::RestoreFence => match origin {
+                Producer | Output | Tombstone | Retry | Mirror | Commit | Timer | Redelivery => {
+                    true
+                }
+            },
+            Rule::DiskWatermark => match origin {
+                Producer | Output | Retry | Mirror | Commit | Timer => true,
+                // Redeliveries and tombstones are how disk space gets freed.
+                Redelivery => !retention_waits,
+                Tombstone => false,
+            },
+            Rule::Retirement => match origin {
+                Producer | Tombstone | Mirror => true,
+                // These writes drain the data that the retired group still holds.
+                Output | Retry | Commit | Timer | Redelivery => false,
+            },
+        }
+    }
+}
+
+/// Proof that a write has passed admission control.
+#[derive(Debug, Clone, Copy)]
+pub struct WritePermit(());
+
+impl WritePermit {
+    /// A permit for messages admitted earlier: a gateway's batch, or messages rewritten to survive retention.
+    pub const ACCEPTED: WritePermit = WritePermit(());
+}
+
+impl Core {
+    /// Checks a write against all rules. `topic` is the one that a client names, if it exists.
+    pub fn admit(
+        &self,
+        origin: Origin,
+        topic: Option<&TopicConfig>,
+    ) -> Result<WritePermit, Failure> {
+        let retention_waits = self.disk.is_full() && self.disk.retention_waits();
+        for rule in Rule::ALL.into_iter().filter(|rule| rule.binds(origin, retention_waits)) {
+            match rule {
+                Rule::Permission => self.check_writable(topic),
+                Rule::RestoreFence => self.check_restore_fence(),
+                Rule::DiskWatermark => self.check_disk_space(),
+                Rule::Retirement => self.check_not_retired(topic.map_or("", |it| &it.topic_name)),
+            }?;
+        }
+        #[cfg(madsim)]
+        crate::observe::admitted(origin);
+        Ok(WritePermit(()))
+    }
+
+    fn check_writable(&self, topic: Option<&TopicConfig>) -> Result<(), Failure> {
+        let closed = match topic {
+            _ if !permission::is_writable(self.settings().broker_permission) => {
+                format!("broker[{}]", self.identity.told_address)
+            }
+            Some(topic) if !permission::is_writable(topic.perm) => {
+                format!("topic[{}]", topic.topic_name)
+            }
+            _ => return Ok(()),
+        };
+        Err(Failure::new(
+            response::NO_PERMISSION,
+            format!("the {closed} sending message is forbidden"),
+        ))
+    }
+}

@@ -1,0 +1,151 @@
+//! Forwards sends from a follower to the leader, following the rules of [`forward`].
+//!
+//! While a leader is known, a send goes onto the one connection to it at once. Otherwise it waits in a queue, and
+//! later sends wait behind it.
+//!
+//! Invariant: while the leader stays the same, the sends of one connection reach it in their order.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use raftmq_access::Principal;
+use raftmq_net::remoting::Request;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::send;
+use crate::answer::{refuse, respond};
+use crate::core::Core;
+use crate::forward::{self, FORWARD_TIMEOUT, POLL_PERIOD, is_forwarded, no_leader};
+use crate::static_topics;
+
+/// The sends that wait for a leader.
+#[derive(Default)]
+pub struct Forwarding {
+    last_number: AtomicU64,
+    waiting: Mutex<BTreeMap<u64, Pending>>,
+    /// Whether sends are queued or being dequeued. Changed only under the `waiting` lock.
+    has_backlog: AtomicBool,
+    /// Whether a send was requeued because a member did not accept it.
+    was_refused: AtomicBool,
+    queued: Notify,
+}
+
+struct Pending {
+    /// Sequence number, in arrival order.
+    number: u64,
+    request: Request,
+    asker: Principal,
+    began: Instant,
+}
+
+impl Forwarding {
+    /// Returns whether a new send would overtake earlier ones.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.has_backlog.load(Ordering::Acquire)
+    }
+
+    /// Requeues a send that this member proposed just as it lost leadership.
+    pub(super) fn retry(&self, request: Request, asker: Principal, began: Instant) {
+        self.requeue(self.numbered(request, asker, began));
+    }
+
+    fn numbered(&self, request: Request, asker: Principal, began: Instant) -> Pending {
+        Pending { number: self.last_number.fetch_add(1, Ordering::Relaxed), request, asker, began }
+    }
+
+    fn requeue(&self, send: Pending) {
+        self.was_refused.store(true, Ordering::Relaxed);
+        self.enqueue(send);
+    }
+
+    fn enqueue(&self, send: Pending) {
+        let mut waiting = self.waiting.lock();
+        waiting.insert(send.number, send);
+        self.has_backlog.store(true, Ordering::Release);
+        self.queued.notify_one();
+    }
+
+    /// Takes all queued sends. Clears the backlog flag only if the queue was already empty.
+    fn take_all(&self) -> Option<BTreeMap<u64, Pending>> {
+        let mut waiting = self.waiting.lock();
+        self.has_backlog.store(!waiting.is_empty(), Ordering::Release);
+        (!waiting.is_empty()).then(|| std::mem::take(&mut *waiting))
+    }
+}
+
+/// Forwards a send to the leader, or queues it until there is one.
+pub(super) fn submit(core: &Arc<Core>, request: Request, asker: Principal) {
+    let forwarding = &core.producing.forwarding;
+    let send = forwarding.numbered(request, asker, Instant::now());
+    match core.leader_elsewhere().filter(|_| !forwarding.has_backlog()) {
+        Some(leader) => forward_to(core, &leader, send),
+        None => forwarding.enqueue(send),
+    }
+}
+
+/// Empties the queue whenever there is a leader, for as long as the broker runs.
+pub async fn run(core: Arc<Core>) {
+    let (forwarding, mut status) = (&core.producing.forwarding, core.status.clone());
+    loop {
+        if forwarding.was_refused.swap(false, Ordering::Relaxed) {
+            sleep(POLL_PERIOD).await;
+        }
+        let Some(sends) = forwarding.take_all() else {
+            forwarding.queued.notified().await;
+            continue;
+        };
+        status.mark_unchanged();
+        let (serving, leader) = (core.serving(), core.leader_elsewhere());
+        for send in sends.into_values() {
+            match &leader {
+                _ if send.began.elapsed() >= forward::election_wait(&send.request.command) => {
+                    refuse(send.request.responder, &no_leader());
+                }
+                _ if serving => store_here(&core, send),
+                Some(leader) => forward_to(&core, leader, send),
+                None => forwarding.enqueue(send),
+            }
+        }
+        if serving || leader.is_some() {
+            tokio::task::yield_now().await;
+        } else if let Ok(Err(_)) = timeout(POLL_PERIOD, status.changed()).await {
+            // The replica has shut down, so the queued sends will time out.
+            sleep(POLL_PERIOD).await;
+        }
+    }
+}
+
+fn store_here(core: &Arc<Core>, Pending { request, asker, began, .. }: Pending) {
+    match static_topics::check_translated(core, &request.command) {
+        Ok(()) => send::store_late(core, request, asker, began),
+        Err(failure) => refuse(request.responder, &failure),
+    }
+}
+
+fn forward_to(core: &Arc<Core>, leader: &str, send: Pending) {
+    let Request { command, connection, .. } = &send.request;
+    if is_forwarded(command) {
+        return refuse(send.request.responder, &no_leader());
+    }
+    core.stats.forwarded.count(1, 0);
+    // A one-way send needs a response too, so that it is tried again if the leader has changed.
+    let forwarded = forward::marked(command, connection.peer_addr()).with_answer();
+    let left = FORWARD_TIMEOUT.saturating_sub(send.began.elapsed());
+    let (own, asked) = (Arc::clone(core), leader.to_owned());
+    core.client.invoke_with(leader, forwarded, left, move |answer| {
+        match forward::outcome_of(&asked, answer) {
+            None => own.producing.forwarding.requeue(send),
+            Some(Err(failure)) if own.config.route_alias_enable => {
+                tokio::spawn(async move {
+                    let deadline = send.began + forward::election_wait(&send.request.command);
+                    forward::await_successor(&own, &asked, deadline).await;
+                    refuse(send.request.responder, &failure);
+                });
+            }
+            Some(outcome) => respond(send.request.responder, outcome),
+        }
+    });
+}

@@ -1,0 +1,172 @@
+//! Request and reply: a consumer replies to a message, and the client that sent the message gets the reply.
+//!
+//! The requesting client is connected to the broker that took its message. The reply may arrive at any broker of the
+//! cluster. If that broker does not know the client, it asks the other brokers.
+//!
+//! Invariant: success is answered only after the requesting client has taken the reply. Replies are not stored.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use raftmq_access::Caller;
+use raftmq_net::remoting::header::{PushReplyHeader, SendHeader};
+use raftmq_net::remoting::{Connection, RemotingCommand, Request};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::properties::{self, PUSH_REPLY_TIME, REPLY_TO_CLIENT};
+use raftmq_protocol::route::ClusterInfo;
+use tokio::time::{Duration, Instant, timeout};
+
+use super::OtherGroups;
+use crate::answer::{Failure, Outcome, success};
+use crate::core::Core;
+use crate::forward::{self, is_forwarded};
+
+/// Timeout for the requesting client to take a reply. The replying client gives up after three seconds.
+const REQUESTER_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for all other brokers together.
+const ELSEWHERE_LIMIT: Duration = Duration::from_millis(2_500);
+/// After this time the brokers of other groups are looked up again.
+const LOOK_UP_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
+/// Records the connection of a client that sent a message and waits for a reply. The client's heartbeat may come later.
+pub fn note_requester(
+    core: &Core,
+    header: &SendHeader<'_>,
+    sent: &Request,
+    caller: &Caller,
+) -> Result<(), Failure> {
+    let text = header.properties.as_bytes();
+    let may_wait = header.properties.contains(REPLY_TO_CLIENT);
+    if !may_wait || is_forwarded(&sent.command) {
+        return Ok(());
+    }
+    let Some(client_id) = properties::get(text, REPLY_TO_CLIENT) else { return Ok(()) };
+    core.clients.signed_by(sent.connection.id(), caller);
+    if core.clients.bind_producer_channel(client_id, &sent.connection) {
+        return Ok(());
+    }
+    let remark = format!(
+        "a client of another user has the id {client_id}, and would get the reply: set another instanceName"
+    );
+    Err(Failure::new(response::NO_PERMISSION, remark))
+}
+
+/// Delivers a reply (324, 325) to the client that waits for it.
+pub async fn take(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> Outcome {
+    let header = SendHeader::decode(command.code, &command.ext_fields)?;
+    let client_id = properties::get(header.properties.as_bytes(), REPLY_TO_CLIENT);
+    let client_id = client_id.ok_or_else(|| {
+        let remark = format!("reply message properties[{REPLY_TO_CLIENT}] is null");
+        Failure::new(response::SYSTEM_ERROR, remark)
+    })?;
+    let born_host = forward::born_host(command, peer);
+    let pushed = match core.clients.channel_of(client_id) {
+        Some(channel) => push(core, command, &header, born_host, &channel).await,
+        None => Err("it is not connected".to_owned()),
+    };
+    let Err(reason) = pushed else { return Ok(taken(&header)) };
+    if !is_forwarded(command) && taken_elsewhere(core, command, born_host).await {
+        return Ok(taken(&header));
+    }
+    let remark = format!("push reply message to <{client_id}> fail: {reason}");
+    Err(Failure::new(response::SYSTEM_ERROR, remark))
+}
+
+/// The response to the replying client. Clients expect the fields of a stored message.
+fn taken(header: &SendHeader<'_>) -> RemotingCommand {
+    success()
+        .with_ext("msgId", 0)
+        .with_ext("queueId", header.queue_id.max(0))
+        .with_ext("queueOffset", 0)
+}
+
+/// Sends a reply to the requesting client.
+async fn push(
+    core: &Core,
+    command: &RemotingCommand,
+    header: &SendHeader<'_>,
+    born_host: SocketAddr,
+    channel: &Connection,
+) -> Result<(), String> {
+    let now_ms = core.replica.now_ms();
+    let properties =
+        properties::with(header.properties.as_bytes(), PUSH_REPLY_TIME, &now_ms.to_string());
+    let pushed = PushReplyHeader {
+        producer_group: header.producer_group.to_owned(),
+        topic: header.topic.to_owned(),
+        default_topic: header.default_topic.to_owned(),
+        default_topic_queue_nums: header.default_topic_queue_nums,
+        queue_id: header.queue_id,
+        sys_flag: header.sys_flag,
+        born_timestamp_ms: header.born_timestamp_ms,
+        flag: header.flag,
+        properties: String::from_utf8_lossy(&properties).into_owned(),
+        reconsume_times: header.reconsume_times,
+        unit_mode: header.unit_mode,
+        born_host: born_host.to_string(),
+        store_host: core.identity.address.to_string(),
+        store_timestamp_ms: now_ms,
+    };
+    let mut ask = pushed.to_request();
+    ask.body = command.body.clone();
+    match channel.invoke(ask, REQUESTER_LIMIT).await {
+        Ok(answer) if answer.code == response::SUCCESS => Ok(()),
+        Ok(answer) => Err(answer.remark.unwrap_or_else(|| format!("code {}", answer.code))),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Returns whether the requesting client has taken the reply from another broker.
+async fn taken_elsewhere(core: &Core, command: &RemotingCommand, born_host: SocketAddr) -> bool {
+    let forwarded = forward::marked(command, born_host);
+    let asks = async {
+        let mut brokers: BTreeSet<String> = core.members_elsewhere().into_iter().collect();
+        brokers.extend(core.producing.other_groups.addresses(core).await.iter().cloned());
+        let ask = |broker: String| {
+            let forwarded = forwarded.clone();
+            async move { core.client.invoke(&broker, forwarded, ELSEWHERE_LIMIT).await }
+        };
+        let mut answers: FuturesUnordered<_> = brokers.into_iter().map(ask).collect();
+        while let Some(answer) = answers.next().await {
+            if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
+                return true;
+            }
+        }
+        false
+    };
+    timeout(ELSEWHERE_LIMIT, asks).await.unwrap_or(false)
+}
+
+impl OtherGroups {
+    /// Returns the addresses of the other groups' brokers, cached briefly.
+    pub async fn addresses(&self, core: &Core) -> Arc<[String]> {
+        let mut known = self.0.lock().await;
+        if let Some((looked_up, addresses)) = &*known
+            && looked_up.elapsed() < LOOK_UP_AGAIN_AFTER
+        {
+            return addresses.clone();
+        }
+        let addresses: Arc<[String]> = look_up(core).await.into();
+        *known = Some((Instant::now(), addresses.clone()));
+        addresses
+    }
+}
+
+async fn look_up(core: &Core) -> Vec<String> {
+    let own = (&core.config.broker_cluster_name, &core.config.broker_name);
+    for name_server in &core.registrar.addresses() {
+        let ask = RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO)
+            .with_ext(raftmq_protocol::alias::WITHOUT, true);
+        let Ok(answer) = core.client.invoke(name_server, ask, ELSEWHERE_LIMIT).await else {
+            continue;
+        };
+        let Ok(info) = ClusterInfo::decode(&answer.body) else { continue };
+        let others = info.broker_addr_table.into_values();
+        let others = others.filter(|group| group.cluster == *own.0 && group.broker_name != *own.1);
+        return others.flat_map(|group| group.broker_addrs.into_values()).collect();
+    }
+    Vec::new()
+}

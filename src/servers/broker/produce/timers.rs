@@ -1,0 +1,121 @@
+//! Timers: messages with a delivery time of their own wait in the timer topic, with their destination in their
+//! properties.
+//!
+//! Invariant: a waiting message contains everything for its delivery, and [`crate::lead::timers`] uses nothing
+//! else. So any later leader can deliver it.
+
+use std::sync::Arc;
+
+use raftmq_protocol::code::response;
+use raftmq_protocol::names::TIMER_TOPIC;
+use raftmq_protocol::properties::{
+    self, REAL_QID, REAL_TOPIC, TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS, TIMER_OUT_MS,
+};
+use raftmq_protocol::timer;
+use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_state_machine::NewMessage;
+use raftmq_state_machine::state::level;
+
+use super::delayed::TopicQueue;
+use crate::answer::Failure;
+use crate::core::Core;
+use crate::lead::feature_level;
+
+/// The time at which a message wants to be delivered; none if it has no such property. A message that was a timer
+/// before, and whose properties were sent again, is an ordinary one.
+///
+/// # Errors
+/// When a property is not a number.
+pub fn due_ms(properties: &[u8], now_ms: i64) -> Result<Option<i64>, Failure> {
+    let text = |key| properties::get(properties, key);
+    if text(TIMER_OUT_MS).is_some() {
+        return Ok(None);
+    }
+    // As in RocketMQ, the first timer property present takes precedence.
+    for (key, unit_ms, from_ms) in
+        [(TIMER_DELAY_SEC, 1_000, now_ms), (TIMER_DELAY_MS, 1, now_ms), (TIMER_DELIVER_MS, 1, 0)]
+    {
+        let Some(text) = text(key) else { continue };
+        let count: i64 = text.parse().map_err(|_| {
+            illegal(format!("the property {key} is {text:?}, but must be a whole number"))
+        })?;
+        return Ok(Some(count.saturating_mul(unit_ms).saturating_add(from_ms)));
+    }
+    Ok(None)
+}
+
+/// The time until which a new message has to wait; none if it is due already.
+///
+/// # Errors
+/// If timers are not enabled, or the delay exceeds the maximum.
+pub fn waits_until(core: &Core, properties: &[u8], now_ms: i64) -> Result<Option<i64>, Failure> {
+    let Some(due_ms) = due_ms(properties, now_ms)?.filter(|due_ms| *due_ms > now_ms) else {
+        return Ok(None);
+    };
+    if !core.config.timer_wheel_enable {
+        let remark = "accurate timer message is not enabled, timerWheelEnable is false";
+        return Err(Failure::new(response::SYSTEM_ERROR, remark));
+    }
+    let max_sec = core.config.timer_max_delay_sec;
+    if due_ms.saturating_sub(now_ms) > max_sec.saturating_mul(1_000) {
+        return Err(illegal(format!(
+            "timer message illegal, the delay time should not be bigger than timerMaxDelaySec, {max_sec} s"
+        )));
+    }
+    feature_level::require(core.view.level(), level::TIMERS, "a message with a delivery time")?;
+    Ok(Some(due_ms))
+}
+
+/// Prepares a message for `destination` to wait until a time. Returns the place where it waits. If the timer topic does
+/// not exist yet, it is added to `create_topics`.
+pub fn park(
+    core: &Core,
+    destination: &TopicQueue,
+    due_ms: i64,
+    message: &mut NewMessage,
+    create_topics: &mut Vec<Arc<TopicConfig>>,
+) -> TopicQueue {
+    let topic = match core.view.topic(TIMER_TOPIC) {
+        Some(known) => known.name.clone(),
+        None => {
+            let config = TopicConfig::new(TIMER_TOPIC, timer::QUEUES, permission::READ_WRITE);
+            create_topics.push(Arc::new(config));
+            Arc::from(TIMER_TOPIC)
+        }
+    };
+    let mut waiting = properties::without(&message.properties, &[REAL_TOPIC, REAL_QID]);
+    properties::append(&mut waiting, TIMER_OUT_MS, &due_ms.to_string());
+    properties::append_destination(&mut waiting, &destination.topic, destination.queue_id);
+    message.properties = waiting.freeze();
+    TopicQueue { topic, queue_id: timer::queue_of(due_ms) }
+}
+
+fn illegal(remark: String) -> Failure {
+    Failure::new(response::MESSAGE_ILLEGAL, remark)
+}
+
+#[cfg(test)]
+mod tests {
+    use raftmq_protocol::properties::PropertiesBuilder;
+
+    use super::*;
+
+    fn due(entries: &[(&str, &str)]) -> Option<i64> {
+        let mut properties = PropertiesBuilder::new();
+        for (key, value) in entries {
+            properties.put(key, value);
+        }
+        due_ms(&properties.build(), 1_000).unwrap_or(Some(-1))
+    }
+
+    #[test]
+    fn the_first_property_says_when() {
+        assert_eq!(due(&[]), None);
+        assert_eq!(due(&[("TIMER_DELIVER_MS", "7000")]), Some(7_000));
+        assert_eq!(due(&[("TIMER_DELIVER_MS", "7000"), ("TIMER_DELAY_MS", "5")]), Some(1_005));
+        assert_eq!(due(&[("TIMER_DELAY_MS", "5"), ("TIMER_DELAY_SEC", "5")]), Some(6_000));
+        assert_eq!(due(&[("TIMER_DELAY_SEC", "9223372036854775807")]), Some(i64::MAX));
+        assert_eq!(due(&[("TIMER_DELAY_MS", "soon")]), Some(-1), "refused");
+        assert_eq!(due(&[("TIMER_DELAY_MS", "5"), ("TIMER_OUT_MS", "9")]), None);
+    }
+}

@@ -1,0 +1,83 @@
+//! Checks messages for compacted and for static topics.
+
+use raftmq_protocol::code::response;
+use raftmq_protocol::retention::{compaction_key, is_deletion};
+use raftmq_protocol::static_topic::Mapping;
+use raftmq_state_machine::NewMessage;
+use raftmq_state_machine::state::TopicRules;
+
+use crate::answer::Failure;
+use crate::core::Core;
+
+/// The logical queue of a send that [`crate::static_topics`] has translated to a physical queue.
+#[derive(Debug, Clone, Copy)]
+pub struct LogicalQueue {
+    /// The logical queue's id.
+    pub queue_id: i32,
+    /// The logical offset of the physical offset 0; negative in the middle of a move.
+    pub logic_offset: i64,
+}
+
+/// The physical queue for a send. A client that does not know logical queues may name one that has moved away, and
+/// gets another.
+pub fn led_queue(mapping: &Mapping, queue_id: i32, is_logical: bool) -> Result<i32, Failure> {
+    let led = || mapping.led_queues().map(|(_, physical)| physical);
+    if led().any(|physical| physical == queue_id) {
+        return Ok(queue_id);
+    }
+    let other = (queue_id.unsigned_abs() as usize)
+        .checked_rem(led().count())
+        .and_then(|nth| led().nth(nth));
+    other.filter(|_| !is_logical).ok_or_else(|| {
+        Failure::unavailable(format!(
+            "the queue of {} has moved to another broker group; send it again",
+            mapping.topic
+        ))
+    })
+}
+
+/// Returns whether every message is a tombstone for a live key, and no larger than the value that it deletes.
+pub fn free_space(core: &Core, (topic, queue_id): (&str, i32), messages: &[NewMessage]) -> bool {
+    messages.iter().all(|NewMessage { body, properties, .. }| {
+        is_deletion(body, properties)
+            && core.kept_topics.value_bytes(topic, queue_id, properties) >= Some(body.len().max(1))
+    })
+}
+
+/// Checks messages for a queue. `waits` says that they are delayed, timed or in a transaction.
+pub fn check(
+    core: &Core,
+    rules: &TopicRules,
+    (topic, queue_id): (&str, i32),
+    messages: &[NewMessage],
+    waits: bool,
+) -> Result<(), Failure> {
+    let illegal = |remark: String| Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
+    if waits && rules.mapping.is_some() {
+        // If the queue moved during the delay, consumers would have left the physical queue and never see the message.
+        return illegal(format!(
+            "{topic} is a static topic, whose queues may move: its messages cannot be delayed or transactional"
+        ));
+    }
+    for message in messages.iter().filter(|_| rules.is_compacted) {
+        if compaction_key(&message.properties).is_none() {
+            return illegal("Required message key is missing".to_owned());
+        }
+        let Some(body_bytes) =
+            core.kept_topics.room_when_full(core, topic, queue_id, &message.properties)
+        else {
+            continue;
+        };
+        let is_taken = body_bytes.is_some_and(|bytes| {
+            message.body.len() <= bytes || is_deletion(&message.body, &message.properties)
+        });
+        if !is_taken {
+            return illegal(format!(
+                "the newest messages of the keys of {topic} have reached compactionLiveBytesMax, so no key can be added \
+                 or grow: {}, or raise the limit",
+                core.kept_topics.remedy(core, topic)
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! The port for monitoring: `/metrics` for Prometheus, `/live`, `/ready` and `/leader` for orchestrators and balancers.
+//!
+//! The port is open from the very beginning of startup until the end of shutdown, so that a long recovery does not look
+//! like a dead process.
+//!
+//! Invariant: every process that can answer is live. Only a member that takes part in the group and knows the leader
+//! is ready. Behind a balancer it stays ready during a short election.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use raftmq_base::metrics::text;
+use raftmq_config::{BrokerConfig, MetricsExporterType};
+use raftmq_net::spare_port;
+use raftmq_replication::{ReplicaStatus, Role};
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+
+use super::metrics;
+use crate::core::Core;
+use crate::error::BrokerError;
+use crate::monitoring::{self, Answer, Site};
+
+const UNAVAILABLE: &str = "503 Service Unavailable";
+
+/// The open port. It is closed when this is dropped.
+pub struct Exporter {
+    address: SocketAddr,
+    pages: Arc<Pages>,
+    serving: JoinHandle<()>,
+}
+
+/// The content of the pages, once the broker has started.
+#[derive(Default)]
+struct Pages {
+    core: OnceLock<Arc<Core>>,
+}
+
+impl Exporter {
+    /// Opens the port, if metrics are to be exported.
+    pub async fn start(config: &BrokerConfig) -> Result<Option<Exporter>, BrokerError> {
+        if config.metrics_exporter_type != MetricsExporterType::Prom {
+            return Ok(None);
+        }
+        let host = match config.metrics_prom_exporter_host.trim() {
+            "" => config.bind_address.to_string(),
+            host => host.to_owned(),
+        };
+        let port = config.metrics_prom_exporter_port;
+        let failed = |source| BrokerError::System {
+            action: format!(
+                "listen for metrics on {host}:{port} (metricsPromExporterHost, \
+                 metricsPromExporterPort; is another broker running?)"
+            ),
+            source,
+        };
+        let bound = spare_port::listen(port, || TcpListener::bind((host.as_str(), port))).await;
+        let listener = bound.map_err(failed)?;
+        let address = listener.local_addr().map_err(failed)?;
+        tracing::info!(broker = config.broker_name, %address, "metrics at /metrics");
+        let pages = Arc::new(Pages::default());
+        let serving = tokio::spawn(monitoring::serve(listener, pages.clone()));
+        Ok(Some(Exporter { address, pages, serving }))
+    }
+
+    /// The address of the port.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Attaches the broker whose metrics are exported.
+    pub fn attach_broker(&self, core: &Arc<Core>) {
+        let set = self.pages.core.set(Arc::clone(core));
+        assert!(set.is_ok(), "an exporter serves one broker");
+    }
+}
+
+impl Drop for Exporter {
+    fn drop(&mut self) {
+        self.serving.abort();
+    }
+}
+
+impl Site for Pages {
+    fn get(&self, path: &str) -> Option<Answer> {
+        let core = self.core.get();
+        match (path, core) {
+            ("/live", _) => Some(Answer::text("200 OK", "alive")),
+            ("/metrics" | "/ready" | "/leader", None) => {
+                Some(Answer::text(UNAVAILABLE, "the broker is starting"))
+            }
+            ("/ready", Some(core)) => Some(match unready(&core.status.borrow(), core) {
+                None => Answer::text("200 OK", "ready"),
+                Some(why) => Answer::text(UNAVAILABLE, why),
+            }),
+            ("/leader", Some(core)) => Some(match core.serving() && !core.is_stopping() {
+                true => Answer::text("200 OK", "leader"),
+                false => Answer::text(UNAVAILABLE, "this member does not lead"),
+            }),
+            ("/metrics", Some(core)) => Some(Answer {
+                status: "200 OK",
+                content_type: text::CONTENT_TYPE,
+                body: metrics::page(core),
+            }),
+            _ => None,
+        }
+    }
+
+    fn paths(&self) -> &'static str {
+        "/metrics, /live, /ready and /leader"
+    }
+}
+
+/// Why clients should not be sent to this member; none if it is ready.
+fn unready(status: &ReplicaStatus, core: &Core) -> Option<&'static str> {
+    if core.is_stopping() || core.drain.has_begun() {
+        return Some("the broker is stopping");
+    }
+    if !core.members().votes(status.member) {
+        return Some("this broker is not a voter of its group: see raftmq admin raftStatus");
+    }
+    match (status.role, status.leader) {
+        (Role::Recovering, _) => {
+            Some("this member may have lost votes or entries and is recovering")
+        }
+        _ if core.stays_ready_during_election() => None,
+        (_, None) => Some("no leader is known"),
+        (Role::Leader, _) if !status.serving => {
+            Some("this member was elected and does not serve yet")
+        }
+        _ => None,
+    }
+}

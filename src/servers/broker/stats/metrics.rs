@@ -1,0 +1,529 @@
+//! The metrics for Prometheus. They have RocketMQ's names and labels if RocketMQ has them, and names with `raftmq_`
+//! otherwise.
+//!
+//! Invariant: every metric is a counter or is computed at scrape time, so that sends and pulls need not update it. Only
+//! the leader reports consumer lag, so that a sum over all members does not triple it.
+
+mod archive;
+mod gateways;
+mod pipelines;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
+use raftmq_base::metrics::text::{Labels, Page};
+use raftmq_net::remoting::Connection;
+use raftmq_protocol::heartbeat::ConsumeType;
+use raftmq_protocol::{names, version};
+use raftmq_replication::{MemberName, ReplicaStatus, Role};
+use raftmq_state_machine::state::LEVEL;
+use raftmq_state_machine::traffic::{GroupTraffic, TopicTraffic};
+
+use crate::clients::manager::Member;
+use crate::consume::backlog::{self, Progress};
+use crate::core::Core;
+use crate::operate::replication::standbys_behind_ms;
+
+const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
+const MICROSECONDS_PER_SECOND: f64 = 1e6;
+const FIRST_MESSAGE_SEARCH_BYTES: usize = 1 << 20;
+
+/// Renders all of a broker's metrics for Prometheus.
+pub fn page(core: &Core) -> String {
+    let config = &core.config;
+    let mut page = Page::new(&[
+        ("cluster", &config.broker_cluster_name),
+        ("node_type", "broker"),
+        ("node_id", &config.broker_name),
+    ]);
+    stored(core, &mut page);
+    handed_out(core, &mut page);
+    connections(core, &mut page);
+    lag(core, &mut page);
+    transactions(core, &mut page);
+    timers(core, &mut page);
+    broker(core, &mut page);
+    storage(core, &mut page);
+    let own = [("member", config.dleger_self_id.as_str())];
+    requests(core, &own, &mut page);
+    raft(core, &own, &mut page);
+    peers(core, &own, &mut page);
+    dedup(core, &own, &mut page);
+    pipelines::write(core, &own, &mut page);
+    gateways::write(core, &own, &mut page);
+    work(core, &own, &mut page);
+    archive::write(core, &own, &mut page);
+    page.finish()
+}
+
+fn flag(yes: bool) -> &'static str {
+    if yes { "true" } else { "false" }
+}
+
+/// The type of a topic's messages, from the topic's attribute. Delayed messages wait in a topic of their own.
+fn message_type(core: &Core, topic: &str) -> String {
+    match topic {
+        names::SCHEDULE_TOPIC | names::TIMER_TOPIC => return "delay".to_owned(),
+        names::TRANSACTION_HALF_TOPIC => return "transaction".to_owned(),
+        _ => {}
+    }
+    let known = core.view.topic(topic);
+    let named = known.and_then(|known| known.config.attributes.get("message.type").cloned());
+    named.map_or_else(|| "normal".to_owned(), |name| name.to_ascii_lowercase())
+}
+
+fn stored(core: &Core, page: &mut Page) {
+    let all = core.view.traffic().topics();
+    let (dead, rest): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|topic| names::is_dead_letter_topic(&topic.topic));
+    // Retried messages were already counted when they were first sent.
+    let first = rest.into_iter().filter(|topic| !names::is_retry_topic(&topic.topic));
+    let topics: Vec<_> = first.map(|topic| (message_type(core, &topic.topic), topic)).collect();
+    let each = |page: &mut Page, name, help, figure: fn(&TopicTraffic) -> u64| {
+        let mut family = page.family(name, Counter, help, &[]);
+        for (message_type, traffic) in &topics {
+            let topic: &str = &traffic.topic;
+            let is_system = flag(core.is_system_topic(topic));
+            let labels =
+                [("topic", topic), ("message_type", message_type), ("is_system", is_system)];
+            family.sample(&labels, figure(traffic));
+        }
+    };
+    each(page, "rocketmq_messages_in_total", "Messages stored (leader only).", |topic| {
+        topic.put.totals().messages
+    });
+    each(page, "rocketmq_throughput_in_total", "Bytes stored (leader only).", |topic| {
+        topic.put.totals().bytes
+    });
+    let mut family =
+        page.family("rocketmq_message_size", Histogram, "Bytes of a stored message.", &[]);
+    for (message_type, traffic) in &topics {
+        let labels = [("topic", &*traffic.topic), ("message_type", message_type)];
+        family.histogram(&labels, &traffic.sizes(), 1.0);
+    }
+    let help = "Messages that were moved to a dead letter topic.";
+    let mut family = page.family("rocketmq_send_to_dlq_messages_total", Counter, help, &[]);
+    for traffic in &dead {
+        let group = traffic.topic.strip_prefix(&*names::dead_letter_topic("")).unwrap_or_default();
+        let labels = [("consumer_group", group), ("topic", &*traffic.topic)];
+        family.sample(&labels, traffic.put.totals().messages);
+    }
+}
+
+/// The labels of a group in a topic.
+fn group_labels<'a>(core: &Core, group: &'a str, topic: &'a str) -> [(&'static str, &'a str); 4] {
+    let is_system = core.is_system_topic(topic) || names::is_system_group(group);
+    [
+        ("consumer_group", group),
+        ("topic", topic),
+        ("is_retry", flag(names::is_retry_topic(topic))),
+        ("is_system", flag(is_system)),
+    ]
+}
+
+fn handed_out(core: &Core, page: &mut Page) {
+    let groups = core.view.traffic().groups();
+    let mut each = |name, help, figure: fn(&GroupTraffic) -> u64| {
+        let mut family = page.family(name, Counter, help, &[]);
+        for group in &groups {
+            family.sample(&group_labels(core, &group.group, &group.topic), figure(group));
+        }
+    };
+    each("rocketmq_messages_out_total", "Messages returned to consumers.", |group| {
+        group.get.totals().messages
+    });
+    each("rocketmq_throughput_out_total", "Bytes returned to consumers.", |group| {
+        group.get.totals().bytes
+    });
+    each("raftmq_messages_sent_back_total", "Messages sent back for a retry.", |group| {
+        group.sent_back.totals().messages
+    });
+}
+
+fn consume_mode(consume_type: ConsumeType) -> &'static str {
+    match consume_type {
+        ConsumeType::Actively => "pull",
+        ConsumeType::Passively => "push",
+        ConsumeType::Pop => "pop",
+    }
+}
+
+/// The number of connections for each language and version.
+fn count<'a>(
+    members: impl Iterator<Item = &'a Member<Connection>>,
+) -> BTreeMap<(String, String), usize> {
+    let mut seen = BTreeSet::new();
+    let mut counts = BTreeMap::new();
+    for member in members {
+        if seen.insert(member.channel.id()) {
+            let language = member.language.name().to_ascii_lowercase();
+            *counts
+                .entry((language, version::description(member.version).to_lowercase()))
+                .or_default() += 1;
+        }
+    }
+    counts
+}
+
+fn connections(core: &Core, page: &mut Page) {
+    let producers = core.clients.all_producers();
+    let help = "Connections of producers, by language and version.";
+    let mut family = page.family("rocketmq_producer_connections", Gauge, help, &[]);
+    for ((language, version), connections) in count(producers.values().flatten()) {
+        let labels = [("language", language.as_str()), ("version", &version), PROTOCOL];
+        family.sample(&labels, connections);
+    }
+    let help = "Connections of consumers, by group, language and version.";
+    let mut family = page.family("rocketmq_consumer_connections", Gauge, help, &[]);
+    for group in core.clients.consumer_groups() {
+        let Some(description) = core.clients.describe_consumers(&group) else { continue };
+        for ((language, version), connections) in count(description.members.iter()) {
+            let labels = [
+                ("consumer_group", group.as_str()),
+                ("language", &language),
+                ("version", &version),
+                ("consume_mode", consume_mode(description.consume_type)),
+                PROTOCOL,
+                ("is_system", flag(names::is_system_group(&group))),
+            ];
+            family.sample(&labels, connections);
+        }
+    }
+}
+
+/// How far a group is behind in a topic.
+struct Lag {
+    group: Arc<str>,
+    topic: Arc<str>,
+    messages: i64,
+    /// Number of lagging messages that are delivered but not acked or committed.
+    in_flight: i64,
+    /// The age of the oldest message that the group has not consumed.
+    latency_ms: i64,
+    /// The age of the oldest undelivered message.
+    queueing_ms: i64,
+}
+
+fn lag(core: &Core, page: &mut Page) {
+    let lags = if core.serving() { lags(core) } else { Vec::new() };
+    let mut each = |name, help, figure: fn(&Lag) -> i64| {
+        let mut family = page.family(name, Gauge, help, &[]);
+        for lag in &lags {
+            family.sample(&group_labels(core, &lag.group, &lag.topic), figure(lag));
+        }
+    };
+    let help = "Messages that a group has not consumed yet (leader only).";
+    each("rocketmq_consumer_lag_messages", help, |lag| lag.messages);
+    let help =
+        "Age in milliseconds of the oldest message that a group has not consumed (leader only).";
+    each("rocketmq_consumer_lag_latency_milliseconds", help, |lag| lag.latency_ms);
+    each("rocketmq_consumer_lag_latency", help, |lag| lag.latency_ms);
+    let help = "Messages that no consumer of a group has got yet (leader only).";
+    each("rocketmq_consumer_ready_messages", help, |lag| (lag.messages - lag.in_flight).max(0));
+    let help = "Age in milliseconds of the oldest undelivered message (leader only).";
+    each("rocketmq_consumer_queueing_latency_milliseconds", help, |lag| lag.queueing_ms);
+    in_flight(core, page, &lags);
+}
+
+fn lags(core: &Core) -> Vec<Lag> {
+    let groups = core.view.with_state(|state| {
+        let with_offsets = state.offsets().iter().map(|(group, ..)| Arc::clone(group));
+        BTreeSet::from_iter(with_offsets)
+    });
+    let mut lags = Vec::new();
+    for group in groups {
+        let topics = core.view.with_state(|state| backlog::topics_of(state, &group));
+        // One series for each client of an MQTT proxy would be too many.
+        let topics = topics.into_iter().filter(|topic| !core.view.is_light_queue(topic));
+        lags.extend(topics.map(|topic| lag_in(core, Arc::clone(&group), topic)));
+    }
+    lags
+}
+
+fn lag_in(core: &Core, group: Arc<str>, topic: Arc<str>) -> Lag {
+    let queues =
+        core.view.with_state(|state| Vec::from_iter(Progress::in_topic(state, &group, &topic)));
+    let now_ms = core.replica.now_ms();
+    let (mut messages, mut in_flight, mut latency_ms, mut queueing_ms) = (0, 0, 0, 0);
+    for (queue_id, progress) in queues.into_iter().filter(|(_, progress)| progress.lag() > 0) {
+        messages += progress.lag();
+        let held = core.consuming.pulled.in_flight((&group, &topic), queue_id, progress);
+        in_flight += held;
+        let age_ms = |offset| match core.view.store_time(&topic, queue_id, offset) {
+            Ok(Some(stored_ms)) => now_ms - stored_ms,
+            _ => 0,
+        };
+        latency_ms = latency_ms.max(age_ms(progress.consumed));
+        if held < progress.lag() {
+            queueing_ms = queueing_ms.max(age_ms(progress.consumed + held));
+        }
+    }
+    Lag { group, topic, messages, in_flight, latency_ms, queueing_ms }
+}
+
+/// Reports each group's delivered but unacked messages. Lite topics report no lag, but do report these.
+fn in_flight(core: &Core, page: &mut Page, lags: &[Lag]) {
+    let mut family = page.family(
+        "rocketmq_consumer_inflight_messages",
+        Gauge,
+        "Messages that a group has popped or pulled, and not acknowledged or committed (leader only).",
+        &[],
+    );
+    let counted = lags.iter().filter(|lag| lag.in_flight > 0);
+    let mut counts: BTreeMap<_, _> = counted
+        .map(|lag| ((Arc::clone(&lag.group), Arc::clone(&lag.topic)), lag.in_flight))
+        .collect();
+    if core.serving() {
+        let popped = core.view.with_state(|state| Vec::from_iter(state.popped().queues()));
+        for (queue, count) in
+            popped.into_iter().filter(|(it, _)| core.view.is_light_queue(&it.topic))
+        {
+            counts.insert((queue.group, queue.topic), i64::try_from(count).unwrap_or(i64::MAX));
+        }
+    }
+    for ((group, topic), count) in &counts {
+        family.sample(&group_labels(core, group, topic), *count);
+    }
+}
+
+fn transactions(core: &Core, page: &mut Page) {
+    let open: Vec<(String, usize)> = match core.serving() {
+        true => core.view.with_state(|state| {
+            let groups = state.transactions().groups();
+            groups.map(|(group, count)| (group.to_string(), count)).collect()
+        }),
+        false => Vec::new(),
+    };
+    let help = "Open transactions (leader only).";
+    let mut family = page.family("rocketmq_half_messages", Gauge, help, &[]);
+    for (group, count) in &open {
+        family.sample(&[("producer_group", group)], count);
+    }
+    let help = "Committed transactions (leader only).";
+    page.family("rocketmq_commit_messages_total", Counter, help, &[])
+        .sample(&[], core.stats.committed.totals().messages);
+    let help = "Transactions that were rolled back (leader only).";
+    page.family("rocketmq_rollback_messages_total", Counter, help, &[])
+        .sample(&[], core.stats.rolled_back.totals().messages);
+}
+
+fn dedup(core: &Core, own: Labels<'_>, page: &mut Page) {
+    let figures = core.view.dedup();
+    let help = "Messages that were sent again and not stored again, in topics with dedup=true.";
+    page.family("raftmq_dedup_copies_total", Counter, help, own).sample(&[], figures.copies);
+    let help = "Unique keys in the member's deduplication window.";
+    page.family("raftmq_dedup_keys", Gauge, help, own).sample(&[], figures.keys);
+    let help = "Effective deduplication window. Below dedupWindowMs while there are too many keys.";
+    let seconds = figures.window_ms as f64 / 1000.0;
+    page.family("raftmq_dedup_window_seconds", Gauge, help, own).sample(&[], seconds);
+}
+
+fn timers(core: &Core, page: &mut Page) {
+    let help = "Messages that wait for their delivery time (leader only).";
+    let mut family = page.family("rocketmq_timing_messages", Gauge, help, &[]);
+    if core.serving() {
+        family.sample(&[], core.view.timers_waiting());
+    }
+    let topics = core.view.traffic().topics();
+    let mut each = |name, help, figure: fn(&TopicTraffic) -> &AtomicU64| {
+        let mut family = page.family(name, Counter, help, &[]);
+        for topic in &topics {
+            let count = figure(topic).load(Ordering::Relaxed);
+            if count > 0 {
+                family.sample(&[("topic", &*topic.topic)], count);
+            }
+        }
+    };
+    let help = "Messages that began to wait for their delivery time (leader only).";
+    each("rocketmq_timer_enqueue_total", help, |topic| &topic.timers_begun);
+    let help = "Messages whose delivery time came (leader only).";
+    each("rocketmq_timer_dequeue_total", help, |topic| &topic.timers_delivered);
+}
+
+fn broker(core: &Core, page: &mut Page) {
+    let mut gauge = |name, help, labels: Labels<'_>, value: i64| {
+        page.family(name, Gauge, help, &[]).sample(labels, value);
+    };
+    let waiting = i64::try_from(core.replica.waiting()).unwrap_or(i64::MAX);
+    let help = "Sends that wait to become part of a log entry.";
+    gauge("rocketmq_processor_watermark", help, &[("processor", "send")], waiting);
+    let help = "The broker's permission: 2 write, 4 read, 6 both.";
+    gauge("rocketmq_broker_permission", help, &[], core.settings().broker_permission.into());
+    let (topics, groups) = core
+        .view
+        .with_state(|state| (state.topics().iter().count(), state.groups().iter().count()));
+    let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+    gauge("rocketmq_topic_number", "Topics.", &[], number(topics));
+    gauge("rocketmq_consumer_group_number", "Consumer groups.", &[], number(groups));
+}
+
+fn storage(core: &Core, page: &mut Page) {
+    let (first, last, applied) = {
+        let status = core.status.borrow();
+        // The log's end is aligned for the next entry, and the end of the applied entry is not.
+        let is_applied = core.view.applied() >= status.last_index;
+        let applied = if is_applied { status.last_position } else { core.view.max_position() };
+        (status.first_position.0, status.last_position.0, applied.0)
+    };
+    let labels = [("storage_type", "local"), ("storage_medium", "disk")];
+    let help = "Bytes from the log's beginning to its end.";
+    for name in ["rocketmq_storage_size_bytes", "rocketmq_storage_size"] {
+        page.family(name, Gauge, help, &[]).sample(&labels, last - first.min(last));
+    }
+    let help = "Bytes of the log that are not applied yet.";
+    page.family("rocketmq_storage_dispatch_behind_bytes", Gauge, help, &[])
+        .sample(&labels, last.saturating_sub(applied));
+    let help = "Milliseconds since the oldest kept message was stored.";
+    // Retention caches this time only on its first run after the first message.
+    let noted_ms = Some(core.disk.earliest_stored_ms()).filter(|it| *it > 0);
+    let oldest_ms = noted_ms
+        .or_else(|| core.view.stored_ms_from(core.view.min_position(), FIRST_MESSAGE_SEARCH_BYTES));
+    for name in [
+        "rocketmq_storage_message_reserve_time_milliseconds",
+        "rocketmq_storage_message_reserve_time",
+    ] {
+        let mut family = page.family(name, Gauge, help, &[]);
+        if let Some(oldest_ms) = oldest_ms {
+            family.sample(&labels, (core.replica.now_ms() - oldest_ms).max(0));
+        }
+    }
+    let help = "Used space of the disk in percent.";
+    let used = core.disk.used_percent();
+    page.family("raftmq_disk_used_percent", Gauge, help, &[]).sample(&[], used);
+}
+
+fn requests(core: &Core, own: Labels<'_>, page: &mut Page) {
+    let stats = &core.stats;
+    let help = "Sends that were refused.";
+    let refused = stats.put_failed.totals().messages;
+    page.family("raftmq_sends_refused_total", Counter, help, own).sample(&[], refused);
+    page.family("raftmq_pulls_total", Counter, "Pulls, by whether they found messages.", own)
+        .sample(&[("found", "true")], stats.get_found.totals().messages)
+        .sample(&[("found", "false")], stats.get_missed.totals().messages);
+    let help = "Pulls that wait for messages.";
+    page.family("raftmq_pulls_parked", Gauge, help, own)
+        .sample(&[], core.consuming.long_polling.parked());
+    let help = "Pops that wait for messages.";
+    page.family("raftmq_pops_parked", Gauge, help, own)
+        .sample(&[], core.consuming.popping.waiting.count());
+    let help = "Client connections refused because the broker had no room for them.";
+    let refused = core.admission.refused();
+    page.family("raftmq_clients_refused_total", Counter, help, own).sample(&[], refused);
+    let help = "Requests forwarded to the leader.";
+    let forwarded = stats.forwarded.totals().messages;
+    page.family("raftmq_requests_forwarded_total", Counter, help, own).sample(&[], forwarded);
+    let help = "Requests denied for lack of permission.";
+    let denied = stats.denied.totals().messages;
+    page.family("raftmq_requests_denied_total", Counter, help, own).sample(&[], denied);
+}
+
+fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
+    let status: ReplicaStatus = core.status.borrow().clone();
+    let mut family = page.family("raftmq_raft_role", Gauge, "1 for the member's role.", own);
+    for (name, role) in [
+        ("leader", Role::Leader),
+        ("follower", Role::Follower),
+        ("candidate", Role::Candidate),
+        ("recovering", Role::Recovering),
+    ] {
+        family.sample(&[("role", name)], u8::from(status.role == role));
+    }
+    let mut gauge = |name, help, value: u64| {
+        page.family(name, Gauge, help, own).sample(&[], value);
+    };
+    gauge("raftmq_raft_term", "The member's term.", status.term.0);
+    let help = "1 if the member leads and has applied the first entry of its term.";
+    gauge("raftmq_raft_serving", help, status.serving.into());
+    let help = "Raft id of the leader that the member knows, 0 for none.";
+    gauge("raftmq_raft_leader", help, status.leader.unwrap_or(0));
+    let help = "The group's feature level, as far as the member has applied the log.";
+    gauge("raftmq_feature_level", help, core.view.level().into());
+    let help = "Highest feature level that the member's program knows.";
+    gauge("raftmq_known_feature_level", help, LEVEL.into());
+    let applied = core.view.applied().0;
+    gauge("raftmq_raft_last_index", "Index of the log's last entry.", status.last_index.0);
+    gauge("raftmq_raft_commit_index", "Index known to be committed.", status.commit.0);
+    gauge("raftmq_raft_applied_index", "Index applied.", applied);
+    let help = "Entries in the log that are not known to be committed.";
+    let lag = status.last_index.0.saturating_sub(status.commit.0);
+    gauge("raftmq_raft_commit_lag_entries", help, lag);
+    let help = "Committed entries that are not applied yet.";
+    gauge("raftmq_raft_apply_lag_entries", help, status.commit.0.saturating_sub(applied));
+    let help = "Seconds that the machine's clock is ahead of what most members' clocks show.";
+    let ahead_ms = core.replica.clock_ahead_ms();
+    #[allow(clippy::cast_precision_loss)]
+    page.family("raftmq_clock_ahead_seconds", Gauge, help, own).sample(&[], ahead_ms as f64 / 1e3);
+    let figures = core.replica.figures();
+    let mut counter = |name, help, value: u64| {
+        page.family(name, Counter, help, own).sample(&[], value);
+    };
+    let help = "Terms in which the member stood for election.";
+    counter("raftmq_raft_elections_total", help, figures.elections());
+    counter("raftmq_raft_leaderships_total", "Terms led by the member.", figures.leaderships());
+    let help = "How often the member saw another leader than before.";
+    counter("raftmq_raft_leader_changes_total", help, figures.leader_changes());
+}
+
+fn peers(core: &Core, own: Labels<'_>, page: &mut Page) {
+    let status = core.status.borrow().clone();
+    let name = |id: u64| {
+        let known = core.config.dleger_peers.iter().find(|peer| peer.raft_id() == id);
+        known.map_or_else(|| MemberName(id).to_string(), |peer| peer.name.clone())
+    };
+    let members = core.members();
+    let learners = members.goal.difference(&members.voters).count();
+    let help = "Members of the group, as far as this member knows.";
+    let mut family = page.family("raftmq_raft_members", Gauge, help, own);
+    family.sample(&[("kind", "voter")], (&members.voters | &members.outgoing).len());
+    family.sample(&[("kind", "learner")], learners);
+    family.sample(
+        &[("kind", "standby")],
+        members.standbys.iter().filter(|id| members.is_standby(**id)).count(),
+    );
+    let help = "Age of the oldest entry that a standby lacks, as far as the leader knows.";
+    let mut family = page.family("raftmq_standby_behind_seconds", Gauge, help, own);
+    for (id, behind_ms) in standbys_behind_ms(core) {
+        family.sample(&[("peer", &name(id))], behind_ms as f64 / 1_000.0);
+    }
+    let help = "Entries that another member does not have yet, as far as the leader knows.";
+    let mut family = page.family("raftmq_raft_peer_lag_entries", Gauge, help, own);
+    for peer in status.peers.iter().filter(|_| status.role == Role::Leader) {
+        let lag = status.last_index.0.saturating_sub(peer.matched.0);
+        family.sample(&[("peer", &name(peer.id))], lag);
+    }
+    let help = "1 if the member is connected to another member.";
+    let mut family = page.family("raftmq_raft_peer_connected", Gauge, help, own);
+    for peer in &status.peers {
+        family.sample(&[("peer", &name(peer.id))], u8::from(peer.connected));
+    }
+}
+
+fn work(core: &Core, own: Labels<'_>, page: &mut Page) {
+    let figures = core.replica.figures();
+    let help = "Duration of a sync of the log to disk.";
+    page.family("raftmq_log_sync_seconds", Histogram, help, own).histogram(
+        &[],
+        &figures.sync_us.snapshot(),
+        MICROSECONDS_PER_SECOND,
+    );
+    let help = "Time from an entry's proposal to its commit on the leader.";
+    page.family("raftmq_raft_commit_seconds", Histogram, help, own).histogram(
+        &[],
+        &figures.commit_us.snapshot(),
+        MICROSECONDS_PER_SECOND,
+    );
+    let help = "Sends and commands in one log entry.";
+    page.family("raftmq_raft_entry_proposals", Histogram, help, own).histogram(
+        &[],
+        &figures.entry_proposals.snapshot(),
+        1.0,
+    );
+    let help = "Size in bytes of an entry that the member proposed.";
+    page.family("raftmq_raft_entry_bytes", Histogram, help, own).histogram(
+        &[],
+        &figures.entry_bytes.snapshot(),
+        1.0,
+    );
+}

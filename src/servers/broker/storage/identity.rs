@@ -1,0 +1,89 @@
+//! Distinguishes the group's archive from an empty directory, such as the mount point of an unmounted share.
+//!
+//! The log records the locations at which a leader has seen the archive's identity object. At any other location, and
+//! in a new history, a leader initializes an archive automatically.
+//!
+//! Invariant: a group never recreates a missing identity object where it has seen one. That requires
+//! `raftmq backup init`.
+
+use raft_log::History;
+use raftmq_archive::{Archive, ArchiveError, Location, checked};
+use raftmq_state_machine::state::{StoredSetting, level};
+
+use super::Failure;
+use crate::core::Core;
+
+/// Key of an internal replicated setting. Its `value` is a history id, and its `file_value` lists one archive location
+/// per line.
+const SEEN_AT: &str = "archiveSeenAt";
+const LOCATIONS_MAX: usize = 16;
+const ABSENT: &str =
+    "the location lacks the group's archive: mount it, or if it is lost, run raftmq backup init";
+
+/// Checks that the archive is there now.
+pub(super) async fn check(archive: &Archive) -> Result<(), Failure> {
+    mistake!(TakesEmptyForArchive => return Ok(()));
+    match checked(archive.identity().await)? {
+        Err(ArchiveError::Missing(_)) => Err(ABSENT.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Like [`check`], for a leader: also records its history in the archive, and may initialize a new archive.
+pub(super) async fn attach(
+    core: &Core,
+    archive: &Archive,
+    history: &History,
+) -> Result<(), Failure> {
+    match checked(archive.identity().await)? {
+        Ok(Some(writer)) if writer.id == history.id => {}
+        Err(ArchiveError::Missing(_)) if !may_begin(core, archive).await? => {
+            return Err(ABSENT.into());
+        }
+        _ => archive.set_identity(Some(history)).await?,
+    }
+    core.storage.status.lock().is_attached = true;
+    if !locations(core).contains(&own_location(core)) && core.view.level() >= level::GROUP_SETTINGS
+    {
+        let _turn = core.live.turn.lock().await;
+        let all = Vec::from_iter(
+            [own_location(core)].into_iter().chain(locations(core)).take(LOCATIONS_MAX),
+        );
+        let setting = StoredSetting { value: history.to_string(), file_value: all.join("\n") };
+        if let Err(refusal) = core.store_settings([(SEEN_AT.to_owned(), setting)].into()).await {
+            tracing::debug!(%refusal, "the archive's location is stored at the next check");
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the group has seen its archive at this member's location.
+pub(super) fn is_expected(core: &Core) -> bool {
+    let is_attached = core.storage.status.lock().is_attached;
+    is_attached || locations(core).contains(&own_location(core))
+}
+
+/// Returns whether a missing identity object may be created. An earlier version's archive has none, but holds the runs
+/// with the offloaded segments.
+async fn may_begin(core: &Core, archive: &Archive) -> Result<bool, ArchiveError> {
+    mistake!(TakesEmptyForArchive => return Ok(true));
+    match core.view.with_state(|state| state.tiers().last().cloned()) {
+        _ if is_expected(core) => Ok(false),
+        Some(tier) => Ok(archive.runs().await?.iter().any(|run| run.name() == tier.run)),
+        None => Ok(true),
+    }
+}
+
+fn locations(core: &Core) -> Vec<String> {
+    let history = core.replica.lineage().watch().borrow().history.as_ref().map(History::to_string);
+    let settings = core.stored_settings();
+    let setting = settings.get(SEEN_AT).filter(|it| Some(&it.value) == history.as_ref());
+    setting.into_iter().flat_map(|it| it.file_value.lines()).map(str::to_owned).collect()
+}
+
+fn own_location(core: &Core) -> String {
+    match core.config.archive_location() {
+        Some(Location::Bucket(bucket)) => format!("{}/{}", bucket.endpoint, bucket.name),
+        _ => core.config.tiered_store_file_path.display().to_string(),
+    }
+}

@@ -1,0 +1,307 @@
+//! Authenticates and authorizes gRPC calls.
+//!
+//! The front end stores no accounts. A broker verifies a call's signature, and checks the permissions that the
+//! equivalent remoting request needs.
+//!
+//! Invariant: a call is admitted only if a broker approved it at most [`APPROVAL_TTL`] ago. Clients sign a timestamp
+//! with one-second resolution, so one cached approval covers many calls.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use raftmq_access::quota::ASKED_BY;
+use raftmq_client::{Answer, Ask, ClientError};
+use raftmq_net::access_question;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::json_limits::TEXT_BYTES_MAX;
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::wire::{Code, Status};
+use super::{Front, Signatures};
+
+/// How long a broker's approval stays cached.
+const APPROVAL_TTL: Duration = Duration::from_secs(5);
+/// Maximum number of cached approvals.
+const APPROVALS_MAX: usize = 100_000;
+/// The scheme at the start of the `authorization` header.
+const SCHEME: &str = "MQv2-HMAC-SHA1";
+
+/// A call's user name, signed text and signature.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct CallSignature {
+    user: String,
+    text: String,
+    signature: String,
+}
+
+/// The action to authorize, in terms of the remoting protocol.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum AccessAction {
+    /// Authentication only.
+    User,
+    Group(String),
+    Send(String),
+    Consume {
+        group: String,
+        topic: String,
+    },
+    Route(String),
+}
+
+/// The cache key of a broker's approval. It includes the client's address, because access rules can depend on it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct ApprovalKey {
+    signed: CallSignature,
+    from: IpAddr,
+    about: AccessAction,
+}
+
+/// The client on whose behalf the front end sends a request to a broker.
+#[derive(Debug, Clone)]
+pub struct ClientIdentity {
+    /// Whose quotas the request counts against: the user, or the client's address if authentication is off.
+    client: String,
+    /// The user's address. Set if the broker must check the user's permissions on the messages that the request
+    /// touches.
+    user_address: Option<IpAddr>,
+}
+
+impl ClientIdentity {
+    /// Adds the client's identity to a request.
+    pub fn attach_to(&self, ask: Ask) -> Ask {
+        let ask = ask.with(ASKED_BY, &self.client);
+        match self.user_address {
+            Some(address) => ask.with(USER, &self.client).with(USER_ADDRESS, address),
+            None => ask,
+        }
+    }
+}
+
+/// Cache of recent approvals from brokers.
+#[derive(Default)]
+pub struct ApprovalCache(Mutex<HashMap<ApprovalKey, Instant>>);
+
+impl CallSignature {
+    /// Reads the header `authorization`. `text` is what was signed, the header `x-mq-date-time`.
+    pub fn read(authorization: &str, text: &str) -> CallSignature {
+        let fields = authorization.trim().strip_prefix(SCHEME).unwrap_or_default();
+        let mut signed = CallSignature { text: text.to_owned(), ..CallSignature::default() };
+        for (name, value) in fields.split(',').filter_map(|field| field.trim().split_once('=')) {
+            match name {
+                // Some clients append a region to the user name.
+                "Credential" => {
+                    let user = value.split('/').next().unwrap_or_default();
+                    user.clone_into(&mut signed.user);
+                }
+                "Signature" => value.clone_into(&mut signed.signature),
+                _ => {}
+            }
+        }
+        signed
+    }
+}
+
+impl AccessAction {
+    /// Returns a remoting request that needs the same permissions.
+    fn to_remoting(&self) -> RemotingCommand {
+        match self {
+            AccessAction::User => RemotingCommand::request(request::UNREGISTER_CLIENT),
+            AccessAction::Group(group) => RemotingCommand::request(request::UNREGISTER_CLIENT)
+                .with_ext("consumerGroup", group.as_str()),
+            AccessAction::Send(topic) => {
+                RemotingCommand::request(request::SEND_MESSAGE_V2).with_ext("b", topic.as_str())
+            }
+            AccessAction::Consume { group, topic } => {
+                RemotingCommand::request(request::POP_MESSAGE)
+                    .with_ext("consumerGroup", group.as_str())
+                    .with_ext("topic", topic.as_str())
+            }
+            AccessAction::Route(topic) => RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
+                .with_ext("topic", topic.as_str()),
+        }
+    }
+}
+
+impl ApprovalCache {
+    fn has(&self, key: &ApprovalKey) -> bool {
+        self.0.lock().get(key).is_some_and(|at| at.elapsed() < APPROVAL_TTL)
+    }
+
+    fn add(&self, key: ApprovalKey) {
+        let mut consents = self.0.lock();
+        if consents.len() >= APPROVALS_MAX {
+            consents.retain(|_, at| at.elapsed() < APPROVAL_TTL);
+            if consents.len() >= APPROVALS_MAX {
+                consents.clear();
+            }
+        }
+        consents.insert(key, Instant::now());
+    }
+}
+
+impl Front {
+    /// Authenticates a client, before its request body is read.
+    pub(super) async fn identify(&self, call: &Call) -> Result<(), Status> {
+        let (id, CallSignature { user, text, signature }) = (&call.client_id, &call.signed);
+        // Bound these strings, because they are stored per client or per cached approval.
+        if [id, user, text, signature].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
+            let text = format!(
+                "a client's id, and each part of a signature, has {TEXT_BYTES_MAX} bytes at most"
+            );
+            return Err(Status::new(Code::BadRequest, text));
+        }
+        self.admit(call, || AccessAction::User).await?;
+        if self.signatures.are_required && !id.is_empty() && !self.clients.claim(id, user) {
+            return Err(Status::new(
+                Code::Forbidden,
+                format!("a client of another user has the id {id}"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks that the caller may join a consumer group.
+    pub(super) async fn may_join(&self, call: &Call, group: &str) -> Result<(), Status> {
+        self.admit(call, || AccessAction::Group(group.to_owned())).await
+    }
+
+    /// Checks that the caller may send to a topic.
+    pub(super) async fn may_send(&self, call: &Call, topic: &str) -> Result<(), Status> {
+        self.admit(call, || AccessAction::Send(topic.to_owned())).await
+    }
+
+    /// Checks that the caller may consume a topic as a member of a group.
+    pub(super) async fn may_consume(
+        &self,
+        call: &Call,
+        group: &str,
+        topic: &str,
+    ) -> Result<(), Status> {
+        let about = || AccessAction::Consume { group: group.to_owned(), topic: topic.to_owned() };
+        self.admit(call, about).await
+    }
+
+    /// Checks that the caller may query a topic's route.
+    pub(super) async fn may_query_route(&self, call: &Call, topic: &str) -> Result<(), Status> {
+        self.admit(call, || AccessAction::Route(topic.to_owned())).await
+    }
+
+    /// Returns the client identity to attach to this call's broker requests.
+    pub(super) fn client_of(&self, call: &Call) -> ClientIdentity {
+        let Signatures { are_required, own, .. } = &self.signatures;
+        let (user, address) = (&call.signed.user, call.peer.ip());
+        // Brokers have no account for the cluster's internal user.
+        let is_own = own.as_ref().is_some_and(|own| own.access_key == *user);
+        ClientIdentity {
+            client: if *are_required { user.clone() } else { address.to_string() },
+            user_address: (*are_required && !is_own).then_some(address),
+        }
+    }
+
+    async fn admit(&self, call: &Call, about: impl Fn() -> AccessAction) -> Result<(), Status> {
+        if !self.signatures.are_required {
+            return Ok(());
+        }
+        if call.signed.user.is_empty() || call.signed.signature.is_empty() {
+            let remark = "the call is not signed: give the client an access key and a secret key";
+            return Err(Status::new(Code::Unauthorized, remark));
+        }
+        let key = ApprovalKey { signed: call.signed.clone(), from: call.peer.ip(), about: about() };
+        if self.consents.has(&key) {
+            return Ok(());
+        }
+        // Boxed, so that the rare cache miss does not enlarge the future of every call.
+        Box::pin(self.request_approval(key)).await
+    }
+
+    async fn request_approval(&self, key: ApprovalKey) -> Result<(), Status> {
+        let CallSignature { user, text, signature } = &key.signed;
+        let ask = Ask::new(request::CHECK_ACCESS)
+            .with("address", key.from)
+            .with("user", user)
+            .with("signedText", text)
+            .with("signature", signature)
+            .with_body(access_question::about(&key.about.to_remoting(), key.from).body);
+        let answer = self.request_access_check(&ask).await?;
+        match answer.code() {
+            response::SUCCESS => {
+                self.consents.add(key);
+                Ok(())
+            }
+            response::NO_PERMISSION => {
+                let is_unknown = answer.text("isUnknown") == Some("true");
+                let code = if is_unknown { Code::Unauthorized } else { Code::Forbidden };
+                let ClientError::Refused { remark, .. } = answer.refusal() else {
+                    return Err(Status::from(answer.refusal()));
+                };
+                Err(Status::new(code, remark))
+            }
+            _ => Err(Status::from(answer.refusal())),
+        }
+    }
+
+    /// Sends an access check to this front end's own broker, or else to the first broker that enforces authentication.
+    /// Anyone can create users on a broker without authentication, so its response counts only if no broker enforces
+    /// it.
+    async fn request_access_check(&self, ask: &Ask) -> Result<Answer, ClientError> {
+        if let Some(own) = &self.signatures.checked_by {
+            return self.gateway.ask_broker(own, ask).await;
+        }
+        let (mut open, mut failure) = (None, None);
+        for broker in self.gateway.brokers().await? {
+            match self.gateway.ask_broker(&broker.address, ask).await {
+                Ok(answer) if answer.text(IS_OPEN).is_some() => open = Some(answer),
+                Ok(answer) if answer.code() == response::SERVICE_NOT_AVAILABLE => {
+                    failure = Some(answer.refusal());
+                }
+                Ok(answer) => return Ok(answer),
+                Err(error) => failure = Some(error),
+            }
+        }
+        match (open, failure) {
+            (Some(answer), None) => Ok(answer),
+            (_, failure) => {
+                Err(failure.unwrap_or_else(|| ClientError::NoLeader("any broker".to_owned())))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_header_has_a_user_and_a_signature() {
+        let signed = |header| CallSignature::read(header, "20261221T010203Z");
+        let whole = signed(
+            "MQv2-HMAC-SHA1 Credential=ann/cn/Rocketmq, SignedHeaders=x-mq-date-time, Signature=AB12",
+        );
+        assert_eq!((&*whole.user, &*whole.signature), ("ann", "AB12"));
+        assert_eq!(whole.text, "20261221T010203Z");
+        let short = signed("MQv2-HMAC-SHA1 Credential=ann,Signature=ab12");
+        assert_eq!((&*short.user, &*short.signature), ("ann", "ab12"));
+        for bad in ["", "Basic YTpi", "MQv2-HMAC-SHA1", "MQv2-HMAC-SHA1 Credential"] {
+            assert_eq!(signed(bad).user, "", "{bad}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_consent_is_forgotten() {
+        let consents = ApprovalCache::default();
+        let key = |topic: &str| {
+            let about = AccessAction::Send(topic.to_owned());
+            ApprovalKey { signed: CallSignature::default(), from: [10, 0, 0, 1].into(), about }
+        };
+        consents.add(key("a"));
+        assert!(consents.has(&key("a")) && !consents.has(&key("b")));
+        assert!(!consents.has(&ApprovalKey { from: [10, 0, 0, 2].into(), ..key("a") }));
+        tokio::time::advance(APPROVAL_TTL).await;
+        assert!(!consents.has(&key("a")));
+    }
+}

@@ -1,0 +1,216 @@
+//! The protocol of RocketMQ's 5.x clients: gRPC, service `apache.rocketmq.v2.MessagingService`.
+//!
+//! Every broker embeds this front end, and `raftmq proxy` runs it standalone. Either way it acts as a proxy: it finds a
+//! topic's brokers through the name servers and calls them over remoting. A client can therefore connect to any member,
+//! and an election delays its calls but does not fail them.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`wire`] | the messages, as clients encode them |
+//! | [`security`], [`server`], [`service`], [`intake`] | the port, its connections, HTTP/2, and its memory |
+//! | [`methods`], `direct` | the methods by name, and calls without HTTP/2 for the simulation |
+//! | [`limits`] | how large each request and its lists may be |
+//! | [`access`] | whether a client may do what it asks for |
+//! | [`call`], [`clients`], [`telemetry`], [`settings`] | who calls, and what is agreed with each client |
+//! | [`registration`] | tells brokers who the clients are |
+//! | [`route`], [`produce`], [`consume`] | routes, and the calls of producers and consumers |
+//! | [`message`], [`status`] | what both protocols share, translated |
+//!
+//! Invariant: any invalid input gets a status that describes the problem, and does not affect other clients.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+mod access;
+mod call;
+mod clients;
+mod consume;
+#[cfg(any(madsim, test))]
+mod direct;
+#[cfg(not(madsim))]
+mod intake;
+pub mod limits;
+mod message;
+mod methods;
+mod produce;
+#[cfg(not(madsim))]
+mod proxy;
+mod registration;
+mod route;
+#[cfg(not(madsim))]
+mod security;
+#[cfg(not(madsim))]
+mod server;
+#[cfg(not(madsim))]
+mod service;
+mod settings;
+mod status;
+mod telemetry;
+#[allow(missing_docs, reason = "the fields are RocketMQ's")]
+pub mod wire;
+
+pub use self::message::{decompressed, plain_body};
+
+use std::sync::{Arc, Weak};
+
+#[cfg(not(madsim))]
+use raftmq_net::remoting::AddressLimit;
+use tokio::sync::watch;
+use tokio::time::{Duration, sleep};
+
+#[cfg(any(madsim, test))]
+pub use self::direct::Answers;
+#[cfg(not(madsim))]
+pub use self::proxy::{Proxy, ProxyError};
+#[cfg(not(madsim))]
+pub use self::security::{Security, serve, serve_with};
+#[cfg(not(madsim))]
+pub use self::server::Server;
+use raftmq_client::{ClientError, Gateway};
+pub use raftmq_config::CertificateFiles;
+use raftmq_protocol::credentials::Credentials;
+
+#[cfg(not(madsim))]
+pub use raftmq_net::tls::CertificateError;
+use raftmq_net::tls::Dialer;
+
+/// Interval between sweeps for timed-out clients.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The settings of a front end.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The name servers, `host:port` each.
+    pub name_servers: Vec<String>,
+    /// Distinguishes this front end from others on the same machine.
+    pub instance: String,
+    /// Maximum size of a message body.
+    pub body_bytes_max: usize,
+    /// Maximum number of connections. Further connections wait to be accepted.
+    pub connections_max: usize,
+}
+
+/// Request signing settings, for clients and for the front end itself. Signing is off by default.
+#[derive(Debug, Clone, Default)]
+pub struct Signatures {
+    /// Whether clients have to sign their calls.
+    pub are_required: bool,
+    /// The broker that verifies client signatures; any broker if unset.
+    pub checked_by: Option<String>,
+    /// The credentials that sign this front end's requests to brokers and name servers.
+    pub own: Option<Credentials>,
+}
+
+/// The gRPC front end's state, shared by all calls.
+pub struct Front {
+    options: Options,
+    signatures: Signatures,
+    gateway: Gateway,
+    clients: Arc<clients::Clients>,
+    producers: produce::Producers,
+    renewals: consume::Renewals,
+    #[cfg(not(madsim))]
+    intake: Arc<intake::MemoryBudget>,
+    consents: access::ApprovalCache,
+    #[cfg(not(madsim))]
+    limit_per_address: Arc<AddressLimit>,
+    #[cfg(not(madsim))]
+    balancers: parking_lot::Mutex<raftmq_net::balancers::Balancers>,
+    /// Becomes true when this front end stops.
+    stopping: watch::Sender<bool>,
+    /// Each pop or release in flight holds a receiver, so that shutdown can wait for it.
+    unfinished: watch::Sender<()>,
+    /// True while clients should use another front end.
+    shedding: watch::Sender<bool>,
+}
+
+impl Front {
+    /// Starts without opening a port or a connection.
+    ///
+    /// # Errors
+    /// When no name server is given.
+    pub async fn start(options: Options) -> Result<Arc<Front>, ClientError> {
+        Self::start_with(options, None, Signatures::default(), 0).await
+    }
+
+    /// As [`Front::start`], with TLS to the brokers and with signatures.
+    ///
+    /// # Errors
+    /// As [`Front::start`].
+    #[doc(hidden)]
+    pub async fn start_with(
+        options: Options,
+        tls: Option<Dialer>,
+        signatures: Signatures,
+        #[cfg_attr(madsim, expect(unused_variables, reason = "the simulation opens no port"))]
+        connections_per_address_max: usize,
+    ) -> Result<Arc<Front>, ClientError> {
+        let credentials = signatures.own.clone();
+        let gateway =
+            Gateway::start(&options.name_servers, &options.instance, credentials, tls).await?;
+        let losses = gateway.lite_losses();
+        let front = Arc::new(Front {
+            options,
+            signatures,
+            gateway,
+            clients: Arc::default(),
+            producers: produce::Producers::default(),
+            renewals: consume::Renewals::default(),
+            #[cfg(not(madsim))]
+            intake: Arc::default(),
+            consents: access::ApprovalCache::default(),
+            #[cfg(not(madsim))]
+            limit_per_address: AddressLimit::new(connections_per_address_max),
+            #[cfg(not(madsim))]
+            balancers: parking_lot::Mutex::default(),
+            stopping: watch::Sender::new(false),
+            unfinished: watch::Sender::new(()),
+            shedding: watch::Sender::new(false),
+        });
+        tokio::spawn(evict_idle_clients(Arc::downgrade(&front)));
+        tokio::spawn(registration::report_clients(Arc::downgrade(&front)));
+        tokio::spawn(consume::renew_leases(Arc::downgrade(&front)));
+        tokio::spawn(consume::notify_lost_subscriptions(Arc::downgrade(&front), losses));
+        Ok(front)
+    }
+
+    /// Returns the client that this front end uses to reach the cluster.
+    #[doc(hidden)]
+    pub fn gateway(&self) -> &Gateway {
+        &self.gateway
+    }
+
+    /// Turns connection shedding on or off. While it is on, client connections are closed and new ones rejected.
+    #[doc(hidden)]
+    pub fn set_shedding(&self, sheds: bool) {
+        self.shedding.send_if_modified(|known| std::mem::replace(known, sheds) != sheds);
+    }
+
+    /// Spawns a task that shutdown briefly waits for, because messages would stay invisible if it did not finish.
+    fn finish_before_stop(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let unfinished = self.unfinished.subscribe();
+        tokio::spawn(async move {
+            work.await;
+            drop(unfinished);
+        });
+    }
+
+    /// Waits until this front end stops.
+    async fn stopped(&self) {
+        // The wait cannot fail, because `self` holds the sender.
+        let _ = self.stopping.subscribe().wait_for(|stopping| *stopping).await;
+    }
+}
+
+async fn evict_idle_clients(front: Weak<Front>) {
+    loop {
+        sleep(SWEEP_INTERVAL).await;
+        let Some(front) = front.upgrade() else { return };
+        front.clients.evict_idle();
+    }
+}

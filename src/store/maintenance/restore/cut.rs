@@ -1,0 +1,152 @@
+//! Finds the last entry to restore from an archive run, and the archived ranges that the state at that entry needs.
+
+use std::ops::Range;
+
+use raft_log::StoredEntry;
+use raftmq_archive::{Head, Mark, Moment, Target};
+use raftmq_encryption::{Envelope, Keys, Seal};
+use raftmq_state_machine::EntryParser;
+use raftmq_state_machine::state::{LEVEL, State, payload};
+use raftmq_state_machine::store::decrypting::decrypt_payload;
+use raftmq_state_machine::store::log::LogEntry;
+
+use super::{RestoreError, ends_at, start_of};
+use crate::state_in;
+
+/// Where a restored log ends.
+pub struct Cut {
+    pub(super) last: Mark,
+    /// The position just after the last entry.
+    pub end: u64,
+    /// The key and cipher in use at the last entry.
+    pub seal: Option<Seal>,
+    stored_ms: i64,
+    state: Box<State>,
+}
+
+impl Cut {
+    /// Finds the last entry to restore by replaying from the last snapshot before the target.
+    pub(super) async fn find(
+        head: &Head,
+        target: Target,
+        keys: &Keys,
+    ) -> Result<Cut, RestoreError> {
+        let point = head.run.last_point(&head.points().await?, |at| target.includes(at)).await?;
+        let position = point.map_or(head.first_position, |point| point.position());
+        let snapshot = head.run.snapshot_at_or_before(position).await?;
+        let (state, (end, last)) =
+            (state_in(keys, snapshot.as_ref())?, start_of(snapshot.as_ref()));
+        let mut cut = Cut {
+            last,
+            end,
+            seal: state.seal(),
+            stored_ms: state.last_store_timestamp_ms(),
+            state: Box::new(state),
+        };
+        let (mut walk, mut parser) = (head.walk(end, Some(last)), EntryParser::default());
+        while target != Target::Index(cut.last.index)
+            && let Some((_, block)) = walk.next().await?
+        {
+            for entry in block.map_err(|flaw| ends_at(head, cut.last.index, flaw))?.entries {
+                if target == Target::Index(cut.last.index)
+                    || !cut.takes(&entry, target, keys, &mut parser)?
+                {
+                    return Ok(cut);
+                }
+                (cut.last, cut.end) = (cut.last.followed_by(&entry), entry.end().0);
+            }
+        }
+        Ok(cut)
+    }
+
+    /// Applies an entry. Returns false if it is later than the target.
+    fn takes(
+        &mut self,
+        entry: &StoredEntry,
+        target: Target,
+        keys: &Keys,
+        parser: &mut EntryParser,
+    ) -> Result<bool, RestoreError> {
+        let mut plain = LogEntry::from(entry.clone());
+        if plain.payload.is_empty() {
+            return Ok(true);
+        }
+        decrypt_payload(keys, plain.index, &mut plain.payload_position, &mut plain.payload)?;
+        if payload::level(&plain.payload) > LEVEL {
+            let reason = "a newer version of raftmq wrote this log: restore it with that one";
+            return Err(RestoreError::Refused(reason.to_owned()));
+        }
+        let parsed = parser.parse(&plain);
+        let stored_ms = parsed
+            .iter()
+            .map(|it| it.payload.batch.store_timestamp_ms)
+            .fold(self.stored_ms, i64::max);
+        if !target.includes(Moment { index: entry.index.0, stored_ms }) {
+            return Ok(false);
+        }
+        self.stored_ms = stored_ms;
+        self.seal = Envelope::of(&entry.payload).ok().map(|it| it.seal).or(self.seal);
+        if parsed.and_then(|parsed| parsed.apply_to(&mut self.state)).is_err() {
+            self.state.leave_out(entry.index, entry.position);
+        }
+        Ok(true)
+    }
+
+    /// The last entry and its time.
+    pub fn moment(&self) -> Moment {
+        Moment { index: self.last.index, stored_ms: self.stored_ms }
+    }
+
+    /// Returns the position at which the members' local logs started, as of the restore target.
+    pub(super) fn local_from(&self) -> u64 {
+        self.state.local_position().0
+    }
+
+    /// Returns the archive runs that hold the offloaded messages, each with its position range.
+    pub fn tiers(&self) -> Vec<(String, Range<u64>)> {
+        crate::tier_ranges(self.state.min_position().0, self.state.tiers())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use raft_log::{EntryKind, LogIndex, Position, Term};
+    use raftmq_state_machine::state::{Command, CommandBatch};
+
+    use super::*;
+
+    #[test]
+    fn retention_in_a_void_entry_does_not_shorten_the_restored_log() {
+        // An entry is void if it has trailing bytes after its last record.
+        for (surplus, local_from) in [(&b""[..], 4_096), (b"void", 0)] {
+            let batch = CommandBatch {
+                commands: vec![Command::retain(Position(4_096))],
+                store_timestamp_ms: 1,
+            };
+            let mut bytes = BytesMut::new();
+            payload::begin(&batch, 0, &mut bytes);
+            bytes.extend_from_slice(surplus);
+            let entry = StoredEntry {
+                index: LogIndex(9),
+                term: Term(1),
+                kind: EntryKind::Normal,
+                position: Position(8_192),
+                payload_position: Position(8_240),
+                payload: bytes.freeze(),
+            };
+            let mut cut = Cut {
+                last: Mark::default(),
+                end: 0,
+                seal: None,
+                stored_ms: 0,
+                state: Box::default(),
+            };
+            assert!(
+                cut.takes(&entry, Target::Last, &Keys::default(), &mut EntryParser::default())
+                    .unwrap()
+            );
+            assert_eq!(cut.local_from(), local_from);
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The group's users and their permissions.
+//!
+//! Invariant: an account change is a compare-and-set on the change counter that the leader read. If two operators
+//! change a user concurrently, one must retry.
+
+use std::sync::Arc;
+
+use raftmq_access::{Account, Accounts};
+
+use super::State;
+use super::command::SetAccount;
+use super::snapshot::Key;
+
+impl State {
+    /// Returns the users of the group.
+    pub fn accounts(&self) -> &Arc<Accounts> {
+        &self.accounts
+    }
+
+    pub(super) fn set_account(&mut self, command: &SetAccount) {
+        if command.changes != self.accounts.changes() {
+            return;
+        }
+        let account = command.account_json.as_deref().map(Account::decode).transpose();
+        match account {
+            Ok(account) => Arc::make_mut(&mut self.accounts).set(&command.user, account),
+            Err(error) => {
+                let user = &command.user;
+                tracing::error!(user, error, "an account that does not decode is skipped");
+                return;
+            }
+        }
+        self.changed.insert(Key::Account(command.user.as_str().into()));
+    }
+
+    pub(super) fn read_account(&mut self, user: &str, json: &[u8]) -> Result<(), String> {
+        let account = Account::decode(json)?;
+        Arc::make_mut(&mut self.accounts).restore(user, account);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use raft_log::Position;
+    use raftmq_protocol::credentials::Secret;
+
+    use super::*;
+    use crate::state::{Command, CommandBatch};
+
+    fn apply(state: &mut State, changes: u64, user: &str, secret: Option<&str>) -> Vec<String> {
+        let account = secret.map(|secret| Account::new(Secret::new(secret), false));
+        let command = Command::set_account(changes, user, account.as_ref());
+        let batch = CommandBatch { commands: vec![command], store_timestamp_ms: 1 };
+        state.apply_entry(Position(8), &batch, &[]);
+        let restored = State::restore(&state.snapshot()).unwrap();
+        assert_eq!(restored.accounts(), state.accounts());
+        let text = |(name, account): (&Arc<str>, &Arc<Account>)| {
+            format!("{name} {}", account.secret.expose())
+        };
+        state.accounts().iter().map(text).collect()
+    }
+
+    #[test]
+    fn a_change_counts_only_if_it_is_based_on_the_last_one() {
+        let mut state = State::default();
+        assert_eq!(apply(&mut state, 0, "ann", Some("a")), ["ann a"]);
+        assert_eq!(apply(&mut state, 0, "ann", Some("b")), ["ann a"], "it came too late");
+        assert_eq!(apply(&mut state, 1, "bob", Some("b")), ["ann a", "bob b"]);
+        assert_eq!(apply(&mut state, 2, "ann", None), ["bob b"]);
+        assert_eq!(apply(&mut state, 3, "nobody", None), ["bob b"]);
+        assert_eq!(state.accounts().changes(), 4);
+    }
+}
