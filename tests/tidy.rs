@@ -209,7 +209,7 @@ fn files_below(folder: &Path, extension: &str) -> Vec<PathBuf> {
     for entry in entries {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        if path.is_dir() && !SKIPPED_FOLDERS.contains(&name) {
+        if path.is_dir() && !path.is_symlink() && !SKIPPED_FOLDERS.contains(&name) {
             found.extend(files_below(&path, extension));
         } else if path.extension().is_some_and(|found| found == extension) {
             found.push(path);

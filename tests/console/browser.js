@@ -1,5 +1,5 @@
 // A headless Chromium on the console at the first argument, and the lines by which a suite talks with its test in
-// tests/processes/console/. With CONSOLE_SCREENSHOTS, pictures go into that folder.
+// tests/black-box/console/. With CONSOLE_SCREENSHOTS, pictures go into that folder.
 
 import assert from "node:assert/strict";
 import { createInterface } from "node:readline";

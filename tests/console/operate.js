@@ -1,4 +1,4 @@
-// Every page and act on a cluster without accounts. tests/processes/console/shop.rs says what is in it.
+// Every page and act on a cluster without accounts. tests/black-box/console/shop.rs says what is in it.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

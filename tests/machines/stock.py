@@ -11,7 +11,7 @@ from plans import PROJECT
 from waiting import require
 
 SOURCES = Path(__file__).resolve().parent / "clients"
-OFFICIAL = PROJECT / "tests/official"
+OFFICIAL = PROJECT / "tests/clients"
 BUILT = PROJECT / "target/machines"
 MAIN_CLASSES = {"java-5.5.0": "Remoting", "java-4.9.8": "Remoting", "v5-java": "Grpc"}
 LIGHT_JVM = ["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
@@ -19,7 +19,7 @@ EVENT = re.compile(rb"^(acknowledged|failed|delivered) (\S+) (\d+) (\d+)", re.MU
 
 
 def build() -> None:
-    """With the libraries of tests/official, so that their versions are kept in one place."""
+    """With the libraries of tests/clients, so that their versions are kept in one place."""
     BUILT.mkdir(parents=True, exist_ok=True)
     for suite, main in MAIN_CLASSES.items():
         libraries = execute(OFFICIAL / "prepare", suite).strip() + "/lib/*"

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::process::Process;
 
 pub fn suites() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/official")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients")
 }
 
 /// Builds a suite if it is out of date. Returns `None` if a required program is missing, which is a failure in CI.

@@ -1,0 +1,1 @@
+"""The loads of tests/benchmarks/bench."""

@@ -1,0 +1,75 @@
+//! Real processes of the built program, driven from outside.
+//!
+//! They are one test program, because each program links the libraries. `cargo test --test black-box crash::` runs one
+//! module.
+
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
+
+mod access;
+mod admin;
+mod admin_failover;
+mod bad_input;
+mod bad_start;
+mod balanced;
+mod bench;
+mod chaos;
+mod closed_output;
+mod console;
+mod crash;
+mod damage;
+mod dedup;
+mod delayed;
+mod derived;
+mod doctor;
+mod every_feature;
+mod exactly_once;
+mod examples;
+mod failover;
+mod failover_table;
+mod first_commands;
+mod follower_reads;
+mod gateways;
+mod grpc_answers;
+mod held_ports;
+mod history;
+mod import;
+mod in_order;
+mod inspect;
+mod large_messages;
+mod light_queues;
+mod limits;
+mod linearizable;
+mod lite_topics;
+mod log_files;
+mod long_polls;
+mod lost_disk;
+mod members;
+mod metrics;
+mod mirror;
+mod model;
+mod mqadmin;
+mod official;
+mod official_v5;
+mod one_group;
+mod paused;
+mod pipelines;
+mod pop;
+mod pop_failovers;
+mod pop_retries;
+mod procedures;
+mod queue_locks;
+mod quickstart;
+mod rights;
+mod rolling_upgrade;
+mod rust_client;
+mod rust_producer;
+mod search;
+mod standby;
+mod storage;
+#[path = "../support/mod.rs"]
+mod support;
+mod timers;
+mod tls;
+mod transactions;
+mod upgrade;
+mod vip_channel;

@@ -1,1 +1,0 @@
-"""The loads of tests/peer/bench."""
