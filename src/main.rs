@@ -469,12 +469,12 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn the_cli_definition_passes_claps_consistency_checks() {
         CommandLine::command().debug_assert();
     }
 
     #[test]
-    fn completion_knows_the_commands_of_the_operators() {
+    fn shell_completion_includes_admin_commands_and_flags() {
         let Command::Completion(arguments) = parse("raftmq completion bash").unwrap().command
         else {
             panic!("not a completion")
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn a_published_command_line_of_a_broker_takes_effect() {
+    fn mqbroker_accepts_key_value_settings_on_the_command_line() {
         for is_on in [true, false] {
             let line =
                 format!("mqbroker -n localhost:9876 --enable-proxy autoCreateTopicEnable={is_on}");
@@ -502,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn tools_spell_json_and_the_name_server_alike() {
+    fn bench_and_mirror_accept_the_common_output_and_name_server_flags() {
         for tool in [
             "bench produce --namesrvAddr h:1",
             "bench push --namesrv h:1",
@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn rocketmqs_names_and_flags_work() {
+    fn rocketmq_program_names_and_flags_are_accepted() {
         let parsed = parse("/usr/bin/mqbroker -c a.conf -c b.conf -n h:1;i:2 -m").unwrap();
         let Command::Broker(broker) = parsed.command else { panic!("not a broker") };
         assert_eq!(broker.config, [Path::new("a.conf"), Path::new("b.conf")]);

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_of_the_machine_is_no_fault_of_the_disk() {
+    fn resource_exhaustion_is_not_classified_as_a_disk_failure() {
         let fatal = |error: Errno| LogError::io("open", Path::new("segment"), error.into()).fatal();
         for scarce in [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN] {
             assert_eq!(fatal(scarce), Some(Fatal::PageUnreadable), "{scarce}");

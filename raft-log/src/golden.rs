@@ -31,7 +31,7 @@ fn same(encoded: &[u8], caption: &str) {
 }
 
 #[test]
-fn entry() {
+fn an_entry_encodes_to_the_documented_bytes() {
     let header = EntryHeader {
         kind: EntryKind::Normal,
         payload_bytes: 3,
@@ -47,7 +47,7 @@ fn entry() {
 }
 
 #[test]
-fn witness() {
+fn a_sync_marker_encodes_to_the_documented_bytes() {
     let witness = SyncMarker { position: 4096, index: 7 };
     let encoded = encode_sync_marker(5, witness);
     same(&encoded, "Sequence 5, position 4096, index 7:");
@@ -55,12 +55,12 @@ fn witness() {
 }
 
 #[test]
-fn high_water_mark() {
+fn a_high_water_mark_encodes_to_the_documented_bytes() {
     same(&crate::files::high_water::encode(65_536, 8_192), "Segment 65536, mark 8192:");
 }
 
 #[test]
-fn index_record_and_header() {
+fn an_index_record_matches_the_documented_bytes_and_the_header_round_trips() {
     let record = IndexRecord { offset: 264, header_crc: 0x0102_0304, term: 2 };
     same(&encode_record(7, &record), "Record of index 7:");
     let header =
@@ -69,7 +69,7 @@ fn index_record_and_header() {
 }
 
 #[test]
-fn hard_state() {
+fn the_hard_state_encodes_to_the_documented_bytes() {
     let value = HardStateValue { term: 5, vote: 2, commit: 9 };
     let encoded = encode_slot(3, value);
     same(&encoded, "Sequence 3, term 5, vote 2, commit 9:");
@@ -77,7 +77,7 @@ fn hard_state() {
 }
 
 #[test]
-fn snapshot() {
+fn a_snapshot_encodes_to_the_documented_bytes() {
     let boundary = Boundary {
         index: LogIndex(7),
         term: Term(2),
@@ -92,7 +92,7 @@ fn snapshot() {
 }
 
 #[test]
-fn marker_and_identity() {
+fn the_snapshot_install_marker_and_the_identity_file_round_trip() {
     assert_eq!(decode_marker(&encode_marker(65536)), Some(65536));
     let identity = Identity::of(&LogOptions::new("c", "g", "n0", vec![1, 2]));
     let text = identity.encode();
@@ -107,7 +107,7 @@ fn marker_and_identity() {
 }
 
 #[test]
-fn no_byte_of_a_stored_form_may_change_unnoticed() {
+fn any_corrupt_byte_of_an_entry_or_the_hard_state_is_detected() {
     let mut entry = documented("payload `abc`:");
     let mut hard_state = documented("Sequence 3, term 5, vote 2, commit 9:");
     for at in 0..51 {

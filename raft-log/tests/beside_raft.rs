@@ -59,7 +59,7 @@ fn waits() -> raft::Result<Vec<Entry>> {
 }
 
 #[test]
-fn raft_is_answered_from_memory_and_waits_for_the_rest() {
+fn raft_reads_of_uncached_entries_are_deferred_to_a_background_fetch() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path());
     let outlines = log.entries(1, LAST + 1, None, GetEntriesContext::empty(false)).unwrap();
@@ -88,7 +88,7 @@ fn raft_is_answered_from_memory_and_waits_for_the_rest() {
 }
 
 #[test]
-fn raft_is_never_given_what_is_damaged() {
+fn a_corrupt_entry_is_withheld_from_raft_and_listed_for_repair() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(dir.path());
     let damaged = damage(&log, dir.path(), 5);
@@ -100,7 +100,7 @@ fn raft_is_never_given_what_is_damaged() {
 }
 
 #[test]
-fn the_snapshot_at_the_start_is_waited_for_too() {
+fn raft_gets_the_snapshot_on_retry_after_a_background_read() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path());
     let boundary = log.reader().boundary_before(Position(SEGMENT_BYTES_MIN)).unwrap().unwrap();
@@ -113,7 +113,7 @@ fn the_snapshot_at_the_start_is_waited_for_too() {
 }
 
 #[test]
-fn who_reads_up_to_an_entry_does_not_meet_damage_behind_it() {
+fn a_range_read_ignores_corruption_after_its_last_entry() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(dir.path());
     damage(&log, dir.path(), 5);

@@ -201,7 +201,7 @@ fn replay(text: &str) -> String {
 }
 
 #[test]
-fn the_cases_in_testdata() {
+fn log_scripts_in_testdata_produce_their_expected_output() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
     let mut paths: Vec<_> =
         std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()).collect();

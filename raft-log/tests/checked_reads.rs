@@ -113,7 +113,7 @@ fn any_damaged_byte_of_a_header_is_noticed() {
 }
 
 #[test]
-fn a_damaged_index_file_keeps_nobody_from_reading() {
+fn reads_succeed_despite_a_bit_flip_in_the_index_file() {
     let index = Path::new(DIR).join(format!("{:020}.index", 0));
     for record in 0..LARGE {
         for byte in [0, 2, 5] {
@@ -128,7 +128,7 @@ fn a_damaged_index_file_keeps_nobody_from_reading() {
 }
 
 #[test]
-fn an_entry_in_the_place_of_one_that_was_read_has_its_own_checksums() {
+fn an_overwritten_entry_is_not_verified_against_stale_checksums() {
     let disk = SimDisk::new();
     let mut log = filled(&disk, Path::new(DIR));
     let begin = Position(payload_of(&log, LARGE));
@@ -142,7 +142,7 @@ fn an_entry_in_the_place_of_one_that_was_read_has_its_own_checksums() {
 }
 
 #[test]
-fn what_was_read_does_not_change_with_its_file() {
+fn bytes_already_read_are_unaffected_by_later_file_corruption() {
     let (disk, dir) = (RealDisk::new(), tempfile::tempdir().unwrap());
     let log = filled(&disk, dir.path());
     let begin = payload_of(&log, LARGE);

@@ -485,14 +485,14 @@ proptest! {
     })]
 
     #[test]
-    fn power_cut_at_every_disk_call(steps in prop::collection::vec(step(), 4..22), seed: u64) {
+    fn the_log_recovers_from_power_loss_at_every_disk_call(steps in prop::collection::vec(step(), 4..22), seed: u64) {
         every_call(&steps, seed)?;
     }
 }
 
 /// Runs every kind of step, with every combination of a power cut and a second one during recovery.
 #[test]
-fn power_cut_at_every_disk_call_and_at_every_call_of_the_recovery() {
+fn the_log_recovers_from_a_second_power_loss_during_recovery() {
     let steps = [
         Step::Append { count: 4, size: 2 },
         Step::Sync,
@@ -530,7 +530,7 @@ fn power_cut_at_every_disk_call_and_at_every_call_of_the_recovery() {
 
 /// Runs every kind of step on segment files that retention has recycled.
 #[test]
-fn power_cut_at_every_disk_call_while_files_are_used_again() {
+fn the_log_recovers_from_power_loss_with_recycled_segment_files() {
     let retention = [Step::Sync, Step::Commit { back: 0 }, Step::Compact { sparse: false }];
     let first = vec![Step::Append { count: 2, size: 4 }; 4];
     let reusing = [
@@ -563,7 +563,7 @@ fn power_cut_at_every_disk_call_while_files_are_used_again() {
 
 /// Large batches are written to allocated but unfilled blocks. Zero-filling for small batches must start after them.
 #[test]
-fn power_cut_at_every_disk_call_while_groups_grow_and_shrink() {
+fn the_log_recovers_from_power_loss_while_write_batch_sizes_change() {
     let groups = [(2, 4); 10].into_iter().chain([(1, 3); 16]);
     let steps = groups.flat_map(|(count, size)| [Step::Append { count, size }, Step::Sync]);
     every_call(&steps.collect::<Vec<_>>(), 1).unwrap();

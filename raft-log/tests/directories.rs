@@ -81,7 +81,7 @@ fn at_every_call(
 }
 
 #[test]
-fn durable_entries_survive_appends_and_a_compaction_that_lose_power_at_any_call() {
+fn durable_entries_survive_power_loss_during_appends_and_compaction() {
     let durable = std::cell::Cell::new(0);
     let work = |disk: &SimDisk| {
         durable.set(0);
@@ -101,7 +101,7 @@ fn durable_entries_survive_appends_and_a_compaction_that_lose_power_at_any_call(
 }
 
 #[test]
-fn a_drain_that_loses_power_at_any_call_loses_nothing() {
+fn power_loss_while_draining_a_disk_loses_no_entries() {
     let disk = filled();
     assert!(["/a", "/b", "/c"].iter().all(|dir| !segments(&disk, dir).is_empty()));
     let (draining, drained) =
@@ -140,7 +140,7 @@ fn a_missing_or_foreign_directory_is_refused_and_nothing_is_changed() {
 }
 
 #[test]
-fn another_members_log_takes_no_new_directory_into_use() {
+fn opening_another_members_log_fails_without_touching_a_new_directory() {
     let (disk, new) = (filled(), directories(&["/d"], &[]));
     let before = disk.contents();
     let refused = SpreadDisk::attach(disk.clone(), &new, &options("n1"), Box::new(|_| 0));
@@ -149,7 +149,7 @@ fn another_members_log_takes_no_new_directory_into_use() {
 }
 
 #[test]
-fn whichever_disk_is_replaced_a_peer_fills_it_and_the_member_counts_as_lost() {
+fn a_replaced_disk_is_refilled_from_a_peer_and_the_member_flagged_for_recovery() {
     let mut peer = Log::open(SimDisk::new(), Path::new("/peer"), options("n1")).unwrap();
     fill(&mut peer);
     for dir in ["/a", "/b", "/c"] {
@@ -187,7 +187,7 @@ fn whichever_disk_is_replaced_a_peer_fills_it_and_the_member_counts_as_lost() {
 }
 
 #[test]
-fn an_unreadable_page_on_a_further_disk_ends_only_one_process() {
+fn a_bad_page_on_a_secondary_disk_causes_no_second_sigbus_after_restart() {
     let (disk, position) = (filled(), Position(20_000));
     // This writes the index files, so that later starts do not read the segment.
     drop(open(&disk, &three()).unwrap());

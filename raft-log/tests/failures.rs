@@ -12,7 +12,7 @@ use raft_log::{Log, LogError, Position, SEGMENT_BYTES_MIN};
 use small::{DIR, entry, options};
 
 #[test]
-fn a_failed_sync_is_final_and_what_it_lost_is_not_acknowledged() {
+fn nothing_is_acknowledged_after_a_failed_fsync() {
     for nth in 1..4 {
         let disk = SimDisk::new();
         let open = || Log::open(disk.clone(), Path::new(DIR), options());
@@ -39,7 +39,7 @@ fn a_failed_sync_is_final_and_what_it_lost_is_not_acknowledged() {
 }
 
 #[test]
-fn a_full_disk_is_told_before_anything_is_promised_and_ends_in_a_clear_error() {
+fn the_space_check_fails_before_appends_hit_a_fatal_disk_full_error() {
     let disk = SimDisk::new();
     disk.set_capacity_bytes(Some(2 * SEGMENT_BYTES_MIN));
     let mut log = Log::open(disk.clone(), Path::new(DIR), options()).unwrap();
@@ -78,7 +78,7 @@ fn filled(disk: &SimDisk, room_bytes: u64) -> (Log<SimDisk>, u64) {
 }
 
 #[test]
-fn a_full_disk_is_forgotten_when_there_is_room_again() {
+fn appends_resume_after_space_is_freed_on_a_full_disk() {
     let mut refused = 0;
     for room_bytes in (0..3 * SEGMENT_BYTES_MIN).step_by(4096) {
         let disk = SimDisk::new();
@@ -99,7 +99,7 @@ fn a_full_disk_is_forgotten_when_there_is_room_again() {
 
 /// Nothing is appended while the disk is full, so only the free space check can detect a disk failure.
 #[test]
-fn a_full_disk_that_fails_is_told_to_who_looks_for_space() {
+fn the_free_space_probe_reports_a_write_failure_on_a_full_disk() {
     let mut told = 0;
     for room_bytes in (0..3 * SEGMENT_BYTES_MIN).step_by(4096) {
         let disk = SimDisk::new();
@@ -117,7 +117,7 @@ fn a_full_disk_that_fails_is_told_to_who_looks_for_space() {
 }
 
 #[test]
-fn a_flipped_bit_is_found_or_harmless_and_never_cuts_the_log() {
+fn a_bit_flip_is_detected_or_harmless_and_never_truncates_the_log() {
     let disk = SimDisk::new();
     let mut log = Log::open(disk.clone(), Path::new(DIR), options()).unwrap();
     let entries: Vec<Entry> = (1..=20).map(|index| entry(index, 1, 5000)).collect();

@@ -23,7 +23,7 @@ fn is_first(path: &str, folder: &str) -> bool {
 }
 
 #[test]
-fn a_folder_uses_only_those_above_it_in_the_list() {
+fn module_dependencies_follow_the_layer_order_in_lib_rs() {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let map = fs::read_to_string(src.join("lib.rs")).unwrap();
     let listed = map.lines().filter_map(|line| line.strip_prefix("//! - `")?.split_once("/`"));

@@ -59,7 +59,7 @@ fn contents(dir: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
-fn what_a_newer_program_wrote_is_refused_and_left_as_it_is() {
+fn files_of_a_newer_format_version_are_rejected_and_left_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let last_entry = fill(dir.path());
     let original = contents(dir.path());
@@ -102,7 +102,7 @@ fn what_a_newer_program_wrote_is_refused_and_left_as_it_is() {
 }
 
 #[test]
-fn a_newer_version_with_a_wrong_checksum_is_damage() {
+fn a_newer_format_version_with_a_bad_checksum_is_reported_as_corrupt() {
     let dir = tempfile::tempdir().unwrap();
     fill(dir.path());
     let path = dir.path().join("identity");

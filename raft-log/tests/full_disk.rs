@@ -43,7 +43,7 @@ fn assert_whole(log: &Log<SimDisk>, last: u64) {
 }
 
 #[test]
-fn what_found_no_room_is_written_when_there_is_some() {
+fn entries_that_hit_a_full_disk_are_written_once_space_is_freed() {
     let mut refused = 0;
     for room_bytes in (0..4 * SEGMENT_BYTES_MIN).step_by(4096) {
         let disk = SimDisk::new();
@@ -75,7 +75,7 @@ fn what_found_no_room_is_written_when_there_is_some() {
 }
 
 #[test]
-fn a_disk_that_stays_full_does_not_seem_to_have_room_after_many_looks() {
+fn repeated_space_probes_keep_reporting_a_full_disk_as_full() {
     let disk = SimDisk::new();
     let mut log = open(&disk);
     disk.set_capacity_bytes(Some(SEGMENT_BYTES_MIN));
@@ -212,7 +212,7 @@ fn at_every_call(deed: impl Fn(&SimDisk, &mut Log<SimDisk>), check: impl Fn(u64,
 }
 
 #[test]
-fn power_may_go_while_entries_are_replaced_on_a_full_disk() {
+fn replacing_entries_on_a_full_disk_survives_power_loss() {
     let from = 10;
     let replace = |disk: &SimDisk, log: &mut Log<SimDisk>| {
         let newer = [Entry { term: 2, ..entry(from) }];
@@ -232,7 +232,7 @@ fn power_may_go_while_entries_are_replaced_on_a_full_disk() {
 }
 
 #[test]
-fn power_may_go_while_a_snapshot_is_installed_on_a_full_disk() {
+fn installing_a_snapshot_on_a_full_disk_survives_power_loss() {
     let donated = donated();
     let install = |_: &SimDisk, log: &mut Log<SimDisk>| drop(log.install_snapshot(&donated));
     at_every_call(install, |durable, log| {
@@ -269,7 +269,7 @@ fn a_log_is_opened_without_room_for_its_index_files() {
 }
 
 #[test]
-fn a_torn_end_is_cut_on_a_full_disk() {
+fn a_torn_tail_is_truncated_on_a_full_disk() {
     let disk = SimDisk::new();
     let mut log = open(&disk);
     log.append(&[entry(1)]).unwrap();

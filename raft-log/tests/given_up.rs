@@ -52,7 +52,7 @@ fn first_of_last() -> u64 {
 }
 
 #[test]
-fn what_the_group_gave_up_is_taken_back() {
+fn repair_discards_corrupt_entries_that_a_new_leader_overwrote() {
     let peer = gone_on(ENTRIES);
     for (what, left, hurt) in GIVEN_UP {
         let disk = left_behind();
@@ -65,7 +65,7 @@ fn what_the_group_gave_up_is_taken_back() {
 }
 
 #[test]
-fn power_may_go_while_what_was_given_up_is_taken_back() {
+fn discarding_corrupt_divergent_entries_survives_power_loss() {
     let peer = gone_on(ENTRIES);
     for (what, left, hurt) in GIVEN_UP {
         for nth in 1.. {
@@ -89,7 +89,7 @@ fn power_may_go_while_what_was_given_up_is_taken_back() {
 }
 
 #[test]
-fn nothing_is_taken_back_that_may_have_been_committed() {
+fn repair_never_discards_possibly_committed_entries() {
     let peer = gone_on(ENTRIES);
     let disk = left_behind();
     flip_again(&disk, SHARED + 1, 17);
@@ -109,7 +109,7 @@ fn nothing_is_taken_back_that_may_have_been_committed() {
 }
 
 #[test]
-fn who_has_nothing_of_what_was_given_up_waits_until_the_group_is_as_far() {
+fn a_fully_corrupt_divergent_suffix_is_repaired_from_a_peer_with_a_longer_log() {
     let disk = left_behind();
     (SHARED + 1..=ENTRIES).for_each(|index| flip_again(&disk, index, 17));
     let further = ENTRIES + 60;
@@ -120,7 +120,7 @@ fn who_has_nothing_of_what_was_given_up_waits_until_the_group_is_as_far() {
 }
 
 #[test]
-fn a_term_newer_than_what_was_claimed_comes_before_anything_is_taken_back() {
+fn discarding_divergent_entries_bumps_the_term_and_clears_the_vote() {
     let disk = left_behind();
     let mut log = open(&disk, "n0");
     let held = LATER + 3;
@@ -150,7 +150,7 @@ fn forged() -> Entry {
 }
 
 #[test]
-fn a_header_that_somebody_sent_proves_nothing() {
+fn repair_does_not_trust_an_entry_header_forged_in_a_payload() {
     let entries = || {
         let shared = (1..=SHARED).map(entry);
         shared.chain([forged()]).chain((SHARED + 2..=ENTRIES).map(entry)).collect::<Vec<_>>()
@@ -185,7 +185,7 @@ const BEHIND_A_SEALED_SEGMENT: &[Hurt] = &[
 ];
 
 #[test]
-fn what_fits_before_the_end_of_a_sealed_segment_is_another_entry() {
+fn repair_accepts_a_peer_entry_that_fits_in_a_sealed_segments_padding() {
     let last = first_of_last() - 1;
     let mut peer = open(&SimDisk::new(), "n1");
     let empty = Entry { index: last + 1, term: LATER, ..Entry::default() };
@@ -234,7 +234,7 @@ fn take_back(disk: &SimDisk, shown: u64) -> Result<(), LogError> {
 }
 
 #[test]
-fn a_group_at_rest_that_is_not_as_far_shows_that_damage_was_given_up() {
+fn a_committed_conflict_in_a_shorter_peer_log_truncates_the_corrupt_suffix() {
     for hurt in FURTHER_ON {
         for shown in [SHARED + 1, SHARED + 5] {
             let disk = left_behind();
@@ -285,7 +285,7 @@ fn repair_at_rest(disk: &SimDisk, peer: &Log<SimDisk>) -> Result<(), LogError> {
 }
 
 #[test]
-fn what_is_newer_than_what_follows_shows_that_damage_was_given_up() {
+fn a_newer_term_from_an_idle_peer_truncates_the_corrupt_divergent_suffix() {
     let peer = gone_on(SHARED + 1);
     for hurt in AROUND_THE_LAST {
         let disk = left_behind();
@@ -314,7 +314,7 @@ fn what_is_newer_than_what_follows_shows_that_damage_was_given_up() {
 }
 
 #[test]
-fn what_a_peer_has_as_well_or_may_give_up_itself_shows_nothing() {
+fn a_matching_or_uncommitted_peer_entry_does_not_justify_truncation() {
     let disk = left_behind();
     flip_again(&disk, SHARED + 9, 17);
     let log = damaged(&disk);

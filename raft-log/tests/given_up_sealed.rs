@@ -137,7 +137,7 @@ const GIVEN_UP: &[(&str, Least, Hurt)] = &[
 ];
 
 #[test]
-fn a_damaged_entry_that_the_group_gave_up_does_not_keep_a_start_waiting() {
+fn a_corrupt_divergent_entry_in_a_sealed_segment_does_not_block_startup() {
     let peer = gone_on(ENTRIES);
     for (what, least, hurt) in GIVEN_UP {
         let disk = left_behind();
@@ -152,7 +152,7 @@ fn a_damaged_entry_that_the_group_gave_up_does_not_keep_a_start_waiting() {
 }
 
 #[test]
-fn power_may_go_while_it_is_taken_back() {
+fn discarding_divergent_entries_of_a_sealed_segment_survives_power_loss() {
     let peer = gone_on(ENTRIES);
     for (what, _, hurt) in GIVEN_UP {
         for nth in 1.. {
@@ -177,7 +177,7 @@ fn power_may_go_while_it_is_taken_back() {
 }
 
 #[test]
-fn what_may_have_been_committed_waits_and_stays() {
+fn a_corrupt_entry_that_may_be_committed_is_not_replaced_by_a_conflicting_one() {
     let peer = gone_on(ENTRIES);
     for (disk, committed, case) in [
         (left_behind(), SHARED + 1, "the peer does not know its entry to be committed"),
@@ -196,7 +196,7 @@ fn what_may_have_been_committed_waits_and_stays() {
 }
 
 #[test]
-fn a_doubted_segment_in_which_nothing_is_damaged_stays_as_it_is() {
+fn rescanning_a_suspect_but_intact_segment_changes_no_file() {
     let disk = filled("n0");
     drop(open(&disk, "n0"));
     let before = disk.contents();
@@ -209,7 +209,7 @@ fn a_doubted_segment_in_which_nothing_is_damaged_stays_as_it_is() {
 }
 
 #[test]
-fn an_index_that_is_doubted_still_tells_damage_from_a_torn_end() {
+fn a_suspect_segments_index_distinguishes_corruption_from_a_torn_tail() {
     let disk = left_behind();
     let index = last_of_sealed() - 2;
     let doubted = Some(open(&disk, "n0").reader().position_of(LogIndex(index)).unwrap());

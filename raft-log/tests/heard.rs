@@ -18,7 +18,7 @@ fn heard(term: u64) -> HeardOf {
 }
 
 #[test]
-fn a_crash_while_it_is_stored_leaves_what_was_heard_before_or_after() {
+fn the_peer_claims_file_is_updated_atomically_under_power_loss() {
     let mut changed_at = None;
     for call in 1..=12 {
         let disk = SimDisk::new();
@@ -44,7 +44,7 @@ fn a_crash_while_it_is_stored_leaves_what_was_heard_before_or_after() {
 }
 
 #[test]
-fn a_damaged_file_and_a_full_disk_end_nothing() {
+fn corruption_or_a_full_disk_is_not_fatal_for_the_peer_claims_file() {
     let disk = SimDisk::new();
     let log = open(&disk);
     log.heard_file().store(&heard(1)).wait().unwrap();
@@ -75,7 +75,7 @@ fn live(log: &mut Log<SimDisk>, step: u64) -> Result<(), raft_log::LogError> {
 }
 
 #[test]
-fn no_crash_takes_a_claim_back_that_was_told() {
+fn the_term_and_index_reported_to_peers_never_regress_after_a_crash() {
     for call in 1..=80 {
         for loss in [Loss::All, Loss::Torn(call), Loss::Torn(call + 1000)] {
             let disk = SimDisk::new();

@@ -36,7 +36,7 @@ fn entries(first: u64, count: u64, payload_bytes: usize) -> Vec<Entry> {
 }
 
 #[test]
-fn what_is_found_after_a_kill_survives_a_loss_of_power() {
+fn entries_recovered_after_a_kill_survive_a_later_power_loss() {
     // Within a segment, and across the ends of several.
     for payload_bytes in [100, 5_000, 30_000] {
         let disk = SimDisk::new();
@@ -78,7 +78,7 @@ fn a_vote_found_after_a_kill_survives_a_loss_of_power() {
 }
 
 #[test]
-fn what_is_found_after_a_failed_sync_survives_a_loss_of_power() {
+fn entries_recovered_after_a_failed_fsync_survive_a_later_power_loss() {
     // Each sync in turn fails, for entries within a segment and across the ends of several.
     for payload_bytes in [100, 5_000, 30_000] {
         let mut failed = 0;
@@ -121,7 +121,7 @@ fn a_vote_found_after_a_failed_sync_survives_a_loss_of_power() {
 }
 
 #[test]
-fn a_kill_makes_nothing_durable() {
+fn unsynced_writes_survive_a_simulated_kill_but_not_power_loss() {
     let disk = SimDisk::new();
     let path = Path::new("/file");
     let file = disk.create(path).unwrap();
@@ -137,7 +137,7 @@ fn a_kill_makes_nothing_durable() {
 }
 
 #[test]
-fn a_name_changed_before_a_kill_is_lost_with_the_power() {
+fn unsynced_renames_and_deletes_survive_a_simulated_kill_but_not_power_loss() {
     let disk = SimDisk::new();
     let (old, new, gone) = (Path::new("/old"), Path::new("/new"), Path::new("/gone"));
     disk.create(old).unwrap();

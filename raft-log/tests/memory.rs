@@ -33,7 +33,7 @@ fn append(log: &mut Log<RealDisk>, index: u64, payload_bytes: usize) -> Arc<Vec<
 }
 
 #[test]
-fn small_entries_let_go_of_the_buffers_they_came_in_and_large_ones_are_not_copied() {
+fn small_entries_release_their_source_buffers_and_large_ones_are_zero_copy() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), 64 << 20);
     for (index, payload_bytes) in [(1, 0), (2, 1), (3, 100), (4, 4096), (5, 60_000)] {
@@ -46,7 +46,7 @@ fn small_entries_let_go_of_the_buffers_they_came_in_and_large_ones_are_not_copie
 }
 
 #[test]
-fn a_budget_holds_for_entries_that_are_hardly_more_than_their_overhead() {
+fn the_tail_cache_stays_within_its_memory_budget_with_tiny_entries() {
     const MOST: usize = 100 * ENTRY_MEMORY_BYTES;
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), MOST);

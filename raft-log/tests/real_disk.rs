@@ -54,7 +54,7 @@ fn all(log: &Log<RealDisk>) -> Vec<Entry> {
 }
 
 #[test]
-fn entries_come_back_across_segments_and_a_reopening() {
+fn entries_round_trip_across_segments_and_a_reopen() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     fill(&mut log, 1..=40, 1);
@@ -72,7 +72,7 @@ fn entries_come_back_across_segments_and_a_reopening() {
 }
 
 #[test]
-fn positions_follow_from_sizes_alone() {
+fn entry_positions_are_predictable_from_payload_sizes() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     let mut at = Position(0);
@@ -95,7 +95,7 @@ fn positions_follow_from_sizes_alone() {
 }
 
 #[test]
-fn entries_honour_the_size_limit_with_at_least_one() {
+fn reads_honour_the_size_limit_but_return_at_least_one_entry() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     fill(&mut log, 1..=12, 1);
@@ -106,7 +106,7 @@ fn entries_honour_the_size_limit_with_at_least_one() {
 }
 
 #[test]
-fn a_conflicting_suffix_is_replaced_and_slices_of_it_stay_as_they_were() {
+fn replacing_a_conflicting_suffix_does_not_change_slices_held_by_readers() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     fill(&mut log, 1..=40, 1);
@@ -147,7 +147,7 @@ fn the_hard_state_survives_and_the_commit_is_bounded_by_the_log() {
 }
 
 #[test]
-fn snapshots_allow_compaction_and_carry_a_log_to_another_member() {
+fn a_snapshot_allows_compaction_and_installs_on_another_member() {
     let (dir, other_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let disk = RealDisk::new();
     let mut log = Log::open(disk.clone(), dir.path(), options()).unwrap();
@@ -191,7 +191,7 @@ fn snapshots_allow_compaction_and_carry_a_log_to_another_member() {
 }
 
 #[test]
-fn a_directory_has_one_owner_and_one_member() {
+fn a_log_directory_rejects_a_second_open_and_a_wrong_identity() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     let second = Log::open(RealDisk::new(), dir.path(), options()).err().unwrap();
@@ -222,7 +222,7 @@ fn flip(path: &Path, offset: u64) {
 }
 
 #[test]
-fn damage_is_an_error_wherever_it_is() {
+fn corruption_in_an_active_or_sealed_segment_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     fill(&mut log, 1..=40, 1);
@@ -251,7 +251,7 @@ fn damage_is_an_error_wherever_it_is() {
 }
 
 #[test]
-fn zeros_go_to_the_open_file_whatever_its_name_stands_for_now() {
+fn zero_fill_writes_to_the_open_file_even_after_a_rename() {
     const BYTES: usize = 1 << 20;
     let dir = tempfile::tempdir().unwrap();
     let (name, elsewhere) = (dir.path().join("name"), dir.path().join("elsewhere"));
@@ -267,7 +267,7 @@ fn zeros_go_to_the_open_file_whatever_its_name_stands_for_now() {
 }
 
 #[test]
-fn damage_that_raft_meets_is_told_before_raft_is() {
+fn a_raft_read_that_fails_on_corruption_invokes_the_failure_callback() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     let told = Arc::new(Mutex::new(Vec::new()));
@@ -294,7 +294,7 @@ fn damage_that_raft_meets_is_told_before_raft_is() {
 }
 
 #[test]
-fn who_reads_into_the_next_segment_does_not_need_the_padding_before_it() {
+fn a_read_crosses_into_the_next_segment_before_the_padding_is_written() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     log.append(&[entry(1, 1, vec![1; 40_000])]).unwrap();

@@ -63,7 +63,7 @@ const PLACES: &[(&str, u32, Hurt)] = &[
 ];
 
 #[test]
-fn whatever_is_hit_is_mended_to_the_bytes_that_were_there() {
+fn corruption_anywhere_in_the_log_is_repaired_byte_for_byte_from_a_peer() {
     let peer = open(&filled("n1"), "n1");
     for (what, damages, hurt) in PLACES {
         let disk = filled("n0");
@@ -108,7 +108,7 @@ const LOST: &[(&str, Hurt)] = &[
 ];
 
 #[test]
-fn a_page_that_cannot_be_read_is_mended_as_a_whole() {
+fn an_unreadable_page_is_repaired_from_a_peer() {
     let peer = open(&filled("n1"), "n1");
     for (what, hurt) in LOST {
         let disk = filled("n0");
@@ -125,7 +125,7 @@ fn a_page_that_cannot_be_read_is_mended_as_a_whole() {
 }
 
 #[test]
-fn mending_pages_may_lose_power_during_any_disk_call() {
+fn repair_of_unreadable_pages_survives_power_loss_at_any_disk_call() {
     let peer = open(&filled("n1"), "n1");
     let before = log_bytes(&filled("n0"));
     for (what, hurt) in LOST.iter().filter(|(what, _)| !what.contains("whole")) {
@@ -148,7 +148,7 @@ fn mending_pages_may_lose_power_during_any_disk_call() {
 }
 
 #[test]
-fn a_repair_may_lose_power_during_any_disk_call() {
+fn repair_of_corrupt_entries_survives_power_loss_at_any_disk_call() {
     let peer = open(&filled("n1"), "n1");
     // One of each way to write a patch.
     let ways = ["header of an entry", "padding", "several entries", "a whole segment"];
@@ -172,7 +172,7 @@ fn a_repair_may_lose_power_during_any_disk_call() {
 }
 
 #[test]
-fn power_may_go_while_a_damaged_log_is_given_up() {
+fn discarding_a_corrupt_log_keeps_term_and_vote_across_power_loss() {
     let ways = ["header of an entry", "several entries", "a whole segment"];
     for (what, _, hurt) in PLACES.iter().filter(|(what, ..)| ways.contains(what)) {
         let (term, vote) = (entry(ENTRIES).term, 1);
@@ -240,7 +240,7 @@ const IN_THE_THIRD: &[(&str, Hurt)] = &[
 ];
 
 #[test]
-fn power_may_go_while_a_damaged_log_begins_at_a_later_snapshot() {
+fn restarting_a_corrupt_log_from_a_later_snapshot_survives_power_loss() {
     let start = Position(3 * SEGMENT_BYTES_MIN);
     let first = LogIndex(first_of(&filled("n0"), 3));
     let given = snapshot_at(&open(&filled("n1"), "n1"), 3);
@@ -286,7 +286,7 @@ fn power_may_go_while_a_damaged_log_begins_at_a_later_snapshot() {
 }
 
 #[test]
-fn a_log_begins_later_only_where_its_own_next_entry_follows() {
+fn repair_rejects_a_snapshot_that_does_not_chain_to_an_intact_local_entry() {
     let third = IN_THE_THIRD[0].1;
     let first = first_of(&filled("n0"), 3);
     let disk = filled_from(0);
@@ -318,7 +318,7 @@ fn a_log_begins_later_only_where_its_own_next_entry_follows() {
 }
 
 #[test]
-fn entries_that_do_not_prove_themselves_change_nothing() {
+fn repair_rejects_mismatched_peer_entries_and_leaves_the_log_unchanged() {
     let disk = filled("n0");
     flip(&disk, 60, 17);
     let bytes = log_bytes(&disk);
@@ -348,7 +348,7 @@ fn entries_that_do_not_prove_themselves_change_nothing() {
 }
 
 #[test]
-fn without_anything_intact_behind_only_committed_entries_count() {
+fn a_corrupt_last_entry_is_repaired_only_from_a_committed_peer_entry() {
     let disk = filled("n0");
     flip(&disk, ENTRIES, 17);
     let before = log_bytes(&filled("n0"));
@@ -365,7 +365,7 @@ fn without_anything_intact_behind_only_committed_entries_count() {
 }
 
 #[test]
-fn a_damaged_log_helps_with_what_is_intact_in_it() {
+fn a_corrupt_log_still_serves_its_intact_entries_to_peers() {
     let disk = filled("n0");
     for index in [30, 31, 90] {
         flip_again(&disk, index, 48 + 10);
@@ -388,7 +388,7 @@ fn a_damaged_log_helps_with_what_is_intact_in_it() {
 }
 
 #[test]
-fn a_torn_tail_is_still_cut_and_not_asked_for() {
+fn a_torn_tail_is_truncated_without_repair_from_a_peer() {
     let disk = filled("n0");
     let mut log = open(&disk, "n0");
     log.append(&(ENTRIES + 1..=ENTRIES + 20).map(entry).collect::<Vec<_>>()).unwrap();
@@ -429,7 +429,7 @@ const UNREADABLE: &[Hurt] = &[
 ];
 
 #[test]
-fn an_installation_whose_marker_cannot_be_read_is_carried_through_by_a_member_that_is_lost() {
+fn a_snapshot_install_with_an_unreadable_marker_completes_and_forces_recovery() {
     let start = Position(5 * SEGMENT_BYTES_MIN);
     let (index, term) = (donated().get_metadata().index, donated().get_metadata().term);
     let mut seen = 0;
@@ -450,7 +450,7 @@ fn an_installation_whose_marker_cannot_be_read_is_carried_through_by_a_member_th
 }
 
 #[test]
-fn an_unreadable_marker_stands_for_the_newest_snapshot_or_for_nothing() {
+fn an_unreadable_install_marker_uses_the_newest_snapshot_or_fails_if_it_is_stale() {
     let disk = (1..).find_map(with_marker).unwrap();
     let snapshot = Path::new(DIR).join(format!("{:020}.snapshot", 5 * SEGMENT_BYTES_MIN));
     UNREADABLE[1](&disk);

@@ -75,7 +75,7 @@ fn has_old_end(disk: &SimDisk) -> bool {
 }
 
 #[test]
-fn a_full_segment_has_the_same_bytes_in_an_old_file_as_in_a_new_one() {
+fn a_full_segment_is_identical_in_a_recycled_file_and_a_new_one() {
     let ((reused, log), (new, _)) = (retained(2), retained(0));
     assert_eq!(log.reader().spare_segments(), 0);
     assert_eq!(&content(&reused, 3)[MARK_AT..][..4], b"RMQU");
@@ -83,7 +83,7 @@ fn a_full_segment_has_the_same_bytes_in_an_old_file_as_in_a_new_one() {
 }
 
 #[test]
-fn a_start_clears_only_up_to_the_mark_and_without_one_to_the_end() {
+fn startup_zeroes_a_recycled_file_to_its_high_water_mark_or_else_to_its_end() {
     let (disk, log) = retained(2);
     let last = log.last_index();
     drop(log);
@@ -100,7 +100,7 @@ fn a_start_clears_only_up_to_the_mark_and_without_one_to_the_end() {
 }
 
 #[test]
-fn old_entries_in_the_place_of_durable_ones_are_damage() {
+fn stale_entries_in_place_of_durable_ones_are_reported_as_corrupt() {
     let (disk, log) = retained(2);
     drop(log);
     // As if the disk had lost the writes: entries that are whole, but of an earlier position.
@@ -110,7 +110,7 @@ fn old_entries_in_the_place_of_durable_ones_are_damage() {
 }
 
 #[test]
-fn an_old_message_that_looks_like_a_newer_header_stops_no_start_but_a_newer_mark_does() {
+fn a_newer_format_version_is_ignored_in_stale_data_but_rejected_in_the_trailer() {
     let (disk, log) = retained(2);
     let (last, tail) = (log.last_index(), log.tail().0 % SEGMENT);
     drop(log);
@@ -129,7 +129,7 @@ fn an_old_message_that_looks_like_a_newer_header_stops_no_start_but_a_newer_mark
 }
 
 #[test]
-fn spare_files_go_when_they_are_too_many_and_at_a_start() {
+fn spare_segment_files_are_deleted_over_the_limit_and_at_startup() {
     let (disk, dir) = (SimDisk::new(), Path::new(DIR));
     let spares = || disk.list(dir).unwrap().iter().filter(|name| name.contains("spare")).count();
     let mut log = open(&disk, dir, 3);
@@ -144,7 +144,7 @@ fn spare_files_go_when_they_are_too_many_and_at_a_start() {
 }
 
 #[test]
-fn spare_files_give_their_room_to_a_log_on_a_full_disk() {
+fn spare_segment_files_provide_space_for_appends_on_a_full_disk() {
     let disk = SimDisk::new();
     let mut log = open(&disk, Path::new(DIR), 3);
     grow(&mut log, 3 * SEGMENT + 1).unwrap();
@@ -155,7 +155,7 @@ fn spare_files_give_their_room_to_a_log_on_a_full_disk() {
 }
 
 #[test]
-fn a_file_with_a_reader_is_not_overwritten() {
+fn a_segment_file_is_not_recycled_while_it_has_a_reader() {
     let disk = SimDisk::new();
     let mut log = open(&disk, Path::new(DIR), 1);
     grow(&mut log, SEGMENT + 1).unwrap();
@@ -169,7 +169,7 @@ fn a_file_with_a_reader_is_not_overwritten() {
 }
 
 #[test]
-fn real_files_are_used_again_unless_a_backup_has_a_link_and_count_as_free_meanwhile() {
+fn deleted_segments_are_recycled_and_count_as_free_space_unless_hard_linked() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), RealDisk::new());
     let (dir, backup) = (&folder.path().join("log"), folder.path().join("backup"));
     let mut log = open(&disk, dir, 2);

@@ -27,7 +27,7 @@ fn assert_whole(log: &Log<SimDisk>, first: u64, last: u64) {
 }
 
 #[test]
-fn a_log_goes_on_while_files_are_refused() {
+fn the_log_keeps_working_under_file_descriptor_exhaustion() {
     let disk = SimDisk::new();
     let mut log = open(&disk);
     fill(&mut log);

@@ -54,7 +54,7 @@ fn mend(log: &Log<SimDisk>, index: u64) -> Result<Mended, MendError> {
 }
 
 #[test]
-fn whatever_is_hit_is_found_kept_from_readers_and_mended() {
+fn scrub_detects_corrupt_entries_and_blocks_their_reads_until_repair() {
     let disk = filled();
     let mut log = open(&disk);
     // Append more entries, so that no corruption is at the log's end.
@@ -105,7 +105,7 @@ fn whatever_is_hit_is_found_kept_from_readers_and_mended() {
 }
 
 #[test]
-fn a_reader_that_meets_damage_tells_of_it_too() {
+fn a_read_that_hits_a_corrupt_entry_lists_it_for_repair() {
     let disk = filled();
     let log = open(&disk);
     let (path, offset) = place(&log, 30);
@@ -116,7 +116,7 @@ fn a_reader_that_meets_damage_tells_of_it_too() {
 }
 
 #[test]
-fn a_lost_page_is_written_when_all_its_entries_are_there() {
+fn an_unreadable_page_is_rewritten_once_all_its_entries_are_fetched() {
     let sealed = open(&filled()).reader().sealed_to().0;
     for (index, at) in [(1, 0), (50, 300), (51, 0), (sealed, 100), (sealed + 1, 10)] {
         let disk = filled();
@@ -144,7 +144,7 @@ fn a_lost_page_is_written_when_all_its_entries_are_there() {
 }
 
 #[test]
-fn who_mends_one_entry_of_a_lost_page_is_told_of_all_that_share_it() {
+fn repairing_one_entry_of_an_unreadable_page_lists_the_others_as_missing() {
     let disk = filled();
     let (path, offset) = place(&open(&disk), 50);
     assert!(disk.lose_page(&path, offset));
@@ -164,7 +164,7 @@ fn who_mends_one_entry_of_a_lost_page_is_told_of_all_that_share_it() {
 }
 
 #[test]
-fn mending_a_lost_page_may_lose_power_during_any_disk_call() {
+fn online_repair_of_an_unreadable_page_survives_power_loss() {
     for nth in 1.. {
         let disk = filled();
         let log = open(&disk);
@@ -191,7 +191,7 @@ fn mending_a_lost_page_may_lose_power_during_any_disk_call() {
 }
 
 #[test]
-fn the_last_page_is_mended_while_nothing_is_appended() {
+fn the_last_page_of_an_idle_log_can_be_repaired() {
     for is_lost in [false, true] {
         let disk = filled();
         let mut log = open(&disk);
@@ -215,7 +215,7 @@ fn the_last_page_is_mended_while_nothing_is_appended() {
 }
 
 #[test]
-fn the_writer_does_not_bring_back_damage_that_it_had_read() {
+fn an_append_does_not_write_corrupt_bytes_back_over_a_repaired_page() {
     let disk = filled();
     let mut log = open(&disk);
     let (path, offset) = place(&log, ENTRIES);
@@ -232,7 +232,7 @@ fn the_writer_does_not_bring_back_damage_that_it_had_read() {
 }
 
 #[test]
-fn an_entry_that_is_taken_back_is_damaged_no_more() {
+fn truncating_a_corrupt_entry_removes_it_from_the_repair_list() {
     let disk = filled();
     let mut log = open(&disk);
     log.append(&(ENTRIES + 1..=ENTRIES + 30).map(entry).collect::<Vec<_>>()).unwrap();
@@ -246,7 +246,7 @@ fn an_entry_that_is_taken_back_is_damaged_no_more() {
 }
 
 #[test]
-fn mending_may_lose_power_during_any_disk_call() {
+fn online_repair_of_a_corrupt_entry_survives_power_loss() {
     for (index, at) in [(40, 12), (41, 300), (ENTRIES, 60)] {
         let before = filled().content(&place(&open(&filled()), index).0).unwrap();
         for nth in 1.. {

@@ -13,7 +13,7 @@ use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Log, LogOptions, Past, SEGMENT_BYTES_MIN, Standing};
 
 #[test]
-fn a_new_directory_says_so_until_it_is_told_otherwise_whatever_the_crash() {
+fn the_recovery_stage_starts_as_new_and_each_change_survives_power_loss() {
     let past = Past { term: 3, last_term: 2, last_index: 70 };
     let steps = [
         Standing::New,
@@ -36,7 +36,7 @@ fn a_new_directory_says_so_until_it_is_told_otherwise_whatever_the_crash() {
 }
 
 #[test]
-fn a_crash_during_a_change_leaves_one_of_the_two() {
+fn the_recovery_stage_is_updated_atomically_under_power_loss() {
     for call in 1..=12 {
         let disk = SimDisk::new();
         open(&disk).set_standing(Standing::Lost).unwrap();
@@ -67,7 +67,7 @@ fn a_directory_whose_creation_was_cut_short_is_new_at_the_next_start() {
 }
 
 #[test]
-fn unreadable_votes_are_a_lost_memory_beside_a_kept_log() {
+fn a_corrupt_or_missing_hard_state_forces_recovery_but_keeps_the_log() {
     for damage in ["both slots", "no file"] {
         let disk = SimDisk::new();
         let mut log = open(&disk);
@@ -97,7 +97,7 @@ fn open_in(boot: &str, disk: &SimDisk) -> Log<SimDisk> {
 }
 
 #[test]
-fn who_answered_unsynced_doubts_its_memory_in_another_boot_only() {
+fn acks_before_fsync_force_recovery_after_a_reboot_but_not_a_process_restart() {
     let disk = SimDisk::new();
     let mut log = open_in("first", &disk);
     log.answer_unsynced(true).unwrap();
@@ -120,7 +120,7 @@ fn who_answered_unsynced_doubts_its_memory_in_another_boot_only() {
 }
 
 #[test]
-fn who_answers_after_syncs_or_stopped_in_good_order_has_no_doubt() {
+fn a_member_stays_a_voter_after_a_reboot_once_its_unsynced_flag_is_cleared() {
     let disk = SimDisk::new();
     let mut log = open_in("first", &disk);
     log.set_standing(Standing::Voter).unwrap();
@@ -133,7 +133,7 @@ fn who_answers_after_syncs_or_stopped_in_good_order_has_no_doubt() {
 }
 
 #[test]
-fn a_boot_that_cannot_be_told_or_read_raises_the_doubt() {
+fn an_unknown_or_corrupt_boot_id_forces_recovery_after_unsynced_acks() {
     for (boot, damaged) in [("", false), ("first", true)] {
         let disk = SimDisk::new();
         let mut log = open_in(boot, &disk);
@@ -147,7 +147,7 @@ fn a_boot_that_cannot_be_told_or_read_raises_the_doubt() {
 }
 
 #[test]
-fn a_crash_while_the_doubt_is_noted_never_hides_it() {
+fn a_crash_at_startup_does_not_hide_possible_loss_of_unsynced_acks() {
     for call in 1..=16 {
         let disk = SimDisk::new();
         let mut log = open_in("first", &disk);

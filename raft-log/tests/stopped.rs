@@ -56,7 +56,7 @@ fn intact(disk: &SimDisk) -> Vec<u64> {
 }
 
 #[test]
-fn a_whole_log_is_shown_as_it_was_written() {
+fn offline_inspection_reports_an_intact_log_as_written() {
     let (disk, _) = filled();
     for depth in [Depth::End, Depth::All] {
         let shown = overview(&disk, depth);
@@ -71,7 +71,7 @@ fn a_whole_log_is_shown_as_it_was_written() {
 }
 
 #[test]
-fn a_flipped_bit_costs_its_entry_and_no_other() {
+fn offline_inspection_skips_only_the_entry_with_a_flipped_bit() {
     let (disk, positions) = filled();
     for (index, position) in (1..).zip(positions) {
         for distance in [0, 22, 100] {
@@ -88,7 +88,7 @@ fn a_flipped_bit_costs_its_entry_and_no_other() {
 }
 
 #[test]
-fn a_missing_segment_and_an_unreadable_page_are_flaws_with_entries_after_them() {
+fn offline_inspection_reports_and_reads_past_a_missing_segment_or_bad_page() {
     let hurts: [fn(&SimDisk, &Path); 2] =
         [|disk, path| disk.remove(path).unwrap(), |disk, path| assert!(disk.lose_page(path, 8192))];
     for hurt in hurts {
@@ -102,7 +102,7 @@ fn a_missing_segment_and_an_unreadable_page_are_flaws_with_entries_after_them() 
 }
 
 #[test]
-fn damage_beside_the_entries_is_named_and_leaves_the_log_whole() {
+fn offline_inspection_names_corrupt_metadata_files_and_finds_the_entries_intact() {
     let (disk, _) = filled();
     let index = "00000000000000000000.index";
     for (name, offset) in [("identity", 25), ("standing", 30), ("hard-state", 20), (index, 200)] {
@@ -116,7 +116,7 @@ fn damage_beside_the_entries_is_named_and_leaves_the_log_whole() {
 }
 
 #[test]
-fn after_a_loss_of_power_at_any_call_it_agrees_with_a_start() {
+fn offline_inspection_and_startup_agree_on_the_last_index_after_power_loss() {
     for call in 1.. {
         let (disk, _) = filled();
         let mut log = open(&disk);

@@ -75,7 +75,7 @@ fn offset_of(disk: &SimDisk, index: u64) -> u64 {
 }
 
 #[test]
-fn the_log_s_end_is_not_cut_by_a_member_that_goes_on_as_if_nothing_was() {
+fn truncating_an_unreadable_tail_flags_the_member_for_recovery() {
     for (index, at) in [(SYNCED, 60), (SYNCED - 3, 0), (WITNESSED + 5, 100)] {
         let disk = filled(3);
         let offset = offset_of(&disk, index) + at;
@@ -94,7 +94,7 @@ fn the_log_s_end_is_not_cut_by_a_member_that_goes_on_as_if_nothing_was() {
 }
 
 #[test]
-fn damage_is_not_taken_for_a_torn_write_when_the_witness_cannot_be_read() {
+fn corruption_is_not_mistaken_for_a_torn_write_if_the_sync_marker_is_unreadable() {
     let disk = filled(3);
     assert!(disk.flip_bit(&first_segment(), offset_of(&disk, SYNCED - 3) + 60, 0));
     assert!(disk.lose_page(&first_segment(), options(3).segment_bytes));
@@ -102,7 +102,7 @@ fn damage_is_not_taken_for_a_torn_write_when_the_witness_cannot_be_read() {
 }
 
 #[test]
-fn power_may_go_while_the_end_is_cut() {
+fn power_loss_while_truncating_an_unreadable_tail_does_not_hide_the_data_loss() {
     for nth in 1.. {
         let disk = filled(3);
         let offset = offset_of(&disk, SYNCED - 3);
@@ -122,7 +122,7 @@ fn power_may_go_while_the_end_is_cut() {
 }
 
 #[test]
-fn a_member_that_is_alone_does_not_cut_what_it_cannot_read() {
+fn a_single_node_fails_to_open_instead_of_truncating_an_unreadable_tail() {
     let disk = filled(1);
     let offset = try_open(&disk, 1).unwrap().reader().position_of(LogIndex(SYNCED)).unwrap().0;
     assert!(disk.lose_page(&first_segment(), offset + 60));
@@ -134,7 +134,7 @@ fn a_member_that_is_alone_does_not_cut_what_it_cannot_read() {
 }
 
 #[test]
-fn a_page_behind_the_log_s_end_held_nothing() {
+fn an_unreadable_page_past_the_log_end_is_harmless() {
     let disk = filled(3);
     let tail = open(&disk).tail().0;
     assert!(disk.lose_page(&first_segment(), tail + 2 * 4096));
@@ -145,7 +145,7 @@ fn a_page_behind_the_log_s_end_held_nothing() {
 }
 
 #[test]
-fn a_lost_slot_of_the_hard_state_may_have_held_the_newest_vote() {
+fn an_unreadable_hard_state_slot_flags_the_member_for_recovery() {
     let path = file("hard-state");
     for (slots, known) in [(&[0][..], true), (&[1][..], true), (&[0, 1][..], false)] {
         let disk = filled(3);
@@ -168,7 +168,7 @@ fn a_lost_slot_of_the_hard_state_may_have_held_the_newest_vote() {
 }
 
 #[test]
-fn files_that_can_be_done_without_are() {
+fn the_log_opens_despite_an_unreadable_index_trailer_or_boot_id_file() {
     let derived: [(&str, Standing); 3] = [
         ("index", Standing::Voter),
         ("trailer", Standing::Voter),
@@ -201,7 +201,7 @@ fn files_that_can_be_done_without_are() {
 }
 
 #[test]
-fn a_standing_that_cannot_be_read_promises_least() {
+fn an_unreadable_recovery_stage_file_is_treated_as_data_loss() {
     let disk = filled(3);
     open(&disk).set_standing(Standing::Doubtful).unwrap();
     assert!(disk.lose_page(&file("standing"), 0));
@@ -209,7 +209,7 @@ fn a_standing_that_cannot_be_read_promises_least() {
 }
 
 #[test]
-fn an_identity_that_cannot_be_read_is_named() {
+fn an_unreadable_identity_file_is_named_in_the_open_error() {
     let disk = filled(3);
     assert!(disk.exists(&file("identity")).unwrap());
     assert!(disk.lose_page(&file("identity"), 0));
@@ -219,7 +219,7 @@ fn an_identity_that_cannot_be_read_is_named() {
 }
 
 #[test]
-fn a_snapshot_that_the_disk_does_not_give_is_waited_for() {
+fn a_snapshot_read_error_reaches_raft_as_temporarily_unavailable() {
     let mut refused = 0;
     loop {
         let disk = filled(3);
@@ -267,7 +267,7 @@ fn headless(disk: &SimDisk) -> Result<HeadlessLog<SimDisk>, LogError> {
 }
 
 #[test]
-fn a_log_whose_first_snapshot_cannot_be_read_takes_a_peer_s() {
+fn an_unreadable_base_snapshot_is_replaced_by_a_matching_one_from_a_peer() {
     let (disk, given) = compacted(3);
     assert!(disk.lose_page(&snapshot_file(), 0));
     let before = disk.contents();
@@ -293,7 +293,7 @@ fn a_log_whose_first_snapshot_cannot_be_read_takes_a_peer_s() {
 }
 
 #[test]
-fn power_may_go_while_a_log_without_its_snapshot_is_given_up() {
+fn discarding_a_log_with_an_unreadable_snapshot_survives_power_loss() {
     for nth in 1.. {
         let (disk, _) = compacted(3);
         assert!(disk.lose_page(&snapshot_file(), 0));
@@ -320,7 +320,7 @@ fn power_may_go_while_a_log_without_its_snapshot_is_given_up() {
 }
 
 #[test]
-fn a_member_that_is_alone_does_not_give_up_what_it_cannot_apply() {
+fn a_single_node_with_an_unreadable_snapshot_fails_to_open_and_keeps_its_files() {
     let (disk, _) = compacted(1);
     assert!(disk.lose_page(&snapshot_file(), 0));
     let before = disk.contents();

@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn features_meet_where_both_work_and_exclusive_ones_are_not_missed() {
+    fn coverage_counts_feature_pairs_and_omits_mutually_exclusive_ones() {
         let mut pairs = Pairs::default();
         pairs.take("terms=2 work:mqtt=5 work:tiers=1");
         pairs.take("terms=2 work:mqtt=5");

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn rafts_randomness_follows_from_the_seed() {
+    fn raft_randomness_is_determined_by_the_seed() {
         assert_eq!(draws(1), draws(1));
         assert_ne!(draws(1), draws(2));
     }

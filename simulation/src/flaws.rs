@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_mistake_has_a_noted_seed_and_no_other_name_has_one() {
+    fn recorded_seeds_cover_exactly_the_injected_bugs() {
         let noted = noted_seeds().unwrap();
         let unknown = noted.lines().filter(|line| {
             let name = line.split(' ').next().unwrap_or_default();

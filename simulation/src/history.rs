@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_acknowledged_is_owed_until_it_is_delivered() {
+    fn an_acknowledged_send_is_tracked_as_pending_until_delivered() {
         let history = History::default();
         let queue = Queue { group: 0, id: 0 };
         let delivery = |message| Delivery { message, queue, offset: 0, position: 0 };

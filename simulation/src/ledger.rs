@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn retention_excuses_only_what_neither_the_topic_nor_a_queue_keeps() {
+    fn the_ledger_requires_delivery_while_a_topic_or_queue_retains_the_message() {
         for (keeps, reader, first_owed) in [
             (RetentionPolicy::AsTheLog, Reader::Puller, None),
             (RetentionPolicy::AsTheLog, Reader::Queue("work"), Some("0")),
@@ -417,14 +417,14 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_that_a_producer_has_created_keeps_nothing_longer_than_the_log() {
+    fn the_ledger_applies_default_retention_to_an_auto_created_topic() {
         let mut ledger = retained(RetentionPolicy::ForEver, Reader::Puller);
         ledger.logs.entry(0).or_default().configured.clear();
         assert_eq!(ledger.owed(), None);
     }
 
     #[test]
-    fn an_output_in_a_second_group_is_a_surplus_copy() {
+    fn the_ledger_flags_a_copy_in_a_second_broker_group_as_a_duplicate() {
         let mut ledger = retained(RetentionPolicy::AsTheLog, Reader::Puller);
         let copy = Record { number: 0, position: 0, stored_ms: 0, key: None, is_tombstone: false };
         ledger.place((1, ID.1, 0), 0, copy);
@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_value_must_not_outlive_its_successor() {
+    fn the_ledger_flags_compaction_that_keeps_an_old_value_but_not_the_newest() {
         for (offset, is_right) in [(1, true), (0, false)] {
             let ledger = retained(RetentionPolicy::NewestOfEachKey, Reader::Puller);
             ledger.judge_read("n0", ID, &[(offset, Some(offset as u64))].into(), 2);

@@ -512,7 +512,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seeds_differ_and_repeat() {
+    fn parameters_are_deterministic_per_seed_and_differ_between_seeds() {
         assert_eq!(Parameters::of(7), Parameters::of(7));
         let texts: std::collections::BTreeSet<String> =
             (0..100).map(|seed| Parameters::of(seed).to_string()).collect();
@@ -520,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_is_drawn_by_some_seed() {
+    fn every_fault_kind_is_enabled_by_some_seed() {
         for kind in Kind::ALL {
             let has_it = |seed| Parameters::of(seed).kinds().any(|drawn| drawn == *kind);
             // These two are drawn only together with the features that they need.

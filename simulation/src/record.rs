@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_story_is_kept_whole_and_events_as_far_as_there_is_room() {
+    fn the_run_log_keeps_all_key_events_but_only_the_latest_detail_events() {
         let record = Record::default();
         record.add(Duration::ZERO, "power goes".to_owned(), true);
         (0..LAST_EVENTS).for_each(|n| record.add(Duration::ZERO, format!("event {n};"), false));

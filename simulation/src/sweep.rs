@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_ends_with_the_command_whatever_ended_the_run() {
+    fn a_saved_failure_log_ends_with_the_replay_command_even_after_a_kill() {
         let again = "cargo sim -- --seed 3  # at unknown";
         let output =
             format!("seed 3\n{}\nlong\n{}\nFOUND it\n{again}\n", record::STORY, record::END);

@@ -5,7 +5,7 @@
 use std::process::{Command, Stdio};
 
 #[test]
-fn without_a_reader_it_ends_quietly() {
+fn the_simulator_exits_silently_when_stdout_is_closed() {
     for arguments in [&["--scenario"][..], &["--flaw"], &["--scenario", "leader-killed"]] {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);

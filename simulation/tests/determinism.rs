@@ -13,7 +13,7 @@ fn last_line(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn a_seed_twice_is_the_same_run() {
+fn the_same_seed_produces_the_same_trace() {
     for seed in ["7", "8", "9"] {
         let arguments = ["--seed", seed];
         let (once, again) = (last_line(&arguments), last_line(&arguments));
@@ -23,17 +23,17 @@ fn a_seed_twice_is_the_same_run() {
 }
 
 #[test]
-fn looking_on_changes_nothing() {
+fn enabling_tracing_does_not_change_the_run() {
     assert_eq!(last_line(&["--seed", "7"]), last_line(&["--seed", "7", "--trace"]));
 }
 
 #[test]
-fn seeds_differ() {
+fn different_seeds_produce_different_traces() {
     assert_ne!(last_line(&["--seed", "7"]), last_line(&["--seed", "8"]));
 }
 
 #[test]
-fn a_scenario_twice_is_the_same_story() {
+fn the_same_scenario_produces_the_same_trace() {
     let arguments = ["--scenario", "leader-killed"];
     assert_eq!(last_line(&arguments), last_line(&arguments));
 }

@@ -230,7 +230,7 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
 ];
 
 #[test]
-fn seeds_that_found_a_bug_find_none_any_more() {
+fn regression_seeds_of_fixed_bugs_pass() {
     let all = [&FOUND.map(|(seed, what)| (seed, "none", what)), FOUND_WITH_FEATURES].concat();
     let next = AtomicUsize::new(0);
     let play = || {

@@ -10,7 +10,7 @@ use std::process::Command;
 const FLAW: &str = "entries-not-synced";
 
 #[test]
-fn a_failed_seeds_record_tells_the_story_and_how_to_play_it_again() {
+fn a_failed_seed_saves_its_events_and_a_working_replay_command() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kept");
     let mut sweep = Command::new(env!("CARGO_BIN_EXE_simulation"));
     sweep.args(["--seeds", "0..1", "--flaw", FLAW, "--keep"]).arg(&folder);

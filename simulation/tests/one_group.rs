@@ -162,7 +162,7 @@ fn failed_sends(seed: u64, settings: &'static str, fault: Fault) -> usize {
 }
 
 #[test]
-fn no_send_fails_with_a_drain_and_aliases_and_some_do_without() {
+fn connection_draining_and_broker_aliases_prevent_failed_sends_on_failover() {
     for seed in 0..4 {
         assert_eq!(failed_sends(seed, DRAIN, Fault::Stop), 0, "seed {seed}");
         assert_eq!(failed_sends(seed, ALIASES, Fault::Kill), 0, "seed {seed}");
@@ -190,7 +190,7 @@ fn the_route_has_a_master_throughout_a_planned_stop() {
 }
 
 #[test]
-fn a_retired_group_stays_closed_through_a_failover_and_a_loss_of_power() {
+fn a_retired_group_still_rejects_sends_after_failover_and_power_loss() {
     let set = |is_retired: bool| {
         RemotingCommand::request(request::SET_RETIRED).with_ext("retired", is_retired)
     };
@@ -266,7 +266,7 @@ fn a_split_vote_after_a_silent_leader_costs_no_second_timeout() {
 }
 
 #[test]
-fn a_leader_without_name_server_hands_over_once_and_stays_if_nobody_has_one() {
+fn a_leader_cut_off_from_the_name_server_hands_over_once_unless_all_members_are() {
     for seed in 0..3 {
         with_group(seed, "preferredLeaderId=n0\n", move |cluster, mut producer| async move {
             let term = || cluster.members[0].status(0).unwrap().term.0;

@@ -106,7 +106,7 @@ async fn revoke(cluster: &Cluster, client: &RemotingClient, victim: usize, fault
 }
 
 #[test]
-fn a_member_that_cannot_learn_of_a_deletion_stops_serving_the_user() {
+fn an_isolated_member_stops_serving_a_deleted_user() {
     for seed in 0..6 {
         let parameters = Parameters { more_settings: ACCOUNTS, ..Parameters::calm(seed) };
         with_cluster(parameters, VIRTUAL_LIMIT, move |cluster| async move {

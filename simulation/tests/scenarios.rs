@@ -11,7 +11,7 @@ fn printed(arguments: &[&str]) -> (String, bool) {
 }
 
 #[test]
-fn every_story_ends_well() {
+fn every_built_in_scenario_passes() {
     let (list, listed) = printed(&["--scenario"]);
     assert!(listed, "{list}");
     let names: Vec<&str> = list.lines().filter_map(|line| line.split(' ').next()).collect();
@@ -24,7 +24,7 @@ fn every_story_ends_well() {
 }
 
 #[test]
-fn an_older_copy_is_noticed_and_nobody_leads_without_who_has_the_newest() {
+fn a_member_restored_from_a_stale_backup_cannot_vote_until_caught_up() {
     let (story, well) = printed(&["--scenario", "older-copy"]);
     assert!(well, "{story}");
     let told = [
@@ -46,7 +46,7 @@ fn an_older_copy_is_noticed_and_nobody_leads_without_who_has_the_newest() {
 }
 
 #[test]
-fn a_member_that_believes_its_older_copy_is_found_out() {
+fn the_injected_bug_of_trusting_a_stale_backup_is_detected() {
     let (story, well) = printed(&["--scenario", "older-copy", "--flaw", "believes-older-copies"]);
     assert!(!well, "{story}");
     assert!(story.contains("FOUND "), "{story}");
@@ -68,7 +68,7 @@ fn a_killed_leader_pauses_sends_for_a_tenth_of_a_second_at_most() {
 
 #[test]
 #[allow(clippy::disallowed_methods, reason = "these files belong to no run")]
-fn the_manuals_file_passes_and_fails_with_a_users_slow_elections() {
+fn the_documented_chaos_scenario_passes_but_fails_with_a_long_election_timeout() {
     let manual = include_str!("../../docs/chaos.md");
     let text = manual.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
     let path = |name: &str| format!("{}/{name}", env!("CARGO_TARGET_TMPDIR"));

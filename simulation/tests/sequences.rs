@@ -13,13 +13,13 @@ fn played(sequences: &str) -> String {
 }
 
 #[test]
-fn the_model_allows_every_answer_of_a_group_under_faults() {
+fn responses_under_faults_match_the_reference_model() {
     let text = played("0..200");
     assert!(text.contains("\n200 sequences; 0 clusters failed"), "{text}");
     assert!(text.contains("kill-leader=") && !text.contains(" 0 unknown outcomes"), "{text}");
 }
 
 #[test]
-fn sequences_twice_are_the_same_run() {
+fn operation_sequences_are_deterministic_per_seed() {
     assert_eq!(played("200..220"), played("200..220"));
 }

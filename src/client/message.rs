@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_is_still_compressed_is_known_as_such() {
+    fn the_compression_flag_stays_set_only_if_the_body_was_not_decompressed() {
         let body = deflated(b"text");
         let compression =
             |sys_flag| ReceivedMessage::from_record(&record(sys_flag, &body), "b").compression();
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn separators_and_bad_topics_are_refused() {
+    fn invalid_property_values_and_topic_names_are_rejected() {
         let bad = Message::new("T", "b").with_property("a", "x\u{1}y");
         assert!(matches!(bad.encode_properties("I"), Err(ClientError::IllegalMessage(_))));
         assert!(Message::new("no spaces", "b").encode_properties("I").is_err());

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_split_as_every_client_does() {
+    fn a_name_server_list_is_split_at_separators_and_trimmed() {
         let options = ClientOptions::new("a:9876; b:9876;,");
         assert_eq!(options.name_servers, ["a:9876", "b:9876"]);
         assert!(ClientOptions::new("").name_servers.is_empty());

@@ -64,7 +64,7 @@ mod tests {
     const USUAL: Duration = Duration::from_secs(5);
 
     #[test]
-    fn who_is_silent_is_asked_once_and_costs_the_others_nothing_but_patience() {
+    fn a_timed_out_server_is_skipped_and_the_others_get_the_minimum_timeout() {
         let patience = TimeoutBudget::new(TOTAL);
         assert_eq!(patience.with("a", USUAL).unwrap(), TOTAL);
         assert_eq!(
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_round_asks_all_again() {
+    fn renewing_the_timeout_budget_retries_timed_out_servers() {
         let patience = TimeoutBudget::new(TOTAL);
         patience.record_timeout("a", TOTAL);
         patience.renew();

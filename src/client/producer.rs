@@ -575,7 +575,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_election_is_waited_for_and_an_illegal_message_is_not() {
+    fn send_errors_are_classified_as_await_leader_retry_or_fail() {
         let refused = |code| ClientError::Refused { address: "a".into(), code, remark: "".into() };
         let transport = ClientError::Transport { address: "a".into(), reason: "reset".into() };
         assert!(matches!(classify(&transport), RetryAction::AwaitLeader));

@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_to_be_created_gets_few_queues() {
+    fn the_route_of_a_topic_pending_auto_creation_has_four_queues() {
         let route = TopicRoute::new("T", data(&[("b", &[(0, "h:1")])]), true, 1);
         assert_eq!(route.publish.len(), 4);
         assert_eq!(route.publish[3].topic, "T");

@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tags_are_compared_whole() {
+    fn a_tag_filter_matches_whole_tags_and_not_substrings() {
         assert!(has_tag(None, "*"));
         assert!(has_tag(Some("b"), "a || b"));
         assert!(!has_tag(Some("a"), "ab||b"));

@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn in_turn_and_around() {
+    fn round_robin_selects_queues_in_order_and_wraps_around() {
         let queues = [queue("a", 0), queue("a", 1), queue("b", 0)];
         let selector = RoundRobin::default();
         let picked: Vec<_> =
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn the_counter_may_wrap() {
+    fn round_robin_selection_survives_counter_overflow() {
         let selector = RoundRobin(AtomicUsize::new(usize::MAX));
         let queues = [queue("a", 0), queue("b", 0), queue("c", 0)];
         assert!(selector.next(&queues, Some("a")).is_some());

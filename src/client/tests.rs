@@ -124,7 +124,7 @@ async fn storing_broker() -> (RemotingServer, mpsc::Receiver<String>) {
 }
 
 #[tokio::test]
-async fn a_send_follows_the_leader_and_keeps_its_id() {
+async fn a_send_retries_on_the_new_leader_with_the_same_message_id() {
     let leader = Arc::new(Mutex::new(None));
     let (new, mut received) = storing_broker().await;
     let new_address = new.local_addr();
@@ -154,7 +154,7 @@ async fn a_send_follows_the_leader_and_keeps_its_id() {
 }
 
 #[tokio::test]
-async fn a_send_survives_a_leader_that_dies_with_it() {
+async fn a_send_is_retried_when_the_leader_dies_mid_request() {
     let leader = Arc::new(Mutex::new(None));
     let (new, mut received) = storing_broker().await;
     let (new_address, moved) = (new.local_addr(), leader.clone());
@@ -176,7 +176,7 @@ async fn a_send_survives_a_leader_that_dies_with_it() {
 }
 
 #[tokio::test]
-async fn sends_that_fail_together_share_a_lookup() {
+async fn concurrent_failed_sends_share_route_lookups() {
     const SENDS: usize = 500;
     let leader = Arc::new(Mutex::new(None));
     let new = server(|_| Some(stored())).await;
@@ -209,7 +209,7 @@ async fn sends_that_fail_together_share_a_lookup() {
 }
 
 #[tokio::test]
-async fn an_election_without_end_is_reported_within_the_budget() {
+async fn a_send_times_out_with_a_no_leader_error_if_no_leader_is_elected() {
     let names = name_server(Arc::default()).await;
     let mut options = ProducerOptions::new("p");
     options.send_timeout = Duration::from_secs(3);
@@ -327,7 +327,7 @@ async fn broker_that_takes_back(
 }
 
 #[tokio::test]
-async fn messages_wanted_later_hold_the_offset_back() {
+async fn a_message_awaiting_a_local_retry_blocks_the_offset_commit() {
     let (committed, mut commits) = mpsc::channel(64);
     let broker = broker_with_messages(committed).await;
     let names = name_server(Arc::new(Mutex::new(Some(broker.local_addr())))).await;
@@ -365,7 +365,7 @@ async fn messages_wanted_later_hold_the_offset_back() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_not_taken_back_is_offered_again_until_it_is() {
+async fn a_failed_send_back_is_retried_until_the_broker_accepts_it() {
     let (committed, mut commits) = mpsc::channel(64);
     let (backs, mut sent_back) = mpsc::channel(64);
     let refused_once = Mutex::new(false);
@@ -437,7 +437,7 @@ async fn broker_of_a_queue(end: Arc<Mutex<i64>>, pulled: i64) -> RemotingServer 
 }
 
 #[tokio::test]
-async fn what_is_wanted_of_a_queue_before_its_first_pull_holds() {
+async fn pause_and_seek_before_the_first_pull_take_effect() {
     let broker = broker_of_a_queue(Arc::new(Mutex::new(14)), 2).await;
     let names = name_server(Arc::new(Mutex::new(Some(broker.local_addr())))).await;
     let client = client(&names).await;
@@ -490,7 +490,7 @@ async fn a_paused_queue_is_not_pulled_until_it_is_resumed() {
 }
 
 #[tokio::test]
-async fn a_lookup_passes_name_servers_that_are_silent_or_cut_off() {
+async fn a_route_lookup_skips_unresponsive_or_partitioned_name_servers() {
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let cut_off = server(|_| {
         let unknown = RemotingCommand::error(response::TOPIC_NOT_EXIST, "no such topic");

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_whose_loss_costs_messages_are_named() {
+    fn ignored_config_keys_that_risk_message_loss_are_reported() {
         for (line, is_costly) in [
             ("storePathCommitLog=/store/commitlog", false),
             ("storePathCommitLog=/store/a,/b", false),
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_has_one_address() {
+    fn the_group_address_must_be_a_single_host_and_port() {
         for bad in [
             "groupAddress=host",
             "groupAddress=a:1;b:2",
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_that_is_always_on_here_warns_if_the_file_turns_it_off() {
+    fn a_switch_that_cannot_be_disabled_warns_when_set_to_false_in_the_config() {
         let warns = |line| {
             let is_missed =
                 |it: &Remark| matches!(it, Remark::Finding(Finding::NoEffect { missed: true, .. }));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_list_of_directories_the_first_has_the_log_unless_a_log_lies_under_the_whole_text() {
+    fn a_log_path_is_split_at_commas_unless_that_literal_directory_exists() {
         let log_of = |text: &str| {
             let (config, _) = read(&format!("storePathDLedgerCommitLog={text}"));
             let is_list = !config.segment_paths.0.is_empty();
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_reads_only_the_released_keys_is_warned_of_the_others() {
+    fn the_legacy_config_api_warns_about_keys_it_does_not_support() {
         let properties = Properties::parse("cleanFileForciblyEnable=false").unwrap();
         let (_, findings) =
             crate::released::BrokerConfig::from_properties(&properties, &Environment::fixed())

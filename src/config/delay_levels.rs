@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_numbered_from_one_and_print_as_they_read() {
+    fn delay_levels_are_numbered_from_one_and_round_trip() {
         let levels = DelayLevels::parse("1s 90s  2m 36h 1d").unwrap();
         assert_eq!(levels.max(), 5);
         let delays = [1, 2, 3, 4, 5].map(|level| levels.delay_ms(level));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_delay_is_refused() {
+    fn invalid_delay_levels_are_rejected() {
         for text in ["", "5", "s", "1s 2x", "0s", "-1s", "1.5s", "500d", "99999999999999999d"] {
             assert!(DelayLevels::parse(text).is_err(), "{text}");
         }

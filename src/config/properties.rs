@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_java_reads() {
+    fn the_parser_accepts_java_properties_syntax() {
         let cases: &[(&str, &[(&str, &str)])] = &[
             ("a=1", &[("a", "1")]),
             ("  a = 1  \r\n", &[("a", "1")]),
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn names_the_line_of_a_mistake() {
+    fn a_parse_error_reports_its_line_number() {
         let escape = Properties::parse("a=1\n\nb=\\u12");
         assert_eq!(escape, Err(PropertiesError::Escape { line: 3 }));
         assert!(Properties::parse("a=\\u+041").is_err());
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_line_keeps_the_rest() {
+    fn replacing_a_property_preserves_the_other_lines() {
         let text = "# mine\na=1\nb=2\\\n  3\nc=4\n";
         assert_eq!(replace_line(text, "b", "9"), "# mine\na=1\nb=9\nc=4\n");
         assert_eq!(replace_line(text, "d", "5"), format!("{text}d=5\n"));

@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_reads_back() {
+    fn setting_values_round_trip_through_render_and_parse() {
         round_trip::<Hours>("04;16");
         round_trip::<Vec<String>>(" a:1 ; b:2;");
         round_trip::<FlushDiskType>("ASYNC_FLUSH");
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_have_two_spellings_and_are_not_printed() {
+    fn credentials_accept_both_json_forms_and_print_with_the_secret_masked() {
         let read = |text| Option::<Credentials>::parse(text);
         let one = read(r#"{"accessKey":"u","secretKey":"hidden"}"#).unwrap();
         assert_eq!(read(r#"{"username":"u","password":"hidden"}"#).unwrap(), one);
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_a_letter_a_number_and_an_address() {
+    fn a_peer_parses_into_id_and_address_and_malformed_peers_are_rejected() {
         let peers = Vec::<PeerAddress>::parse("n0-127.0.0.1:40911;n12-my-host:40912").unwrap();
         assert_eq!(peers[1].name, "n12");
         assert_eq!(peers[1].raft_id(), 13);

@@ -169,7 +169,7 @@ mod tests {
     use crate::Configuration as _;
 
     #[test]
-    fn a_log_stays_where_it_was_and_further_directories_get_a_folder_of_their_own() {
+    fn extra_store_paths_get_a_member_subfolder_and_do_not_move_the_primary_directory() {
         let (usual, a, b) = ("/store/dledger-n0", "/a/dledger-g-n0", "/b/dledger-g-n0");
         for (lines, first, writable, read_only) in [
             ("storePathCommitLog=/store/commitlog", usual, &[usual][..], &[][..]),

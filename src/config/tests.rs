@@ -32,7 +32,7 @@ fn findings(text: &str) -> Vec<Finding> {
 }
 
 #[test]
-fn a_dledger_users_files_start_unchanged() {
+fn existing_dledger_config_files_load_unchanged() {
     for member in 0..3 {
         let config = BrokerConfig::from_text(&dledger_file(member)).unwrap();
         assert_eq!(config.broker_name, "RaftNode00");
@@ -52,7 +52,7 @@ fn a_dledger_users_files_start_unchanged() {
 }
 
 #[test]
-fn files_are_read_as_editors_save_them() {
+fn config_files_load_in_common_encodings_and_line_endings() {
     let folder = tempfile::tempdir().unwrap();
     let load = |name: &str, bytes: &[u8]| {
         let path = folder.path().join(name);
@@ -81,7 +81,7 @@ fn files_are_read_as_editors_save_them() {
 }
 
 #[test]
-fn rocketmqs_defaults_hold() {
+fn config_defaults_match_rocketmq() {
     let config =
         BrokerConfig::from_text("dLegerGroup=g\ndLegerPeers=n0-localhost:40911\ndLegerSelfId=n0\n")
             .unwrap();
@@ -100,7 +100,7 @@ fn rocketmqs_defaults_hold() {
 }
 
 #[test]
-fn every_default_reads_and_lies_in_its_range() {
+fn every_default_parses_and_is_within_its_allowed_range() {
     let bare = "dLegerGroup=g\ndLegerPeers=n0-localhost:1\ndLegerSelfId=n0\n";
     let broker = BrokerConfig::from_text(bare).unwrap();
     let namesrv = NamesrvConfig::from_text("").unwrap();
@@ -123,7 +123,7 @@ fn a_joining_member_needs_peers_and_may_prefer_a_removed_leader() {
 }
 
 #[test]
-fn what_is_printed_starts_the_same_broker() {
+fn the_printed_effective_config_round_trips() {
     let text = with("mappedFileSizeCommitLog=65536\nmaxMessageSize=4096\npreferredLeaderId=n1;n0");
     let config = BrokerConfig::from_text(&text).unwrap();
     for explained in [false, true] {
@@ -136,7 +136,7 @@ fn what_is_printed_starts_the_same_broker() {
 }
 
 #[test]
-fn a_small_segment_lowers_what_must_fit_into_it() {
+fn a_small_segment_or_memory_budget_lowers_dependent_size_limits() {
     let config = BrokerConfig::from_text(&with("mappedFileSizeCommitLog=65536")).unwrap();
     assert_eq!((config.raft_entry_bytes_max, config.extent_bytes), (16_384, 65_536));
     assert_eq!(config.max_message_size, 16_384);
@@ -149,7 +149,7 @@ fn a_small_segment_lowers_what_must_fit_into_it() {
 }
 
 #[test]
-fn disk_ratios_that_are_not_written_follow_those_that_are() {
+fn unset_disk_ratios_are_derived_from_the_configured_ones() {
     let cases = [
         ("", (75, 85, 90)),
         ("diskMaxUsedSpaceRatio=95", (95, 95, 99)),
@@ -171,7 +171,7 @@ fn disk_ratios_that_are_not_written_follow_those_that_are() {
 }
 
 #[test]
-fn values_that_rocketmq_takes_count_as_they_do_there() {
+fn out_of_range_config_values_are_coerced_as_in_rocketmq() {
     let cases = [
         ("diskMaxUsedSpaceRatio=99", "diskMaxUsedSpaceRatio", "95"),
         ("diskMaxUsedSpaceRatio=0", "diskMaxUsedSpaceRatio", "10"),
@@ -228,7 +228,7 @@ fn the_memory_budget_is_divided_and_never_exceeded() {
 }
 
 #[test]
-fn mistakes_name_key_value_and_fix() {
+fn config_errors_name_the_key_the_value_and_the_fix() {
     let cases: &[(&str, &[&str])] = &[
         ("enableDLegerCommitLog=false", &["enableDLegerCommitLog=false", "set it to true"]),
         ("dLegerSelfId=n7", &["dLegerSelfId=n7", "not a member", "n2-127.0.0.1:40913"]),
@@ -312,7 +312,7 @@ fn mistakes_name_key_value_and_fix() {
 }
 
 #[test]
-fn a_plain_rocketmq_file_is_a_group_of_one() {
+fn a_config_without_dledger_keys_yields_a_single_node_group() {
     let text = "brokerClusterName = DefaultCluster\nbrokerName = broker-a\nbrokerId = 0\n\
                 deleteWhen = 04\nfileReservedTime = 48\nbrokerRole = ASYNC_MASTER\n\
                 flushDiskType = ASYNC_FLUSH\n";
@@ -347,7 +347,7 @@ fn a_plain_rocketmq_file_is_a_group_of_one() {
 }
 
 #[test]
-fn keys_are_told_apart() {
+fn unknown_ignored_and_duplicate_keys_get_distinct_warnings() {
     let text =
         with("brokerRole=SLAVE\nenableCompaction=false\nbrokrName=x\nfrobnicate=1\na=1\na=2");
     let found = findings(&text);
@@ -373,7 +373,7 @@ fn keys_are_told_apart() {
 }
 
 #[test]
-fn no_error_and_no_remark_contains_a_secret() {
+fn config_errors_and_warnings_do_not_leak_secrets() {
     let key = "initAuthenticationUser";
     let bad = BrokerConfig::from_text(&with(&format!("{key}=admin:hidden"))).unwrap_err();
     assert!(bad.to_string().contains(&format!("{key}=*** is not valid")), "{bad}");
@@ -383,7 +383,7 @@ fn no_error_and_no_remark_contains_a_secret() {
 }
 
 #[test]
-fn the_environment_fills_in_what_the_file_leaves_out() {
+fn unset_config_keys_take_their_defaults_from_the_environment() {
     let environment = Environment {
         host_name: "host".to_owned(),
         ip: "10.0.0.9".to_owned(),
@@ -399,7 +399,7 @@ fn the_environment_fills_in_what_the_file_leaves_out() {
 }
 
 #[test]
-fn no_key_is_both_effective_and_without_effect() {
+fn no_config_key_is_listed_as_both_supported_and_ignored() {
     let tables = [(released::BrokerConfig::KEYS, BROKER_KEYS), (NamesrvConfig::KEYS, NAMESRV_KEYS)];
     for (known, ignored) in tables {
         let mut seen = BTreeSet::new();
@@ -427,7 +427,7 @@ fn every_documented_key_is_read_by_code() {
 }
 
 #[test]
-fn the_keys_of_the_group_are_those_in_its_log() {
+fn keys_marked_group_wide_match_the_replicated_settings() {
     let mut stored = group::GroupSettings::of(&BrokerConfig::from_text("").unwrap()).texts();
     stored.remove(group::HAS_ARCHIVE);
     let keys = BrokerConfig::KEYS.iter().map(|spec| spec.key);
@@ -436,7 +436,7 @@ fn the_keys_of_the_group_are_those_in_its_log() {
 }
 
 #[test]
-fn the_released_shape_converts_without_loss() {
+fn the_legacy_config_struct_converts_to_the_current_one_without_loss() {
     let released = released::BrokerConfig::from_text(&with("mqttPort=unread")).unwrap();
     let current = BrokerConfig::from_text(&with("storePathCommitLog=")).unwrap();
     assert!(released.effective().iter().all(|row| current.effective().contains(row)));
@@ -444,7 +444,7 @@ fn the_released_shape_converts_without_loss() {
 }
 
 #[test]
-fn brokers_of_one_process_share_nothing() {
+fn brokers_in_one_process_may_not_share_ports_or_directories() {
     let broker = |text: &str| BrokerConfig::from_text(text).unwrap();
     let one = ("one".to_owned(), broker(&dledger_file(0)));
     let other = ("two".to_owned(), broker(&dledger_file(1)));
@@ -474,7 +474,7 @@ fn files_below(directory: &Path) -> Vec<std::path::PathBuf> {
 }
 
 #[test]
-fn every_sample_file_reads_without_a_remark() {
+fn every_sample_config_loads_without_warnings() {
     let mut brokers = 0;
     for path in files_below(&conf()) {
         if path.extension().is_none_or(|extension| extension != "conf")
@@ -499,7 +499,7 @@ fn every_sample_file_reads_without_a_remark() {
 }
 
 #[test]
-fn three_nodes_times_three_groups_fit_together() {
+fn the_three_node_sample_configs_do_not_conflict_and_spread_the_leaders() {
     let mut leaders = Vec::new();
     for node in 0..3 {
         let load = |group: &str| {
@@ -520,7 +520,7 @@ fn three_nodes_times_three_groups_fit_together() {
 }
 
 #[test]
-fn the_reference_files_are_what_the_table_says() {
+fn the_generated_reference_configs_are_up_to_date() {
     let cases = [
         ("broker-reference.conf", reference("Every key of a broker", BrokerConfig::keys())),
         ("namesrv-reference.conf", reference("Every key of a name server", NamesrvConfig::KEYS)),
@@ -543,7 +543,7 @@ fn the_reference_files_are_what_the_table_says() {
 
 /// This test compiles only while [`Finding`] has exactly the variants of the first release, which programs match on.
 #[test]
-fn findings_are_those_that_programs_match() {
+fn the_public_finding_enum_keeps_its_released_variants() {
     let kind = |finding| match finding {
         Finding::Unknown { key: _, similar: _ } => "unknown",
         Finding::NoEffect { key: _, reason: _, missed: _ } => "no effect",
@@ -558,14 +558,14 @@ fn findings_are_those_that_programs_match() {
 }
 
 #[test]
-fn every_port_belongs_to_one_member() {
+fn every_port_key_is_a_per_member_setting() {
     for spec in BrokerConfig::keys().iter().filter(|spec| spec.key.ends_with("Port")) {
         assert!(KeyTrait::Member.applies_to(spec.key), "{}", spec.key);
     }
 }
 
 #[test]
-fn directories_with_semicolons_are_refused_unless_a_log_may_be_there() {
+fn a_store_path_with_semicolons_is_rejected_unless_it_exists() {
     let directory = tempfile::tempdir().unwrap();
     let list = format!("{}/disk1;/disk2", directory.path().display());
     let read = |key| BrokerConfig::from_text(&format!("{key}={list}"));

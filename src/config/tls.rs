@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_refuse_plain_text_use_tls_among_themselves() {
+    fn enforcing_tls_mode_enables_tls_for_outgoing_connections_by_default() {
         assert_eq!(settings(""), TlsSettings::default());
         assert_eq!(settings("tls.server.mode=enforcing").dialing, Some(DialSettings::default()));
         assert_eq!(settings("tls.server.mode=enforcing\ntls.enable=false").dialing, None);
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_checked_only_where_authorities_are() {
+    fn hostname_verification_requires_ca_verification() {
         let named = "tls.enable=true\ntls.client.authServerName=true\n";
         let trusted = format!("{named}tls.client.trustCertPath=/b.crt\n");
         assert!(NamesrvConfig::from_text(&trusted).unwrap().tls_rules().checks_names);

@@ -30,7 +30,7 @@ fn done(cluster: &Cluster, words: &str) -> String {
 }
 
 #[test]
-fn rights_are_in_force_on_every_member_and_survive_a_failover() {
+fn acls_are_enforced_on_every_member_and_survive_a_failover() {
     let mut cluster = Cluster::start_with(SETTINGS);
     create_user(ANN, |words| cluster.ask_admin(words));
     done(&cluster, "updateTopic -c RaftCluster -t Orders -r 1 -w 1");
@@ -112,7 +112,7 @@ fn rights_are_in_force_on_every_member_and_survive_a_failover() {
 }
 
 #[test]
-fn a_topic_keeps_less_only_for_a_user_who_may_delete() {
+fn shortening_retention_requires_the_delete_permission() {
     let cluster = Cluster::start_with(SETTINGS);
     create_user(ANN, |words| cluster.ask_admin(words));
     let leader = cluster.address(cluster.await_leader(None).0);
@@ -173,7 +173,7 @@ fn fields() -> Value {
 /// Builds a table of the responses to each request type: unsigned, with a bad signature, from a user without
 /// permission, and from a super user. If `RAFTMQ_ACCESS_TABLE` is set, the table is written to that file.
 #[test]
-fn each_request_is_answered_only_to_whom_it_may() {
+fn every_non_whitelisted_request_requires_a_valid_signature_and_permission() {
     let cluster = Cluster::start_with(SETTINGS);
     create_user(ANN, |words| cluster.ask_admin(words));
     let (leader, _) = cluster.await_leader(None);

@@ -68,7 +68,7 @@ fn send(cluster: &Cluster, queue: &str, body: &str) -> String {
 }
 
 #[test]
-fn messages_are_sent_and_found_again() {
+fn admin_finds_a_sent_message_by_key_id_and_offset() {
     let cluster = start();
     let id = send(&cluster, "1", "hello");
     assert_eq!(cluster.admin(&["topicClusterList", "-t", TOPIC]), "RaftCluster\n");
@@ -97,7 +97,7 @@ fn messages_are_sent_and_found_again() {
 }
 
 #[test]
-fn several_messages_are_shown_and_sent_again() {
+fn query_msg_by_id_shows_several_messages_and_can_resend() {
     let cluster = start();
     let ids = ["a", "b"].map(|body| send(&cluster, "0", body));
     let both = ids.join(", ");
@@ -127,7 +127,7 @@ fn several_messages_are_shown_and_sent_again() {
 }
 
 #[test]
-fn a_traced_message_leaves_a_trace() {
+fn admin_finds_a_trace_only_for_a_message_sent_with_tracing() {
     let cluster = start();
     let send = ["sendMessage", "-t", TOPIC, "-p", "x", "-m"];
     let sent = json(&cluster, "-o", &[&send[..], &["true"]].concat());
@@ -142,7 +142,7 @@ fn a_traced_message_leaves_a_trace() {
 }
 
 #[test]
-fn an_ordered_topic_of_a_unit_is_made() {
+fn update_topic_puts_the_order_and_unit_flags_into_the_route() {
     let cluster = start();
     let update = ["updateTopic", "-c", "RaftCluster", "-t", "UnitTopic", "-w", "2"];
     let flags = ["-u", "true", "-s", "true", "-o", "true"];
@@ -159,7 +159,7 @@ fn an_ordered_topic_of_a_unit_is_made() {
 }
 
 #[test]
-fn groups_are_made_moved_and_removed() {
+fn admin_creates_resets_clones_and_deletes_consumer_groups() {
     let cluster = start();
     let made = cluster.admin(&[
         "updateSubGroup",
@@ -273,7 +273,7 @@ fn clients_get_the_default_topic_when_automatic_creation_is_switched_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_is_connected_is_shown() {
+async fn admin_lists_connected_consumers_and_producers() {
     let cluster = start();
     let options = ClientOptions::new(&cluster.name_servers()).with_instance_name("watched");
     let client = Client::start(options).await.unwrap();
@@ -303,7 +303,7 @@ async fn who_is_connected_is_shown() {
 /// mqadmin cannot be compared here: its command never ends, counts one message less for each queue, or prints
 /// nothing.
 #[test]
-fn sends_are_timed_and_messages_counted() {
+fn admin_measures_send_latency_and_consumes_the_requested_messages() {
     let cluster = start();
     let timed = cluster.admin(&["clusterRT", "-a", "5", "-s", "16"]);
     let of_group = timed.lines().nth(1).unwrap().split_whitespace().collect::<Vec<_>>();
@@ -340,7 +340,7 @@ fn sends_are_timed_and_messages_counted() {
 }
 
 #[test]
-fn what_one_cluster_exports_another_takes_in() {
+fn exported_metadata_can_be_imported_into_another_cluster() {
     let (from, to) = (start(), Cluster::start());
     let attributes = ["updateTopic", "-c", "RaftCluster", "-t", "Fifo", "-a", "+message.type=FIFO"];
     from.admin(&attributes);
@@ -375,7 +375,7 @@ fn what_one_cluster_exports_another_takes_in() {
 }
 
 #[test]
-fn several_groups_have_the_same_queues_after_a_round_trip() {
+fn metadata_export_and_import_preserve_queue_counts_across_broker_groups() {
     let nodes = Nodes::start_with("");
     let ask = |words: &[&str]| {
         let answer = nodes.admin(words);
@@ -405,7 +405,7 @@ fn several_groups_have_the_same_queues_after_a_round_trip() {
 }
 
 #[test]
-fn a_transfer_says_who_leads_already_and_why_nobody_takes_over() {
+fn transfer_leader_reports_a_target_that_already_leads_is_unknown_or_is_down() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let transfer = |to: usize| {

@@ -34,7 +34,7 @@ const GET_ROUTE: i32 = 105;
 
 /// One cluster for all requests: if one of them broke something, the next would fail.
 #[test]
-fn bad_requests_get_their_codes_and_break_nothing() {
+fn bad_requests_get_error_codes_and_the_broker_keeps_serving() {
     let cluster = Cluster::start();
     let leader = cluster.address(cluster.await_leader(None).0);
     let mut wire = Wire::connect(leader).unwrap();

@@ -40,7 +40,7 @@ fn a_configuration_with_a_missing_or_contradictory_key_is_refused() {
 }
 
 #[test]
-fn a_configuration_file_that_is_not_there_is_named() {
+fn startup_fails_with_the_name_of_a_missing_config_file() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));
     command.args(["broker", "-c", "no-such.conf"]).current_dir(folder.path());
@@ -48,7 +48,7 @@ fn a_configuration_file_that_is_not_there_is_named() {
 }
 
 #[test]
-fn a_port_in_use_is_named() {
+fn startup_fails_with_the_number_of_a_port_in_use() {
     let folder = tempfile::tempdir().unwrap();
     let ports = HeldPorts::new(4);
     let taken = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();

@@ -69,7 +69,7 @@ fn a_follower_forwards_the_sends_of_a_connection_in_their_order() {
 }
 
 #[test]
-fn consumers_at_different_followers_are_one_group() {
+fn consumers_connected_to_different_followers_join_the_same_group() {
     let (cluster, members) = start(BALANCED);
     let [mut at_leader, mut first, mut second] = members.map(|member| cluster.connect(member));
     (at_leader.language, first.language) = ("GO", "GO");
@@ -114,7 +114,7 @@ fn a_consumer_that_commits_without_pulling_is_rebalanced() {
 }
 
 #[test]
-fn a_member_that_stops_takes_no_queues_from_a_go_consumer() {
+fn a_draining_broker_does_not_trigger_a_rebalance_of_a_go_consumer() {
     let (mut cluster, [leader, ..]) = start(&format!("{BALANCED}drainTimeoutMs=35000"));
     let (mut former, mut back) = (cluster.connect(leader), cluster.connect(leader));
     join(&mut former, "go");
@@ -133,7 +133,7 @@ fn a_member_that_stops_takes_no_queues_from_a_go_consumer() {
 }
 
 #[test]
-fn a_member_that_is_cut_off_sends_its_clients_away_until_it_has_a_leader() {
+fn an_isolated_member_disconnects_clients_until_it_has_a_leader() {
     let (mut cluster, [leader, follower, alone]) =
         start(&format!("{BALANCED}grpcServerPort={GRPC_PORT}\nproxyProtocolAddresses=127.0.0.1"));
     let (mut consumer, grpc) = (cluster.connect(alone), cluster.grpc_addresses()[alone]);
@@ -171,7 +171,7 @@ fn serves(address: SocketAddr, header: &str, opening: &[u8]) -> Option<Link<u8>>
 }
 
 #[test]
-fn every_port_goes_by_the_client_that_a_listed_balancer_names() {
+fn every_port_uses_the_proxy_protocol_client_address_from_a_trusted_balancer() {
     const CONNECTIONS_MAX: usize = 20;
     let (cluster, [leader, follower, _]) = start(&format!(
         "{GATEWAYS}grpcServerPort={GRPC_PORT}\nproxyProtocolAddresses=127.0.0.1\nclientConnectionsMax={CONNECTIONS_MAX}"

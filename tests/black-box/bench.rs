@@ -25,7 +25,7 @@ fn json(output: &Output) -> Value {
 }
 
 #[test]
-fn a_failover_is_measured_and_shown_in_a_page() {
+fn bench_failover_loses_no_message_and_writes_an_html_report() {
     let cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let file = cluster.directory().join("report.html");
@@ -51,7 +51,7 @@ fn a_failover_is_measured_and_shown_in_a_page() {
 }
 
 #[test]
-fn a_load_is_drawn_alone_and_a_report_that_cannot_be_is_told_before_it() {
+fn bench_writes_an_svg_report_and_rejects_an_unknown_format_up_front() {
     let cluster = Cluster::start();
     let file = cluster.directory().join("report.svg");
     let load = ["produce", "-w", "7", "-c", "3", "-d", "1", "--warmup", "0.2", "--json"];
@@ -69,7 +69,7 @@ fn a_load_is_drawn_alone_and_a_report_that_cannot_be_is_told_before_it() {
 }
 
 #[test]
-fn what_is_sent_is_pushed_to_a_listener_while_many_are_connected() {
+fn bench_measures_push_latency_and_produces_with_many_clients() {
     let cluster = Cluster::start();
     let load = ["-r", "500", "-d", "2", "--warmup", "0.5", "--json"];
     let measured = json(&bench(&cluster, &[&["push"][..], &load].concat()));
@@ -90,7 +90,7 @@ fn what_is_sent_is_pushed_to_a_listener_while_many_are_connected() {
 }
 
 #[test]
-fn messages_are_sent_by_grpc_and_each_is_popped_and_acknowledged() {
+fn bench_produces_over_grpc_and_pops_every_message() {
     let cluster = Cluster::start_with(&format!("grpcServerPort={GRPC_PORT}\n"));
     let endpoints = cluster.grpc_addresses().iter().map(ToString::to_string);
     let endpoints = endpoints.collect::<Vec<_>>().join(";");
@@ -120,7 +120,7 @@ fn messages_are_sent_by_grpc_and_each_is_popped_and_acknowledged() {
 }
 
 #[test]
-fn a_subscription_pulls_the_messages_with_its_tags() {
+fn bench_consume_filters_by_subscription_tags() {
     let cluster = Cluster::start();
     let load = ["produce", "--tags", "3", "-q", "1", "-s", "100", "-d", "1", "--json"];
     json(&bench(&cluster, &load));
@@ -136,7 +136,7 @@ fn a_subscription_pulls_the_messages_with_its_tags() {
 }
 
 #[test]
-fn a_load_ends_in_time_when_its_brokers_are_dead() {
+fn bench_fails_without_hanging_when_all_brokers_die() {
     /// Enough for the run, an election and a busy machine.
     const IN_TIME: Duration = Duration::from_secs(30);
     /// The load generator's default limit on in-flight sends.
@@ -174,7 +174,7 @@ fn intervals(page: &str) -> Vec<Vec<&str>> {
 }
 
 #[test]
-fn flow_control_is_not_taken_for_a_lost_leader() {
+fn bench_counts_flow_control_as_rejected_sends_not_lost_connections() {
     let cluster = Cluster::start_with("sendThreadPoolQueueCapacity=16\n");
     let load = ["produce", "-w", "2048", "-d", "1", "--warmup", "0", "--json"];
     let output = bench(&cluster, &load);

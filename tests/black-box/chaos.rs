@@ -75,7 +75,7 @@ fn shell(script: &str, dir: &Path) {
 }
 
 #[test]
-fn each_fault_strikes_and_nothing_that_the_users_file_names_is_touched() {
+fn chaos_injects_each_fault_without_touching_production_paths_or_addresses() {
     let (production, server) =
         (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let (dir, address) = (production.path().display(), server.local_addr().unwrap());
@@ -116,7 +116,7 @@ fn each_fault_strikes_and_nothing_that_the_users_file_names_is_touched() {
 }
 
 #[test]
-fn stores_that_are_set_back_behind_its_back_fail_the_run() {
+fn a_chaos_run_reports_lost_messages_when_stores_are_rolled_back() {
     let faults = ["2s kill all 3s", "25s kill name-server 3s", "25s kill all 3s"];
     let mut chaos = Chaos::start("", "30s", &faults, &[]);
     for (count, script) in
@@ -133,7 +133,7 @@ fn stores_that_are_set_back_behind_its_back_fail_the_run() {
 }
 
 #[test]
-fn the_application_finds_the_cluster_and_its_failure_counts() {
+fn a_chaos_run_fails_when_the_application_under_test_fails() {
     let script = "\"$0\" admin clusterList && exit 3";
     let mut chaos =
         Chaos::start("", "10s", &[], &["--", "sh", "-c", script, env!("CARGO_BIN_EXE_raftmq")]);
@@ -142,7 +142,7 @@ fn the_application_finds_the_cluster_and_its_failure_counts() {
 }
 
 #[test]
-fn an_application_that_outlives_its_start_script_has_time_to_stop() {
+fn chaos_lets_the_applications_child_processes_shut_down_gracefully() {
     let script = "(trap 'sleep 1; touch stopped; exit' TERM; touch ready; sleep 300 & wait) & wait";
     let mut chaos = Chaos::start("", "5m", &[], &["--", "sh", "-c", script]);
     poll::until("it handles SIGTERM", LIMIT, || {
@@ -155,7 +155,7 @@ fn an_application_that_outlives_its_start_script_has_time_to_stop() {
 }
 
 #[test]
-fn ctrl_c_leaves_no_directory_and_no_process_even_if_it_is_frozen() {
+fn ctrl_c_removes_the_chaos_directory_and_all_processes_even_frozen_ones() {
     let mut chaos =
         Chaos::start("", "5m", &["1s freeze n1"], &["--", "sh", "-c", "sleep 300 & wait"]);
     chaos.await_story("n1: freeze", 1);

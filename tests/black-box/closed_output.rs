@@ -38,7 +38,7 @@ fn assert_quiet(words: &[&str]) {
 }
 
 #[test]
-fn what_is_printed_without_a_cluster_ends_quietly() {
+fn offline_commands_exit_quietly_when_stdout_is_closed() {
     for words in [&["broker", "-p"][..], &["namesrv", "-p"], &["completion", "bash"]] {
         assert_quiet(words);
     }
@@ -53,7 +53,7 @@ fn what_is_printed_without_a_cluster_ends_quietly() {
 }
 
 #[test]
-fn commands_end_quietly_and_finish_what_they_change() {
+fn admin_commands_complete_their_changes_when_stdout_is_closed() {
     let mut cluster = Cluster::start();
     let name_servers = cluster.name_servers();
     let here = ["-n", &name_servers];
@@ -86,7 +86,7 @@ fn commands_end_quietly_and_finish_what_they_change() {
 }
 
 #[test]
-fn a_server_runs_on_when_nobody_reads_its_log() {
+fn a_name_server_keeps_running_when_stdout_and_stderr_are_closed() {
     let ports = HeldPorts::new(1);
     let directory = tempfile::tempdir().unwrap();
     let (port, file) = (ports.numbers()[0], directory.path().join("namesrv.conf"));

@@ -24,7 +24,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const MEMBERS: usize = 3;
 
 #[test]
-fn a_member_that_starts_with_damage_is_mended_by_its_peers_while_the_group_goes_on() {
+fn a_log_found_corrupt_at_startup_is_repaired_from_peers_under_load() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let hurt = (leader + 1) % MEMBERS;
@@ -54,7 +54,7 @@ fn a_member_that_starts_with_damage_is_mended_by_its_peers_while_the_group_goes_
 }
 
 #[test]
-fn members_with_different_damages_mend_each_other() {
+fn members_with_different_corrupt_entries_repair_each_other() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let mut all = Acknowledged::default();
@@ -92,7 +92,7 @@ fn members_with_different_damages_mend_each_other() {
 }
 
 #[test]
-fn a_leader_that_meets_damage_leads_on_and_is_mended() {
+fn a_leader_repairs_its_corrupt_entry_without_losing_leadership() {
     let mut cluster = Cluster::start_with("memoryBudgetBytes=33554432\nlogScrubBytesPerSecond=0");
     let (leader, _) = cluster.await_leader(None);
     let away = (leader + 1) % MEMBERS;
@@ -121,7 +121,7 @@ fn a_leader_that_meets_damage_leads_on_and_is_mended() {
 }
 
 #[test]
-fn damage_that_nobody_reads_is_found_and_mended_while_the_member_runs() {
+fn the_background_scrub_finds_and_repairs_corrupt_entries() {
     let settings = "memoryBudgetBytes=33554432\nmappedFileSizeCommitLog=16777216\n\
                     logScrubIntervalMs=50";
     let cluster = Cluster::start_with(settings);
@@ -149,7 +149,7 @@ fn damage_that_nobody_reads_is_found_and_mended_while_the_member_runs() {
 }
 
 #[test]
-fn doctor_names_a_newest_message_of_which_no_member_has_a_sound_copy() {
+fn doctor_reports_a_queues_newest_message_that_is_corrupt_on_all_members() {
     let cluster = Cluster::start_with("memoryBudgetBytes=33554432\nlogScrubBytesPerSecond=0");
     let (leader, _) = cluster.await_leader(None);
     create_topics(&cluster, leader);

@@ -147,7 +147,7 @@ fn damage_page(store: &Path, pages: &[(PathBuf, u64)], number: usize, dice: &mut
 }
 
 #[test]
-fn a_damaged_page_ends_nobody_and_gives_no_offset_twice() {
+fn a_corrupt_checkpoint_or_index_page_causes_no_crash_and_no_duplicate_offset() {
     let damages = number_of("RAFTMQ_DERIVED_DAMAGES", DAMAGES);
     let mut group = Group::start(number_of("RAFTMQ_DERIVED_TOPICS", TOPICS));
     let mut dice = Dice(7);
@@ -202,7 +202,7 @@ fn forget_topics(store: &Path) {
 }
 
 #[test]
-fn a_member_whose_state_is_wrong_makes_it_again_before_it_leads() {
+fn a_member_with_diverged_state_rebuilds_it_before_leading() {
     let mut group = Group::start(20);
     // A follower that has not applied the creation of the topics would have none to remove.
     group.cluster.await_equal_logs(LIMIT);
@@ -226,7 +226,7 @@ fn indexes(store: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_key_that_a_damaged_index_hides_is_found_again() {
+fn key_queries_recover_from_a_corrupt_index_without_a_restart() {
     const HEADER_BYTES: u64 = 92;
     let group = Group::start_with(1, "logScrubIntervalMs=100\n");
     let (leader, _) = group.cluster.await_leader(None);

@@ -32,7 +32,7 @@ fn comes_to(cluster: &Cluster, code: i32, is_said: impl Fn(&str) -> bool) -> Str
 }
 
 #[test]
-fn a_cluster_is_well_then_has_less_in_reserve_then_does_not_work() {
+fn doctor_reports_healthy_then_degraded_then_no_quorum_as_members_die() {
     let mut cluster = Cluster::start_with(LOOPBACK);
     // A new group has no findings at all: there is no earlier version to which it could go back.
     let said = comes_to(&cluster, 0, |said| said.lines().count() == 1);
@@ -62,7 +62,7 @@ fn a_cluster_is_well_then_has_less_in_reserve_then_does_not_work() {
 }
 
 #[test]
-fn members_that_are_configured_differently_are_told() {
+fn doctor_reports_config_differences_between_members() {
     let mut cluster = Cluster::start_with(LOOPBACK);
     let (leader, _) = cluster.await_leader(None);
     let follower = (leader + 1) % 3;
@@ -90,7 +90,7 @@ pub fn hold_queue(cluster: &Cluster, group: &str, topic: &str) {
 }
 
 #[test]
-fn a_queue_that_is_stuck_in_order_is_named_with_its_message_until_it_moves() {
+fn doctor_reports_a_stuck_ordered_queue_and_its_blocking_message() {
     let cluster = Cluster::start_with("stuckQueueAfterMs=300");
     cluster.admin(&["updateTopic", "-c", "RaftCluster", "-t", "Orders", "-r", "1", "-w", "1"]);
     cluster.admin(&["sendMessage", "-t", "Orders", "-p", "poison"]);
@@ -105,7 +105,7 @@ fn a_queue_that_is_stuck_in_order_is_named_with_its_message_until_it_moves() {
 }
 
 #[test]
-fn with_accounts_each_cause_of_silence_is_told_from_the_others() {
+fn doctor_distinguishes_authentication_failures_from_broker_outages() {
     let mut cluster = Cluster::start_with(accounts::SETTINGS);
     accounts::create_user(("nobody", "secret"), |words| cluster.ask_admin(words));
     // Remove the whitelist that lets other tests find the leader without a signature.
@@ -145,7 +145,7 @@ fn with_accounts_each_cause_of_silence_is_told_from_the_others() {
 }
 
 #[test]
-fn members_that_do_not_reach_each_other_are_named() {
+fn doctor_reports_members_that_cannot_reach_each_other() {
     let mut cluster = Cluster::start_with(LOOPBACK);
     let follower = (cluster.await_leader(None).0 + 1) % 3;
     cluster.kill(follower);

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::support::cluster::Cluster;
 
 #[test]
-fn every_example_of_the_client_gets_its_message() {
+fn every_rust_client_example_runs_successfully() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     // With the whole workspace, cargo has nothing to do after it has built the tests.
     let mut build = Command::new(env!("CARGO"));

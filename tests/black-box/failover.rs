@@ -61,7 +61,7 @@ fn strike_the_leader(cluster: &mut Cluster, strike: usize, all: &mut Acknowledge
 const SILENCE: Duration = Duration::from_secs(4);
 
 #[test]
-fn a_leader_that_stops_waits_for_a_successor_as_long_as_a_handover_may_take() {
+fn a_stopping_leader_waits_for_a_slow_leadership_transfer() {
     let mut cluster = Cluster::start_as_told("raftElectionTimeoutMs=10000\nraftSlowSyncMs=0");
     let (old, _) = cluster.await_leader(None);
     let followers: Vec<usize> = (0..3).filter(|member| *member != old).collect();

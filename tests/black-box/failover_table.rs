@@ -37,7 +37,7 @@ type Figures = BTreeMap<String, u64>;
 type Rounds = BTreeMap<(&'static str, String), Vec<Figures>>;
 
 #[test]
-fn producers_and_consumers_hardly_notice_that_a_node_dies() {
+fn producers_and_consumers_pause_only_briefly_when_a_node_dies() {
     let Some(home) = official::prepared_java() else { return };
     play_faults(&home, &[]);
 }

@@ -31,7 +31,7 @@ fn body(wire: &mut Wire, code: i32) -> Value {
 }
 
 #[test]
-fn rocketmqs_own_file_starts_a_group_of_one_that_its_tools_can_read() {
+fn a_rocketmq_broker_conf_starts_a_single_broker_with_tool_readable_status() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     // The Raft port is the client port + 1.
@@ -90,7 +90,7 @@ fn rocketmqs_own_file_starts_a_group_of_one_that_its_tools_can_read() {
 }
 
 #[test]
-fn the_store_of_a_rocketmq_broker_is_left_alone() {
+fn startup_rejects_a_rocketmq_store_and_leaves_it_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let store = directory.join("store");

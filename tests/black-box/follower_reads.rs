@@ -38,7 +38,7 @@ fn create_all(leader: &mut Wire) -> [(i32, Value, String); 5] {
 }
 
 #[test]
-fn a_follower_catches_up_before_it_refuses() {
+fn a_lagging_follower_catches_up_before_answering_not_found() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     poll::until("all members have the highest feature level", LIMIT, || {

@@ -150,7 +150,7 @@ impl Session {
 }
 
 #[test]
-fn a_decision_may_be_repeated_and_the_opposite_one_fails() {
+fn end_transaction_is_idempotent_and_rejects_the_opposite_outcome() {
     use TransactionResolution::{Commit, Rollback};
     let mut session = Session::start("", "TRANSACTION");
     let (paid, cancelled) = (session.begin("paid"), session.begin("cancelled"));
@@ -166,7 +166,7 @@ fn a_decision_may_be_repeated_and_the_opposite_one_fails() {
 }
 
 #[test]
-fn another_message_that_has_the_id_as_a_key_does_not_pass_for_the_commit() {
+fn commit_after_rollback_fails_even_if_another_message_has_the_id_as_its_key() {
     use TransactionResolution::{Commit, Rollback};
     let session = Session::start("", "TRANSACTION");
     let cancelled = session.begin("cancelled");
@@ -179,7 +179,7 @@ fn another_message_that_has_the_id_as_a_key_does_not_pass_for_the_commit() {
 }
 
 #[test]
-fn a_commit_after_the_last_check_fails() {
+fn committing_a_transaction_abandoned_after_max_checks_fails() {
     let checks = "transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=1\n";
     let mut session = Session::start(checks, "TRANSACTION");
     let half = session.begin("slow");
@@ -192,7 +192,7 @@ fn a_commit_after_the_last_check_fails() {
 }
 
 #[test]
-fn a_tag_with_the_hash_of_the_subscribed_one_is_left_out() {
+fn the_tag_filter_excludes_a_tag_with_a_colliding_hash() {
     let session = Session::start("", "NORMAL");
     // "Aa" and "BB" have the same hash in Java.
     for (id, tag) in [("1", "BB"), ("2", "Aa"), ("3", "BB"), ("4", "Aa"), ("5", "BB")] {
@@ -217,7 +217,7 @@ fn an_acknowledgement_after_the_invisible_time_fails() {
 }
 
 #[test]
-fn a_message_in_order_becomes_a_dead_letter_after_its_attempts_and_the_next_one_comes() {
+fn a_fifo_message_is_dead_lettered_after_max_attempts_and_unblocks_its_queue() {
     let mut session = Session::start("", "FIFO");
     session.cluster.admin(&[
         "updateSubGroup",
@@ -244,7 +244,7 @@ fn a_message_in_order_becomes_a_dead_letter_after_its_attempts_and_the_next_one_
 }
 
 #[test]
-fn a_push_consumers_message_is_leased_to_its_connection_and_acknowledged_anywhere() {
+fn a_push_lease_ends_with_its_connection_and_can_be_acked_at_any_member() {
     let mut session = Session { auto_renew: true, ..Session::start("", "NORMAL") };
     let leader = session.cluster.await_leader(None).0;
     session.send("leased", SystemProperties::default());

@@ -20,7 +20,7 @@ fn sockets_at_another_address() -> Vec<TcpSocket> {
 }
 
 #[test]
-fn a_server_can_listen_on_a_held_port_beside_clients_with_another_address() {
+fn a_reserved_test_port_stays_bindable_despite_client_sockets_on_another_ip() {
     let _before = sockets_at_another_address();
     let ports = HeldPorts::new(COUNT);
     let _after = sockets_at_another_address();

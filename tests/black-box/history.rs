@@ -109,7 +109,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn new_members_whose_files_name_the_future_group_found_none() {
+fn new_members_configured_with_the_future_membership_bootstrap_no_second_group() {
     let (mut fleet, acknowledged) = served(3);
     // Without a name server, the rejection by n0 is the only sign that the group exists.
     let settings = founders(&fleet, &[0, 3, 4]) + "namesrvAddr=\n";
@@ -128,7 +128,7 @@ fn new_members_whose_files_name_the_future_group_found_none() {
 }
 
 #[test]
-fn the_first_member_of_a_grown_group_comes_back_after_losing_its_disk() {
+fn the_bootstrap_member_rejoins_its_expanded_group_after_disk_loss() {
     let (mut fleet, mut acknowledged) = served(1);
     (1..3).for_each(|machine| fleet.start(machine));
     fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [1, 2])));
@@ -145,7 +145,7 @@ fn the_first_member_of_a_grown_group_comes_back_after_losing_its_disk() {
 }
 
 #[test]
-fn a_group_that_was_founded_by_mistake_is_never_spliced_with_the_real_one() {
+fn an_accidentally_bootstrapped_group_is_fenced_and_never_merged() {
     let (mut fleet, acknowledged) = served(3);
     // These two reach neither a member nor a name server, so nothing stops them from bootstrapping a group.
     for machine in [3, 4] {
@@ -168,7 +168,7 @@ fn a_group_that_was_founded_by_mistake_is_never_spliced_with_the_real_one() {
 }
 
 #[test]
-fn an_operator_can_found_a_group_whose_name_is_still_listed() {
+fn init_bootstraps_a_group_whose_name_is_still_in_the_name_server() {
     let (mut fleet, _) = served(1);
     fleet.start_with(1, &founders(&fleet, &[1]));
     await_said(&fleet, 1, IS_LOST);
@@ -183,7 +183,7 @@ fn an_operator_can_found_a_group_whose_name_is_still_listed() {
 
 /// `RAFTMQ_RECOVERIES` asks for more rounds than one.
 #[test]
-fn one_survivor_of_three_becomes_the_group_and_the_old_members_are_fenced() {
+fn recovery_from_one_survivor_of_three_fences_the_old_members() {
     let rounds = std::env::var("RAFTMQ_RECOVERIES").map_or(1, |count| count.parse().unwrap());
     (0..rounds).for_each(recover_from_one_survivor);
 }
@@ -244,7 +244,7 @@ fn recover_from_one_survivor(round: usize) {
 }
 
 #[test]
-fn recovery_takes_the_furthest_survivor_and_the_empty_members_that_waited() {
+fn recovery_picks_the_most_up_to_date_survivor_and_lets_empty_members_join() {
     let (mut fleet, mut acknowledged) = served(3);
     fleet.kill(1);
     send(&fleet, 1, &mut acknowledged);
@@ -292,7 +292,7 @@ fn an_empty_member_that_learns_of_a_recovery_from_the_name_server_can_be_added()
 }
 
 #[test]
-fn a_group_that_is_set_back_to_backups_is_routed_to_at_once() {
+fn a_group_rolled_back_to_backups_gets_routes_despite_its_lower_term() {
     let (mut fleet, acknowledged) = served(3);
     let backup = |fleet: &Fleet, machine| store(fleet, machine).with_extension("backup");
     (0..3).for_each(|machine| fleet.kill(machine));

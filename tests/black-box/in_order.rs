@@ -139,7 +139,7 @@ fn check_order(deliveries: &[Delivery]) -> BTreeMap<String, u64> {
 }
 
 #[test]
-fn a_skipped_message_and_one_out_of_order_are_noticed() {
+fn the_order_checker_detects_skipped_and_reordered_messages() {
     let delivery = |consumer, number| Delivery {
         time_ms: 0,
         consumer,

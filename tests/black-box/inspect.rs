@@ -53,7 +53,7 @@ fn files(path: &Path) -> BTreeMap<PathBuf, (SystemTime, u32)> {
 }
 
 #[test]
-fn the_stores_of_all_versions_are_read_and_stay_as_they_are() {
+fn inspect_reads_stores_of_all_versions_without_modifying_them() {
     let archives = fs::read_dir(fixtures()).unwrap().map(|entry| entry.unwrap());
     let is_of_a_version = |file: &fs::DirEntry| {
         let name = file.file_name().into_string().unwrap();
@@ -88,7 +88,7 @@ fn the_stores_of_all_versions_are_read_and_stay_as_they_are() {
 }
 
 #[test]
-fn damage_is_named_and_the_messages_around_it_are_listed() {
+fn inspect_reports_a_corrupt_entry_and_lists_the_remaining_messages() {
     let (_folder, store) = unpacked(&fixtures().join("store-level-4.tar.gz"));
     let hit = objects(&inspect(&store, "-t Orders -o json")).remove(50);
     let position = hit["position"].as_u64().unwrap();
@@ -113,7 +113,7 @@ fn damage_is_named_and_the_messages_around_it_are_listed() {
 }
 
 #[test]
-fn an_export_of_lost_messages_fails_unless_the_log_spans_the_recovered_end() {
+fn inspect_lost_after_fails_unless_the_log_covers_the_recovery_point() {
     let (_folder, store) = unpacked(&fixtures().join("store-level-4.tar.gz"));
     let last = objects(&inspect(&store, "--entries -o json")).pop().unwrap();
     let [term, index] = ["term", "index"].map(|key| last[key].as_u64().unwrap());
@@ -134,7 +134,7 @@ fn an_export_of_lost_messages_fails_unless_the_log_spans_the_recovered_end() {
 }
 
 #[test]
-fn void_and_uncommitted_entries_are_marked() {
+fn inspect_flags_invalid_and_uncommitted_entries() {
     let folder = tempfile::tempdir().unwrap();
     let options = LogOptions { prepare_ahead_bytes: 0, ..LogOptions::new("c", "g", "n0", vec![1]) };
     let mut log = Log::open(RealDisk::new(), folder.path(), options).unwrap();
@@ -158,7 +158,7 @@ fn void_and_uncommitted_entries_are_marked() {
 }
 
 #[test]
-fn a_running_broker_is_noticed_and_what_clients_sent_stays_text() {
+fn inspect_detects_a_running_broker_escapes_bodies_and_hides_passwords() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let mut wire = cluster.connect(leader);

@@ -60,7 +60,7 @@ fn under_limit(limit: &str, role: &str, file: &Path) -> Process {
 }
 
 #[test]
-fn more_clients_than_files_are_sent_away_and_the_group_goes_on() {
+fn connections_beyond_the_open_file_limit_are_rejected_without_a_failover() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let mut sender = cluster.connect(leader);
@@ -107,7 +107,7 @@ fn more_clients_than_files_are_sent_away_and_the_group_goes_on() {
 }
 
 #[test]
-fn the_usual_soft_limit_is_raised() {
+fn the_soft_open_file_limit_is_raised_at_startup() {
     let directory = tempfile::tempdir().unwrap();
     let ports = HeldPorts::new(1);
     let file = directory.path().join("namesrv.conf");
@@ -122,7 +122,7 @@ fn the_usual_soft_limit_is_raised() {
 }
 
 #[test]
-fn a_log_may_have_more_segments_than_files_may_be_open() {
+fn a_log_can_have_more_segments_than_the_open_file_limit() {
     const MESSAGES: usize = 1_200;
     let directory = tempfile::tempdir().unwrap();
     let ports = HeldPorts::new(2);
@@ -167,7 +167,7 @@ fn a_log_may_have_more_segments_than_files_may_be_open() {
 }
 
 #[test]
-fn clients_that_ask_for_much_and_read_nothing_take_little_memory() {
+fn broker_memory_stays_bounded_when_clients_do_not_read_pull_responses() {
     const MESSAGES: usize = 24;
     const MESSAGE_BYTES: usize = 900_000;
     let settings = "memoryBudgetBytes=33554432\nmaxTransferBytesOnMessageInMemory=4194304";

@@ -22,7 +22,7 @@ fn histories_with_every_fault_are_linearizable() {
 }
 
 #[test]
-fn the_history_of_a_group_that_forgets_is_illegal() {
+fn the_linearizability_check_fails_when_stores_are_rolled_back() {
     if !has_tools() {
         return;
     }
@@ -36,7 +36,7 @@ fn the_history_of_a_group_that_forgets_is_illegal() {
 }
 
 #[test]
-fn each_model_refuses_wrong_histories() {
+fn each_linearizability_model_rejects_invalid_histories() {
     if !has_tools() {
         return;
     }

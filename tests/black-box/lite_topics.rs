@@ -97,7 +97,7 @@ fn popped(body: &str, lite_topic: &str, offset: i64, attempts: i32) -> Popped {
 }
 
 #[test]
-fn subscriptions_and_messages_in_flight_outlive_the_leader() {
+fn lite_topic_subscriptions_and_in_flight_messages_survive_failover() {
     let mut cluster = Cluster::start_with(SETTINGS);
     let (old, _) = cluster.await_leader(None);
     let mut wire = cluster.connect(old);

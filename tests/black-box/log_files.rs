@@ -21,7 +21,7 @@ fn name_server(directory: &Path, port: u16, log_dir: &Path) -> Command {
 }
 
 #[test]
-fn the_log_is_in_a_file_of_the_day() {
+fn server_logs_go_to_a_dated_file_instead_of_stderr() {
     let (ports, directory) = (HeldPorts::new(1), tempfile::tempdir().unwrap());
     let (port, logs) = (ports.numbers()[0], directory.path().join("logs"));
     let mut server = name_server(directory.path(), port, &logs).spawn().unwrap();
@@ -42,7 +42,7 @@ fn the_log_is_in_a_file_of_the_day() {
 }
 
 #[test]
-fn a_start_is_refused_where_no_log_can_be_written() {
+fn startup_fails_when_log_dir_is_not_a_directory() {
     let (ports, directory) = (HeldPorts::new(1), tempfile::tempdir().unwrap());
     let no_directory = directory.path().join("file");
     std::fs::write(&no_directory, "").unwrap();

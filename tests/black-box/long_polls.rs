@@ -52,7 +52,7 @@ fn connect(runtime: &Runtime, cluster: &Cluster, member: usize, leader: &mut Wir
 }
 
 #[test]
-fn a_thousand_receives_wait_and_each_message_comes_once() {
+fn a_thousand_concurrent_long_polls_receive_each_message_once() {
     // On a busy machine, the pop of a call that has ended may still wait beside that of the next call.
     let cluster =
         Cluster::start_with(&format!("popPollingSize=10000\ngrpcServerPort={GRPC_PORT}\n"));

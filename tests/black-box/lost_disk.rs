@@ -12,7 +12,7 @@ const QUEUES: i32 = 4;
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_member_whose_directory_was_deleted_comes_back_whole() {
+fn a_member_whose_directory_was_deleted_rejoins_and_catches_up() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();

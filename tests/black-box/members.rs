@@ -44,7 +44,7 @@ impl Served {
 }
 
 #[test]
-fn a_group_grows_from_one_to_five_and_shrinks_to_another_one() {
+fn a_group_grows_from_one_member_to_five_and_shrinks_to_one_without_loss() {
     let mut group = Served::by(1);
     (1..5).for_each(|machine| group.fleet.start(machine));
     group.fleet.await_role(GROUP, 4, "Joining");
@@ -78,7 +78,7 @@ fn a_group_grows_from_one_to_five_and_shrinks_to_another_one() {
 }
 
 #[test]
-fn a_dead_member_is_replaced_and_stays_away_when_it_comes_back() {
+fn a_replaced_dead_member_does_not_rejoin_when_restarted() {
     let mut group = Served::by(3);
     group.send_through(0, |_| ());
     group.fleet.kill(2);
@@ -103,7 +103,7 @@ fn a_dead_member_is_replaced_and_stays_away_when_it_comes_back() {
 }
 
 #[test]
-fn a_change_whose_new_member_never_comes_is_taken_back() {
+fn a_membership_change_can_be_cancelled_if_the_new_member_never_starts() {
     let mut group = Served::by(3);
     let absent = group.fleet.peers(GROUP, [3]);
     group.fleet.order(&format!("replaceMember -g {GROUP} -m n2 --with {absent} --noWait"));

@@ -98,7 +98,7 @@ fn send_all(wire: &mut Wire) {
 }
 
 #[test]
-fn figures_are_those_of_what_was_sent_and_pulled() {
+fn exported_metrics_match_the_messages_sent_and_pulled() {
     let mut cluster = Cluster::start_with(EXPORTED);
     let (leader, _) = cluster.await_leader(None);
     let mut wire = cluster.connect(leader);
@@ -289,7 +289,7 @@ fn the_next_leader_tells_of_itself(cluster: &mut Cluster, deposed: usize, term: 
 }
 
 #[test]
-fn a_port_in_use_is_named() {
+fn startup_fails_with_the_address_of_a_metrics_port_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let directory = tempfile::tempdir().unwrap();

@@ -121,7 +121,7 @@ fn store_copies(
 }
 
 #[test]
-fn each_message_is_copied_once_to_its_offset_whatever_is_killed() {
+fn the_mirror_copies_each_message_once_to_the_same_offset_despite_crashes() {
     const FIRST: i64 = 5000;
     let mut sites = Sites::start("", "brokerPermission=4\n");
     // As if retention had removed the oldest messages.
@@ -173,7 +173,7 @@ fn each_message_is_copied_once_to_its_offset_whatever_is_killed() {
 }
 
 #[test]
-fn both_ways_nothing_returns_and_offsets_pass_only_what_was_consumed() {
+fn two_way_mirroring_does_not_loop_and_offset_sync_skips_no_unconsumed_message() {
     let sites = Sites::start("", "messageDelayLevel=1s\n");
     let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
     let mut mirror = sites.mirror(&["--both-ways"]);
@@ -214,7 +214,7 @@ fn both_ways_nothing_returns_and_offsets_pass_only_what_was_consumed() {
 }
 
 #[test]
-fn bad_copies_are_refused_or_found() {
+fn invalid_mirror_copies_are_rejected_or_detected_by_compare() {
     let sites = Sites::start("", "");
     let unnamed = sites.command(&[]).output().unwrap();
     assert!(String::from_utf8_lossy(&unnamed.stderr).contains("--from-name"), "{unnamed:?}");
@@ -255,7 +255,7 @@ fn bad_copies_are_refused_or_found() {
 }
 
 #[test]
-fn it_says_when_the_source_has_removed_or_lost_messages() {
+fn the_mirror_reports_messages_expired_or_lost_at_the_source() {
     let mut sites = Sites::start("", "");
     let begin = |cluster: &Cluster, span| {
         poll::until("the queue begins later", LIMIT, || {
@@ -297,7 +297,7 @@ fn it_says_when_the_source_has_removed_or_lost_messages() {
 }
 
 #[test]
-fn each_side_has_its_own_account() {
+fn the_mirror_uses_separate_credentials_for_source_and_target() {
     const READER: User = ("reader", "reader-secret");
     const WRITER: User = ("writer", "writer-secret");
     let mut sites = Sites::start(accounts::SETTINGS, accounts::SETTINGS);
@@ -333,7 +333,7 @@ fn each_side_has_its_own_account() {
 }
 
 #[test]
-fn an_offset_passes_no_popped_message_that_is_not_acknowledged() {
+fn a_mirrored_offset_does_not_advance_past_an_unacked_popped_message() {
     let sites = Sites::start("", "");
     let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
     send(&mut east, "done popped popped");
@@ -349,7 +349,7 @@ fn an_offset_passes_no_popped_message_that_is_not_acknowledged() {
 }
 
 #[test]
-fn a_topic_with_marks_or_compacted_on_both_sides_is_incomplete_until_it_is_accepted() {
+fn the_mirror_reports_exactly_once_and_two_way_compacted_topics_as_incomplete() {
     let sites = Sites::start("", "");
     let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
     sites.east.admin(&[
@@ -389,7 +389,7 @@ fn a_topic_with_marks_or_compacted_on_both_sides_is_incomplete_until_it_is_accep
 }
 
 #[test]
-fn the_target_deduplicates_by_the_keys_of_copies() {
+fn the_mirror_target_deduplicates_sends_against_mirrored_messages() {
     let sites = Sites::start("", "");
     let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
     sites.east.admin(&["updateTopic", "-c", "RaftCluster", "-t", TOPIC, "-a", "+dedup=true"]);
@@ -407,7 +407,7 @@ fn the_target_deduplicates_by_the_keys_of_copies() {
 }
 
 #[test]
-fn a_message_without_room_for_a_mark_is_parked_whole_and_holds_up_no_other() {
+fn the_mirror_parks_a_message_with_oversized_properties_and_continues() {
     let sites = Sites::start("", "brokerPermission=4\n");
     let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
     let mirror = sites.mirror(&[]);

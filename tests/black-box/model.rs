@@ -16,12 +16,12 @@ const SPACING_MS: i64 = 150;
 const CASES_MIN: usize = 60;
 
 #[test]
-fn the_model_allows_every_answer() {
+fn broker_responses_to_random_calls_match_the_reference_model() {
     play("");
 }
 
 #[test]
-fn it_does_so_when_the_log_is_encrypted_and_most_of_it_is_only_in_the_archive() {
+fn broker_responses_match_the_model_with_encryption_and_tiered_storage() {
     let vault = Vault::new();
     let tiers = "mappedFileSizeCommitLog=65536\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreLocalBytesMax=1\n\
                  archiveIntervalMs=100\ncleanResourceInterval=200\n";

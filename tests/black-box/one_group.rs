@@ -73,7 +73,7 @@ fn bring_back(cluster: &mut Cluster, member: usize) {
 }
 
 #[test]
-fn no_send_fails_when_the_leader_stops_in_order() {
+fn no_send_fails_when_the_leader_shuts_down_gracefully() {
     let mut cluster = Cluster::start_with(&format!("{SHIPPED_DRAIN}grpcServerPort={GRPC_PORT}"));
     let Some(clients) = clients(&cluster) else { return };
     for _ in 0..measured_rounds().unwrap_or(1) {
@@ -130,20 +130,20 @@ fn kill_beside_stock_clients(settings: &str) -> Option<Figures> {
 }
 
 #[test]
-fn stock_producers_go_on_at_an_alias_when_the_leader_is_killed() {
+fn stock_producers_fail_no_send_with_broker_aliases_when_the_leader_is_killed() {
     let Some(figures) = kill_beside_stock_clients(ALIASES) else { return };
     assert_eq!(figures.of("failed"), 0, "{figures:?}");
     assert!(figures.of("send_pause_ms") < STOCK_SEND_MS, "{figures:?}");
 }
 
 #[test]
-fn stock_clients_go_on_with_their_next_route_when_the_leader_is_killed() {
+fn stock_clients_resume_after_a_route_refresh_when_the_leader_is_killed() {
     let Some(figures) = kill_beside_stock_clients("") else { return };
     assert!(figures.of("send_pause_ms") < STOCK_WAIT_MS_MAX, "{figures:?}");
 }
 
 #[test]
-fn a_drain_ends_with_its_clients_with_its_group_or_with_a_second_signal() {
+fn shutdown_draining_ends_on_last_disconnect_quorum_loss_or_a_second_signal() {
     let mut cluster = Cluster::start_with("drainTimeoutMs=3600000");
     let (leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic("Orders", 1).unwrap();
@@ -190,7 +190,7 @@ fn a_drain_ends_with_its_clients_with_its_group_or_with_a_second_signal() {
 }
 
 #[test]
-fn mqadmin_sees_aliases_and_counts_nothing_twice() {
+fn mqadmin_lists_broker_aliases_without_double_counting_queues_or_messages() {
     let Some(home) = official::prepared_java() else { return };
     let cluster = Cluster::start_with(ALIASES);
     cluster.admin(&["waitUntilBack"]);

@@ -18,7 +18,7 @@ const LATE_SENDS: usize = 100;
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_leader_that_was_paused_acknowledges_nothing_of_its_own_and_follows() {
+fn a_paused_leader_resumes_as_follower_and_loses_no_acknowledged_send() {
     // The smallest memory budget is enough: full queues refuse requests, and clients try again.
     let mut cluster = Cluster::start_with("memoryBudgetBytes=33554432");
     let (old, _) = cluster.await_leader(None);
@@ -56,7 +56,7 @@ fn a_leader_that_was_paused_acknowledges_nothing_of_its_own_and_follows() {
 }
 
 #[test]
-fn a_leader_that_stands_still_is_killed_by_its_watchdog() {
+fn a_frozen_leader_is_killed_by_its_watchdog() {
     let mut cluster = Cluster::start_with("watchdogTimeoutMs=1000");
     let (leader, _) = cluster.await_leader(None);
     let other = (leader + 1) % 3;

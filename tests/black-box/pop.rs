@@ -29,7 +29,7 @@ fn pop_all(wire: &mut Wire, count: usize) -> Vec<Popped> {
 }
 
 #[test]
-fn what_is_in_flight_and_what_is_acknowledged_outlives_the_leader() {
+fn in_flight_and_acknowledged_pop_state_survives_failover() {
     let mut cluster = Cluster::start();
     let (old, _) = cluster.await_leader(None);
     let mut wire = cluster.connect(old);
@@ -96,7 +96,7 @@ fn held(wire: &mut Wire, group: &PopGroup<'_>) -> Popped {
 }
 
 #[test]
-fn a_pop_waits_for_messages_and_for_those_that_failed() {
+fn a_long_polling_pop_wakes_for_new_and_redelivered_messages() {
     const LIMIT: Duration = Duration::from_secs(60);
     let group = PopGroup { invisible_ms: 1_000, poll_ms: 20_000, ..GROUP };
     let cluster = Cluster::start();
@@ -145,7 +145,7 @@ fn a_pop_waits_for_messages_and_for_those_that_failed() {
 }
 
 #[test]
-fn in_order_a_queue_has_one_consumer_and_goes_on_behind_what_is_acknowledged() {
+fn an_ordered_pop_locks_the_queue_and_resumes_at_the_first_unacked_message() {
     let group = PopGroup { invisible_ms: 4_000, attempt_id: Some("first"), ..GROUP };
     let mut cluster = Cluster::start();
     let (old, _) = cluster.await_leader(None);

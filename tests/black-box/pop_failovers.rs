@@ -236,7 +236,7 @@ fn judge(sent: &[String], ledger: &Ledger) -> Table {
 }
 
 #[test]
-fn each_message_is_consumed_and_nobody_elses_before_its_time_while_leaders_die() {
+fn no_popped_message_is_lost_or_redelivered_early_across_failovers() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let mut wire = cluster.connect(leader);
@@ -280,7 +280,7 @@ fn each_message_is_consumed_and_nobody_elses_before_its_time_while_leaders_die()
 }
 
 #[test]
-fn each_fault_has_its_column() {
+fn the_pop_checker_classifies_losses_and_early_or_post_ack_redeliveries() {
     let given = |pop_time_ms: i64, acked_ms| Given {
         pop_time_ms,
         hidden_until_ms: pop_time_ms + INVISIBLE_MS,

@@ -43,7 +43,7 @@ fn fail_both(wire: &mut Wire) {
 }
 
 #[test]
-fn groups_whose_retry_topics_have_one_name_get_only_their_own_messages() {
+fn groups_with_colliding_retry_topic_names_get_only_their_own_messages() {
     let cluster = Cluster::start();
     let mut wire = cluster.connect(cluster.await_leader(None).0);
     fail_both(&mut wire);
@@ -53,7 +53,7 @@ fn groups_whose_retry_topics_have_one_name_get_only_their_own_messages() {
 }
 
 #[test]
-fn the_copies_in_a_shared_retry_topic_end_with_their_topic() {
+fn deleting_a_topic_drops_only_its_retries_from_a_shared_retry_topic() {
     let cluster = Cluster::start();
     let mut wire = cluster.connect(cluster.await_leader(None).0);
     fail_both(&mut wire);

@@ -80,7 +80,7 @@ impl Client {
 }
 
 #[test]
-fn a_lock_outlives_the_leader_and_not_its_holder() {
+fn a_queue_lock_survives_failover_and_is_released_when_its_holder_disconnects() {
     let mut cluster = Cluster::start_with("queueLockReturnMs=300");
     let (old, _) = cluster.await_leader(None);
     cluster.connect(old).create_topic(TOPIC, QUEUES).unwrap();
@@ -114,7 +114,7 @@ fn a_lock_outlives_the_leader_and_not_its_holder() {
 }
 
 #[test]
-fn a_client_that_comes_back_in_time_keeps_its_locks() {
+fn a_client_that_reconnects_within_the_grace_period_keeps_its_queue_locks() {
     let cluster = Cluster::start_with("queueLockReturnMs=60000");
     let (leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();

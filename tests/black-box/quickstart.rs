@@ -51,7 +51,7 @@ fn the_demo_loses_nothing_and_can_be_run_again() {
 }
 
 #[test]
-fn a_taken_port_is_named_with_the_way_out() {
+fn quickstart_reports_a_port_in_use_and_suggests_base_port() {
     let ports = HeldPorts::with_steps(&STEPS);
     let port = ports.numbers()[0];
     let _taken = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
@@ -93,7 +93,7 @@ fn a_quickstart_that_is_killed_leaves_no_process_behind() {
 }
 
 #[test]
-fn doctor_names_a_quickstart_that_listens_on_all_addresses() {
+fn doctor_warns_of_an_unauthenticated_quickstart_on_all_addresses() {
     let directory = tempfile::tempdir().unwrap();
     let ports = HeldPorts::with_steps(&STEPS);
     let base = ports.numbers()[0];
@@ -110,7 +110,7 @@ fn doctor_names_a_quickstart_that_listens_on_all_addresses() {
 }
 
 #[test]
-fn a_quickstart_serves_devices_and_keeps_the_settings_of_its_user() {
+fn quickstart_serves_mqtt_and_amqp_and_keeps_user_config_edits() {
     let directory = tempfile::tempdir().unwrap();
     let ports = HeldPorts::with_steps(&[&STEPS[..], &[21, 22, 23, 31, 32, 33]].concat());
     let base = ports.numbers()[0];

@@ -198,7 +198,7 @@ fn a_group_of_the_last_release_is_upgraded_with_every_feature_on() {
 }
 
 #[test]
-fn a_group_is_upgraded_under_load_and_goes_back_until_its_level_is_raised() {
+fn a_rolling_upgrade_can_be_rolled_back_until_the_feature_level_is_raised() {
     let earlier = released(EARLIER);
     let mut upgrade = Upgrade::start(&earlier, EARLIER_LEVEL, "");
 
@@ -259,12 +259,12 @@ fn assert_equal_snapshots(directory: &Path) {
 }
 
 #[test]
-fn rights_hold_beside_members_of_the_last_release() {
+fn acls_are_enforced_in_a_mixed_group_with_the_last_release() {
     rights_hold_in_a_mixed_group(LAST);
 }
 
 #[test]
-fn rights_hold_beside_members_of_an_earlier_level() {
+fn acls_are_enforced_in_a_mixed_group_with_an_earlier_feature_level() {
     rights_hold_in_a_mixed_group(EARLIER);
 }
 
@@ -311,11 +311,11 @@ fn rights_hold_in_a_mixed_group(release: &str) {
 }
 
 #[test]
-fn the_manuals_upgrade_fails_no_send() {
+fn the_documented_upgrade_procedure_fails_no_send() {
     crate::procedures::upgrade_from(&released(LAST));
 }
 
 #[test]
-fn the_manuals_upgrade_from_an_earlier_level_fails_no_send() {
+fn the_documented_upgrade_from_an_earlier_feature_level_fails_no_send() {
     crate::procedures::upgrade_from(&released(EARLIER));
 }

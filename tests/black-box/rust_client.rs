@@ -128,7 +128,7 @@ async fn in_order(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn order_is_kept_while_members_leave_and_what_is_given_up_is_dead() {
+async fn orderly_consumers_keep_order_across_rebalances_and_dead_letter_failures() {
     const TOPIC: &str = "RustInOrder";
     const AHEAD: usize = 20;
     let cluster = Cluster::start();
@@ -182,7 +182,7 @@ async fn order_is_kept_while_members_leave_and_what_is_given_up_is_dead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_broadcast_consumer_gets_all_and_goes_on_where_it_was() {
+async fn each_broadcast_consumer_gets_every_message_and_resumes_after_a_restart() {
     const TOPIC: &str = "RustBroadcast";
     let cluster = Cluster::start();
     let mut wire = cluster.connect(cluster.await_leader(None).0);
@@ -242,7 +242,7 @@ async fn poll_all(consumer: &LitePullConsumer, count: usize) -> BTreeSet<(i32, u
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_polled_consumer_seeks_commits_and_takes_the_queues_it_is_told() {
+async fn a_lite_pull_consumer_supports_seek_commit_assign_and_pause() {
     const TOPIC: &str = "RustPolled";
     let every = QUEUES as usize;
     let cluster = Cluster::start();
@@ -330,7 +330,7 @@ async fn a_polled_consumer_seeks_commits_and_takes_the_queues_it_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_expression_chooses_messages_whoever_leads() {
+async fn an_sql_filter_selects_messages_before_and_after_failover() {
     const TOPIC: &str = "RustFiltered";
     const WANTED: &str = "number BETWEEN 10 AND 19 OR color = 'red' AND number >= 50";
     let mut cluster = Cluster::start();
@@ -409,7 +409,7 @@ async fn an_expression_chooses_messages_whoever_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_gets_its_reply_whoever_leads() {
+async fn request_reply_works_before_and_after_failover() {
     const TOPIC: &str = "RustQuestions";
     let mut cluster = Cluster::start();
     let leader = cluster.await_leader(None).0;

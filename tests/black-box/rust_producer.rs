@@ -31,7 +31,7 @@ fn traces(cluster: &Cluster, id: &str) -> Vec<[String; 3]> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_sent_and_who_consumed_is_known_whoever_leads() {
+async fn producer_and_consumer_traces_are_recorded_and_survive_failover() {
     let mut cluster = Cluster::start();
     let leader = cluster.await_leader(None).0;
     let mut wire = cluster.connect(leader);
@@ -90,7 +90,7 @@ async fn who_sent_and_who_consumed_is_known_whoever_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_comes_at_its_time_unless_it_is_recalled() {
+async fn a_timer_message_is_delivered_when_due_unless_recalled() {
     /// The message's delay, long enough for an election.
     const DELAY: Duration = Duration::from_secs(15);
     let mut cluster = Cluster::start_with("recallMessageEnable=true\n");

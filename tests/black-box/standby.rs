@@ -50,7 +50,7 @@ fn seconds_behind(fleet: &Fleet) -> Vec<f64> {
 }
 
 #[test]
-fn a_switch_loses_nothing_and_can_be_reversed() {
+fn a_switch_to_the_standby_site_and_back_loses_no_message() {
     let (fleet, mut acknowledged) = two_sites();
     fleet.await_members(GROUP, &EAST);
     assert_eq!(fleet.order("raftStatus").matches("standby").count(), 3);
@@ -73,7 +73,7 @@ fn a_switch_loses_nothing_and_can_be_reversed() {
 }
 
 #[test]
-fn standbys_that_are_away_hold_nothing_up_and_count_for_no_majority() {
+fn standbys_that_are_down_block_no_sends_and_do_not_count_toward_quorum() {
     let (mut fleet, mut acknowledged) = two_sites();
     lose_disk(&mut fleet, 2);
     let stoppable =
@@ -95,7 +95,7 @@ fn standbys_that_are_away_hold_nothing_up_and_count_for_no_majority() {
 }
 
 #[test]
-fn a_lost_site_is_fenced_exports_what_was_missing_and_becomes_the_standby() {
+fn a_failed_site_is_fenced_exports_unreplicated_messages_and_rejoins_as_standby() {
     let (mut fleet, mut acknowledged) = two_sites();
     let offset =
         json!({"consumerGroup": "reader", "topic": TOPIC, "queueId": "0", "commitOffset": "0"});
@@ -149,7 +149,7 @@ fn a_lost_site_is_fenced_exports_what_was_missing_and_becomes_the_standby() {
 }
 
 #[test]
-fn a_standby_has_every_kind_of_state_after_a_switch_and_after_a_recovery() {
+fn a_standby_has_the_state_of_every_feature_after_switchover_and_recovery() {
     let (shared, segment_bytes) = (tempfile::tempdir().unwrap(), 1 << 20);
     let features = every_feature::settings(shared.path());
     let mut cluster = Cluster::start_with(&format!(

@@ -37,7 +37,7 @@ fn stored(cluster: &Cluster, member: usize) -> Vec<Record> {
 }
 
 #[test]
-fn each_timer_comes_once_and_not_early_though_leaders_die() {
+fn each_timer_message_is_delivered_once_and_not_early_across_failovers() {
     let mut cluster = Cluster::start();
     let (mut leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();

@@ -97,7 +97,7 @@ fn dial(authority: &Authority, own: Option<&(PathBuf, PathBuf)>) -> DialSettings
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_clients_with_a_certificate_are_served_and_notice_no_change_of_the_servers() {
+async fn mutual_tls_rejects_untrusted_clients_and_certificate_rotation_fails_no_send() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let authority = Authority::new(directory, "authority");
@@ -173,7 +173,7 @@ async fn only_clients_with_a_certificate_are_served_and_notice_no_change_of_the_
 }
 
 #[test]
-fn a_member_with_a_certificate_of_another_authority_gets_nowhere() {
+fn a_peer_with_a_certificate_from_another_ca_is_rejected() {
     let files = tempfile::tempdir().unwrap();
     let authority = Authority::new(files.path(), "authority");
     let own = authority.sign("member");

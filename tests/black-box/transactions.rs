@@ -58,7 +58,7 @@ fn open(cluster: &Cluster, member: usize) -> usize {
 }
 
 #[test]
-fn an_operator_has_producers_asked_again_about_what_was_given_up() {
+fn an_operator_can_resume_checks_of_an_abandoned_transaction_once() {
     // The producer has one interval to answer the only check.
     let cluster = Cluster::start_with(
         "transactionTimeOut=100\ntransactionCheckInterval=5000\ntransactionCheckMax=1",
@@ -103,7 +103,7 @@ fn an_operator_has_producers_asked_again_about_what_was_given_up() {
 }
 
 #[test]
-fn each_transaction_has_its_one_outcome_though_leaders_die() {
+fn only_committed_transactions_are_stored_exactly_once_across_failovers() {
     let mut cluster = Cluster::start_with(SETTINGS);
     let (mut leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();

@@ -76,7 +76,7 @@ const HALF: i32 = 4;
 const COMMIT: i32 = 8;
 
 #[test]
-fn stores_of_earlier_versions_are_taken_over() {
+fn stores_written_by_earlier_versions_are_readable() {
     for (archive, level) in ARCHIVES {
         let folder = tempfile::tempdir().unwrap();
         let path = fixtures().join(archive);
@@ -91,7 +91,7 @@ fn stores_of_earlier_versions_are_taken_over() {
 /// The last release at feature level 6 wrote this store, and could not read the topic. The topic had 5 messages, was
 /// deleted and recreated, and got 3 messages in a closed extent. A second topic did the same in the open extent.
 #[test]
-fn topics_that_an_earlier_version_created_again_are_readable() {
+fn topics_recreated_by_an_earlier_version_are_readable() {
     let folder = tempfile::tempdir().unwrap();
     let archive = fixtures().join("store-topics-created-again.tar.gz");
     tar(&["-xzf", archive.to_str().unwrap()], folder.path());
@@ -107,7 +107,7 @@ fn topics_that_an_earlier_version_created_again_are_readable() {
 
 /// At this store's feature level, deleting a group clears the in-flight state of its popped messages.
 #[test]
-fn a_group_that_is_deleted_before_the_level_rises_skips_nothing() {
+fn deleting_a_group_at_an_old_feature_level_redelivers_its_in_flight_messages() {
     let folder = tempfile::tempdir().unwrap();
     let archive = fixtures().join("store-topics-created-again.tar.gz");
     tar(&["-xzf", archive.to_str().unwrap()], folder.path());
@@ -127,7 +127,7 @@ fn a_group_that_is_deleted_before_the_level_rises_skips_nothing() {
 
 /// Always runs, so that the fixture generator still works when the next fixture is needed.
 #[test]
-fn the_program_that_makes_such_a_store_still_does() {
+fn the_store_fixture_generator_writes_a_valid_store() {
     let folder = tempfile::tempdir().unwrap();
     let writer = std::env::var_os("RAFTMQ_WRITER");
     make(writer.as_ref().map_or(built(), Path::new), folder.path());
@@ -145,14 +145,14 @@ fn keep(variable: &str, folder: &Path, directories: &[&str]) {
 }
 
 #[test]
-fn a_store_of_the_last_release_with_every_feature_is_taken_over() {
+fn a_store_of_the_last_release_with_every_feature_is_readable() {
     let folder = tempfile::tempdir().unwrap();
     tar(&["-xzf", fixtures().join("features-level-12.tar.gz").to_str().unwrap()], folder.path());
     with_every_feature(built(), folder.path(), Leader::check);
 }
 
 #[test]
-fn a_store_with_every_feature_can_still_be_made() {
+fn the_all_features_fixture_generator_writes_a_valid_store() {
     let (folder, writer) = (tempfile::tempdir().unwrap(), std::env::var_os("RAFTMQ_WRITER"));
     with_every_feature(writer.as_ref().map_or(built(), Path::new), folder.path(), |leader| {
         leader.write(65_536)
@@ -194,7 +194,7 @@ fn a_store_of_a_newer_version_is_refused_and_left_as_it_is() {
 }
 
 #[test]
-fn a_group_of_an_earlier_version_can_go_back_until_its_time_is_over() {
+fn an_upgraded_group_keeps_its_feature_level_until_the_rollback_window_ends() {
     let folder = tempfile::tempdir().unwrap();
     tar(&["-xzf", fixtures().join(ARCHIVES[0].0).to_str().unwrap()], folder.path());
     let (member, _) = Member::start(folder.path(), "");
@@ -208,7 +208,7 @@ fn a_group_of_an_earlier_version_can_go_back_until_its_time_is_over() {
 }
 
 #[test]
-fn outputs_keys_and_rules_are_refused_until_the_level_rises() {
+fn exactly_once_dedup_keys_retention_and_compaction_require_feature_level_11() {
     let folder = tempfile::tempdir().unwrap();
     tar(&["-xzf", fixtures().join(ARCHIVES[4].0).to_str().unwrap()], folder.path());
     let (member, mut wire) = Member::start(folder.path(), "");

@@ -129,7 +129,7 @@ fn problems_of(name: &str, text: &str) -> Problems {
 }
 
 #[test]
-fn the_files_are_about_this_program() {
+fn all_deployment_files_pass_validation() {
     let mut names: Vec<_> =
         fs::read_dir(folder()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     names.sort();
@@ -143,7 +143,7 @@ fn the_files_are_about_this_program() {
 }
 
 #[test]
-fn mistakes_in_them_are_found() {
+fn deployment_file_validation_detects_injected_errors() {
     for (name, stands, mistaken) in MISTAKES {
         let text = read(name);
         assert!(text.contains(stands), "{name}: no {stands:?} to make a mistake in");
@@ -154,7 +154,7 @@ fn mistakes_in_them_are_found() {
 
 /// Besides the test's own list of settings, systemd itself checks the units on machines that have it.
 #[test]
-fn systemd_takes_the_units() {
+fn systemd_analyze_accepts_the_unit_files() {
     let folder = tempfile::tempdir().unwrap();
     let verified = |name: &str, text: &str| {
         let path = folder.path().join(name);
@@ -181,7 +181,7 @@ fn systemd_takes_the_units() {
 
 /// Runs the health check commands as they are written, with other ports.
 #[test]
-fn health_checks_tell_well_from_ill() {
+fn compose_health_checks_pass_only_for_healthy_servers() {
     let [namesrv, broker] = compose::health_checks(&read("compose.yaml"));
 
     let mut port = String::new();

@@ -39,7 +39,7 @@ impl RequestHandler for Consumer {
 }
 
 #[tokio::test]
-async fn consumers_tell_operators_their_offsets() {
+async fn admin_queries_return_offsets_and_subscriptions_of_online_consumers() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -78,7 +78,7 @@ async fn consumers_tell_operators_their_offsets() {
 }
 
 #[tokio::test]
-async fn times_tell_how_late_a_group_is() {
+async fn the_consume_time_span_query_reports_queue_and_consumer_timestamps() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

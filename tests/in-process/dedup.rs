@@ -62,7 +62,7 @@ fn batch_of(queue_id: i32, bodies: &[&str]) -> RemotingCommand {
 }
 
 #[tokio::test]
-async fn copies_are_answered_with_the_first_place_whatever_they_are() {
+async fn duplicate_single_batch_and_delayed_sends_return_the_original_offset() {
     let cluster = Cluster::start_with(1, "", "messageDelayLevel=1s").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -94,7 +94,7 @@ async fn copies_are_answered_with_the_first_place_whatever_they_are() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_sent_back_is_no_copy() {
+async fn a_message_sent_back_for_retry_is_not_deduplicated() {
     let cluster = Cluster::start_with(1, "", "messageDelayLevel=1s 1s 1s 1s").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -116,7 +116,7 @@ async fn a_message_that_is_sent_back_is_no_copy() {
 }
 
 #[tokio::test]
-async fn an_attribute_that_means_nothing_is_refused() {
+async fn an_invalid_dedup_attribute_is_rejected() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

@@ -30,7 +30,7 @@ fn property(record: &RecordView<'_>, name: &str) -> Option<String> {
 }
 
 #[tokio::test]
-async fn a_delayed_message_comes_in_time_and_as_it_was_sent() {
+async fn a_delayed_message_is_delivered_on_time_and_intact() {
     let cluster = Cluster::start_with(1, "", LEVELS).await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -69,7 +69,7 @@ async fn a_delayed_message_comes_in_time_and_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn a_backlog_that_became_due_together_keeps_its_order() {
+async fn a_backlog_of_delayed_messages_is_delivered_in_order() {
     const COUNT: i64 = 9_000;
     let cluster = Cluster::start_with(1, "", LEVELS).await;
     cluster.leader().await;
@@ -91,7 +91,7 @@ async fn a_backlog_that_became_due_together_keeps_its_order() {
 }
 
 #[tokio::test]
-async fn messages_that_wait_while_the_leader_dies_come_once_and_not_early() {
+async fn delayed_messages_are_delivered_once_and_not_early_across_failover() {
     let mut cluster = Cluster::start_with(3, "", LEVELS).await;
     let leader = cluster.leader().await;
     let ask = Ask::new();
@@ -145,7 +145,7 @@ async fn send_back(ask: &Ask, at: &str, position: i64, fields: &[(&str, &str)]) 
 }
 
 #[tokio::test]
-async fn a_message_sent_back_comes_again_and_ends_in_the_dead_letter_topic() {
+async fn a_message_sent_back_is_redelivered_and_then_dead_lettered() {
     let cluster = Cluster::start_with(3, "", LEVELS).await;
     let leader = cluster.leader().await;
     // All requests go to a follower, which forwards to the leader what only the leader may do.
@@ -189,7 +189,7 @@ async fn a_message_sent_back_comes_again_and_ends_in_the_dead_letter_topic() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_taken_back_is_refused() {
+async fn send_back_with_an_unknown_group_or_wrong_offset_or_topic_is_rejected() {
     let cluster = Cluster::start_with(1, "", "autoCreateSubscriptionGroup=false").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -218,7 +218,7 @@ async fn what_cannot_be_taken_back_is_refused() {
 }
 
 #[tokio::test]
-async fn the_rust_client_delays_fails_and_gives_up() {
+async fn the_rust_client_delays_retries_and_dead_letters_messages() {
     let (_server, name_server, _directory) = name_server().await;
     let cluster = Cluster::start_with(1, &name_server, LEVELS).await;
     cluster.leader().await;

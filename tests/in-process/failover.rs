@@ -6,7 +6,7 @@ use super::ask::{Ask, number};
 use super::cluster::{Cluster, LIMIT};
 
 #[tokio::test]
-async fn a_killed_leader_takes_nothing_acknowledged_with_it() {
+async fn killing_the_leader_loses_no_acknowledged_message_or_offset() {
     let mut cluster = Cluster::start(3, "").await;
     let leader = cluster.leader().await;
     let ask = Ask::new();
@@ -54,7 +54,7 @@ async fn a_killed_leader_takes_nothing_acknowledged_with_it() {
 }
 
 #[tokio::test]
-async fn an_orderly_stop_answers_everybody_and_leaves_a_leader() {
+async fn graceful_leader_shutdown_answers_long_polls_and_the_group_stays_writable() {
     let mut cluster = Cluster::start(3, "").await;
     let leader = cluster.leader().await;
     let ask = Ask::new();

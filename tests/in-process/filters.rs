@@ -52,7 +52,7 @@ async fn check(ask: &Ask, at: &str, expression: &str) -> RemotingCommand {
 }
 
 #[tokio::test]
-async fn an_expression_chooses_and_what_it_leaves_out_is_passed_over() {
+async fn an_sql92_pull_returns_matches_and_advances_past_other_messages() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -100,7 +100,7 @@ async fn an_expression_chooses_and_what_it_leaves_out_is_passed_over() {
 }
 
 #[tokio::test]
-async fn a_client_hears_before_it_starts_what_is_wrong_with_its_expression() {
+async fn check_client_config_reports_sql92_syntax_errors() {
     let cluster = Cluster::start(1, "").await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     assert_eq!(check(&ask, at, "size > 3 AND color IS NOT NULL").await.code, 0);
@@ -112,7 +112,7 @@ async fn a_client_hears_before_it_starts_what_is_wrong_with_its_expression() {
 }
 
 #[tokio::test]
-async fn expressions_are_refused_where_the_settings_say_so() {
+async fn sql92_filters_are_rejected_when_property_filtering_is_disabled() {
     let cluster = Cluster::start_with(1, "", "enablePropertyFilter=false").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -133,7 +133,7 @@ async fn expressions_are_refused_where_the_settings_say_so() {
 }
 
 #[tokio::test]
-async fn a_restarted_member_filters_before_the_next_heartbeat_whatever_the_pull_says() {
+async fn a_restarted_broker_filters_by_the_stored_subscription_before_any_heartbeat() {
     let (mut cluster, ask) = (Cluster::start(1, "").await, Ask::new());
     let by_go = |mut command: RemotingCommand| {
         command.language = Language::GO;

@@ -34,7 +34,7 @@ async fn a_preferred_leader_with_a_full_disk_does_not_stop_the_group() {
 }
 
 #[tokio::test]
-async fn a_group_makes_room_for_the_followers_that_it_needs() {
+async fn nearly_full_follower_disks_trigger_deletion_of_the_oldest_segment() {
     // At 86 % disk usage, full segments are deleted immediately, regardless of age.
     let machines = [50, 86, 86].map(|used_percent| Machine { used_percent, ..Machine::default() });
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";
@@ -54,7 +54,7 @@ async fn a_group_makes_room_for_the_followers_that_it_needs() {
 }
 
 #[tokio::test]
-async fn without_forced_cleaning_a_full_disk_costs_no_message() {
+async fn without_forced_cleaning_a_full_disk_deletes_no_messages() {
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";
     let forcing = Cluster::start_on(machine, 1, "", lines).await;

@@ -7,7 +7,7 @@ use super::ask::{Ask, bodies_of, heartbeat, number, pull_command, records_of, se
 use super::cluster::{Cluster, LIMIT};
 
 #[tokio::test]
-async fn a_follower_hands_on_what_only_the_leader_may_do() {
+async fn a_follower_forwards_writes_to_the_leader() {
     let cluster = Cluster::start(3, "").await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let ask = Ask::new();
@@ -51,7 +51,7 @@ async fn a_follower_hands_on_what_only_the_leader_may_do() {
 }
 
 #[tokio::test]
-async fn only_the_leader_says_that_an_offset_does_not_exist() {
+async fn only_the_leader_answers_a_pull_past_the_end_with_offset_moved() {
     let cluster = Cluster::start(3, "").await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let ask = Ask::new();
@@ -108,7 +108,7 @@ async fn leadership_moves_on_request_and_waiting_pulls_survive() {
 }
 
 #[tokio::test]
-async fn a_restarted_member_names_clients_that_have_not_told_it_of_themselves_yet() {
+async fn a_restarted_broker_lists_consumers_known_only_to_its_peers() {
     let mut cluster = Cluster::start(3, "").await;
     cluster.leader().await;
     let restarted = cluster.follower().await;

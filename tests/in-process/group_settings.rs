@@ -21,7 +21,7 @@ async fn until_all_show(cluster: &Cluster, line: &str) {
 }
 
 #[tokio::test]
-async fn a_change_reaches_all_members_and_lasts_until_all_files_change() {
+async fn a_runtime_setting_applies_to_all_members_until_all_config_files_change() {
     let mut cluster = Cluster::start_with(3, "", "fileReservedTime=500").await;
     cluster.restart_with(0, "fileReservedTime=1\n").await;
     until_all_show(&cluster, "fileReservedTime=500").await;
@@ -39,7 +39,7 @@ async fn a_change_reaches_all_members_and_lasts_until_all_files_change() {
 }
 
 #[tokio::test]
-async fn a_leader_without_the_groups_archive_hands_over_although_it_is_preferred() {
+async fn a_preferred_leader_without_the_archive_configured_transfers_leadership() {
     let archive = tempfile::tempdir().unwrap();
     let lines =
         format!("preferredLeaderId=n0;n1\ntieredStoreFilePath={}", archive.path().display());
@@ -59,7 +59,7 @@ async fn a_leader_without_the_groups_archive_hands_over_although_it_is_preferred
 }
 
 #[tokio::test]
-async fn a_group_moves_to_other_name_servers_until_its_files_change() {
+async fn a_runtime_namesrv_addr_change_applies_until_the_config_files_change() {
     let (old, new, ask) = (name_server().await, name_server().await, Ask::new());
     let mut cluster = Cluster::start(3, &old.1).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);

@@ -54,7 +54,7 @@ async fn read(ask: &Ask, at: &str, topic: &str, end: i64) -> Vec<(i64, String)> 
 }
 
 #[tokio::test]
-async fn kept_messages_outlive_retention_and_failovers() {
+async fn compacted_and_long_retention_topics_survive_segment_removal_and_failover() {
     // At 86 % disk usage, full segments are deleted immediately, regardless of age.
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\ncompactionDeletionReservedMs=0\n";
@@ -100,7 +100,7 @@ async fn kept_messages_outlive_retention_and_failovers() {
 }
 
 #[tokio::test]
-async fn a_consumer_can_finish_a_message_that_was_carried_meanwhile() {
+async fn send_back_and_exactly_once_output_work_after_log_cleaning_moves_a_message() {
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let cluster = Cluster::start_on(
         machine,
@@ -132,7 +132,7 @@ async fn a_consumer_can_finish_a_message_that_was_carried_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_full_disk_takes_only_the_tombstones_that_make_room() {
+async fn a_full_disk_accepts_only_tombstones_of_existing_keys() {
     let (mut cluster, ask) = (Cluster::start(1, "").await, Ask::new());
     let put = async |at: &str, key: &str, value: &str| {
         ask.request(at, send_command("State", 0, value, &format!("KEYS\u{1}{key}\u{2}"))).await.code

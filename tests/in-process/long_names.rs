@@ -19,7 +19,7 @@ const LEVELS: &str = "messageDelayLevel=1s 1s 1s 1s\n";
 
 /// The heartbeat and the pulls are like those of an official client.
 #[tokio::test]
-async fn a_message_of_a_group_with_a_long_name_fails_comes_again_and_dies() {
+async fn retry_and_dead_letter_topics_work_with_a_255_character_group_name() {
     let (_server, name_server, _directory) = name_server().await;
     let cluster = Cluster::start_with(1, &name_server, LEVELS).await;
     cluster.leader().await;
@@ -73,7 +73,7 @@ async fn a_message_of_a_group_with_a_long_name_fails_comes_again_and_dies() {
 }
 
 #[tokio::test]
-async fn our_own_client_takes_long_names_of_groups() {
+async fn the_rust_client_consumes_and_retries_with_a_255_character_group_name() {
     let (_server, name_server, _directory) = name_server().await;
     let cluster = Cluster::start_with(1, &name_server, LEVELS).await;
     cluster.leader().await;

@@ -107,7 +107,7 @@ impl Broker {
 }
 
 #[tokio::test]
-async fn a_topic_serves_its_new_messages_and_counts_no_others_as_lag() {
+async fn a_recreated_topic_serves_and_counts_as_lag_only_its_new_messages() {
     let broker = Broker::start().await;
     broker.fail_once("old").await;
     broker.make_topic_again().await;
@@ -120,7 +120,7 @@ async fn a_topic_serves_its_new_messages_and_counts_no_others_as_lag() {
 }
 
 #[tokio::test]
-async fn messages_that_waited_for_a_deleted_topic_stay_out_of_the_next() {
+async fn delayed_messages_of_a_deleted_topic_do_not_reach_the_recreated_topic() {
     for waits in ["DELAY\u{1}1\u{2}", "TIMER_DELAY_MS\u{1}3000\u{2}"] {
         let broker = Broker::start().await;
         broker.send(0, "old", waits).await;
@@ -162,7 +162,7 @@ async fn a_topic_that_shrinks_and_grows_hides_no_message() {
 }
 
 #[tokio::test]
-async fn a_group_that_keeps_its_offsets_gets_what_it_had_not_acknowledged() {
+async fn deleting_a_group_but_not_its_offsets_redelivers_unacked_messages() {
     let broker = Broker::start().await;
     broker.send(0, "popped", "").await;
     assert_eq!(broker.pop("2000").await, ["popped"]);
@@ -171,7 +171,7 @@ async fn a_group_that_keeps_its_offsets_gets_what_it_had_not_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_group_that_loses_its_offsets_loses_its_further_attempts_too() {
+async fn deleting_a_group_with_its_offsets_deletes_its_pop_retry_topic() {
     let broker = Broker::start().await;
     broker.fail_once("failed").await;
     broker.delete_group("true").await;

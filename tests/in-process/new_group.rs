@@ -10,7 +10,7 @@ use super::ask::{Ask, send_command};
 use super::cluster::{Cluster, LIMIT};
 
 #[tokio::test]
-async fn sends_and_restarts_before_the_last_member_arrives_do_not_keep_the_level_down() {
+async fn a_new_group_raises_its_feature_level_despite_early_sends_and_restarts() {
     let (mut cluster, ask) = (Cluster::start_some(2, 3).await, Ask::new());
     let leader = cluster.leader().await;
     ask.send_in_the_end(&cluster.node(leader).address, "Orders", "early").await;
@@ -28,7 +28,7 @@ async fn sends_and_restarts_before_the_last_member_arrives_do_not_keep_the_level
 }
 
 #[tokio::test]
-async fn no_group_is_founded_while_a_new_name_server_expects_running_brokers() {
+async fn group_bootstrap_waits_for_the_route_settle_time_of_a_new_name_server() {
     let (directory, started) = (tempfile::tempdir().unwrap(), Instant::now());
     let kept = directory.path().join("kvConfig.json");
     let text = format!(

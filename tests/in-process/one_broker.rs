@@ -16,7 +16,7 @@ use super::ask::{
 use super::cluster::{Cluster, LIMIT};
 
 #[tokio::test]
-async fn a_message_is_stored_pulled_found_and_its_consumption_remembered() {
+async fn send_pull_query_and_offset_commit_work_on_a_single_broker() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -69,7 +69,7 @@ async fn a_message_is_stored_pulled_found_and_its_consumption_remembered() {
 }
 
 #[tokio::test]
-async fn a_pull_waits_for_its_queue_and_no_longer_than_asked() {
+async fn a_long_poll_returns_on_a_message_in_its_queue_or_on_timeout() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.clone());
@@ -94,7 +94,7 @@ async fn a_pull_waits_for_its_queue_and_no_longer_than_asked() {
 }
 
 #[tokio::test]
-async fn a_tag_that_nobody_sends_does_not_end_the_wait_but_moves_the_offset() {
+async fn a_pull_whose_tag_matches_nothing_advances_the_offset() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.clone());
@@ -112,7 +112,7 @@ async fn a_tag_that_nobody_sends_does_not_end_the_wait_but_moves_the_offset() {
 /// A Java client raises its subscription's version whenever its queues change, and sometimes sends no heartbeat
 /// then. Until the next heartbeat, up to 30 s later, its pulls carry a version that the broker does not know.
 #[tokio::test]
-async fn pulls_of_a_subscription_that_is_not_known_yet_get_all_for_the_client_to_choose_from() {
+async fn a_pull_with_an_unknown_subscription_version_is_served_unfiltered() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.clone());
@@ -133,7 +133,7 @@ async fn pulls_of_a_subscription_that_is_not_known_yet_get_all_for_the_client_to
 /// With `useHeartbeatV2` a Java client that reconnects first sends a heartbeat without its subscriptions. It
 /// sends them 30 s later, if the broker asked for them.
 #[tokio::test]
-async fn who_leaves_its_subscriptions_out_goes_on_after_a_restart() {
+async fn a_restarted_broker_serves_a_heartbeat_v2_client_and_asks_for_subscriptions() {
     let mut cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.clone());
@@ -166,7 +166,7 @@ async fn who_leaves_its_subscriptions_out_goes_on_after_a_restart() {
 type BadRequest<'a> = (&'a str, i32, &'a [(&'a str, &'a str)], i32);
 
 #[tokio::test]
-async fn what_is_wrong_is_refused_by_its_code() {
+async fn invalid_requests_are_rejected_with_the_matching_response_code() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -250,7 +250,7 @@ async fn what_is_wrong_is_refused_by_its_code() {
 }
 
 #[tokio::test]
-async fn a_groups_attributes_are_changed_one_by_one() {
+async fn consumer_group_attributes_are_added_and_removed_individually() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -282,7 +282,7 @@ async fn a_groups_attributes_are_changed_one_by_one() {
 }
 
 #[tokio::test]
-async fn members_hear_of_each_other_coming_and_going() {
+async fn consumers_are_notified_when_a_group_member_joins_or_leaves() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let at = cluster.node(0).address.as_str();

@@ -51,7 +51,7 @@ impl Progress<'_> {
 }
 
 #[tokio::test]
-async fn one_way_commits_are_seen_by_the_next_question() {
+async fn a_one_way_offset_commit_is_visible_to_the_next_query() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -67,7 +67,7 @@ async fn one_way_commits_are_seen_by_the_next_question() {
 /// A client may write its offset into a pull and then wait for a connection. Meanwhile it may commit a newer
 /// offset.
 #[tokio::test]
-async fn a_commit_that_comes_with_a_pull_takes_no_newer_one_back() {
+async fn an_offset_commit_piggybacked_on_a_pull_never_rewinds_the_offset() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -86,7 +86,7 @@ async fn a_commit_that_comes_with_a_pull_takes_no_newer_one_back() {
 }
 
 #[tokio::test]
-async fn a_client_may_go_back() {
+async fn a_client_can_commit_a_lower_offset() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -102,7 +102,7 @@ async fn a_client_may_go_back() {
 /// A network partition may delay a commit. By the time it arrives, the client has closed that connection and
 /// has committed more through another member.
 #[tokio::test]
-async fn a_commit_goes_back_no_more_when_its_client_has_closed_the_connection() {
+async fn a_rewinding_commit_is_dropped_if_its_client_disconnects_without_unregistering() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let at = cluster.node(0).address.as_str();
@@ -145,7 +145,7 @@ async fn set_back(operator: &Ask, at: &str) {
 
 /// C++ clients pull from the new offset at once, before the log records that the group took the reset.
 #[tokio::test]
-async fn a_reset_gives_each_message_once_more() {
+async fn an_offset_reset_redelivers_each_message_once() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, operator) = (Ask::new(), Ask::new());
@@ -170,7 +170,7 @@ async fn a_reset_gives_each_message_once_more() {
 
 /// A consumer that polls without a pause may learn of the reset before the operator gets his answer.
 #[tokio::test]
-async fn who_polls_during_a_reset_is_given_each_message_once_more() {
+async fn polling_during_offset_resets_redelivers_at_most_once_per_reset() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, operator) = (Ask::new(), Ask::new());
@@ -206,7 +206,7 @@ async fn who_polls_during_a_reset_is_given_each_message_once_more() {
 
 /// During a rebalance a queue may have two consumers, of which only one has learnt of the reset.
 #[tokio::test]
-async fn who_has_not_heard_of_a_reset_does_not_undo_it_when_another_has_taken_it() {
+async fn a_stale_commit_from_a_second_consumer_does_not_undo_an_offset_reset() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (one, other, operator) = (Ask::new(), Ask::new(), Ask::new());

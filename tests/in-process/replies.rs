@@ -41,7 +41,7 @@ fn reply(topic: &str, client_id: &str, body: &str) -> RemotingCommand {
 }
 
 #[tokio::test]
-async fn a_reply_finds_the_requester_whichever_member_gets_it() {
+async fn a_reply_reaches_the_requester_through_any_broker() {
     let cluster = Cluster::start(3, "").await;
     let leader = cluster.leader().await;
     let address = |member: usize| cluster.node(member % 3).address.as_str();

@@ -101,7 +101,7 @@ async fn routes_follow_the_leader() {
 }
 
 #[tokio::test]
-async fn a_topic_beside_many_others_has_its_route_at_once_and_keeps_it() {
+async fn a_new_topic_among_many_is_routed_at_once_and_after_failover() {
     let (server, name_server, directory) = name_server().await;
     let mut cluster = Cluster::start(3, &name_server).await;
     let ask = Ask::new();
@@ -171,7 +171,7 @@ async fn all_members_stay_in_the_routes_while_many_topics_change_without_a_pause
 }
 
 #[tokio::test]
-async fn a_name_server_that_dropped_a_group_or_its_many_topics_gets_them_again() {
+async fn a_broker_reregisters_when_the_name_server_loses_it_or_its_topics() {
     let (_server, name_server, _directory) = name_server_with("").await;
     let cluster = Cluster::start_with(1, &name_server, "registerNameServerPeriod=3000").await;
     let ask = Ask::new();

@@ -34,7 +34,7 @@ async fn send(ask: &Ask, address: &str, command: &RemotingCommand) -> RemotingCo
 }
 
 #[tokio::test]
-async fn a_message_comes_at_its_time_and_as_it_was_sent() {
+async fn a_timer_message_is_delivered_unchanged_when_due() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -66,7 +66,7 @@ async fn a_message_comes_at_its_time_and_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn what_no_timer_can_be_is_refused() {
+async fn invalid_or_disabled_timer_sends_are_rejected() {
     let cluster = Cluster::start_with(1, "", "timerMaxDelaySec=100").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -90,7 +90,7 @@ async fn recall(ask: &Ask, address: &str, topic: &str, handle: &str) -> Remoting
 }
 
 #[tokio::test]
-async fn a_recalled_message_never_comes_whoever_leads() {
+async fn a_recalled_timer_message_is_not_delivered_after_failover() {
     let mut cluster = Cluster::start_with(3, "", "recallMessageEnable=true").await;
     let leader = cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(leader).address.clone());
@@ -134,7 +134,7 @@ async fn a_recalled_message_never_comes_whoever_leads() {
 }
 
 #[tokio::test]
-async fn recalls_are_an_operators_choice() {
+async fn message_recall_is_disabled_by_default() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -144,7 +144,7 @@ async fn recalls_are_an_operators_choice() {
 }
 
 #[tokio::test]
-async fn timers_outlive_their_segments_and_their_leader() {
+async fn timer_messages_survive_segment_removal_and_failover() {
     const COUNT: usize = 30;
     // Segments are deleted as soon as they are full, regardless of age.
     let machine = Machine { used_percent: 86, ..Machine::default() };
@@ -188,7 +188,7 @@ async fn timers_outlive_their_segments_and_their_leader() {
 }
 
 #[tokio::test]
-async fn the_message_of_a_transaction_waits_after_its_commit() {
+async fn the_delay_of_a_transactional_timer_message_starts_at_commit() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 
 /// Java's consumers write no trace of a message that does not name a region.
 #[tokio::test]
-async fn stored_messages_name_their_region() {
+async fn stored_messages_get_the_msg_region_property() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

@@ -124,7 +124,7 @@ impl Producer {
 }
 
 #[tokio::test]
-async fn a_half_message_is_seen_when_it_is_committed_and_as_it_was_sent() {
+async fn a_half_message_is_delivered_unchanged_only_after_commit() {
     let cluster = Cluster::start_with(1, "", "messageDelayLevel=1s").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -166,7 +166,7 @@ async fn a_half_message_is_seen_when_it_is_committed_and_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn half_messages_are_refused_where_an_operator_wants_none() {
+async fn half_messages_are_rejected_when_transactions_are_disabled() {
     let cluster = Cluster::start_with(1, "", "rejectTransactionMessage=true").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -175,7 +175,7 @@ async fn half_messages_are_refused_where_an_operator_wants_none() {
 }
 
 #[tokio::test]
-async fn any_producer_of_the_group_is_asked_wherever_it_is_connected() {
+async fn a_transaction_check_reaches_another_producer_connected_to_a_follower() {
     let cluster = Cluster::start_with(3, "", SOON).await;
     let leader = cluster.leader().await;
     let follower = cluster.node(cluster.follower().await).address.clone();
@@ -201,7 +201,7 @@ async fn any_producer_of_the_group_is_asked_wherever_it_is_connected() {
 }
 
 #[tokio::test]
-async fn a_transaction_outlives_its_leader_and_ends_once() {
+async fn an_open_transaction_survives_failover_and_ends_only_once() {
     let mut cluster = Cluster::start_with(3, "", "transactionTimeOut=300").await;
     let leader = cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(leader).address.clone());
@@ -224,7 +224,7 @@ async fn a_transaction_outlives_its_leader_and_ends_once() {
 }
 
 #[tokio::test]
-async fn a_transaction_nobody_knows_is_given_up_and_can_be_resumed_once() {
+async fn a_transaction_is_abandoned_after_max_checks_and_can_be_resumed_once() {
     let cluster = Cluster::start_with(1, "", SOON).await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -262,7 +262,7 @@ async fn a_transaction_nobody_knows_is_given_up_and_can_be_resumed_once() {
 }
 
 #[tokio::test]
-async fn a_transaction_outlives_the_segment_of_its_half_message() {
+async fn a_half_message_can_be_committed_after_its_segment_is_removed() {
     // At this disk use full segments are removed at once, whatever their age.
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";

@@ -6,7 +6,7 @@ use super::ask::{Ask, records_of, send_command};
 use super::cluster::Cluster;
 
 #[tokio::test]
-async fn a_send_that_would_mislead_its_consumers_is_refused() {
+async fn a_send_with_an_empty_body_or_a_timer_delete_key_is_rejected() {
     let (cluster, ask) = (Cluster::start(1, "").await, Ask::new());
     let at = &cluster.node(cluster.leader().await).address;
     let cancels = "TIMER_DELAY_SEC\u{1}1\u{2}TIMER_DEL_UNIQKEY\u{1}key\u{2}";
@@ -19,7 +19,7 @@ async fn a_send_that_would_mislead_its_consumers_is_refused() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_sent_on_loses_its_receipt_handle() {
+async fn a_republished_message_is_stored_without_its_pop_receipt_handle() {
     let (cluster, ask) = (Cluster::start(1, "").await, Ask::new());
     let at = &cluster.node(cluster.leader().await).address;
     let popped = "POP_CK\u{1}0 1 2 0 0 b 0 0\u{2}UNIQ_KEY\u{1}K1\u{2}colour\u{1}red\u{2}";

@@ -18,7 +18,7 @@ fn with_body(code: i32, body: impl Into<Bytes>) -> RemotingCommand {
 }
 
 #[tokio::test]
-async fn the_units_of_a_queue_are_where_its_messages_are() {
+async fn query_consume_queue_returns_the_position_and_size_of_each_message() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -47,7 +47,7 @@ async fn the_units_of_a_queue_are_where_its_messages_are() {
 }
 
 #[tokio::test]
-async fn replication_is_told_in_rocketmqs_words() {
+async fn ha_status_and_epoch_cache_requests_report_raft_replication() {
     let cluster = Cluster::start(3, "").await;
     let leader = cluster.leader().await;
     let ask = Ask::new();
@@ -88,7 +88,7 @@ async fn replication_is_told_in_rocketmqs_words() {
 }
 
 #[tokio::test]
-async fn what_is_asked_for_upkeep_is_done_or_refused_by_name() {
+async fn maintenance_requests_succeed_or_are_rejected_with_a_reason() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -125,7 +125,7 @@ async fn what_is_asked_for_upkeep_is_done_or_refused_by_name() {
 
 /// A list is stored as a whole or not at all.
 #[tokio::test]
-async fn topics_and_groups_are_stored_by_the_list() {
+async fn batch_creation_of_topics_and_groups_is_atomic() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

@@ -60,7 +60,7 @@ async fn consume(ask: &Ask, at: &str, group: &str, queue: &str) {
 }
 
 #[tokio::test]
-async fn a_new_group_begins_at_the_first_message_of_a_young_queue_however_long_the_log_is() {
+async fn a_new_consumer_group_starts_at_offset_zero_only_in_recent_queues() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -74,7 +74,7 @@ async fn a_new_group_begins_at_the_first_message_of_a_young_queue_however_long_t
 }
 
 #[tokio::test]
-async fn a_group_begins_at_the_first_message_of_a_queue_by_which_its_topic_grew() {
+async fn an_existing_consumer_group_starts_at_offset_zero_of_an_added_queue() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -100,7 +100,7 @@ async fn a_group_begins_at_the_first_message_of_a_queue_by_which_its_topic_grew(
 }
 
 #[tokio::test]
-async fn a_group_skips_no_retained_message_of_an_added_queue_whose_first_has_expired() {
+async fn a_consumer_group_starts_an_added_queue_at_its_oldest_retained_message() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "cleanResourceInterval=100").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -124,7 +124,7 @@ async fn a_group_skips_no_retained_message_of_an_added_queue_whose_first_has_exp
 
 /// A group with no offset in a queue that predates the group does not receive the queue's whole backlog.
 #[tokio::test]
-async fn a_group_that_is_younger_than_a_queue_is_not_given_all_of_it() {
+async fn a_consumer_group_newer_than_a_queue_does_not_get_its_backlog() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -138,7 +138,7 @@ async fn a_group_that_is_younger_than_a_queue_is_not_given_all_of_it() {
 }
 
 #[tokio::test]
-async fn our_own_consumer_skips_nothing_of_a_new_topic() {
+async fn the_rust_consumer_receives_the_first_message_of_a_new_topic() {
     let (_server, name_server, _directory) = name_server().await;
     let cluster = Cluster::start_on(MACHINE, 1, &name_server, "").await;
     cluster.leader().await;

@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_hold_numbers_and_what_fits() {
+    fn the_sigbus_line_buffer_formats_numbers_and_truncates_overflow() {
         let mut line = Line::new();
         line.push(b"a ").number(0).push(b" ").number(usize::MAX);
         assert_eq!(line.bytes(), format!("a 0 {}", usize::MAX).as_bytes());

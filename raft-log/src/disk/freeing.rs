@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hard_link_keeps_the_whole_file() {
+    fn gradual_deletion_does_not_truncate_a_hard_linked_file() {
         let dir = tempfile::tempdir().unwrap();
         let [path, backup] = ["segment", "backup"].map(|name| dir.path().join(name));
         drop(watched_file(&path));
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_shrink_with_the_backlog_and_end_on_a_full_disk() {
+    fn deletion_throttling_shrinks_with_the_backlog_and_stops_on_a_full_disk() {
         assert_eq!(pause(1 << 30, 100 << 30), PAUSE_MAX);
         assert_eq!(pause(30_000 * STEP_BYTES, 100 << 30), Duration::from_millis(1));
         assert_eq!(pause(1 << 30, 1 << 20), Duration::ZERO);

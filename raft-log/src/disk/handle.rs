@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_sync_has_covered_stays_open() {
+    fn a_file_handle_is_not_evicted_while_unsynced_or_in_use() {
         let dir = tempfile::tempdir().unwrap();
         let handle = create(&dir.path().join("file"), b"one");
         assert!(!gives_way(&handle));
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_the_same_whatever_becomes_of_its_name() {
+    fn an_evicted_handle_reads_the_same_file_after_a_rename_or_unlink() {
         let dir = tempfile::tempdir().unwrap();
         let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
         let [one, two] = [(&first, b"one"), (&second, b"two")].map(|(path, content)| {
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn another_file_in_its_place_is_refused() {
+    fn reopening_an_evicted_handle_fails_if_the_file_was_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let [path, other] = ["file", "other"].map(|name| dir.path().join(name));
         let handle = create(&path, b"one");

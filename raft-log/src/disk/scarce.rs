@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_is_tried_again_and_a_fault_is_not() {
+    fn resource_exhaustion_is_retried_but_an_io_error_is_not() {
         let mut answers = [Errno::MFILE, Errno::NOMEM, Errno::AGAIN].into_iter();
         let tried = retry_on_exhaustion(
             || answers.next().map_or(Ok(7), |error| Err(error.into())),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_does_what_it_was_started_for() {
+    fn start_thread_runs_its_closure() {
         let (done, result) = std::sync::mpsc::channel();
         start_thread("test", move || done.send(7).unwrap()).unwrap().join().unwrap();
         assert_eq!(result.recv(), Ok(7));

@@ -196,7 +196,7 @@ mod tests {
 
     /// Reads from each of many small files, most of which are closed and unmapped again meanwhile.
     #[test]
-    fn more_files_are_read_than_may_be_mapped_or_open() {
+    fn reading_many_files_stays_within_the_mmap_and_descriptor_limits() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
         let count = maps_max() + 200;
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn when_all_maps_are_in_use_bytes_are_read_into_memory() {
+    fn the_read_fallback_for_mmap_returns_the_requested_range() {
         let dir = tempfile::tempdir().unwrap();
         let file = RealDisk::new().create(&dir.path().join("file")).unwrap();
         file.write_at(b"0123456789", 0).unwrap();

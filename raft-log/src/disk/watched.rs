@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_found_while_it_is_watched() {
+    fn an_mmap_address_resolves_to_its_file_only_while_registered() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("00000000000000065536");
         // No page is mapped there.
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_long_path_the_end_is_kept() {
+    fn the_mmap_registry_truncates_a_long_path_but_keeps_the_file_name() {
         let dir = tempfile::tempdir().unwrap();
         let deep = dir.path().join("d".repeat(200)).join("e".repeat(200));
         std::fs::create_dir_all(&deep).unwrap();

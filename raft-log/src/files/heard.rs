@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_are_in_order_whatever_the_log_lost_to_a_new_leader() {
+    fn log_progress_claims_stay_ordered_across_truncation_by_a_new_leader() {
         let story = [
             Claim::of(3, 2, 90),
             Claim::of(3, 3, 91),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_told_what_its_predecessors_claimed_and_nothing_of_its_own() {
+    fn a_restarted_peer_gets_the_highest_log_claim_of_its_earlier_processes_only() {
         let mut heard = Heard::default();
         heard.note(7, claim(2, 10));
         heard.note(7, claim(2, 30));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_heard_survives_its_text_and_damage_is_seen() {
+    fn the_peer_claims_file_round_trips_and_detects_corruption() {
         let mut all = HeardOf::new();
         assert_eq!(heard_claims(encode(&all).as_bytes()), Some(all.clone()));
         let heard =

@@ -307,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_term_is_found_by_the_run_it_belongs_to() {
+    fn run_length_encoded_terms_return_the_term_of_each_entry() {
         let mut terms = TermRuns::default();
         assert_eq!(terms.get(0), None);
         let each = [3, 3, 3, 7, 7, 9];

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_text_is_fixed_and_checked() {
+    fn the_members_file_has_a_stable_format_and_rejects_corruption() {
         let text = joint().encode();
         let lines = "raftmq members, format 1\nversion=2\nvoters=1,2,4\noutgoing=1,2,3\ngoal=1,2,4\n\
                      addresses=1@a:1 4@[::1]:4\ncrc32=";
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn standbys_are_the_last_line_and_count_for_no_majority() {
+    fn standbys_round_trip_in_the_members_file_and_do_not_count_for_quorum() {
         let members = GroupMembers { standbys: [3, 5].into(), ..joint() };
         assert!(members.encode().contains("4@[::1]:4\nstandbys=3,5\ncrc32="));
         assert_eq!(GroupMembers::decode(members.encode().as_bytes()).as_ref(), Some(&members));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_of_power_at_any_call_leaves_the_old_or_the_new_members() {
+    fn the_members_file_is_updated_atomically_under_power_loss() {
         let (old, new) = (joint(), GroupMembers { version: 3, ..joint() });
         for call in 1.. {
             let (disk, dir) = (SimDisk::new(), Path::new("/log"));

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_lines_are_read_and_nothing_else() {
+    fn torn_lines_in_the_bad_page_list_are_skipped() {
         let note = b"\npage 1 4096 4096 00000000000000000000\n\npage 1 0 16384 0-9.extent\n";
         let both = [page("0-9.extent", 0, 16384), page("00000000000000000000", 4096, 4096)];
         assert_eq!(parse(note), both.into());
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_of_a_page_that_is_not_there_any_more_goes_and_the_file_stays() {
+    fn a_bad_page_record_past_the_end_of_a_file_is_dropped_and_the_file_kept() {
         let (disk, dir) = (SimDisk::new(), Path::new("/derived"));
         disk.create_dir_all(dir).unwrap();
         let file = dir.join("0.index");
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_passed_over() {
+    fn malformed_lines_in_the_bad_page_list_are_ignored() {
         for line in [
             "page 2 0 4096 name",
             "page 1 0 4096",

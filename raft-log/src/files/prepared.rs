@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn zeros_go_behind_the_entries_that_were_written_into_allocated_blocks() {
+    fn zero_fill_starts_after_the_entries_already_written() {
         let prepared = Prepared::new(10);
         assert_eq!(extended(&prepared, Allocate, 100), Some(10..100));
         prepared.claim(10..40);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_or_was_forgotten_is_prepared_again() {
+    fn a_failed_or_discarded_preallocation_does_not_count_as_allocated() {
         let prepared = Prepared::new(10);
         assert_eq!(prepared.extend(Allocate, 100, |_| Err("no room")), Err("no room"));
         assert_eq!(extended(&prepared, Allocate, 100), Some(10..100));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_appender_waits_only_for_its_own_range() {
+    fn an_append_waits_for_zero_fill_only_if_their_ranges_overlap() {
         for _ in 0..200 {
             let (prepared, is_filled) = (Prepared::new(10), AtomicBool::new(false));
             let filled = thread::scope(|scope| {

@@ -40,7 +40,7 @@ mod tests {
     use crate::disk::fault::SimDisk;
 
     #[test]
-    fn several_threads_may_give_the_reserve_up_at_once() {
+    fn concurrent_releases_of_the_disk_reserve_succeed() {
         let (disk, dir) = (SimDisk::new(), Path::new("/"));
         let race = || {
             for _ in 0..20_000 {

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_standing_survives_its_text_and_damage_is_seen() {
+    fn every_recovery_stage_round_trips_and_corruption_is_detected() {
         let past = Past { term: 7, last_term: 6, last_index: u64::MAX };
         for standing in [
             Standing::New,
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_within_the_past_when_it_ends_no_earlier() {
+    fn a_log_is_caught_up_once_it_reaches_the_recovery_target_term_and_index() {
         let past = Past { term: 9, last_term: 5, last_index: 100 };
         assert!(past.is_within(5, 100) && past.is_within(6, 1) && past.is_within(5, 101));
         assert!(!past.is_within(5, 99) && !past.is_within(4, 1000));

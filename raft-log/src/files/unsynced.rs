@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_boot_survives_its_text_and_damage_is_seen() {
+    fn the_boot_id_file_round_trips_and_detects_corruption() {
         let text = encode("5f0c-1");
         assert_eq!(decode(text.as_bytes()), Some("5f0c-1"));
         for at in 0..text.len() {

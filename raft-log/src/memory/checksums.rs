@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_forgotten_when_memory_is_used_up() {
+    fn a_full_checksum_cache_evicts_its_oldest_entry() {
         let mut known = ChecksumCache::new(3 * entry_at(0).memory_bytes());
         let positions = [30_000, 0, 20_000, 10_000];
         positions.into_iter().for_each(|position| known.keep(&entry_at(position), 0));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_before_a_cut_is_not_kept() {
+    fn log_truncation_drops_stale_checksums_from_the_cache() {
         let mut known = ChecksumCache::new(1 << 20);
         let cuts = known.cuts();
         known.keep(&entry_at(0), cuts);

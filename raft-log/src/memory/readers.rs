@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reader_is_kept_ahead_of_in_steps() {
+    fn read_ahead_prefetches_in_batches_without_gaps_or_overlap() {
         let mut readers = ReadAheadWindows::default();
         let (step, mut fetched_to) = (100_000, 0);
         let mut fetches = 0;
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_elsewhere_do_not_disturb_each_other() {
+    fn readers_at_distant_positions_have_independent_read_ahead_windows() {
         let mut readers = ReadAheadWindows::default();
         let far = 1 << 40;
         for round in 0..READERS as u64 {

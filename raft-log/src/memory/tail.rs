@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_payload_is_a_slice_of_it() {
+    fn a_tail_cache_read_within_a_payload_is_zero_copy() {
         let tail = tail(&[100, 50], 1000);
         let second = tail.entries[1].position;
         let slice = tail.bytes(second + 48 + 10, second + 48 + 50).unwrap();
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_over_headers_and_alignment_is_copied_as_the_file_holds_it() {
+    fn a_tail_cache_read_across_entries_matches_the_on_disk_layout() {
         let tail = tail(&[9, 5], 1000);
         let (first, end) = (tail.first_position(), tail.entries[1].end());
         let mut stored = Vec::new();
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_files_hold_is_let_go_of() {
+    fn the_tail_cache_evicts_only_entries_already_written_to_disk() {
         let entry_bytes = ENTRY_MEMORY_BYTES + 100;
         let mut tail = tail(&[100, 100, 100], 2 * entry_bytes - 1);
         tail.shrink(0);

@@ -47,7 +47,7 @@ mod tests {
     use crate::write::Log;
 
     #[test]
-    fn only_what_memory_does_not_hold_is_fetched() {
+    fn read_ahead_skips_ranges_in_the_tail_cache_or_past_the_log_end() {
         let disk = SimDisk::new();
         let mut options = LogOptions::new("cluster", "group", "n1", vec![1]);
         options.segment_bytes = SEGMENT_BYTES_MIN;

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_at_rest_is_filled_further_and_a_busy_one_is_not() {
+    fn an_idle_log_preallocates_further_ahead_than_a_busy_one() {
         let mut log = open(&SimDisk::new());
         for _ in 0..2 * IDLE_POLLS_MIN {
             append(&mut log, IDLE_GROWTH_BYTES_MAX as usize);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn under_load_zeros_are_written_only_ahead_of_small_groups() {
+    fn a_busy_log_zero_fills_ahead_only_for_small_write_batches() {
         let mut log = open(&SimDisk::new());
         let large_bytes = 2 * SMALL_GROUP_BYTES as usize;
         for (payload_bytes, is_filled) in [(1_000, true), (large_bytes, false), (1_000, true)] {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_without_room_for_more_is_not_full() {
+    fn failed_idle_preallocation_does_not_mark_the_disk_full() {
         let disk = SimDisk::new();
         let mut log = open(&disk);
         disk.set_capacity_bytes(Some(SEGMENT_BYTES_MIN));

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_get_the_room_that_is_left_while_the_log_looks_for_more() {
+    fn a_free_space_probe_does_not_starve_concurrent_appends_of_space() {
         for round in 0..ROUNDS {
             let disk = SimDisk::new();
             let mut options = LogOptions::new("cluster", "group", "n0", vec![1]);

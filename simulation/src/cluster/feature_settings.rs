@@ -147,7 +147,7 @@ mod tests {
     ];
 
     #[test]
-    fn each_key_is_either_drawn_or_listed_with_a_reason() {
+    fn each_config_key_is_randomized_or_excluded_with_a_reason() {
         let mut drawn = BTreeSet::new();
         for parameters in (0..150).map(Parameters::of) {
             let text = broker_settings(&parameters, 0, 0, &PeerConfig::first(&parameters, 0));

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_and_codes_that_end_a_send_are_found() {
+    fn checker_flags_no_response_or_a_system_error_on_a_full_disk() {
         let found = |code| {
             let findings = Findings::default();
             judge(code, &findings);

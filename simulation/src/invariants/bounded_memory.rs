@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_beyond_its_bound_is_found() {
+    fn checker_flags_a_buffer_over_its_memory_limit() {
         let shares = MemoryShares {
             waiting_bytes: 100,
             uncommitted_bytes: 100,

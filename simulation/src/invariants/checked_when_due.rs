@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_early_check_is_found() {
+    fn checker_flags_a_transaction_check_before_its_due_time() {
         let batch = |command, store_timestamp_ms| CommandBatch {
             commands: vec![command],
             store_timestamp_ms,

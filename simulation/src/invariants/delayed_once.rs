@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_twice_early_or_never_is_found() {
+    fn checker_flags_duplicate_early_or_missing_delayed_messages() {
         let waits = record(1, 10, true);
         assert!(found(&[waits.clone(), record(2, 12, false)], 1).is_empty());
         assert_eq!(found(&[waits.clone(), record(2, 11, false)], 1), [EARLY]);

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_different_state_is_found_where_the_index_is_the_same() {
+    fn checker_flags_replicas_with_different_state_at_the_same_index() {
         let (findings, mut check) = (Findings::default(), EqualState::default());
         check.seen("n0", 5, 1, &findings);
         check.seen("n1", 5, 1, &findings);

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_route_without_queues_or_with_another_leader_is_found() {
+    fn checker_flags_a_route_without_queues_or_with_the_wrong_leader() {
         let broker_addrs = [(MASTER_ID, "here".to_owned())].into();
         let broker =
             BrokerData { broker_name: "a".to_owned(), broker_addrs, ..BrokerData::default() };

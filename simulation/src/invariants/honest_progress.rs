@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_over_what_nobody_was_given_is_found() {
+    fn checker_flags_an_offset_committed_past_an_undelivered_message() {
         let queue = Queue { group: 0, id: 1 };
         let placed =
             [0, 1, 2].map(|at| LoggedMessage { message: None, queue, offset: at, position: at });

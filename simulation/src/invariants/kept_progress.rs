@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_that_goes_back_or_was_never_made_is_found() {
+    fn checker_flags_a_consumer_offset_that_regresses_or_was_never_committed() {
         let (findings, mut check) = (Findings::default(), KeptProgress::default());
         let (one, two) = (check.report(), check.report());
         check.acknowledged(one);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_without_an_answer_may_come_late() {
+    fn checker_allows_an_unacknowledged_offset_commit_to_apply_late() {
         let (findings, mut check) = (Findings::default(), KeptProgress::default());
         let (one, two) = (check.report(), check.report());
         check.acknowledged(two);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_that_does_not_stand_is_found() {
+    fn checker_flags_an_offset_reset_overwritten_before_the_next_pull() {
         let (findings, mut check) = (Findings::default(), reset(2, true));
         check.read(2, &findings);
         let six = check.report();
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_without_an_answer_may_come_late_and_stands_then() {
+    fn checker_allows_an_unacknowledged_offset_reset_to_apply_late_but_not_to_revert() {
         let (findings, mut check) = (Findings::default(), reset(2, false));
         check.read(5, &findings);
         check.read(2, &findings);

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_that_was_acknowledged_and_is_gone_is_found() {
+    fn checker_flags_the_loss_of_an_acknowledged_topic_change() {
         let (findings, check) = (Findings::default(), KeptTopics::default());
         check.asked("a", Some(4));
         check.judge(&State::default(), &findings);

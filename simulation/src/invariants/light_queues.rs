@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_there_twice_is_found() {
+    fn checker_flags_missing_or_duplicate_light_queue_messages() {
         let queues = two_sent();
         assert!(found(&queues, &[record(0, 0)]).is_empty(), "nobody knows of the other one");
         assert!(found(&queues, &[record(1, 0), record(0, 1)]).is_empty());
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_shows_something_else_is_found() {
+    fn checker_flags_a_replica_whose_light_queue_differs_from_the_log() {
         let shows = |messages: &[LightMessage], positions| {
             let queues = two_sent();
             let (member, messages) = ("n0".to_owned(), messages.to_vec());
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_is_passed_over_or_gets_something_else_is_found() {
+    fn checker_flags_skipped_or_wrong_messages_in_a_light_queue_read() {
         let (queues, findings) = (two_sent(), Findings::default());
         queues.gives(0, 0, 0, &[message(0, 0), message(1, 1)], &findings);
         assert!(findings.is_empty() && found(&queues, &[record(0, 0), record(1, 1)]).is_empty());

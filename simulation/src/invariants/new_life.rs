@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_earlier_message_that_comes_and_a_new_one_that_does_not_are_found() {
+    fn checker_flags_stale_or_missing_messages_in_a_recreated_topic() {
         let (lives, findings) = (TopicIncarnations::default(), Findings::default());
         let (earlier, unanswered) = (lives.sends(), lives.sends());
         lives.is_stored(earlier, 100);

@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_term_and_a_second_leader_of_a_term_are_found() {
+    fn checker_flags_a_registration_with_a_stale_term_or_a_second_leader() {
         let (findings, expiry) = (Findings::default(), Duration::from_secs(4));
         let mut check = NewestRegistration::new(expiry);
         check.seen(mastery(1, 2, "a"), Duration::ZERO, &findings);

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_passed_over_is_found_unless_it_was_given_up() {
+    fn checker_flags_a_skipped_offset_unless_retention_deleted_it() {
         let queue = Queue { group: 0, id: 1 };
         let placed = [0, 1, 2, 3].map(|at| LoggedMessage {
             message: None,
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_set_back_is_awaited_there() {
+    fn checker_expects_redelivery_from_the_offset_of_a_reset() {
         let queue = Queue { group: 0, id: 0 };
         let check = NoGap::default();
         check.asks_reset("group", queue);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_and_not_consumed_is_given_again() {
+    fn checker_flags_delivery_that_moves_past_an_unconsumed_message() {
         let queue = Queue { group: 0, id: 0 };
         let (check, findings) = (NoGap::default(), Findings::default());
         check.given("group", queue, 0, 0);

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_twice_at_once_again_or_never_is_found() {
+    fn checker_flags_pop_messages_leased_twice_redelivered_after_ack_or_lost() {
         let parcels = PopTracker::default();
         let (first, second) = (parcels.posts(), parcels.posts());
         let found = |act: &dyn Fn(&Findings)| {

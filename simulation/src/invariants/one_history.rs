@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_that_is_not_in_the_log_is_found_unless_it_was_given_up() {
+    fn checker_flags_a_lost_acknowledged_send_unless_deliberately_discarded() {
         let (witnessed, findings) = (WitnessAcks::default(), Findings::default());
         witnessed.is_told(AckedSend { number: 1, machine: 0, position: 100 });
         witnessed.give_up_from(101);

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_holders_at_once_are_found() {
+    fn checker_flags_two_clients_holding_the_same_queue_lock() {
         let (check, findings) = (OneHolder::default(), Findings::default());
         let queues = BTreeSet::from([Queue { group: 0, id: 1 }]);
         let told = |client: &str, at_s: u64, has: bool| {

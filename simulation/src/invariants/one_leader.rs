@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_leader_of_a_term_is_found() {
+    fn checker_flags_two_leaders_in_one_term() {
         let (findings, mut check) = (Findings::default(), OneLeader::default());
         check.seen(&leads(1, 1), &findings);
         check.seen(&leads(1, 1), &findings);

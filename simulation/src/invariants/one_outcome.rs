@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_twice_never_or_against_the_producers_will_is_found() {
+    fn checker_flags_duplicate_lost_or_rolled_back_transactional_messages() {
         let ledger = Ledger::default();
         ledger.ends("a".to_owned(), 1, TransactionState::Commit);
         ledger.ends("b".to_owned(), 2, TransactionState::Rollback);

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_back_is_found() {
+    fn checker_flags_a_timestamp_that_goes_backwards() {
         let (findings, mut check) = (Findings::default(), OrderedTime::default());
         check.seen(1, 5, &findings);
         check.seen(2, 5, &findings);

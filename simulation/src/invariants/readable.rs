@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_bytes_other_offsets_and_further_messages_are_found() {
+    fn checker_flags_reads_with_wrong_bytes_wrong_offsets_or_extra_messages() {
         let record =
             |offset, bytes| Record { offset, position: 0, bytes: Bytes::from_static(bytes) };
         let queue = [record(5, b"one"), record(6, b"two")];

@@ -36,7 +36,7 @@ mod tests {
     use crate::history::Outcome;
 
     #[test]
-    fn a_time_that_is_an_hour_off_is_found() {
+    fn checker_flags_a_store_timestamp_that_is_an_hour_off() {
         let send = Send {
             message: 7,
             called: Duration::from_secs(10),

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_body_and_a_copy_with_another_key_are_found() {
+    fn checker_flags_an_unsent_body_or_a_copy_with_a_changed_unique_key() {
         let mut sent = BTreeSet::new();
         let mut is_taken = |body: &[u8], properties: &str| {
             let host = SocketAddr::from(([10, 0, 0, 1], 1));

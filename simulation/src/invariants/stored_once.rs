@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_and_wrong_answers_are_found() {
+    fn checker_flags_duplicate_records_and_acks_with_the_wrong_position() {
         let told = AckedLocations::default();
         told.acknowledged(0, 1, place(100));
         let found = |records: &[Stored], given_up| {

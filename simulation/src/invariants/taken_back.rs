@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_neither_consumed_nor_taken_back_is_found() {
+    fn checker_flags_missing_or_excess_consumer_retries() {
         let (first, again) = (record("t", 1, 0), record(SCHEDULE_TOPIC, 2, 1));
         let answers = |consumed, later, given_up| ConsumeCounts { consumed, later, given_up };
         assert!(found(std::slice::from_ref(&first), answers(1, 0, 0), 0).is_empty());
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_dead_have_been_given_up_or_had_all_attempts() {
+    fn checker_flags_premature_dead_letters_and_retries_over_the_limit() {
         let first = record("t", 1, 0);
         let answers = |later, given_up| ConsumeCounts { consumed: 0, later, given_up };
         let dead = [first.clone(), record("d", 2, 1)];

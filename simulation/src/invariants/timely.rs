@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_twice_early_never_or_after_its_recall_is_found() {
+    fn checker_flags_duplicate_early_missing_or_recalled_timer_deliveries() {
         let reminders = Reminders::default();
         let stored = reminders.asks(1_000);
         reminders.is_stored(stored);

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_correct_run_has_nothing() {
+    fn checker_accepts_a_correct_run() {
         let log = [placed(0, 0, 0), placed(1, 0, 1)];
         assert!(found(&two_sends(), &two_deliveries(), &log).is_empty());
         let unknown = [send(0, 0, 9, Outcome::Unknown)];
@@ -220,19 +220,19 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_message_is_found() {
+    fn checker_flags_a_lost_message() {
         let sends = two_sends();
         assert_eq!(found(&sends, &two_deliveries()[1..], &[placed(0, 0, 0)]), [LOST, UNDELIVERED]);
     }
 
     #[test]
-    fn a_copy_too_many_is_found() {
+    fn checker_flags_a_duplicated_message() {
         let log = [placed(0, 0, 0), placed(1, 0, 1), placed(1, 0, 2)];
         assert_eq!(found(&two_sends(), &two_deliveries(), &log), [DUPLICATED]);
     }
 
     #[test]
-    fn an_order_that_time_forbids_is_found() {
+    fn checker_flags_reordering_of_sends_that_did_not_overlap() {
         let sends = [send(0, 0, 1, stored(0, 1)), send(1, 2, 3, stored(0, 0))];
         let deliveries = [delivery(1, 0, 0), delivery(0, 0, 1)];
         let log = [placed(1, 0, 0), placed(0, 0, 1)];
@@ -243,14 +243,14 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_and_a_place_taken_twice_are_found() {
+    fn checker_flags_a_skipped_or_repeated_queue_offset() {
         let sends = [send(0, 0, 1, Outcome::Unknown), send(1, 0, 1, Outcome::Unknown)];
         assert_eq!(found(&sends, &[], &[placed(0, 0, 0), placed(1, 0, 2)]), [GAP]);
         assert_eq!(found(&sends, &[], &[placed(0, 0, 0), placed(1, 0, 0)]), [GAP]);
     }
 
     #[test]
-    fn phantoms_are_found() {
+    fn checker_flags_phantom_messages_that_were_never_sent_or_stored() {
         let refused = [send(0, 0, 1, Outcome::Failed)];
         assert_eq!(found(&refused, &[], &[placed(0, 0, 0)]), [PHANTOM]);
         assert_eq!(found(&[], &[], &[placed(5, 0, 0)]), [PHANTOM]);
@@ -263,20 +263,20 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_with_two_messages_is_found() {
+    fn checker_flags_two_messages_delivered_at_the_same_offset() {
         let sends = [send(0, 0, 9, stored(0, 0)), send(1, 0, 9, stored(0, 0))];
         let both = [delivery(0, 0, 0), delivery(1, 0, 0)];
         assert_eq!(found(&sends, &both, &[placed(0, 0, 0)]), [REASSIGNED]);
     }
 
     #[test]
-    fn an_undelivered_message_is_found() {
+    fn checker_flags_an_undelivered_message() {
         let log = [placed(0, 0, 0), placed(1, 0, 1)];
         assert_eq!(found(&two_sends(), &two_deliveries()[..1], &log), [UNDELIVERED]);
     }
 
     #[test]
-    fn what_retention_gave_up_need_not_be_delivered() {
+    fn checker_allows_undelivered_messages_that_retention_deleted() {
         let (findings, log) = (Findings::default(), [placed(0, 0, 0), placed(1, 0, 1)]);
         judge(&two_sends(), &two_deliveries()[..1], &log, &[1], &findings);
         assert!(findings.is_empty(), "{:?}", findings.all());
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_million_messages_take_seconds() {
+    fn checking_a_million_messages_takes_under_ten_cpu_seconds() {
         const MESSAGES: u64 = 1_000_000;
         let place = |message: u64| ((message % 8) as i32, (message / 8) as i64);
         let sends: Vec<Send> = (0..MESSAGES)

@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_of_one_member_stays_its_own() {
+    fn a_per_member_setting_does_not_affect_other_members() {
         let mut scenario = Scenario::default();
         let own = [("raftElectionTimeoutMs", "4000"), ("flushDiskType", "ASYNC_FLUSH")];
         scenario.machines[1].values.extend(own.map(|(key, value)| (key, value.to_owned())));

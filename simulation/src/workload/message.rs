@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bodies_tell_their_number_and_nothing_else_does() {
+    fn a_message_number_round_trips_through_its_body_and_altered_bodies_are_rejected() {
         for number in [0, 1, 77, u64::MAX] {
             let mut bytes = body(number, 300);
             assert_eq!(number_of(&bytes, 300), Some(number));

@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patched_frame_is_a_valid_send() {
+    fn a_patched_frame_template_is_a_valid_send_request() {
         let template = SendTemplate::new("T", "broker-a", 11, None, b"hello");
         let mut out = BytesMut::new();
         template.write(&mut out, 7, 1_700_000_000_123, UniqueId { run: 0xAB, sequence: 1 });
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timed_id_says_when_and_is_no_others() {
+    fn a_timed_message_id_is_unique_and_round_trips_its_send_time() {
         let begun = Duration::from_micros(3_600_000_123);
         let id = |connection, number| UniqueId::timed(7, begun, connection, number);
         let mut text = [0u8; 32];
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_cut_from_a_torn_stream() {
+    fn responses_are_reassembled_from_partial_reads() {
         let reader = ResponseReader::new();
         let mut stream = BytesMut::new();
         let json = br#"{"code":14,"extFields":{"queueOffset":"42"},"flag":1,"opaque":1000000005}"#;
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_of_the_server_is_skipped() {
+    fn the_response_reader_skips_server_initiated_requests() {
         let mut stream = BytesMut::new();
         let mut frame = Vec::new();
         put_frame(&mut frame, br#"{"code":40,"flag":2,"opaque":3}"#, b"");
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_an_error() {
+    fn the_response_reader_rejects_non_remoting_bytes() {
         let mut stream = BytesMut::from(&b"HTTP/1.1 400 Bad Request\r\n"[..]);
         assert!(ResponseReader::new().next(&mut stream).is_err());
     }

@@ -127,7 +127,7 @@ mod tests {
     const CALLS: usize = 1_024;
 
     #[tokio::test]
-    async fn the_responses_to_all_calls_may_arrive_before_one_is_read() {
+    async fn many_unread_grpc_responses_do_not_break_the_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {

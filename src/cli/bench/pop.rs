@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_message_of_an_answer_is_acknowledged() {
+    fn batch_acks_cover_every_message_of_a_pop_response() {
         let header = concat!(
             r#"{"code":0,"extFields":{"popTime":"1700000000000","startOffsetInfo":"0 2 10;1 0 4","#,
             r#""msgOffsetInfo":"0 2 10,11,15;1 0 4"},"opaque":1000000000}"#

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_of_a_known_distribution() {
+    fn merged_latency_recorders_report_correct_quantiles() {
         let mut recorder = Recorder::new();
         let mut other = Recorder::new();
         for ms in 1..=500 {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_wait_counts_as_the_longest() {
+    fn an_out_of_range_latency_is_clamped_to_the_histogram_maximum() {
         let mut recorder = Recorder::new();
         recorder.record(Duration::from_secs(86_400));
         assert_eq!(recorder.count(), 1);

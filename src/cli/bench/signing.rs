@@ -76,7 +76,7 @@ mod tests {
     use crate::frame::{SendTemplate, UniqueId, write_request};
 
     #[test]
-    fn brokers_accept_the_signatures() {
+    fn benchmark_requests_have_valid_acl_signatures() {
         sign_as(Some(Credentials::new("ann", "secret")));
         let mut out = BytesMut::new();
         let template = SendTemplate::new("T", "broker-a", 3, Some("T7"), b"hello");

@@ -100,7 +100,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[tokio::test]
-    async fn a_pause_is_silence_only_when_something_waits() {
+    async fn a_pause_counts_as_a_stall_only_with_requests_in_flight() {
         let start = Instant::now();
         let mut watch = StallDetector::new("a", "h:1", start);
         assert_eq!(watch.heard(start + 10 * MS, start + 5 * MS), None);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_leader_is_always_told() {
+    async fn a_leader_change_is_reported_even_after_a_short_stall() {
         let start = Instant::now();
         let mut watch = StallDetector::new("a", "h:1", start);
         watch.heard(start + 10 * MS, start);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_connections_see_of_one_event_is_one_silence() {
+    async fn overlapping_stalls_of_several_connections_are_merged() {
         let start = Instant::now();
         let see = |from: u32, to: u32, leader: &str| Silence {
             broker: "a".into(),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_run_may_end_in_silence() {
+    async fn a_stall_still_open_at_the_end_of_a_run_is_reported() {
         let start = Instant::now();
         let mut watch = StallDetector::new("a", "h:1", start);
         watch.heard(start + 10 * MS, start);

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_is_reused_only_after_its_answer() {
+    fn a_request_slot_is_reused_only_after_its_response() {
         let mut slots = Slots::new(2);
         let (first, second) = (slots.take('a').unwrap(), slots.take('b').unwrap());
         assert_ne!(first, second);

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_lost_when_intervals_grow_together() {
+    async fn merging_timeline_intervals_preserves_all_counts() {
         let start = Instant::now();
         let mut timeline = Timeline::new(start, Duration::from_secs(1), vec!["a".into()]);
         assert!(timeline.at(start - Duration::from_millis(1)).is_none());
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_width_follows_the_span() {
+    async fn timeline_interval_width_scales_with_run_duration() {
         let start = Instant::now();
         let width = |seconds| {
             let timeline = Timeline::new(start, Duration::from_secs(seconds), Vec::new());
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_interval_may_be_short() {
+    async fn the_last_timeline_interval_is_truncated_at_the_end_of_the_run() {
         let start = Instant::now();
         let mut timeline = Timeline::new(start, Duration::from_secs(1), vec!["a".into()]);
         answer(&mut timeline, start, 10);

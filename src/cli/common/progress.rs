@@ -86,13 +86,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_terminal_keeps_one_line_and_loses_it_at_the_end() {
+    async fn terminal_progress_rewrites_one_line_and_clears_it_at_the_end() {
         assert_eq!(written(true, 2500).await, "\r\x1b[Kline 1\r\x1b[Kline 2\r\x1b[K");
         assert_eq!(written(true, 900).await, "");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_log_gets_whole_lines() {
+    async fn non_terminal_progress_prints_whole_lines() {
         assert_eq!(written(false, 2500).await, "line 1\nline 2\n");
         assert_eq!(written(false, 900).await, "");
     }

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_of_mqadmin_is_read() {
+    fn the_mqadmin_credentials_file_is_parsed() {
         let read = of_text("accessKey: rocketmq2\nsecretKey: 12345678\n").unwrap();
         assert_eq!(read, Some(Credentials::new("rocketmq2", "12345678")));
         assert_eq!(of_text("# nothing\n"), Ok(None));

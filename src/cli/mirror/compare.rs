@@ -282,7 +282,7 @@ mod tests {
     use crate::mark::tests::record;
 
     #[test]
-    fn a_checksum_covers_what_the_producer_gave() {
+    fn the_mirror_checksum_covers_only_the_body_and_producer_properties() {
         let sent = record(1, b"TAGS\x01a\x02KEYS\x01k");
         assert_eq!(
             checksum(&sent),

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_passes_a_gap_and_not_the_message_behind_it() {
+    fn offset_translation_skips_a_gap_but_not_the_next_message() {
         let mut ledgers = Ledgers::default();
         [0, 3, 4].into_iter().for_each(|offset| ledgers.target.note(offset, Some(offset)));
         ledgers.target.note_gap(1..3);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ledger_stays_small() {
+    fn the_offset_translation_table_stays_bounded() {
         let (mut equal, mut mixed) = (Ledger::default(), Ledger::default());
         for offset in 0..3 * RUNS_MAX as i64 {
             equal.note(offset, Some(offset));

@@ -80,7 +80,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_copy_names_every_site_that_it_has_left() {
+    fn a_mirrored_message_records_every_site_it_passed_through() {
         let queue = queue("t");
         let once = marked(&queue, &record(7, b""), "a");
         let twice = marked(&queue, &record(9, &once), "b");
@@ -93,7 +93,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_message_that_inherits_a_mark_is_no_copy() {
+    fn a_retried_or_resent_message_is_not_mistaken_for_a_mirrored_copy() {
         let mark = marked(&queue("t"), &record(7, b""), "a");
         assert!(!was_copied_from(&queue("%RETRY%g"), &record(0, &mark), "a"));
         let retried = RecordView { reconsume_times: 1, ..record(0, &mark) };
@@ -104,7 +104,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_copy_of_a_retry_names_no_place_in_the_source() {
+    fn mirroring_a_retry_message_strips_its_source_position_property() {
         let copy = marked(
             &queue("%RETRY%g"),
             &record(7, b"RAFTMQ_FIRST_PLACE\x01t:0:0:9:a\x02KEYS\x01k"),

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn each_group_has_one_partner() {
+    fn source_and_target_broker_groups_are_paired_one_to_one() {
         assert_eq!(paired(&[], &["a"], &["x"]), "ax");
         assert_eq!(paired(&[], &["b", "c"], &["a", "b", "c"]), "bbcc");
         assert_eq!(paired(&[("b", "x")], &["a", "b"], &["x", "y"]), "bx");

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_are_repeatable_and_apart() {
+    fn random_streams_are_deterministic_and_differ_by_name() {
         let (mut one, mut same, mut other) = (Dice::of(7, "a"), Dice::of(7, "a"), Dice::of(7, "b"));
         let first: Vec<u64> = (0..8).map(|_| one.roll()).collect();
         assert_eq!(first, (0..8).map(|_| same.roll()).collect::<Vec<_>>());
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_are_kept_and_reached() {
+    fn random_numbers_cover_exactly_their_inclusive_range() {
         let mut dice = Dice::of(1, "bounds");
         let drawn: Vec<u64> = (0..200).map(|_| dice.between(3, 5)).collect();
         assert!(drawn.iter().all(|number| (3..=5).contains(number)));

@@ -16,7 +16,7 @@ fn seconds(count: u64) -> Duration {
 }
 
 #[test]
-fn a_slip_is_named_with_its_line() {
+fn scenario_file_errors_give_the_line_number_and_advice() {
     for (row, advice) in [
         ("at = '5s', do = 'kil', on = 'n0'", "`kill`"),
         ("at = '5', do = 'kill', on = 'n0'", "like 500ms"),
@@ -45,7 +45,7 @@ fn a_slip_is_named_with_its_line() {
 }
 
 #[test]
-fn a_machine_is_well_when_its_last_fault_has_ended() {
+fn a_machine_heals_only_when_its_last_overlapping_fault_ends() {
     let rows = "{ at = '2s', do = 'silence', on = 'n1', for = '4s' },
                 { at = '1s', do = 'partition', on = 'follower', for = '2s' },
                 { at = '2s', do = 'kill', on = 'follower' },";
@@ -65,7 +65,7 @@ fn a_machine_is_well_when_its_last_fault_has_ended() {
 }
 
 #[test]
-fn a_seed_draws_one_fault_at_a_time_and_all_kinds() {
+fn seeded_fault_schedules_cover_all_kinds_without_overlap() {
     let [short, long] = [60, 3_600].map(|length_s| Scenario::drawn(7, seconds(length_s)).faults);
     assert!(!short.is_empty() && long.starts_with(&short));
     assert!(long.windows(2).all(|pair| pair[0].until < pair[1].at));
@@ -73,7 +73,7 @@ fn a_seed_draws_one_fault_at_a_time_and_all_kinds() {
 }
 
 #[test]
-fn no_path_and_no_address_of_a_users_file_is_taken() {
+fn scenarios_ignore_paths_and_addresses_in_a_users_broker_config() {
     let file = "storePathRootDir=/real\nnamesrvAddr=real:9876\nobjectStoreBucket=real\nencryptionKeyFile=/real/key\n\
                 fileReservedTime=48\nmqttAnonymousUser=a\\nlogDir=/elsewhere\n";
     let settings = Settings::parse(file).unwrap();
@@ -91,7 +91,7 @@ fn no_path_and_no_address_of_a_users_file_is_taken() {
 }
 
 #[test]
-fn a_pause_counts_even_if_no_send_ends_it() {
+fn a_send_outage_lasting_to_the_end_of_a_run_counts_against_the_pause_limit() {
     let scenario = Scenario { longest_pause: Some(seconds(2)), ..Scenario::default() };
     let mut chronicle = RunRecord::new(3);
     [5, 7].into_iter().for_each(|at_s| chronicle.count_send(seconds(at_s), true));
@@ -101,7 +101,7 @@ fn a_pause_counts_even_if_no_send_ends_it() {
 }
 
 #[test]
-fn users_texts_stay_text() {
+fn user_text_is_html_escaped_and_shell_quoted() {
     let (text, mut chronicle) = ("<script>", RunRecord::new(3));
     chronicle.story.push((seconds(1), text.to_owned()));
     let findings = &[text.to_owned()];
@@ -119,7 +119,7 @@ fn users_texts_stay_text() {
 }
 
 #[test]
-fn a_mistyped_key_of_a_broker_file_is_named_once() {
+fn a_mistyped_broker_config_key_produces_one_warning() {
     let machines = vec![Settings::parse("raftElectionTimeoutM=5000\n").unwrap(); 3];
     let warnings = Vec::from_iter(Scenario { machines, ..Scenario::default() }.warnings());
     assert!(
@@ -129,7 +129,7 @@ fn a_mistyped_key_of_a_broker_file_is_named_once() {
 }
 
 #[test]
-fn the_figures_say_that_faults_were_left_out() {
+fn the_scenario_summary_counts_skipped_faults() {
     let mut chronicle = RunRecord::new(3);
     Change { action: Action::FlipBit, machine: 1, begins: true }.left_out(&mut chronicle);
     assert_eq!(chronicle.figures().pop(), Some(("left out", "1 of the faults".to_owned())));

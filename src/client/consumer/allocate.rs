@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shares_java_computes() {
+    fn average_queue_allocation_matches_java() {
         // 8 queues, 3 members: 3, 3, 2.
         assert_eq!(ids("a", 8, &["c", "a", "b"]), [0, 1, 2]);
         assert_eq!(ids("b", 8, &["c", "a", "b"]), [3, 4, 5]);

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_outlive_the_process_and_a_damaged_file() {
+    fn local_offsets_persist_and_fall_back_to_the_backup_if_corrupt() {
         let folder = tempfile::tempdir().unwrap();
         let open = || LocalOffsets::open(folder.path(), "DEFAULT", "g").unwrap();
         let offsets = open();
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_is_a_folder_and_no_path() {
+    fn an_instance_name_that_is_empty_or_a_path_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         for wrong in ["", "..", "a/b"] {
             assert!(LocalOffsets::open(folder.path(), wrong, "g").is_err(), "{wrong:?}");

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_unfinished_message_holds_the_commit() {
+    fn the_oldest_unconsumed_message_blocks_the_offset_commit() {
         let mut queue = ProcessQueue::new(10, Some(10));
         assert_eq!(queue.to_commit(), None);
         queue.pulled([(10, 5), (11, 5), (13, 5)].into_iter(), 15);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_counts_once() {
+    fn a_message_pulled_or_consumed_twice_is_counted_once() {
         let mut queue = ProcessQueue::new(0, None);
         queue.pulled([(0, 5)].into_iter(), 1);
         queue.pulled([(0, 5)].into_iter(), 1);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_in_flight_before_a_move_is_not_committed() {
+    fn messages_in_flight_before_an_offset_reset_do_not_advance_the_commit() {
         let mut queue = ProcessQueue::new(480, Some(480));
         queue.pulled([(490, 5), (491, 5)].into_iter(), 500);
         queue.moved(100);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_without_stored_offset_is_committed() {
+    fn the_start_offset_is_committed_if_no_offset_is_stored() {
         assert_eq!(ProcessQueue::new(7, None).to_commit(), Some(7));
     }
 }

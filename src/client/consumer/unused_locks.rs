@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn locks_that_may_be_held_go_back_when_the_queue_is_anothers() {
+    fn unused_queue_locks_are_released_when_the_queue_is_reassigned() {
         let queue = |topic: &str, queue_id| MessageQueue {
             topic: topic.to_owned(),
             broker_name: "a".to_owned(),

@@ -226,7 +226,7 @@ mod tests {
     use crate::policy::{Action, Resource, ResourceKind};
 
     #[test]
-    fn an_account_comes_back_whole() {
+    fn an_account_round_trips() {
         let mut account = Account::new(Secret::new("s"), false);
         assert_eq!(Account::decode(&account.encode("u")).unwrap(), account);
         account.is_enabled = false;
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn default_rules_count_where_no_own_one_matches() {
+    fn default_acl_rules_apply_when_no_custom_rule_matches() {
         let rule = |resource: &str, decision| Rule {
             resource: Resource::parse(resource).unwrap(),
             actions: vec![Action::All],
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subject_is_a_user() {
+    fn an_acl_subject_needs_the_user_prefix_and_a_name() {
         assert_eq!(user_of("User:ann"), Ok("ann"));
         assert!(user_of("ann").is_err() && user_of("User:").is_err());
     }

@@ -310,7 +310,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_message_is_judged_by_its_topic_wherever_it_lies() {
+    fn retry_dlq_and_delayed_messages_are_authorized_by_their_original_topic() {
         let all_but_pay = asker(&["* All Allow", "Topic:Pay Sub Deny"]);
         let only_pay = asker(&["Topic:Pay Sub Allow"]);
         for (topic, properties) in [
@@ -331,7 +331,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn other_rights_open_a_message_only_if_they_name_its_place() {
+    fn a_grant_on_a_dlq_system_topic_or_light_queue_must_name_it_explicitly() {
         let light = "INNER_MULTI_DISPATCH=%LMQ%a;INNER_MULTI_QUEUE_OFFSET=0;";
         for (rule, topic, properties, is_read) in [
             ("Topic:%DLQ%g Sub Allow", "%DLQ%g", "RETRY_TOPIC=Pay;", true),

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_user_is_normal_and_enabled_and_changes_part_by_part() {
+    fn a_new_user_is_an_enabled_non_superuser_and_accepts_partial_updates() {
         let account = create_user("u", &user("one")).unwrap();
         assert!(!account.is_super && account.is_enabled);
         let kind = UserInfo { user_type: Some("Super".into()), ..UserInfo::default() };

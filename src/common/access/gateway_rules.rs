@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_decides_unless_a_denial_is_as_narrow() {
+    fn an_mqtt_filter_grant_applies_unless_a_deny_rule_is_at_least_as_specific() {
         let own = "Topic:fleet/${clientId}/# Pub Allow";
         for (rules, client_id, topic, name, is_allowed) in [
             (&[own][..], "7", "fleet", "fleet/7/speed", true),
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_virtual_host_opens_no_other_host_and_no_topic() {
+    fn a_virtual_host_grant_gives_no_access_to_other_hosts_or_topics() {
         let tenant = asker(&[
             "Topic:amqp:* All Deny",
             "Topic:amqp:shop:* All Allow",
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_denied_name_is_closed_to_rocketmqs_clients_and_in_copies() {
+    fn mqtt_and_amqp_deny_rules_also_cover_rocketmq_consumers_and_dlq_copies() {
         for (denied, topic, properties, is_read) in [
             ("locks", MQTT_TOPIC, "originMqttTopic=locks/a;", false),
             ("locks", "Forwarded", "originMqttTopic=locks/a;", true),
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn users_with_personal_or_no_rules_do_not_replace_each_other() {
+    fn users_have_equal_rights_only_with_the_same_nonempty_untemplated_rules() {
         let (a, b, personal) =
             ("Topic:a Pub Allow", "Topic:b Pub Allow", "Topic:a/${username} Pub Allow");
         assert!(have_same_rights(&account(&[a, b]), &account(&[b, a])));

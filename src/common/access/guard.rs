@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_signs_and_has_the_right_is_let_in() {
+    fn only_signed_and_authorized_requests_are_accepted() {
         let send = request::SEND_MESSAGE;
         let ann = ask(send, "t", Some(("ann", "a"))).unwrap();
         assert_eq!((ann.name.as_deref(), ann.is_super), (Some("ann"), false));
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_denial_of_one_action_leaves_what_another_one_allows() {
+    fn denying_publish_still_allows_route_lookups_and_pulls() {
         let rule = |resource: &str, action: &str, decision: &str| {
             let (actions, source_ips) = (vec![action.into()], Vec::new());
             let (resource, decision) = (resource.into(), decision.into());
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_for_whom_another_server_vouches_is_judged_by_these_accounts() {
+    fn a_user_authenticated_by_another_server_is_checked_against_local_accounts() {
         let vouched = |name, was_super| guard().vouched(&accounts(), name, was_super);
         assert!(!vouched("ann", true).unwrap().is_super);
         assert!(vouched("broker", true).unwrap().is_super);
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn configured_users_may_do_everything() {
+    fn users_from_the_config_file_are_superusers() {
         for signer in [("first", "f"), ("broker", "b")] {
             assert!(ask(request::UPDATE_BROKER_CONFIG, "", Some(signer)).unwrap().is_super);
         }
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn some_requests_may_be_open() {
+    fn only_whitelisted_requests_skip_authentication_or_authorization() {
         assert!(!ask(request::GET_BROKER_CLUSTER_INFO, "", None).unwrap().is_super);
         assert!(ask(request::GET_BROKER_CONFIG, "", Some(("ann", "a"))).is_ok());
         assert!(ask(request::GET_BROKER_CONFIG, "", None).is_err());

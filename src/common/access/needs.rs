@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn each_request_has_a_row_or_is_sent_to_clients_only() {
+    fn the_permission_table_covers_every_served_request_code() {
         let to_clients = [
             request::NOTIFY_CONSUMER_IDS_CHANGED,
             request::RESET_CONSUMER_CLIENT_OFFSET,
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_topic_belongs_to_its_group() {
+    fn access_to_a_retry_topic_needs_permission_on_its_consumer_group() {
         let send = with(request::SEND_MESSAGE_V2, &[("b", "%RETRY%g")]);
         assert_eq!(needs(&send), ["Group:g Sub"]);
         let route = with(request::GET_ROUTEINFO_BY_TOPIC, &[("topic", " %RETRY%g ")]);
@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn a_heartbeat_needs_the_rights_of_its_consumers() {
+    fn a_heartbeat_needs_subscribe_permission_on_its_groups_and_topics() {
         let subscription = |topic: &str| SubscriptionData {
             topic: topic.to_owned(),
             ..SubscriptionData::default()
@@ -550,7 +550,7 @@ mod tests {
     }
 
     #[test]
-    fn what_concerns_all_needs_a_right_to_all() {
+    fn cluster_wide_requests_need_wildcard_or_cluster_permission() {
         let list = needs(&RemotingCommand::request(request::GET_ALL_TOPIC_CONFIG));
         assert_eq!(list, ["Topic:* List"]);
         let register = needs(&RemotingCommand::request(request::REGISTER_BROKER));

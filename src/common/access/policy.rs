@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_specific_rule_decides_and_a_denial_among_equals() {
+    fn the_most_specific_acl_rule_wins_and_deny_wins_ties() {
         let from = "10.1.2.3".parse().unwrap();
         let mut rules = vec![rule("*", &["All"], &[], "Deny")];
         for (resource, decision, expected) in [
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_matches_by_action_kind_and_address() {
+    fn an_acl_rule_matches_by_action_resource_type_and_source_ip() {
         let from = "10.1.2.3".parse().unwrap();
         let need = sends("Orders");
         for (rule, matches) in [
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named() {
+    fn an_invalid_acl_rule_is_rejected_with_the_offending_value() {
         for bad in ["", "Orders", "Topic:", "Queue:a"] {
             assert!(Resource::parse(bad).is_err(), "{bad}");
         }

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn each_client_has_a_seconds_worth_and_gets_it_back_evenly() {
+    fn a_client_quota_allows_a_one_second_burst_and_refills_evenly() {
         let quotas = Quotas::new(Allowance { requests: 10, bytes: 0 });
         let start = Instant::now();
         assert_eq!(taken(&quotas, "a", 1 << 20, start), 10);
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_request_is_taken_and_paid_for_later() {
+    fn a_request_above_the_byte_quota_is_admitted_and_throttles_later_requests() {
         let quotas = Quotas::new(Allowance { requests: 0, bytes: 1_000 });
         let start = Instant::now();
         assert_eq!(taken(&quotas, "a", 3_000, start), 1);

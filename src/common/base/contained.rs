@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_is_returned_and_the_next_work_done() {
+    fn a_caught_panic_becomes_an_error_and_later_calls_succeed() {
         assert_eq!(contained(|| panic!("on purpose")), Err::<(), _>(Panicked));
         assert!(!CONTAINED.get());
         assert_eq!(contained(|| 7), Ok(7));

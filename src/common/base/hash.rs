@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stays_what_it_is_because_files_hold_it() {
+    fn the_hash_is_deterministic_and_depends_on_seed_and_length() {
         assert_eq!(hash_bytes(0, b""), hash_bytes(0, b""));
         assert_ne!(hash_bytes(0, b"a"), hash_bytes(0, b"a\0"));
         assert_ne!(hash_bytes(0, b"12345678"), hash_bytes(0, b"123456780"));
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn spreads_similar_keys() {
+    fn similar_keys_rarely_have_colliding_hashes() {
         let mut low: Vec<u32> =
             (0..10_000).map(|i| hash_bytes(7, format!("order-{i}").as_bytes()) as u32).collect();
         low.sort_unstable();

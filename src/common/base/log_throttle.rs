@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_same_is_said_again_only_after_a_while() {
+    async fn a_repeated_log_message_is_suppressed_until_the_interval_passes() {
         let mut throttle = LogThrottle::default();
         assert!(throttle.is_due("a".to_owned()));
         assert!(!throttle.is_due("a".to_owned()));

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_has_the_name_of_its_configuration() {
+    fn configured_member_names_map_to_raft_ids() {
         assert_eq!(MemberName(1).to_string(), "n0");
         assert_eq!(MemberName::parse("n2"), Some(MemberName(3)));
         for no_name in ["2", "n", "n-1", "n18446744073709551615", ""] {

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn most_files_are_for_clients_and_enough_are_not() {
+    fn the_descriptor_limit_keeps_a_reserve_that_clients_cannot_use() {
         for (limit, kept) in [(64, 32), (256, 96), (1024, 256), (65_536, 1024), (u64::MAX, 1024)] {
             let files = OpenFiles::limited_to(limit);
             assert_eq!(files.kept(), kept, "of {limit}");

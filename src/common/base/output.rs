@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reader_that_is_gone_is_told_from_a_disk_that_is_full() {
+    fn a_broken_pipe_is_distinguished_from_a_full_disk() {
         let (reader, mut writer) = io::pipe().unwrap();
         write(&mut writer, "read").unwrap();
         drop(reader);

@@ -131,20 +131,20 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "recursive read")]
-    fn two_borrows_in_one_statement_are_recursive() {
+    fn two_borrows_in_one_statement_panic_as_a_recursive_read_lock() {
         let pair = Watched::from(watch::channel(1..2).1);
         let _both = (pair.borrow().start, pair.borrow().end);
     }
 
     #[tokio::test]
     #[should_panic(expected = "recursive read")]
-    async fn a_borrow_in_a_condition_is_recursive() {
+    async fn a_borrow_in_a_wait_predicate_panics_as_a_recursive_read_lock() {
         let number = Watched::from(watch::channel(1).1);
         let _ = number.clone().wait_for(|_| *number.borrow() == 1).await;
     }
 
     #[test]
-    fn reads_in_turn_and_of_different_locks_are_allowed() {
+    fn read_locks_taken_sequentially_or_on_different_locks_do_not_panic() {
         let nested = RwLock::new(RwLock::new(1));
         for _ in 0..2 {
             assert_eq!(*nested.read().read(), 1);

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_read_as_editors_save_it() {
+    fn utf8_utf16_gbk_and_latin1_text_is_decoded() {
         let utf_16 = |text: &str, bytes_of: fn(u16) -> [u8; 2]| -> Vec<u8> {
             text.encode_utf16().flat_map(bytes_of).collect()
         };
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_the_cause() {
+    fn malformed_utf16_is_rejected_with_the_cause() {
         let cause = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
         assert!(cause(b"a\0=\0b\0").contains("without a byte order mark"));
         assert!(cause(b"\xff\xfea\0\x00\xd8").contains("begins as UTF-16"));

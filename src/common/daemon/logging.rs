@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filters_of_the_last_release_select_the_same_code() {
+    fn legacy_log_filters_are_mapped_to_current_module_paths() {
         for (given, expected) in [
             ("info,raftmq::broker=debug", "info,raftmq_server::broker=debug"),
             ("raftmq::replication::owner=trace", "raftmq_replication::owner=trace"),

@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silence_in_which_nobody_listened_does_not_count() {
+    fn the_watchdog_does_not_count_its_own_suspension_as_a_stall() {
         let slice = Duration::from_millis(50);
         let mut silence = Silence { slice, lasted: Duration::ZERO };
         silence.goes_on(slice);

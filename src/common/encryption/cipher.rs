@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_part_of_a_text_decrypts_by_itself() {
+    fn any_ciphertext_range_decrypts_independently() {
         let plain: Vec<u8> = (0..=255).cycle().take(1_000).collect();
         for cipher in Cipher::ALL {
             let mut text = plain.clone();

@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_key_is_told_from_changed_bytes() {
+    fn decryption_distinguishes_a_wrong_key_from_tampered_bytes() {
         for cipher in Cipher::ALL {
             let right = keys(&line(1), &[]);
             let bytes = right.encrypt(seal(&right, cipher), 7, b"secret").unwrap();
@@ -407,7 +407,7 @@ mod tests {
 
     /// The expected bytes are from OpenSSL, by the description in docs/log-format.md.
     #[test]
-    fn the_stored_bytes_are_fixed() {
+    fn the_ciphertext_matches_the_openssl_test_vector() {
         let keys = keys(&line(1), &[]);
         let bytes = keys.encrypt(seal(&keys, AES), 7, b"abc").unwrap();
         let hexadecimal: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_key_opens_all_former_ones_and_no_former_one_opens_it() {
+    fn the_newest_key_unwraps_older_keys_but_not_the_reverse() {
         let member = keys(&line(1), &[]);
         let oldest = member.encrypt(seal(&member, AES), 1, b"old").unwrap();
         for number in 1..=5 {
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_file_has_comments_and_any_line_ends_and_a_wrong_one_changes_nothing() {
+    fn a_key_file_allows_comments_and_crlf_and_an_invalid_one_keeps_the_loaded_keys() {
         let text = format!("# new\r\n  {}\r\n\r\n{}", "Ab".repeat(32), line(1));
         let keys = keys(&text, &[]);
         let before = (keys.current(), keys.known());
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn no_file_lets_another_key_open_the_one_in_use() {
+    fn reloading_a_key_file_never_exposes_the_active_key_to_another_key() {
         let [old, new] = [1, 2].map(|number| seal(&keys(&line(number), &[]), AES));
         let member = keys(&(line(1) + &line(2)), &[]);
         member.follow(old, []);
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_starts_on_the_new_key_alone_before_the_group_has_taken_it() {
+    fn a_member_can_restart_with_only_the_new_key_during_key_rotation() {
         let member = keys(&line(1), &[]);
         member.follow(seal(&member, AES), []);
         member.load(&line(2), &[], AES).unwrap();

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_requests_leave_no_room_until_they_are_answered() {
+    fn a_large_pending_access_check_exhausts_the_budget_until_it_completes() {
         let (questions, small) = (Questions::default(), RemotingCommand::request(105));
         let large = small.clone().with_body(vec![0; 40 << 20]);
         let room = questions.take(&large);

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_listed_address_may_name_a_client() {
+    async fn proxy_protocol_headers_are_trusted_only_from_listed_balancers() {
         for header in [V1, V2] {
             let sent = [header, b"rest"].concat();
             assert_eq!(
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_listed_address_need_not_name_one() {
+    async fn a_listed_balancer_may_omit_the_proxy_header_or_client_address() {
         for own in [&b"PRI * HTTP/2.0"[..], b"AMQP", b"\0\0\0\x08", b""] {
             assert_eq!(seen("127.0.0.1", own).await.unwrap(), ("127.0.0.1".into(), own.into()));
         }
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_bad_header_ends_the_connection() {
+    async fn a_malformed_proxy_protocol_header_fails_the_connection() {
         for bad in
             [&V1[..20], &V2[..20], b"PROXY TCP4 x\r\n", &b"PROXY ".repeat(100), &b"\r\n".repeat(9)]
         {

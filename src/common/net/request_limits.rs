@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_of_field_has_its_limit() {
+    fn header_fields_over_their_size_limit_are_rejected() {
         for (field, bytes_max) in [("topic", 1 << 10), ("exp", 128 << 10), ("value", 1 << 20)] {
             let with = |bytes| RemotingCommand::request(105).with_ext(field, "x".repeat(bytes));
             assert_eq!(check(&with(bytes_max)), Ok(()));

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_is_told_to_listen_gets_the_port_from_who_has_it_unasked() {
+    async fn a_configured_listener_takes_over_its_port_from_an_optional_listener() {
         let unasked = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = unasked.local_addr().unwrap();
         let calls = Calls::for_port(address.port()).unwrap();

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_resembles_no_attribute() {
+    fn a_misspelled_attribute_is_not_accepted_as_a_custom_label() {
         let is_label = |pair: &str| {
             pair.split_once('=').is_some_and(|(key, value)| Attributes::is_label(key, value))
         };
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_attribute_works_or_is_refused() {
+    fn topic_and_group_attributes_are_validated_by_name_and_value() {
         for (attributes, pair, expected) in [
             (OF_TOPICS, "message.type=FIFO", "works"),
             (OF_TOPICS, "message.type=fifo", "works"),

@@ -99,7 +99,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn elements_come_back_in_order() {
+    fn batch_messages_round_trip_in_order() {
         let mut out = BytesMut::new();
         encode(1, b"one", b"UNIQ_KEY\x01a\x02", &mut out);
         encode(2, b"", b"", &mut out);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_add_up_is_refused() {
+    fn empty_truncated_or_oversized_batches_are_rejected() {
         assert_eq!(decode(Bytes::new(), 10), Err(BatchError::Empty));
         let mut out = BytesMut::new();
         encode(0, b"one", b"", &mut out);
@@ -124,7 +124,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_read_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
+        fn decoding_arbitrary_batches_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
             let _ = decode(Bytes::from(bytes), 10);
         }
     }

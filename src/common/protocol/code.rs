@@ -281,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_follow_numbers() {
+    fn request_and_response_codes_map_to_their_names() {
         assert_eq!(request::name(310), Some("SEND_MESSAGE_V2"));
         assert_eq!(request::name(9001), Some("RAFT_STATUS"));
         assert_eq!(request::name(-1), None);

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_not_printed() {
+    fn debug_output_of_credentials_hides_the_secret() {
         let credentials = Credentials::new("u", "hidden");
         assert!(!format!("{credentials:?}").contains("hidden"));
     }

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_has_four_parts_and_its_id_may_be_any_text() {
+    fn an_exactly_once_input_name_round_trips_and_malformed_ones_are_rejected() {
         let name = InputName { group: "g", broker_name: "b", position: 7, message_id: "a:1" };
         assert_eq!(InputName::parse(&name.to_string()), Some(name));
         for wrong in ["", "g:b:7", "g:b:7:", "g::7:id", "g:b:-7:id", "b:7:id", "g:b:null:id"] {

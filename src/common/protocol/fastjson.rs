@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_within_a_key_is_refused_before_it_grows() {
+    fn nested_json_object_keys_are_rejected_before_escaping_expands_them() {
         let body = format!(r#"{}"a":1}}{}"#, "{".repeat(30), ":1}".repeat(29));
         assert_eq!(normalize(body.as_bytes()), Err(2));
     }
@@ -217,12 +217,12 @@ mod tests {
     }
 
     #[test]
-    fn integer_keys_are_quoted() {
+    fn fastjson_integer_keys_are_normalized_to_strings() {
         assert_eq!(normal(r#"{ 0:"a:1", 1 : "b"}"#), r#"{"0":"a:1","1":"b"}"#);
     }
 
     #[test]
-    fn object_keys_become_text() {
+    fn fastjson_object_keys_are_normalized_to_strings() {
         assert_eq!(
             normal(r#"{"offsetTable":{{"brokerName":"b","queueId":0,"topic":"t"}:123}}"#),
             r#"{"offsetTable":{"{\"brokerName\":\"b\",\"queueId\":0,\"topic\":\"t\"}":123}}"#
@@ -230,13 +230,13 @@ mod tests {
     }
 
     #[test]
-    fn strict_input_keeps_its_meaning() {
+    fn normalizing_standard_json_leaves_it_unchanged() {
         let text = r#"{"a":[1,2.5e3,true,null,"x\"y\\"],"b":{}}"#;
         assert_eq!(normal(text), text);
     }
 
     #[test]
-    fn bad_input_ends_with_its_position() {
+    fn malformed_or_too_deeply_nested_json_is_rejected() {
         assert!(normalize(b"{").is_err());
         assert!(normalize(b"{0}").is_err());
         assert!(normalize(b"{}x").is_err());
@@ -246,7 +246,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_read_without_panic(text in "[\\[\\]{}:,\"\\\\0-9a ]{0,40}") {
+        fn normalizing_arbitrary_text_never_panics(text in "[\\[\\]{}:,\"\\\\0-9a ]{0,40}") {
             let _ = normalize(text.as_bytes());
         }
     }

@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_is_the_documented_one() {
+    fn subscription_group_config_json_matches_the_documented_format() {
         let group = SubscriptionGroupConfig::new("g");
         let text = r#"{"attributes":{},"brokerId":0,"consumeBroadcastEnable":true,"consumeEnable":true,"consumeFromMinEnable":true,"consumeMessageOrderly":false,"consumeTimeoutMinute":15,"groupName":"g","groupRetryPolicy":{"type":"CUSTOMIZED"},"groupSysFlag":0,"notifyConsumerIdsChangedEnable":true,"retryMaxTimes":16,"retryQueueNums":1,"whichBrokerWhenConsumeSlowly":1}"#;
         assert_eq!(group.encode(), text);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_policy_is_kept_as_it_came() {
+    fn a_group_retry_policy_round_trips_through_json() {
         let text = br#"{"groupName":"g","groupRetryPolicy":{"type":"EXPONENTIAL","exponentialRetryPolicy":{"initial":5}}}"#;
         let group = SubscriptionGroupConfig::decode(text).unwrap();
         let again = SubscriptionGroupConfig::decode(&group.encode()).unwrap();

@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn java_heartbeat() {
+    fn a_java_heartbeat_round_trips() {
         let text = r#"{"clientID":"10.0.0.9@31337#2034567890123","consumerDataSet":[{"consumeFromWhere":"CONSUME_FROM_LAST_OFFSET","consumeType":"CONSUME_PASSIVELY","groupName":"g1","messageModel":"CLUSTERING","subscriptionDataSet":[{"classFilterMode":false,"codeSet":[2598919],"expressionType":"TAG","subString":"TagA","subVersion":1700000000001,"tagsSet":["TagA"],"topic":"T1"}],"unitMode":false}],"heartbeatFingerprint":0,"producerDataSet":[{"groupName":"pg1"}],"withoutSub":false}"#;
         let data = HeartbeatData::decode(text.as_bytes()).unwrap();
         assert_eq!(data.encode(), text, "written in the same form");
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn cpp_heartbeat_has_ordinals_texts_and_holes() {
+    fn a_cpp_heartbeat_decodes_with_enum_ordinals_string_numbers_and_missing_fields() {
         let text = br#"{"clientID":"10.0.0.9@p","consumerDataSet":[{"consumeFromWhere":4,"consumeType":1,"groupName":"g1","messageModel":1,"subscriptionDataSet":[{"subString":"*","subVersion":"1700000000000","topic":"T1"}]}]}"#;
         let data = HeartbeatData::decode(text).unwrap();
         let consumer = &data.consumer_data_set[0];
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn go_heartbeat_has_codes_as_text() {
+    fn a_go_heartbeat_decodes_with_tag_hashes_as_strings() {
         let text = br#"{"clientID":"10.0.0.9@1","producerDataSet":[],"consumerDataSet":[{"groupName":"g","consumeType":"CONSUME_PASSIVELY","messageModel":"CLUSTERING","consumeFromWhere":"CONSUME_FROM_FIRST_OFFSET","subscriptionDataSet":[{"classFilterMode":false,"topic":"T","subString":"a || b","tagsSet":["a","b"],"codeSet":["97","98"],"subVersion":1700000000000000000,"expressionType":""}],"unitMode":false}]}"#;
         let data = HeartbeatData::decode(text).unwrap();
         let subscription = &data.consumer_data_set[0].subscription_data_set[0];
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn nulls_and_unknown_keys_are_forgiven_nonsense_is_not() {
+    fn heartbeats_accept_nulls_and_unknown_keys_but_reject_malformed_json() {
         let data = HeartbeatData::decode(
             br#"{"clientID":null,"producerDataSet":null,"consumerDataSet":[{"subscriptionDataSet":null,"x":{}}]}"#,
         )

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_counted_outside_of_texts() {
+    fn json_element_limits_ignore_delimiters_inside_strings() {
         assert_eq!(check_counts(&list("{}", CONTAINERS_MAX - 1)), Ok(()));
         assert_eq!(check_counts(&list("{}", CONTAINERS_MAX)), Err(JsonOverLimit::Containers));
         assert_eq!(check_counts(&list(r#""\",{\\""#, VALUES_MAX)), Ok(()));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_expression_may_be_long() {
+    fn json_strings_are_length_limited_with_a_higher_limit_for_filter_expressions() {
         let check = |key: &str, bytes| {
             let body = format!(r#"{{"subString":"*","{key}":"{}"}}"#, "x".repeat(bytes));
             check_counts_and_texts(body.as_bytes())

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_tells_its_place_in_each_queue() {
+    fn message_properties_record_the_offset_in_each_light_queue() {
         let message = naming("%LMQ%a,%LMQ%b%c d");
         let queues: Vec<&str> = wanted(&message).unwrap().unwrap().collect();
         assert_eq!(queues, ["%LMQ%a", "%LMQ%b%c d"]);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_no_client_could_pull_from_are_refused() {
+    fn invalid_or_duplicate_light_queue_names_are_rejected() {
         for name in
             ["Orders", "%LMQ%", "", "%LMQ%a/b", "%LMQ%a\n", &format!("%LMQ%{}", "a".repeat(251))]
         {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_offsets_have_room_whenever_a_message_is_taken() {
+    fn light_queue_offsets_always_fit_the_properties_of_an_accepted_message() {
         let many = |count: usize| {
             let names: Vec<String> = (0..count).map(|number| format!("%LMQ%{number}")).collect();
             naming(&names.join(","))
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_for_groups_and_the_system_enter_none() {
+    fn retry_dead_letter_and_system_topics_have_no_light_queues() {
         assert!(has_light_queues("Orders"));
         for topic in ["%RETRY%g", "%DLQ%g", names::SCHEDULE_TOPIC, names::TIMER_TOPIC] {
             assert!(!has_light_queues(topic), "{topic}");

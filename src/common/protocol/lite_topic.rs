@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn names_have_the_characters_of_topics() {
+    fn lite_topic_names_with_illegal_characters_or_length_are_rejected() {
         assert_eq!(validate("session_7-a"), Ok(()));
         for bad in ["", " ", "a b", "a$b", "a,b", &"x".repeat(65)] {
             assert!(validate(bad).is_err(), "{bad:?}");

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn malformed_offset_message_ids_are_rejected() {
         for text in ["", "0A00", "zz00000100002A9F0000000000000123", "日本日本日本日本日本xx"]
         {
             assert!(OffsetMessageId::decode(text).is_err(), "{text}");
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn months_begin_where_they_do() {
+    fn month_start_is_computed_in_utc_including_leap_years() {
         // 2023-11-14T22:13:20Z lies in the month that began on 2023-11-01T00:00:00Z.
         assert_eq!(month_start_ms(1_700_000_000_000), 1_698_796_800_000);
         // 2024-02-29T12:00:00Z, and the instant at which a month begins.

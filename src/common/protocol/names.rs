@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_checked() {
+    fn blank_overlong_or_illegal_topic_and_group_names_are_rejected() {
         assert_eq!(validate_topic("Order_1-%RETRY%|x"), Ok(()));
         assert_eq!(validate_topic(" "), Err(NameError::Blank { kind: "topic" }));
         assert_eq!(validate_topic("a b"), Err(NameError::IllegalCharacter { kind: "topic" }));
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_of_groups_with_long_names_are_kept_under_shorter_ones() {
+    fn overlong_retry_and_dead_letter_topic_names_are_shortened_uniquely() {
         let fits = retry_topic(&"g".repeat(120));
         assert!(validate_topic(&fits).is_ok() && !is_shortened(&fits));
         assert_eq!(kept_topic(fits.clone()), fits);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_are_cut_once() {
+    fn retry_reply_and_system_names_are_recognized() {
         assert_eq!(group_of_retry_topic("%RETRY%NS%g"), Some("NS%g"));
         assert_eq!(group_of_retry_topic("%DLQ%g"), None);
         assert!(is_system_topic(TIMER_TOPIC));

@@ -106,7 +106,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_has_what_the_whole_record_says(
+        fn a_partial_record_parse_matches_the_full_parse(
             born in prop::sample::select(vec!["10.0.0.9:5555", "[2001:db8::1]:5555"]),
             store in prop::sample::select(vec!["10.0.0.1:10911", "[2001:db8::2]:10911"]),
             v2 in any::<bool>(),
@@ -120,7 +120,7 @@ mod tests {
         }
 
         #[test]
-        fn damage_is_no_panic_and_a_readable_record_stays_so(at in any::<usize>(), byte in any::<u8>()) {
+        fn a_partial_parse_of_a_corrupt_record_never_panics_or_contradicts_the_full_parse(at in any::<usize>(), byte in any::<u8>()) {
             let mut record = record("10.0.0.9:1", "10.0.0.1:2", false, b"hello", b"A\x011\x02");
             let at = at % record.len();
             record[at] = byte;

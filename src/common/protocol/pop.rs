@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_comes_back() {
+    fn a_receipt_handle_round_trips() {
         for text in ["100 1700000000000 60000 0 0 RaftNode00 3 101", "7 8 9 999 1 b 0"] {
             let handle = ReceiptHandle::parse(text).unwrap();
             assert_eq!(handle.to_string(), text);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn malformed_receipt_handles_are_rejected() {
         for text in ["", "1 2 3 0 0 b", "1 2 3 0 5 b 0 1", "1 2 3 0 0 b 0 x", "a 2 3 0 0 b 0 1"] {
             let error = ReceiptHandle::parse(text).unwrap_err();
             assert!(error.to_string().contains(text), "{error}");
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_name_each_queue() {
+    fn pop_response_headers_list_the_offsets_of_each_queue() {
         let queue = |topic, queue_id, offsets: &[i64]| {
             let (start_offset, offsets) = (offsets[0], offsets.to_vec());
             PoppedOffsets { topic, queue_id, start_offset, offsets, attempts: vec![0, 2, 1] }

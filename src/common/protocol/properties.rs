@@ -259,7 +259,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn reads_as_java_does() {
+    fn malformed_and_duplicate_properties_are_parsed_as_in_java() {
         let text = b"A\x011\x02\x02B\x02\x01x\x02C\x01\x02TAGS\x01t\x02A\x012";
         let entries: Vec<_> = iter(text).collect();
         assert_eq!(entries, [(&b"A"[..], &b"1"[..]), (b"TAGS", b"t"), (b"A", b"2")]);
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_what_is_indexed_in_one_pass() {
+    fn tags_and_keys_are_extracted_from_properties_for_indexing() {
         let text = b"KEYS\x01k1  k2\x02UNIQ_KEY\x01u\x02TAGS\x01TagA\x02";
         let found = Indexed::of(text);
         assert_eq!(found.tags, Some("TagA"));
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_keeps_the_rest() {
+    fn replacing_one_property_keeps_the_others() {
         let changed = with(b"A\x011\x02B\x012", "A", "9");
         assert_eq!(get(&changed, "A"), Some("9"));
         assert_eq!(get(&changed, "B"), Some("2"));
@@ -288,7 +288,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(entries in prop::collection::vec(("[a-zA-Z_]{1,8}", "[^\u{1}\u{2}]{1,20}"), 0..10)) {
+        fn message_properties_round_trip(entries in prop::collection::vec(("[a-zA-Z_]{1,8}", "[^\u{1}\u{2}]{1,20}"), 0..10)) {
             let mut builder = PropertiesBuilder::new();
             for (key, value) in &entries {
                 builder.put(key, value);
@@ -304,7 +304,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_without_panic(text in prop::collection::vec(0u8..6, 0..60)) {
+        fn property_parsing_never_panics_on_arbitrary_bytes(text in prop::collection::vec(0u8..6, 0..60)) {
             for (key, value) in iter(&text) {
                 prop_assert!(!key.is_empty() && !value.is_empty());
             }

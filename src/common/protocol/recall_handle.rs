@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_is_read_as_java_writes_it() {
+    fn a_recall_handle_round_trips_in_the_java_format() {
         // `v1 Orders broker-a 1700000000000 U?>`
         let text = "djEgT3JkZXJzIGJyb2tlci1hIDE3MDAwMDAwMDAwMDAgVT8-";
         let handle = RecallHandle::decode(text).unwrap();
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn malformed_recall_handles_are_rejected() {
         for text in
             ["", "v1", "v1 t b 5 u", "djIgdCBiIDUgdQ==", "djEgdCBiIHggdQ==", "djEgdCBiIDUg/+"]
         {

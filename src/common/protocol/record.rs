@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn layout_is_the_documented_one() {
+    fn record_byte_layout_matches_the_documented_format() {
         let mut out = BytesMut::new();
         sample(b"hello", "T", b"A\x011\x02").encode(&mut out);
         assert_eq!(out.len(), 91 + 5 + 1 + 4);
@@ -515,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn v6_addresses_set_their_bits() {
+    fn ipv6_hosts_set_their_sys_flag_bits() {
         let mut parts = sample(b"x", "T", b"");
         parts.born_host = "[2001:db8::1]:5555".parse().unwrap();
         parts.store_host = "[2001:db8::2]:10911".parse().unwrap();
@@ -528,7 +528,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_told() {
+    fn a_record_with_an_overlong_topic_or_properties_is_rejected() {
         let long = "t".repeat(128);
         assert_eq!(sample(b"", &long, b"").check(), Err(RecordError::TopicTooLong(128)));
         let wide = vec![b'x'; 32_768];
@@ -536,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn records_follow_each_other_and_a_cut_is_an_error() {
+    fn consecutive_records_parse_and_a_truncated_one_is_an_error() {
         let mut out = BytesMut::new();
         sample(b"one", "T", b"").encode(&mut out);
         sample(b"two", "T", b"").encode(&mut out);
@@ -551,7 +551,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn encode_and_parse_are_inverse(
+        fn a_message_record_round_trips(
             body in prop::collection::vec(any::<u8>(), 0..200),
             topic in "[a-zA-Z0-9_%-]{1,127}",
             properties in prop::collection::vec(any::<u8>(), 0..200),

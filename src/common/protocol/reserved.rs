@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lists_are_sorted() {
+    fn reserved_and_internal_property_lists_are_sorted_and_disjoint() {
         assert!(RESERVED.is_sorted() && INTERNAL.is_sorted());
         assert!(RESERVED.iter().all(|name| is_reserved(name) && !is_internal(name)));
         assert!(!is_reserved("colour") && !is_reserved("keys"));

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_in_hours_unless_it_has_a_unit() {
+    fn retention_time_is_in_hours_unless_it_has_a_unit() {
         let times = ["2", "2h", "90s", "3m", "1d", "-1", "0"].map(parse_reserve_ms);
         assert_eq!(times, [7_200_000, 7_200_000, 90_000, 180_000, 86_400_000, 0, 0].map(Some));
         assert_eq!(parse_reserve_ms(&i64::MAX.to_string()), Some(i64::MAX));

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn written_as_every_client_reads_it() {
+    fn route_json_is_encoded_with_quoted_broker_ids() {
         assert_eq!(
             route().encode(),
             r#"{"brokerDatas":[{"brokerAddrs":{"0":"10.0.0.1:10911","1":"10.0.0.2:10911"},"brokerName":"broker-a","cluster":"DefaultCluster","enableActingMaster":false}],"filterServerTable":{},"orderTopicConf":"broker-a:8","queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":8,"topicSysFlag":0,"writeQueueNums":8}]}"#
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn read_without_quotes_too() {
+    fn route_json_with_unquoted_broker_ids_is_decoded() {
         let text = r#"{"brokerDatas":[{"brokerAddrs":{0:"10.0.0.1:10911",1:"10.0.0.2:10911"},"brokerName":"broker-a","cluster":"DefaultCluster"}],"filterServerTable":{},"orderTopicConf":"broker-a:8","queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":8,"topicSynFlag":0,"writeQueueNums":8}]}"#;
         assert_eq!(TopicRouteData::decode(text.as_bytes()).unwrap(), route());
         let info = ClusterInfo::decode(
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_has_no_address_unless_given() {
+    fn topic_list_json_omits_an_unset_broker_address() {
         let list = TopicList { broker_addr: None, topic_list: ["b".into(), "a".into()].into() };
         assert_eq!(list.encode(), r#"{"topicList":["a","b"]}"#);
     }

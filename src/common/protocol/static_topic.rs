@@ -229,13 +229,13 @@ mod tests {
     }
 
     #[test]
-    fn a_route_names_the_queues_that_a_group_leads() {
+    fn a_static_topic_route_lists_only_queues_the_broker_currently_owns() {
         assert_eq!(mapping(1, &[("a", 0, 0)]).for_route().led_queues, [(1, 0)].into());
         assert_eq!(mapping(1, &[("a", 0, 0), ("b", 0, -1)]).for_route().led_queues, [].into());
     }
 
     #[test]
-    fn lists_that_would_hide_or_mix_messages_are_refused() {
+    fn static_topic_mappings_that_would_hide_or_mix_messages_are_rejected() {
         assert_eq!(mapping(1, &[("a", 0, 0), ("b", 7, 100), ("a", 1, -1)]).check(2), Ok(()));
         for wrong in [
             &[][..],
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_only_moves_on() {
+    fn a_static_topic_mapping_update_rejects_rollbacks_and_stale_epochs() {
         let (first, moving) =
             (mapping(1, &[("a", 0, 0)]), mapping(2, &[("a", 0, 0), ("b", 0, -1)]));
         let moved = mapping(2, &[("a", 0, 0), ("b", 0, 100)]);

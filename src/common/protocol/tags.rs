@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equals_java() {
+    fn tag_hash_matches_java_string_hash_code() {
         // "TagA".hashCode() in Java.
         assert_eq!(tags_code("TagA"), 2_598_919);
         assert_eq!(tags_code(""), 0);

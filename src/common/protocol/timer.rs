@@ -61,7 +61,7 @@ mod tests {
     const DAY_MS: i64 = 86_400_000;
 
     #[test]
-    fn queue_and_tag_tell_when_a_message_is_due() {
+    fn a_timer_due_time_round_trips_through_queue_id_and_tag() {
         for near_ms in [0, 1_000, NOW_MS] {
             for ahead_ms in [-400 * DAY_MS, -1, 0, 1, 999, 3_600_000, 12 * DAY_MS, 400 * DAY_MS] {
                 let due = near_ms + ahead_ms;
@@ -71,12 +71,12 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_that_of_the_logs() {
+    fn timer_queue_id_and_tag_encoding_matches_the_stored_format() {
         assert_eq!((queue_of(NOW_MS), tag_of(NOW_MS)), (97, -1_558_425_477));
     }
 
     #[test]
-    fn a_range_names_each_of_its_queues_once() {
+    fn a_time_range_lists_each_timer_queue_once() {
         let slot_ms = 1 << SLOT_BITS;
         let queues = |from_ms, until_ms| queues_of(from_ms, until_ms).collect::<Vec<_>>();
         assert_eq!(queues(slot_ms - 1, slot_ms - 1), [0]);

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_is_the_documented_one() {
+    fn topic_config_json_matches_the_documented_format() {
         let topic = TopicConfig::new("t", 8, 6);
         let text = r#"{"attributes":{},"order":false,"perm":6,"readQueueNums":8,"topicFilterType":"SINGLE_TAG","topicName":"t","topicSysFlag":0,"writeQueueNums":8}"#;
         assert_eq!(topic.encode(), text);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn older_brokers_leave_attributes_out() {
+    fn a_topic_config_without_attributes_decodes() {
         let topic = TopicConfig::decode(
             br#"{"order":false,"perm":6,"readQueueNums":8,"topicFilterType":"SINGLE_TAG","topicName":"t","topicSysFlag":0,"writeQueueNums":4,"unknown":[{}]}"#,
         )

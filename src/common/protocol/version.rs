@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_have_the_names_that_rocketmq_gives_them() {
+    fn version_codes_map_to_rocketmq_release_names() {
         for (number, name) in [
             (213, "V4_0_0"),
             (232, "V4_1_0_SNAPSHOT"),
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_leads_to_its_number() {
+    fn a_release_name_parses_to_its_version_code() {
         for name in ["4.0.0", "4.9.4", "5.0.0", "5.2.2", "5.9.9"] {
             let described = description(number(name).unwrap());
             assert_eq!(described, format!("V{}", name.replace('.', "_")));

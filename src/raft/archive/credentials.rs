@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_credentials_no_client_is_made() {
+    fn missing_object_store_credentials_are_an_error() {
         let bucket = Bucket { access_key: "only".to_owned(), ..Bucket::default() };
         let refused = find(&bucket, |_| None).unwrap_err();
         assert!(refused.to_string().contains("objectStoreSecretKey"), "{refused}");

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_checksum_header_is_sent_only_where_it_is_needed() {
+    async fn the_s3_checksum_header_is_sent_only_to_buckets_that_require_it() {
         for is_locked in [true, false] {
             let status = move |head: &str| {
                 if head.contains("x-amz-checksum-") == is_locked { 200 } else { 400 }
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_command_waits_for_a_busy_store() {
+    async fn a_busy_object_store_gets_extra_retries_only_if_a_retry_period_is_set() {
         for retry_for in [None, Some(Duration::from_secs(60))] {
             let mut busy = [503; RETRIES_MAX + 2].into_iter();
             let bucket = Bucket { retry_for, ..bucket(move |_| busy.next().unwrap_or(404)).await };

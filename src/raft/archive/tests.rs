@@ -96,7 +96,7 @@ fn in_memory() -> (Arc<MemoryStore>, Archive) {
 }
 
 #[tokio::test]
-async fn a_directory_gives_back_the_log_that_several_leaders_wrote() {
+async fn a_log_archived_to_a_directory_by_successive_leaders_round_trips() {
     let directory = tempfile::tempdir().unwrap();
     let store = Location::Directory(directory.path().to_owned()).store();
     let (archive, log) = (Archive::new(store, "a cluster/..", "g"), log_of(0));
@@ -143,7 +143,7 @@ fn failing(store: &Arc<MemoryStore>, call: u64) -> Archive {
 }
 
 #[tokio::test]
-async fn a_writer_that_ends_at_any_call_leaves_a_beginning_of_the_log() {
+async fn an_interrupted_upload_leaves_a_log_prefix_and_can_resume() {
     let log = log_of(0);
     for call in 1.. {
         let (store, archive) = in_memory();
@@ -158,7 +158,7 @@ async fn a_writer_that_ends_at_any_call_leaves_a_beginning_of_the_log() {
 }
 
 #[tokio::test]
-async fn another_log_of_the_same_history_gets_a_run_of_its_own() {
+async fn a_divergent_log_with_the_same_history_id_is_archived_separately() {
     let (_, archive) = in_memory();
     copy(&archive, &log_of(0), 50).await.unwrap();
     copy(&archive, &log_of(1), 60).await.unwrap();
@@ -167,7 +167,7 @@ async fn another_log_of_the_same_history_gets_a_run_of_its_own() {
 }
 
 #[tokio::test]
-async fn any_object_that_is_cut_changed_or_foreign_is_named() {
+async fn a_truncated_corrupt_or_swapped_archive_object_is_named_in_the_error() {
     let ((store, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, 120).await.unwrap();
     let whole = store.0.lock().clone();
@@ -199,7 +199,7 @@ async fn any_object_that_is_cut_changed_or_foreign_is_named() {
 }
 
 #[tokio::test]
-async fn pruning_that_ends_at_any_call_keeps_what_the_group_kept_then() {
+async fn interrupted_pruning_keeps_the_segments_needed_to_restore_to_the_cutoff() {
     let ((store, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, ENTRIES).await.unwrap();
     let (whole, all) = (store.0.lock().clone(), entries(&log));
@@ -221,7 +221,7 @@ async fn pruning_that_ends_at_any_call_keeps_what_the_group_kept_then() {
 }
 
 #[tokio::test]
-async fn a_small_cache_finds_every_entry_but_those_of_a_block_that_was_given_up() {
+async fn a_small_block_cache_serves_every_entry_except_those_of_a_lost_block() {
     let ((store, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, ENTRIES).await.unwrap();
     let head = archive.heads().await.unwrap().remove(0);
@@ -285,7 +285,7 @@ async fn chosen(archive: &Archive, target: Target) -> Result<Vec<u64>, RunChoice
 }
 
 #[tokio::test]
-async fn a_history_is_abandoned_only_if_it_ended_before_its_successor_began() {
+async fn restore_picks_the_history_covering_the_target_and_rejects_ambiguous_overlaps() {
     for (second, target, expected) in [
         (restored_at(25), Target::Last, Ok(vec![8])),
         (restored_at(25), Target::Time(15), Ok(vec![7])),
@@ -307,7 +307,7 @@ async fn a_history_is_abandoned_only_if_it_ended_before_its_successor_began() {
 }
 
 #[tokio::test]
-async fn no_damage_to_the_newest_run_leads_to_an_abandoned_one() {
+async fn restore_does_not_fall_back_to_an_old_history_if_the_newest_is_corrupt() {
     let ((store, archive), second) = (in_memory(), restored_at(25));
     copy(&archive, &log_of(0), 20).await.unwrap();
     copy_as(&second, &archive, &log_of(1), 30).await.unwrap();
@@ -331,7 +331,7 @@ async fn no_damage_to_the_newest_run_leads_to_an_abandoned_one() {
 }
 
 #[tokio::test]
-async fn an_abandoned_run_does_not_keep_its_successor_from_being_pruned() {
+async fn a_superseded_archive_does_not_block_pruning_of_its_successor() {
     let ((_, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, 20).await.unwrap();
     copy_as(&restored_at(25), &archive, &log, ENTRIES).await.unwrap();

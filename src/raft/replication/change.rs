@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replacement_has_three_steps_and_may_be_asked_for_at_each() {
+    fn member_replacement_takes_three_steps_and_is_idempotent_at_each() {
         let replace = change(&[(4, "c:1")], &[3]);
         let learning = begun(&three(), &replace);
         assert!(learning.is_member(4) && !learning.votes(4) && learning.votes(3));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn removing_a_learner_takes_the_whole_change_back() {
+    fn removing_the_learner_cancels_a_member_replacement() {
         let learning = begun(&three(), &change(&[(4, "mistyped:1")], &[3]));
         assert_eq!(begun(&learning, &change(&[], &[4])), at_version(2, three()));
     }
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn unfit_requests_are_refused() {
+    fn invalid_membership_changes_are_rejected_with_the_reason() {
         let learning = begun(&three(), &change(&[(4, "d:1")], &[3]));
         let joint = next_step(&learning);
         let switched = next_step(&next_step(&begun(&two_sites(), &switch(&[4, 5]))));

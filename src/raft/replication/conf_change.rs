@@ -99,7 +99,7 @@ mod tests {
     use crate::slog_bridge;
 
     #[test]
-    fn raft_gets_any_membership_after_any_other() {
+    fn raft_can_be_reconfigured_from_any_membership_to_any_other() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
         let all: [[&[u64]; 4]; 8] = [
             [&[1], &[], &[1, 2, 3], &[]],

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minority_does_not_move_the_time_of_a_leader() {
+    fn a_minority_of_skewed_clocks_does_not_shift_leader_time() {
         for off_s in [-HOUR_S, HOUR_S] {
             for (case, steps) in [
                 ("three", [&[0, 0, 0][..], &[off_s, 0, 0], &[0, off_s, 0], &[0, 0, 0]]),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_is_followed_and_time_never_goes_back() {
+    fn leader_time_follows_the_majority_of_clocks_and_is_monotonic() {
         assert_eq!(led(0, &[&[0, 0, 0], &[9, 9, 0], &[9, 9, 9]]), [0, 9, 9]);
         // The leader's time runs at half speed until the clocks catch up.
         let back = &[-2, -2, 0][..];
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_goes_on_where_the_log_stands() {
+    fn a_new_leaders_clock_never_starts_before_the_last_log_timestamp() {
         assert_eq!(led(5, &[&[0, 0, 0], &[0, 0, 0], &[0, 0, 0]]), [5, 4, 4], "ahead of the clocks");
         assert_eq!(led(-9, &[&[0, 0, 0]]), [0], "behind them");
         assert_eq!(led(-9, &[&[0, HOUR_S]]), [0], "two clocks after a pause of the group");
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn two_wrong_clocks_of_five_do_not_move_a_leader_that_has_sampled_only_those() {
+    fn leader_time_jumps_only_after_three_of_five_clocks_are_sampled_ahead() {
         let mut options = ReplicaOptions::new("c", "g", 1, Listen::Address(String::new()));
         options.peers = (2..=5).map(|id| (id, format!("n{id}:1"))).collect();
         let members = raft_log::GroupMembers::first((1..=5).collect(), options.peers.clone());
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_goes_by_its_peers_when_its_own_clock_is_wrong() {
+    fn a_member_uses_peer_time_when_its_own_clock_is_skewed() {
         let addresses = BTreeMap::from([(2, "a:1".to_owned()), (3, "b:1".to_owned())]);
         let mut options = ReplicaOptions::new("c", "g", 1, Listen::Address(String::new()));
         options.peers = addresses;
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_answer_does_not_move_the_time_of_a_right_clock() {
+    fn a_high_latency_clock_sample_does_not_shift_a_correct_clock() {
         let begin = Instant::now();
         let after = |seconds| begin + Duration::from_secs(seconds);
         // The clock showed 1,000 s at some moment within four seconds, so ten seconds later 1,010 to 1,014 s.
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_counts_for_as_long_as_no_better_one_is_there() {
+    fn a_clock_sample_is_kept_until_a_more_accurate_or_conflicting_one_arrives() {
         let begin = Instant::now();
         let ms = |ms| begin + Duration::from_millis(ms);
         let fast = ClockSample::new(5_000, ms(0), ms(2));

@@ -365,7 +365,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_everything_is_reached_in_any_state() {
+    fn a_connected_caught_up_peer_counts_as_reachable_even_in_probe_state() {
         let status = ReplicaStatus { last_index: LogIndex(10), ..ReplicaStatus::default() };
         let peer = |connected, state, matched| PeerStatus {
             id: 2,

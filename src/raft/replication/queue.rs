@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gate_decides_who_gets_in() {
+    fn the_proposal_queue_accepts_only_while_leading_and_not_stopped() {
         let queue = queue(10, 100);
         let refused = queue.push(1, 1).unwrap_err();
         assert_eq!(refused, (1, Refusal::NotLeader { leader: None }));
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_owner_took_still_counts_until_it_is_released() {
+    fn dequeued_proposals_count_against_queue_limits_until_released() {
         let queue = queue(3, 100);
         queue.set_gate(Gate::Leading);
         queue.push(1, 60).unwrap();
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn the_owner_is_woken_by_the_first_proposal_and_by_the_one_that_it_waits_for() {
+    fn the_raft_loop_wakes_on_the_first_proposal_and_at_the_batch_threshold() {
         use futures_util::FutureExt as _;
         let queue = queue(10, 100);
         queue.set_gate(Gate::Leading);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn one_proposal_larger_than_the_bound_passes_when_nothing_waits() {
+    fn an_empty_queue_accepts_one_proposal_above_its_byte_limit() {
         let queue = queue(3, 100);
         queue.set_gate(Gate::Leading);
         queue.push(1, 1000).unwrap();

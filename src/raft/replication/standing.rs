@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_founded_by_all_at_once_or_by_a_majority_that_waited() {
+    fn bootstrap_needs_all_members_or_a_majority_after_a_timeout() {
         let next = |standing, heard: &[(u64, StandingReport)], waited: bool| {
             let patience = if waited { WaitStage::Waited } else { WaitStage::Fresh };
             self::next(standing, &reports(heard), 3, patience, LocalState::default())
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn no_group_is_founded_against_a_sign_that_it_exists() {
+    fn bootstrap_is_blocked_while_the_group_may_already_exist() {
         let all_new = reports(&[(2, new()), (3, new())]);
         for (members, heard) in [(1, &Reports::new()), (3, &all_new)] {
             let next = |standing, founding| {
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn one_word_of_an_older_group_means_that_memory_is_lost() {
+    fn an_empty_member_assumes_data_loss_if_any_peer_reports_an_existing_group() {
         for kind in [StandingKind::Voter, StandingKind::Recovering, StandingKind::Lost] {
             let heard = reports(&[(2, new()), (3, report(kind, 0, 0, 0))]);
             assert_eq!(
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn who_lost_its_memory_hears_everybody_and_takes_the_furthest() {
+    fn a_wiped_member_awaits_all_peers_and_targets_the_most_advanced_log() {
         let voter = |term, last_term, last| report(StandingKind::Voter, term, last_term, last);
         let one = reports(&[(2, voter(7, 7, 50))]);
         assert_eq!(
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn who_claimed_more_than_anybody_has_begins_in_a_later_term() {
+    fn a_member_that_lost_entries_no_peer_has_recovers_in_a_later_term() {
         let voter = || report(StandingKind::Voter, 7, 7, 50);
         let heard = reports(&[(2, voter()), (3, voter())]);
         let term_after = |term, index| {
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_founds_no_group_and_needs_only_a_majority() {
+    fn a_learner_never_bootstraps_and_needs_only_a_majority_to_join() {
         let mut group = group_of(4);
         (group.version, group.voters) = (1, [1, 2, 3].into());
         let next = |standing, member, heard: &[u64]| {
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn who_lost_its_memory_neither_awaits_a_standby_nor_goes_by_its_log() {
+    fn a_wiped_member_ignores_standbys_when_choosing_its_recovery_target() {
         let mut group = group_of(4);
         (group.version, group.voters, group.goal, group.standbys) =
             (1, [1, 2].into(), [1, 2].into(), [3, 4].into());
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_without_memory_wait_for_ever() {
+    fn recovery_blocks_when_a_majority_of_members_lost_their_disks() {
         let lost = || report(StandingKind::Lost, 0, 0, 0);
         let voter = || report(StandingKind::Voter, 3, 3, 3);
         let two_of_three = reports(&[(2, voter()), (3, lost())]);
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn who_doubts_hears_everybody_or_loses_patience() {
+    fn recovery_of_unsynced_writes_awaits_all_peers_or_a_majority_after_a_timeout() {
         let voter = || report(StandingKind::Voter, 7, 7, 50);
         let doubtful = || report(StandingKind::Doubtful, 7, 7, 40);
         let next = |heard: &[(u64, StandingReport)], patience| {

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_term_is_counted_once_and_a_leader_when_it_is_another() {
+    fn election_and_leader_change_counters_ignore_repeated_observations() {
         let figures = ReplicaFigures::default();
         let counted = || (figures.elections(), figures.leaderships(), figures.leader_changes());
         figures.observe(1, true, false, 0);

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_members_take_the_highest_version_that_both_speak() {
+    fn peers_negotiate_the_highest_common_protocol_version() {
         let first_release = Versions::said(2, 0, 0);
         assert_eq!(first_release, Versions { least: 2, most: 2 });
         let (next, later) = (Versions::said(2, 2, 4), Versions::said(3, 3, 5));

@@ -586,7 +586,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_survives_the_wire() {
+    fn every_raft_message_field_round_trips() {
         let mut message = eraftpb::Message::default();
         message.set_msg_type(eraftpb::MessageType::MsgAppend);
         (message.to, message.from, message.term, message.log_term) = (2, 1, 9, 8);
@@ -609,7 +609,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_survives_the_wire() {
+    fn a_recovery_status_report_round_trips() {
         let report = StandingReport {
             members_version: 4,
             first_voters: vec![1, 2],
@@ -647,7 +647,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_and_unknown_kinds_are_refused() {
+    fn malformed_peer_messages_and_unknown_kinds_are_rejected() {
         assert!(decode(Bytes::from_static(b"\xff\xff\xff")).is_err());
         let unknown = PeerMessage { kind: 99, ..Default::default() };
         let refused = decode(unknown.encode_to_vec().into());

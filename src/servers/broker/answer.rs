@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn producers_try_another_broker_when_this_one_cannot_take_a_message_now() {
+    fn transient_send_failures_map_to_a_retriable_response_code() {
         let not_now = [
             Refusal::Overloaded,
             Refusal::NotLeader { leader: None },

@@ -94,14 +94,14 @@ mod tests {
     use crate::audit_record::TEXT_BYTES_MAX;
 
     #[test]
-    fn long_descriptions_are_cut_between_characters() {
+    fn long_audit_descriptions_are_truncated_at_a_character_boundary() {
         let text = shortened("ü".repeat(TEXT_BYTES_MAX));
         assert!(text.len() <= TEXT_BYTES_MAX && text.ends_with("ü..."), "{}", text.len());
         assert_eq!(shortened("short".to_owned()), "short");
     }
 
     #[test]
-    fn requests_of_clients_are_no_operators_changes() {
+    fn admin_requests_are_audited_and_offset_commits_are_not() {
         let peer = "10.0.0.1:5".parse().unwrap();
         let operator = |code| Operator::of(&RemotingCommand::request(code), peer);
         assert!(operator(request::UPDATE_CONSUMER_OFFSET).is_none());

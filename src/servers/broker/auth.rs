@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_of_a_front_end_have_limits_of_their_own() {
+    fn proxied_clients_are_identified_individually_for_limits() {
         let from = IpAddr::from([10, 0, 0, 1]);
         let asked_by_ann = || RemotingCommand::request(310).with_ext(ASKED_BY, "ann");
         let super_user = Account::new(Secret::new("secret"), true);
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_named_with_the_address_of_its_client() {
+    fn a_forwarded_request_has_the_authenticated_user_and_client_address() {
         let (peer, client) = (IpAddr::from([10, 0, 0, 1]), SocketAddr::from(([10, 0, 0, 2], 2)));
         let claimed = RemotingCommand::request(17).with_ext(USER, "king").with_ext(IS_SUPER, true);
         assert_eq!(vouched_for(&claimed, peer), None);

@@ -57,7 +57,7 @@ mod tests {
     use raftmq_config::Configuration as _;
 
     #[test]
-    fn the_reserve_follows_the_disk_within_bounds() {
+    fn reserved_space_scales_with_disk_size_within_bounds() {
         const UNCOMMITTED_BYTES: usize = 20 << 20;
         let of = |disk_bytes| reserve_bytes(disk_bytes, UNCOMMITTED_BYTES);
         assert_eq!(of(None), RESERVE_BYTES_MIN);
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_on_one_disk_share_it() {
+    fn brokers_sharing_a_disk_are_counted() {
         let here = tempfile::tempdir().unwrap();
         let config = |directory: &Path| {
             let group = "dLegerGroup=g\nbrokerName=g\ndLegerPeers=n0-h:1\ndLegerSelfId=n0";
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn indexes_are_removed_once() {
+    fn removing_index_files_is_idempotent() {
         let (disk, dir) = (SimDisk::new(), Path::new("/store/extents"));
         assert!(!remove_indexes(&disk, dir).unwrap(), "a first start has none");
         disk.create_dir_all(dir).unwrap();

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn one_file_shortens_nothing_and_all_files_do() {
+    fn retention_is_shortened_only_when_all_members_configs_agree() {
         let (year, bare) = (file(YEAR), file("archiveReservedTime=5"));
         let mut stored = adopted(bare, &[year, year], &StoredSettings::new());
         assert_eq!(effective(bare, &stored, false), year);

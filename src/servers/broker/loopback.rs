@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn loopback_is_a_slip_only_beside_other_machines() {
+    async fn loopback_addresses_are_flagged_only_when_peers_are_remote() {
         for own in ["localhost", "127.0.1.1"] {
             assert_eq!(named(own, "192.0.2.2").await, ["dLegerPeers", "brokerIP1", "namesrvAddr"]);
             assert!(named(own, "127.0.0.1").await.is_empty());

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_path_is_answered_with_or_without_its_body() {
+    async fn http_get_returns_the_body_and_head_only_the_headers() {
         let answer = ask(b"GET /here?x=1 HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
         assert!(answer.contains("Content-Length: 4\r\n") && answer.ends_with("\r\n\r\nyes\n"));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_answered_is_told_why() {
+    async fn bad_http_requests_get_a_4xx_status_with_the_reason() {
         let mut long = b"GET /here HTTP/1.1\r\nX: ".to_vec();
         long.resize(HEAD_BYTES_MAX + 100, b'x');
         for (request, status, why) in [
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_that_does_not_end_is_given_up() {
+    async fn an_incomplete_http_request_times_out() {
         let asked = tokio::time::Instant::now();
         assert_eq!(ask(b"GET /here HTTP/1.1\r\n").await, "");
         assert!((READ_TIMEOUT..CONNECTION_AGE_MAX).contains(&asked.elapsed()));

@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_request_that_updates_or_deletes_is_recorded() {
+    fn every_create_update_or_delete_request_is_classified_for_auditing() {
         for code in (0..10_000).filter(|code| HandledBy::of(*code).is_some()) {
             let name = request::name(code).unwrap_or_default();
             if ["UPDATE_", "DELETE_", "CREATE_"].iter().any(|verb| name.contains(verb)) {

@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_header_has_a_user_and_a_signature() {
+    fn user_and_signature_are_parsed_from_the_authorization_header() {
         let signed = |header| CallSignature::read(header, "20261221T010203Z");
         let whole = signed(
             "MQv2-HMAC-SHA1 Credential=ann/cn/Rocketmq, SignedHeaders=x-mq-date-time, Signature=AB12",
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_consent_is_forgotten() {
+    async fn a_cached_authorization_expires_after_its_ttl() {
         let consents = ApprovalCache::default();
         let key = |topic: &str| {
             let about = AccessAction::Send(topic.to_owned());

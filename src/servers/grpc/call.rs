@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn timeouts_have_all_units_and_no_end() {
+    fn grpc_timeouts_are_parsed_with_their_unit_and_capped() {
         assert_eq!(timeout("3000m"), Some(Duration::from_secs(3)));
         assert_eq!(timeout("99999999H"), Some(Duration::from_secs(99_999_999 * 3_600)));
         assert_eq!(timeout("5000000u"), Some(Duration::from_secs(5)));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn operators_see_who_calls() {
+    fn client_language_and_version_are_read_from_grpc_headers() {
         let seen = |language, version| {
             let headers = [("x-mq-language", language), ("x-mq-client-version", version)];
             let connection = call(&headers, None).connection();
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_is_part_of_the_name() {
+    fn a_namespace_prefixes_topic_and_group_names() {
         let orders = Resource::named("Orders");
         let within = Resource { namespace: "shop".to_owned(), ..orders.clone() };
         let plain = call(&[], None);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_clients_may_not_use_have_their_codes() {
+    fn illegal_topic_and_group_names_are_rejected_with_their_status_codes() {
         let plain = call(&[], None);
         for bad in ["", "a b", "TBW102", "rmq_sys_wheel_timer", &"t".repeat(128)] {
             let refused = plain.topic(Some(&Resource::named(bad))).unwrap_err();
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_the_address_that_they_use() {
+    fn advertised_endpoints_are_the_addresses_that_the_client_dialed() {
         let address = |host: &str, port| Address { host: host.to_owned(), port };
         let named = |addresses| Endpoints { scheme: AddressScheme::Ipv4.into(), addresses };
         let both = named(vec![address("10.0.0.1", 8081), address("10.0.0.2", 8081)]);

@@ -336,7 +336,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_connected_producer_of_the_topic_is_asked() {
+    async fn telemetry_commands_go_only_to_a_connected_producer_of_the_topic() {
         let clients = Clients::default();
         let question = TelemetryCommand::default;
         let mut first = clients.connect("a").unwrap();
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_is_forgotten_when_it_is_silent_for_long() {
+    async fn a_disconnected_client_is_evicted_after_the_idle_timeout() {
         let clients = Clients::default();
         let stream = clients.connect("a").unwrap();
         tokio::time::advance(SILENCE_MAX * 2).await;
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn operators_see_a_client_until_it_leaves() {
+    async fn a_client_is_listed_until_it_disconnects_times_out_or_is_removed() {
         let clients = Clients::default();
         let connection =
             || ClientConnection { client_id: "a".to_owned(), ..ClientConnection::default() };
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn brokers_are_told_of_no_more_clients_than_they_take() {
+    async fn the_client_report_to_brokers_is_truncated_to_its_size_limit() {
         let clients = Clients::default();
         for number in 0..3_000 {
             let client_id = format!("client {number} {}", "\u{1}".repeat(100));

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_is_free_again_when_a_request_ends() {
+    fn a_request_frees_its_memory_reservation_when_it_ends() {
         let intake = Arc::new(MemoryBudget::default());
         let (first, second) = (Reservation::of(&intake), Reservation::of(&intake));
         assert!(first.add(BYTES_MAX - 1) && second.add(1));

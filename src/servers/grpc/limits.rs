@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_counted_before_it_is_decoded() {
+    fn oversized_repeated_fields_are_rejected_before_decoding() {
         assert_eq!(refusal(&b"\n\0".repeat(MESSAGES_MAX)), None);
         let refused = refusal(&b"\n\0".repeat(MESSAGES_MAX + 1));
         assert_eq!(refused.unwrap(), "a call may have 1024 of `messages` at most");
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn no_list_hides_behind_a_group_or_in_a_repeated_message() {
+    fn protobuf_groups_and_duplicate_fields_cannot_bypass_list_limits() {
         let behind_group = [&b"\x13\x14"[..], &b"\n\0".repeat(2_000)].concat();
         assert_eq!(SendMessageRequest::decode(&behind_group[..]).unwrap().messages.len(), 2_000);
         assert!(refusal(&behind_group).unwrap().contains("group"));

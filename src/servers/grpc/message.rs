@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_of_all_compressions_arrive_plain() {
+    fn bodies_are_decompressed_for_delivery_with_every_codec() {
         let body = b"a body that repeats, a body that repeats".repeat(9);
         let mut zlib = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
         zlib.write_all(&body).unwrap();
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn properties_go_to_their_fields_and_the_users_stay() {
+    fn system_properties_map_to_grpc_fields_and_user_properties_are_kept() {
         let message = message(
             0,
             b"b",

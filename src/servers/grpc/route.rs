@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queues_that_may_only_be_read_are_told_apart() {
+    fn a_route_separates_read_only_queues_from_read_write_queues() {
         let queues = |name: &str, perm, read, write| QueueData {
             broker_name: name.to_owned(),
             perm,
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_without_type_is_for_ordinary_messages() {
+    fn accepted_message_types_follow_the_topic_type_and_default_to_normal() {
         let types = |kind: Option<&str>| {
             let mut topic = TopicConfig::new("T", 1, 6);
             topic.attributes.extend(kind.map(|kind| (MESSAGE_TYPE.to_owned(), kind.to_owned())));
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_split_at_their_namespace() {
+    fn a_resource_name_is_split_into_namespace_and_name() {
         assert_eq!(resource("bank%Orders").namespace, "bank");
         assert_eq!(resource("Orders"), Resource::named("Orders"));
         assert_eq!(resource("%RETRY%g"), Resource::named("%RETRY%g"));

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_has_its_own_pauses_or_rocketmqs() {
+    fn retry_backoff_uses_the_groups_policy_or_the_rocketmq_default() {
         let usual = backoff(r#"{"type":"CUSTOMIZED"}"#, false);
         let Backoff::Customized(list) = usual else { panic!("{usual:?}") };
         assert_eq!((list.next.len(), list.next[1].seconds), (18, 5));

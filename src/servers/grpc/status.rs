@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_that_took_too_long_says_why() {
+    fn client_errors_map_to_status_codes_and_timeouts_use_the_last_error() {
         let code = |error: ClientError| Status::from(error).code;
         let refused = |code| ClientError::Refused { address: "a".into(), code, remark: "".into() };
         let late = |last| ClientError::Budget {

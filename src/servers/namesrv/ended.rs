@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn last_words_outlast_the_connection_but_not_a_day_or_a_crowd() {
+    fn broker_exit_reports_survive_disconnects_and_are_bounded_by_age_and_count() {
         let (mut ended, reason) = (ExitedBrokers::default(), "é".repeat(REASON_BYTES_MAX));
         let words = ExitReport { member: 1, exit_code: 3, reason };
         ended.record_exit_report(0, ("a".into(), "h:0".into()), words);

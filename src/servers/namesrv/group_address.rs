@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_get_the_address_and_tools_get_the_members() {
+    fn routes_give_clients_the_group_address_and_tools_the_member_addresses() {
         let (mut table, members) = (RouteTable::new(1_000), "0=h:1 2=h:2");
         for (broker_id, at) in [(0, "h:1"), (2, "h:2")] {
             let (broker_name, broker_addr) = ("a".to_owned(), at.to_owned());

@@ -61,7 +61,7 @@ mod tests {
     use raftmq_config::Configuration;
 
     #[test]
-    fn grace_ends_when_brokers_have_reported() {
+    fn the_startup_grace_period_ends_once_broker_registrations_settle() {
         let config = NamesrvConfig::from_text("").unwrap();
         let mut readiness = Readiness::new(0);
         assert!(readiness.serves(0, &config));
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_server_is_unsure_of_groups_until_brokers_have_had_time_to_return() {
+    fn the_route_settle_time_counts_down_from_name_server_startup() {
         let config = NamesrvConfig::from_text("").unwrap();
         let settle_remaining_ms =
             |now_ms| Readiness::new(1_000).settle_remaining_ms(now_ms, &config);
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_service_is_rocketmqs() {
+    fn need_wait_for_service_delays_serving_by_45_seconds() {
         let config = NamesrvConfig::from_text("needWaitForService=true").unwrap();
         let readiness = Readiness::new(0);
         assert!(!readiness.serves(44_999, &config));

@@ -81,7 +81,7 @@ fn leading(address: &str, term: i64, version: i64, topics: &[(&str, i32)]) -> Re
 }
 
 #[test]
-fn the_highest_term_owns_id_zero() {
+fn the_leader_with_the_highest_term_gets_broker_id_zero() {
     play(
         "reg A 0 3 1
          reg B 2 3 2
@@ -95,7 +95,7 @@ fn the_highest_term_owns_id_zero() {
 }
 
 #[test]
-fn a_deposed_or_replayed_leader_never_moves_it_back() {
+fn a_stale_leader_registration_cannot_reclaim_broker_id_zero() {
     play(
         "reg A 0 3 1
          reg B 0 4 2 > moved
@@ -138,7 +138,7 @@ fn a_leader_that_stepped_down_in_its_own_term_leaves_id_zero_empty() {
 }
 
 #[test]
-fn closing_a_connection_removes_only_who_registered_over_it() {
+fn closing_a_connection_removes_only_brokers_registered_over_it() {
     play(
         "reg A 0 3 1
          reg B 2 3 2
@@ -158,7 +158,7 @@ fn closing_a_connection_removes_only_who_registered_over_it() {
 }
 
 #[test]
-fn the_fence_outlives_the_leaders_connection() {
+fn stale_leaders_stay_fenced_after_the_current_leader_disconnects() {
     play(
         "reg A 0 3 1
          reg B 0 4 2 > moved
@@ -171,7 +171,7 @@ fn the_fence_outlives_the_leaders_connection() {
 }
 
 #[test]
-fn a_wiped_group_may_start_again_when_nobody_confirms_the_old_term() {
+fn a_wiped_group_can_register_a_lower_term_after_the_old_term_expires() {
     play(
         "reg A 0 30 1
          reg B 2 30 2
@@ -196,7 +196,7 @@ fn a_wiped_group_may_start_again_when_nobody_confirms_the_old_term() {
 }
 
 #[test]
-fn silence_expires_and_a_heartbeat_keeps() {
+fn a_broker_registration_expires_unless_heartbeats_refresh_it() {
     play(
         "reg A 0 3 1
          at 100000
@@ -233,7 +233,7 @@ fn unregistering_removes_the_address_whatever_its_id() {
 }
 
 #[test]
-fn a_member_at_another_address_takes_its_id_along() {
+fn registering_a_broker_id_from_a_new_address_replaces_the_old_address() {
     play(
         "reg A 2 3 1
          reg B 2 3 2
@@ -244,7 +244,7 @@ fn a_member_at_another_address_takes_its_id_along() {
 }
 
 #[test]
-fn brokers_without_terms_behave_as_rocketmqs() {
+fn brokers_without_raft_terms_follow_rocketmq_registration_rules() {
     play(
         "old A 0
          old B 1
@@ -267,7 +267,7 @@ fn brokers_without_terms_behave_as_rocketmqs() {
 }
 
 #[test]
-fn only_a_leader_that_holds_changes_queues() {
+fn only_the_current_leaders_registration_updates_topic_queues() {
     let mut table = RouteTable::new(120_000);
     table.register(0, leading("A", 3, 1, &[("T", 6)]));
     let route = table.route("T").unwrap();
@@ -286,7 +286,7 @@ fn only_a_leader_that_holds_changes_queues() {
 }
 
 #[test]
-fn a_topic_no_longer_listed_stays_unless_told_otherwise() {
+fn a_topic_missing_from_a_registration_is_deleted_only_on_request() {
     let mut table = RouteTable::new(120_000);
     table.register(0, leading("A", 3, 1, &[("T", 6), ("U", 6)]));
     table.register(0, leading("A", 3, 2, &[("T", 6)]));
@@ -298,7 +298,7 @@ fn a_topic_no_longer_listed_stays_unless_told_otherwise() {
 }
 
 #[test]
-fn a_wiped_permission_stays_until_the_topics_change() {
+fn write_permission_stays_wiped_until_the_topic_data_version_changes() {
     let mut table = RouteTable::new(120_000);
     let perm = |table: &RouteTable| table.route("T").unwrap().queue_datas[0].perm;
     table.register(0, leading("A", 3, 1, &[("T", 6), ("U", 7)]));
@@ -314,7 +314,7 @@ fn a_wiped_permission_stays_until_the_topics_change() {
 }
 
 #[test]
-fn lists_follow_clusters_and_flags() {
+fn topic_lists_are_filtered_by_cluster_and_unit_flags() {
     let mut table = RouteTable::new(120_000);
     table.register(0, leading("A", 1, 1, &[("T", 6)]));
     let mut other = leading("X", 1, 1, &[("U", 6)]);
@@ -346,7 +346,7 @@ fn lists_follow_clusters_and_flags() {
 }
 
 #[test]
-fn the_last_address_takes_the_queues_along() {
+fn unregistering_the_last_broker_of_a_group_removes_its_topic_routes() {
     let mut table = RouteTable::new(120_000);
     table.register(0, leading("A", 1, 1, &[("T", 6)]));
     table.unregister("b", "A");

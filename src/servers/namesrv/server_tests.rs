@@ -139,7 +139,7 @@ async fn a_broker_whose_connection_closes_is_gone_at_once() {
 }
 
 #[tokio::test]
-async fn a_silent_broker_expires_and_one_that_leaves_is_gone() {
+async fn a_broker_leaves_the_routes_on_heartbeat_timeout_or_unregistration() {
     let ns = start("scanNotActiveBrokerInterval=10").await;
     let broker = client();
     let short = registration("10.0.0.1:1", 0, 3, &["T"]).with_ext("heartbeatTimeoutMillis", 1);
@@ -169,7 +169,7 @@ async fn name_servers_are_independent() {
 }
 
 #[tokio::test]
-async fn a_fresh_name_server_does_not_deny_topics() {
+async fn a_starting_name_server_answers_not_ready_instead_of_topic_not_exist() {
     let ns = start("routeGraceMillis=600000\nrouteSettleMillis=600000").await;
     let broker = client();
     let early = ask(&broker, &ns.addr, route_of("T")).await;
@@ -183,7 +183,7 @@ async fn a_fresh_name_server_does_not_deny_topics() {
 }
 
 #[tokio::test]
-async fn tools_get_their_lists() {
+async fn admin_requests_return_cluster_topic_and_member_lists() {
     let ns = start("enableTopicList=false").await;
     let tool = client();
     ask(&tool, &ns.addr, registration("10.0.0.1:1", 0, 3, &["T", "U"])).await;
@@ -223,7 +223,7 @@ async fn tools_get_their_lists() {
 }
 
 #[tokio::test]
-async fn settings_survive_a_restart_and_order_a_topic() {
+async fn kv_config_survives_a_restart_and_sets_order_topic_conf_in_routes() {
     let lines = "orderMessageEnable=true";
     let ns = start(lines).await;
     let tool = client();
@@ -251,7 +251,7 @@ async fn settings_survive_a_restart_and_order_a_topic() {
 }
 
 #[tokio::test]
-async fn its_configuration_changes_at_run_time_and_in_the_file() {
+async fn name_server_config_updates_are_validated_applied_and_persisted() {
     let ns = start("# mine").await;
     let tool = client();
     let update = |text: &'static str| {
@@ -276,7 +276,7 @@ async fn its_configuration_changes_at_run_time_and_in_the_file() {
 }
 
 #[tokio::test]
-async fn mistakes_get_clear_answers() {
+async fn invalid_requests_and_a_port_in_use_produce_descriptive_errors() {
     let ns = start("").await;
     let tool = client();
     let bad = [
@@ -301,7 +301,7 @@ async fn mistakes_get_clear_answers() {
 }
 
 #[tokio::test]
-async fn a_damaged_settings_file_is_named() {
+async fn a_corrupt_kv_config_file_fails_startup_with_its_file_name() {
     let ns = start("").await;
     let path = ns.directory.path().join("broken.json");
     #[allow(clippy::disallowed_methods)]
@@ -313,7 +313,7 @@ async fn a_damaged_settings_file_is_named() {
 }
 
 #[tokio::test]
-async fn a_name_server_is_a_controller_that_leads() {
+async fn a_name_server_reports_itself_as_the_controller_leader() {
     let ns = start("").await;
     let tool = client();
     let metadata = RemotingCommand::request(request::CONTROLLER_GET_METADATA_INFO);
@@ -325,7 +325,7 @@ async fn a_name_server_is_a_controller_that_leads() {
 }
 
 #[tokio::test]
-async fn groups_without_a_leader_are_told_as_such() {
+async fn controller_requests_report_no_master_for_a_leaderless_group() {
     let ns = start("").await;
     let (broker, tool) = (client(), client());
     // No process listens on this address.
@@ -368,7 +368,7 @@ impl RequestHandler for Recorder {
 }
 
 #[tokio::test]
-async fn a_broker_records_what_operators_change() {
+async fn name_server_admin_changes_are_sent_to_a_brokers_audit_log() {
     let (told, mut notes) = mpsc::channel(8);
     let any = "127.0.0.1:0".parse().unwrap();
     let broker = RemotingServer::bind(any, Arc::new(Recorder(told)), ServerOptions::default());
@@ -406,7 +406,7 @@ async fn a_broker_records_what_operators_change() {
 }
 
 #[tokio::test]
-async fn a_name_server_that_hears_no_leader_sends_stock_clients_away() {
+async fn a_name_server_without_leader_heartbeats_disconnects_ordinary_clients() {
     use raftmq_protocol::liveness::{IS_CUT_OFF, NAME_SERVERS};
     let (ns, broker, stock) = (start("").await, client(), client());
     let leader = registration("10.0.0.1:1", 0, 3, &["T"]).with_ext(NAME_SERVERS, 3);

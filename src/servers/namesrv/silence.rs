@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_server_is_cut_off_until_it_hears_a_leader() {
+    fn a_name_server_counts_as_partitioned_until_a_leader_heartbeat_arrives() {
         let mut table = group_with(3);
         assert!(!table.is_cut_off(3_000, false));
         table.heard(4_000, "a", "h:2");
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_loses_silent_followers_and_keeps_its_leader() {
+    fn a_route_omits_followers_without_heartbeats_but_keeps_the_leader() {
         let mut table = group_with(1);
         table.heard(4_000, "a", "h:3");
         let broker_datas = Vec::from_iter(table.broker_data("a"));

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hours_follow_the_time_zone_and_its_summer() {
+    fn the_local_hour_respects_time_zone_and_daylight_saving_time() {
         let (winter, summer) = (1_709_208_000_000, 1_721_044_800_000); // noon in UTC, both
         for (name, hours) in
             [("UTC", (12, 12)), ("Asia/Shanghai", (20, 20)), ("Europe/Berlin", (13, 14))]
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_will_be_on_the_disk_of_the_one_above() {
+    fn a_missing_directory_resolves_to_the_disk_of_its_existing_ancestor() {
         let here = tempfile::tempdir().unwrap();
         let disk = ThisMachine.disk_of(here.path());
         assert!(disk.is_some());

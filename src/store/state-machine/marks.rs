@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_passed_without_a_mark_fits_as_far_as_is_remembered() {
+    fn an_index_without_a_digest_is_accepted_only_within_the_kept_digest_history() {
         let marks = DigestHistory::default();
         let digest = StateDigest { pieces: 1, sum: 2 };
         let note = |index| {

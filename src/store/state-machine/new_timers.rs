@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_earliest_behind_each_is_known() {
+    fn the_earliest_due_time_of_timers_added_since_a_read_is_tracked() {
         let due_ms = [50, 20, 40, 30, 60, 60, 45];
         let mut timers = NewTimers::behind(100);
         due_ms.iter().for_each(|due_ms| timers.add(*due_ms));
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn the_list_of_newly_added_timers_is_bounded() {
         let mut timers = NewTimers::behind(0);
         let count = 2 * TIMERS_MAX as u64;
         (1..=count).for_each(|number| timers.add(number.cast_signed()));

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_segments_go_when_it_is_time_or_the_disk_fills() {
+    fn expired_segments_are_deleted_at_the_scheduled_hour_or_on_high_disk_use() {
         assert_eq!(choose(120, 10, false), None);
         assert_eq!(choose(120, 10, true), Some(10));
         assert_eq!(choose(120, 75, false), Some(10));
@@ -86,12 +86,12 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_allowed_go_at_once() {
+    fn retention_deletes_a_limited_number_of_segments_per_pass() {
         assert_eq!(choose(1_000, 10, true), Some(20));
     }
 
     #[test]
-    fn a_full_disk_does_not_ask_for_age() {
+    fn retention_deletes_unexpired_segments_when_the_disk_is_nearly_full() {
         assert_eq!(choose(0, 85, false), Some(20));
     }
 }

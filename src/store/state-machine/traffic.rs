@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_fall_into_the_buckets_of_their_bounds() {
+    fn message_sizes_are_counted_in_the_right_histogram_buckets() {
         let traffic = Traffic::default();
         let topic = traffic.of_topic("T");
         let mut gathered = Gathered::default();
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_has_one_counter_until_it_is_forgotten() {
+    fn traffic_counters_are_shared_per_topic_and_group_until_removed() {
         let traffic = Traffic::default();
         let group = traffic.of_group("g", "T");
         traffic.handed_out(&group, 3, 300);

@@ -201,7 +201,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_known_is_what_was_selected(
+        fn the_filter_cache_returns_exactly_the_recorded_matches(
             stretches in prop::collection::vec((0..3 * BLOCK_MESSAGES, 1..5_000_i64), 1..9),
             asked in prop::collection::vec((0..3 * BLOCK_MESSAGES, 1..9_000_i64, 1..4_000_usize), 9),
         ) {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn each_filter_and_each_queue_has_verdicts_of_its_own() {
+    fn the_filter_cache_is_keyed_by_expression_and_queue() {
         let [one, other] = ["a = 1", "a = 2"].map(|text| PropertyFilter::parse(text).unwrap());
         let verdicts = FilterCache::default();
         let knows =
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_verdicts_make_room() {
+    fn the_filter_cache_evicts_least_recently_used_results() {
         let filter = PropertyFilter::parse("a = 1").unwrap();
         let selection = Selection::new(&filter, QUEUE);
         let verdicts = FilterCache::default();

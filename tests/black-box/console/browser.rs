@@ -71,7 +71,7 @@ fn admin(cluster: &Cluster, words: &[String]) -> Value {
 }
 
 #[test]
-fn an_operator_uses_every_page_and_sees_a_failover() {
+fn every_console_page_works_in_a_browser_and_shows_a_failover() {
     let Some(browser) = Browser::prepared() else { return };
     let vault = Vault::new();
     let storage = vault.archive_line() + &vault.key_line();

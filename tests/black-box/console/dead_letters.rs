@@ -6,7 +6,7 @@ use crate::support::cluster::Cluster;
 use crate::support::poll;
 
 #[test]
-fn a_group_in_order_gets_its_dead_letters_only_through_their_topic() {
+fn dead_letters_of_an_ordered_group_can_be_resent_only_to_the_original_topic() {
     let cluster = Cluster::start();
     let shop = Shop::open(&cluster, true);
     let resend = |topic, to| {

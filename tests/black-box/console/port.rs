@@ -52,7 +52,7 @@ fn expect(answer: &str, status: u16, part: &str) {
 }
 
 #[test]
-fn the_port_refuses_what_its_page_would_not_ask() {
+fn the_console_rejects_cross_site_requests_bad_input_and_writes_when_read_only() {
     let (cluster, held) = (Cluster::start(), HeldPorts::new(2));
     let ports = held.numbers();
     let _usual = console(&cluster, ports[0], &["--hostName", "mq.example"]);

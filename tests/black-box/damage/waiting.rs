@@ -10,7 +10,7 @@ use crate::support::poll;
 const SETTINGS: &str = "memoryBudgetBytes=33554432\nlogScrubBytesPerSecond=0";
 
 #[test]
-fn the_last_entry_of_a_group_at_rest_is_repaired_for_the_pull_that_finds_it_damaged() {
+fn a_pull_triggers_repair_of_the_corrupt_last_entry_of_an_idle_group() {
     let mut cluster = Cluster::start_with(SETTINGS);
     let (leader, _) = cluster.await_leader(None);
     let hurt = (leader + 1) % MEMBERS;
@@ -32,7 +32,7 @@ fn the_last_entry_of_a_group_at_rest_is_repaired_for_the_pull_that_finds_it_dama
 }
 
 #[test]
-fn while_no_peer_helps_only_the_damaged_message_is_refused() {
+fn only_pulls_of_the_corrupt_message_fail_while_no_peer_can_repair_it() {
     let mut cluster = Cluster::start_with(SETTINGS);
     let (leader, _) = cluster.await_leader(None);
     let (hurt, third) = ((leader + 1) % MEMBERS, (leader + 2) % MEMBERS);

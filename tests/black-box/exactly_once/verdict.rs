@@ -205,7 +205,7 @@ pub fn judge(
 }
 
 #[test]
-fn each_fault_is_counted_in_its_column() {
+fn the_checker_classifies_lost_early_late_and_duplicate_messages() {
     let place = |offset| Place { group: "broker-a", queue: 0, offset };
     let elections = Elections(vec![Election { group: "broker-a", from_ms: 1_000, to_ms: 1_500 }]);
     /// (send outcome, reported locations, actual locations, consumption time, expected column)

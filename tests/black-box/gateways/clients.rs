@@ -55,17 +55,17 @@ fn run_python(suite: &str, cases: usize, addresses: fn(&Cluster) -> &[SocketAddr
 }
 
 #[test]
-fn paho_mqtt() {
+fn the_paho_client_suite_passes_against_the_mqtt_gateway() {
     run_python("mqtt_suite", 7, Cluster::mqtt_addresses);
 }
 
 #[test]
-fn pika_and_celery() {
+fn the_pika_and_celery_suite_passes_against_the_amqp_gateway() {
     run_python("amqp_suite", 9, Cluster::amqp_addresses);
 }
 
 #[test]
-fn spring_amqp_and_the_java_clients_of_all_four_protocols() {
+fn spring_amqp_and_java_clients_interoperate_across_all_four_protocols() {
     let Some(home) = prepared("gateways-java", &["java", "mvn"]) else { return };
     let cluster = start(&format!("grpcServerPort={GRPC_PORT}\n"));
     order(&cluster, "updateTopic -t Crossing -r 1 -w 1");
@@ -77,7 +77,7 @@ fn spring_amqp_and_the_java_clients_of_all_four_protocols() {
 }
 
 #[test]
-fn php_amqplib_and_nestjs() {
+fn php_amqplib_and_nestjs_work_with_the_amqp_gateway() {
     let Some(home) = prepared("gateways-node", &["php", "node", "npm"]) else { return };
     for (program, script) in [("php", "amqplib.php"), ("node", "nest.js")] {
         let (cluster, mut command) = (start(""), Command::new(program));
@@ -101,7 +101,7 @@ fn block(page: &str, language: &str) -> String {
 }
 
 #[test]
-fn the_first_examples_print_what_the_manual_says() {
+fn the_mqtt_and_amqp_doc_examples_print_the_documented_output() {
     let Some(home) = prepared("gateways-python", &["python3", "mosquitto_sub"]) else { return };
     let cluster = start("");
     await_gateways(&cluster, ROOT);

@@ -68,7 +68,7 @@ fn send(cluster: &Cluster, topic: &str, properties: &[(&str, &str)], body: &str)
 }
 
 #[test]
-fn producers_reach_devices_and_queues_only_in_the_name_of_their_own_topic() {
+fn producers_reach_mqtt_and_amqp_subscribers_but_cannot_spoof_another_topic() {
     let cluster = start("enableLmq=true\nenableMultiDispatch=true\nmessageDelayLevel=1s\n");
     let (mut device, mut application) = (device(&cluster, "lamp"), application(&cluster));
     assert_eq!(device.ask(&mqtt::subscribe("#", 1)), Some(Packet::Subscribed(1)));
@@ -110,7 +110,7 @@ fn producers_reach_devices_and_queues_only_in_the_name_of_their_own_topic() {
 }
 
 #[test]
-fn a_deleted_topic_takes_no_message_from_a_queue_or_a_session() {
+fn deleting_a_topic_keeps_its_messages_in_amqp_queues_and_mqtt_sessions() {
     let cluster = start("");
     order(&cluster, "updateTopic -t Home");
     let (mut sleeper, mut application) = (device(&cluster, "sleeper"), application(&cluster));
@@ -138,7 +138,7 @@ fn a_deleted_topic_takes_no_message_from_a_queue_or_a_session() {
 }
 
 #[test]
-fn operators_see_clients_and_queues_also_after_a_restart_of_all_members() {
+fn gateway_status_lists_sessions_and_queues_after_a_full_restart() {
     let mut cluster = start("metricsExporterType=PROM\nmetricsPromExporterPort=0\n");
     let name = "q\"\u{202e}<b>";
     let (mut sleeper, mut application) = (device(&cluster, "sleeper"), application(&cluster));
@@ -178,7 +178,7 @@ fn operators_see_clients_and_queues_also_after_a_restart_of_all_members() {
 }
 
 #[test]
-fn what_is_too_large_or_of_another_protocol_ends_only_its_own_connection() {
+fn an_oversized_or_wrong_protocol_frame_closes_only_its_own_connection() {
     let cluster = start("");
     let (mut calm, mut greedy, mut application) =
         (device(&cluster, "calm"), device(&cluster, "greedy"), application(&cluster));
@@ -213,7 +213,7 @@ fn many_clients_of_one_follower_get_a_large_message_at_once() {
 }
 
 #[test]
-fn a_consumer_that_does_not_read_holds_up_nobody_and_loses_nothing() {
+fn a_stalled_amqp_consumer_blocks_no_publisher_and_loses_no_message() {
     const COUNT: usize = 200;
     let cluster = start("");
     let (mut stalled, mut publisher) = (application(&cluster), application(&cluster));

@@ -18,7 +18,7 @@ fn pid(cluster: &mut Cluster, member: usize) -> Pid {
 }
 
 #[test]
-fn an_operator_imports_purges_and_deletes() {
+fn admin_imports_amqp_definitions_purges_queues_and_deletes_mqtt_state() {
     let cluster = start("");
     let (mut lamp, mut application) = (device(&cluster, "lamp"), application(&cluster));
     let run =
@@ -65,7 +65,7 @@ fn an_operator_imports_purges_and_deletes() {
 }
 
 #[test]
-fn a_member_that_stops_tells_its_clients_why() {
+fn a_stopping_broker_sends_mqtt_and_amqp_clients_a_shutdown_reason_code() {
     let mut cluster = start("");
     let leader = cluster.await_leader(None).0;
     for member in [(leader + 1) % 3, leader] {
@@ -80,7 +80,7 @@ fn a_member_that_stops_tells_its_clients_why() {
 }
 
 #[test]
-fn devices_leave_descriptors_to_operators() {
+fn mqtt_connections_cannot_exhaust_file_descriptors_needed_for_admin_requests() {
     let mut cluster = start("");
     await_gateways(&cluster, ANYBODY);
     let (leader, limit) =
@@ -129,12 +129,12 @@ fn without_extensions(name_server: String) -> SocketAddr {
 }
 
 #[test]
-fn a_group_without_a_port_refuses_messages_for_the_devices_of_another() {
+fn a_group_without_a_gateway_rejects_messages_for_another_groups_mqtt_clients() {
     refuses_for_another_group(Fleet::found(&["a", "b"], 1));
 }
 
 #[test]
-fn a_group_finds_the_gateway_of_another_without_the_name_servers_help() {
+fn a_group_discovers_another_groups_gateway_without_name_server_extensions() {
     let fleet = Fleet::found(&["a", "b"], 1);
     let file = fleet.directory().join("n0-b.conf");
     let lines = std::fs::read_to_string(&file).unwrap();

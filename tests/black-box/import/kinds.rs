@@ -95,7 +95,7 @@ fn timer(due_ms: i64) -> String {
 }
 
 #[test]
-fn damage_before_whole_messages_is_an_error_and_giving_them_up_counts_them() {
+fn import_fails_on_mid_log_corruption_and_end_at_counts_the_dropped_messages() {
     let mut master = Master::new();
     let positions = master.send_many(1_000);
     let (stores, log) = (master.stop(), master.stores.path(LOG));
@@ -116,7 +116,7 @@ fn damage_before_whole_messages_is_an_error_and_giving_them_up_counts_them() {
 }
 
 #[test]
-fn a_damaged_last_timer_is_an_error_if_its_queue_knows_it() {
+fn import_fails_on_a_corrupt_last_timer_that_the_consume_queue_references() {
     let mut master = Master::new();
     master.send_many(1);
     let position = master.send(TIMERS, "reminder", &timer(NOW_MS + 60_000));
@@ -131,7 +131,7 @@ fn a_damaged_last_timer_is_an_error_if_its_queue_knows_it() {
 }
 
 #[test]
-fn older_messages_behind_the_end_were_taken_back_and_are_counted() {
+fn import_skips_and_counts_stale_messages_past_the_end_of_the_log() {
     let mut master = Master::new();
     master.send_many(5);
     master.log.put_slice(b"the rest of a message that was overwritten");
@@ -143,7 +143,7 @@ fn older_messages_behind_the_end_were_taken_back_and_are_counted() {
 }
 
 #[test]
-fn timers_and_transactions_in_rocksdb_are_found_in_the_log() {
+fn import_recovers_rocksdb_timers_and_transactions_from_the_commit_log() {
     let mut master = Master::new();
     let (overdue, later) = (timer(NOW_MS - 5_000), timer(NOW_MS + 60_000));
     master.send(TIMERS, "overdue", &overdue);
@@ -169,7 +169,7 @@ fn timers_and_transactions_in_rocksdb_are_found_in_the_log() {
 }
 
 #[test]
-fn what_only_rocksdb_has_is_refused_until_it_is_given_up() {
+fn import_rejects_rocksdb_only_data_unless_explicitly_skipped() {
     for (directory, part) in [
         ("config/topics", "config"),
         ("config/subscriptionGroups", "config"),
@@ -191,7 +191,7 @@ fn what_only_rocksdb_has_is_refused_until_it_is_given_up() {
 }
 
 #[test]
-fn with_light_queues_all_offsets_are_in_another_file() {
+fn import_reads_consumer_offsets_from_the_lmq_offset_file() {
     let mut master = Master::new();
     master.send("Pay", "both", "INNER_MULTI_DISPATCH=%LMQ%a,%LMQ%b;");
     let offsets = json!({"Pay@Readers": {"0": 1}, "%LMQ%a@Readers": {"0": 1}});
@@ -207,7 +207,7 @@ fn with_light_queues_all_offsets_are_in_another_file() {
 }
 
 #[test]
-fn messages_that_only_other_stores_have_are_counted() {
+fn import_reports_skipped_tiered_compacted_and_batch_messages() {
     let mut master = Master::new();
     master.next_offsets.insert("Pay".to_owned(), 40);
     let positions = master.send_many(3);

@@ -16,7 +16,7 @@ const WAITING: [&str; 3] =
     ["waiting with a delay level", "waiting with a delivery time", "open transactions"];
 
 #[test]
-fn a_check_names_what_is_left_out_and_writes_nothing() {
+fn an_import_dry_run_lists_skipped_messages_and_writes_nothing() {
     let stores = Stores::unpack(DLEDGER);
     let report =
         stores.import("--from behind --from follower --from leader --check --without-topic Jobs");
@@ -29,7 +29,7 @@ fn a_check_names_what_is_left_out_and_writes_nothing() {
 }
 
 #[test]
-fn segments_go_to_the_named_disks_and_an_unused_key_is_named() {
+fn import_writes_to_the_configured_disk_and_reports_an_unused_encryption_key() {
     let stores = Stores::unpack(DLEDGER);
     let (file, disk) = (stores.path("member.conf"), stores.path("disk"));
     fs::create_dir(&disk).unwrap();
@@ -49,7 +49,7 @@ fn segments_go_to_the_named_disks_and_an_unused_key_is_named() {
 }
 
 #[test]
-fn the_log_alone_tells_which_timers_and_transactions_wait() {
+fn import_finds_pending_timers_and_transactions_without_checkpoint_files() {
     let stores = Stores::unpack(DLEDGER);
     for file in ["timercheck", "consumerOffset.json"] {
         fs::remove_file(stores.path("leader/config").join(file)).unwrap();
@@ -59,7 +59,7 @@ fn the_log_alone_tells_which_timers_and_transactions_wait() {
 }
 
 #[test]
-fn of_different_tails_the_newest_term_counts_and_then_the_longest() {
+fn import_picks_the_replica_with_the_highest_term_then_the_longest_log() {
     let stores = Stores::unpack(DLEDGER);
     // The followers have not deleted the first topic of that name.
     let check = || stores.import("--from leader --from follower --check --without-topic Reborn");
@@ -74,7 +74,7 @@ fn of_different_tails_the_newest_term_counts_and_then_the_longest() {
 }
 
 #[test]
-fn a_torn_write_is_left_out_but_a_lost_end_is_damage() {
+fn import_skips_a_torn_write_but_rejects_a_lost_log_tail() {
     let stores = Stores::unpack(DLEDGER);
     let messages = stores.import("--from leader --check").number("messages");
     let last = stores.log_files("leader").pop().unwrap();
@@ -95,7 +95,7 @@ fn a_torn_write_is_left_out_but_a_lost_end_is_damage() {
 }
 
 #[test]
-fn damage_before_whole_entries_is_an_error_although_nothing_else_knows_them() {
+fn import_fails_on_corruption_followed_by_valid_unindexed_entries() {
     let stores = Stores::unpack(DLEDGER);
     // No checkpoint and no ConsumeQueue speaks of these entries.
     stores.append("leader", 0, 0..3);
@@ -110,7 +110,7 @@ fn damage_before_whole_entries_is_an_error_although_nothing_else_knows_them() {
 }
 
 #[test]
-fn damage_stops_an_import_until_another_member_has_the_message() {
+fn import_stops_at_corruption_and_resumes_with_another_replicas_copy() {
     let stores = Stores::unpack(DLEDGER);
     let whole = stores.import("--from leader --check");
     let files = stores.log_files("leader");
@@ -135,7 +135,7 @@ fn damage_stops_an_import_until_another_member_has_the_message() {
 }
 
 #[test]
-fn a_crash_before_the_last_step_costs_nothing() {
+fn an_import_that_crashed_before_its_last_step_resumes_with_the_same_checksum() {
     let stores = Stores::unpack(DLEDGER);
     stores.refused("--from leader --same-as 1", "the checksum is");
     let marker = stores.path("new/unfinished-import");
@@ -147,14 +147,14 @@ fn a_crash_before_the_last_step_costs_nothing() {
 }
 
 #[test]
-fn a_queue_with_a_gap_is_refused() {
+fn import_rejects_a_queue_with_an_offset_gap() {
     let stores = Stores::unpack(DLEDGER);
     stores.append("leader", 0, [0, 2]);
     stores.refused("--from leader --check", "offset 2 of queue 3 of topic Reborn");
 }
 
 #[test]
-fn files_may_be_elsewhere_or_have_only_their_backup() {
+fn import_accepts_a_relocated_commit_log_and_bak_config_files() {
     let stores = Stores::unpack(MASTER);
     let whole = stores.import("--from leader --check");
     let topics = stores.path("leader/config/topics.json");
@@ -168,7 +168,7 @@ fn files_may_be_elsewhere_or_have_only_their_backup() {
 }
 
 #[test]
-fn wrong_directories_are_refused_and_stay_as_they_are() {
+fn import_rejects_invalid_directories_and_leaves_them_unchanged() {
     let (stores, other) = (Stores::unpack(DLEDGER), Stores::unpack(MASTER));
     fs::rename(other.path("leader"), stores.path("other")).unwrap();
     stores.import("--from leader");

@@ -21,7 +21,7 @@ const QUERY_CONSUMER_OFFSET: i32 = 14;
 const END_TRANSACTION: i32 = 37;
 
 #[test]
-fn a_dledger_group_goes_on_here_although_its_import_was_killed() {
+fn an_imported_dledger_group_serves_its_data_despite_kills_during_import() {
     const APPENDED: i64 = 80;
     let (stores, mut cluster) = (Stores::unpack(DLEDGER), stopped_and_empty());
     stores.append("leader", 0, 0..APPENDED);
@@ -62,7 +62,7 @@ fn a_dledger_group_goes_on_here_although_its_import_was_killed() {
 }
 
 #[test]
-fn a_master_of_version_4_becomes_a_group_of_three() {
+fn a_rocketmq_4_master_store_is_imported_into_a_three_member_group() {
     let (stores, mut cluster) = (Stores::unpack(MASTER), stopped_and_empty());
     let checked = stores.import("--from leader --check");
     for member in [2, 1, 0] {

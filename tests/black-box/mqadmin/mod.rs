@@ -60,7 +60,7 @@ async fn clients(tools: &Tools) -> (Client, PushConsumer, Producer, Vec<String>)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_tools_print_the_same() {
+async fn raftmq_admin_and_mqadmin_print_the_same_output() {
     let Some(mut tools) = Tools::start_with("") else { return };
     let tools = &mut tools;
     let create = ["updateTopic", "-c", CLUSTER, "-t", TOPIC, "-r", "2", "-w", "2"];
@@ -84,7 +84,7 @@ async fn both_tools_print_the_same() {
 }
 
 #[test]
-fn both_tools_manage_users_and_rights() {
+fn raftmq_admin_and_mqadmin_agree_on_user_and_acl_commands() {
     let Some(mut tools) = Tools::start_with(accounts::SETTINGS) else { return };
     access::compare(&mut tools);
     assert!(tools.differences.is_empty(), "{}", tools.differences.concat());

@@ -30,7 +30,7 @@ fn end(wire: &mut Wire, half: &Answer, outcome: i32) {
 }
 
 #[test]
-fn overlapping_attempts_with_one_key_deliver_once_whichever_is_rolled_back() {
+fn overlapping_transactions_with_one_dedup_key_deliver_exactly_once() {
     let cluster = with_topic();
     let wire = &mut leader(&cluster);
     for (key, outcome) in [("a", TRANSACTION_ROLLBACK), ("b", TRANSACTION_COMMIT)] {
@@ -48,7 +48,7 @@ fn overlapping_attempts_with_one_key_deliver_once_whichever_is_rolled_back() {
 }
 
 #[test]
-fn a_recalled_timer_gives_its_key_up_also_after_a_restart() {
+fn recalling_a_timer_releases_its_dedup_key_even_across_a_restart() {
     let mut cluster = with_topic();
     let wire = &mut leader(&cluster);
     for key in ["a", "b", "waits"] {
@@ -75,7 +75,7 @@ fn a_recalled_timer_gives_its_key_up_also_after_a_restart() {
 }
 
 #[test]
-fn a_message_that_an_operator_sends_again_comes_again() {
+fn an_admin_resend_bypasses_deduplication() {
     let cluster = with_topic();
     let wire = &mut leader(&cluster);
     let sent = ["a", "b"].map(|key| send(wire, "Pay", &[(KEY, key)], key));

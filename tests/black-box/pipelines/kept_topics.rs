@@ -6,7 +6,7 @@ use crate::support::pop::PopGroup;
 const MESSAGE_ILLEGAL: i32 = 13;
 
 #[test]
-fn a_topic_with_a_short_time_loses_its_messages_while_the_log_keeps_others() {
+fn short_topic_retention_expires_only_that_topics_messages() {
     let cluster = start("cleanResourceInterval=100\n");
     order(&cluster, "updateTopic -t Codes -r 1 -w 1 -a +reserve.time=1s");
     let mut wire = leader(&cluster);
@@ -60,7 +60,7 @@ fn a_full_compacted_topic_takes_only_updates_and_deletions() {
 }
 
 #[test]
-fn a_tombstone_that_is_longer_than_its_value_makes_room() {
+fn a_full_compacted_topic_accepts_a_tombstone_larger_than_the_value() {
     let cluster = start("compactionLiveBytesMax=2000\n");
     order(&cluster, "updateTopic -t State -r 1 -w 1 -a +cleanup.policy=COMPACTION");
     let mut wire = leader(&cluster);
@@ -82,7 +82,7 @@ fn a_tombstone_that_is_longer_than_its_value_makes_room() {
 }
 
 #[test]
-fn popped_messages_stay_for_their_consumer_while_the_others_expire() {
+fn in_flight_popped_messages_can_be_acked_and_retried_after_retention_expires() {
     let cluster = start("cleanResourceInterval=100\n");
     order(&cluster, "updateTopic -t Codes -r 1 -w 1");
     let wire = &mut leader(&cluster);
@@ -115,7 +115,7 @@ fn popped_messages_stay_for_their_consumer_while_the_others_expire() {
 }
 
 #[test]
-fn a_command_changes_only_what_it_names() {
+fn topic_and_group_updates_keep_unspecified_settings() {
     let cluster = start("");
     order(&cluster, "updateTopic -t Prices -r 16 -w 12 -p 4 -o true -u true -s true");
     let kept = order(&cluster, "updateTopic -t Prices -a +cleanup.policy=COMPACTION");

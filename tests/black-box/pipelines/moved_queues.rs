@@ -81,7 +81,7 @@ fn pull(wire: &mut Wire, offset: i64) -> (i32, i64) {
 }
 
 #[test]
-fn a_reset_reaches_back_across_a_move_and_passes_no_backlog() {
+fn an_offset_reset_spans_a_static_queue_move_and_skips_no_backlog() {
     let (_fleet, [ref mut a, ref mut b]) = two_groups();
     map(a, "a", "Orders", None, "").succeeded().unwrap();
     for _ in 0..10 {
@@ -108,7 +108,7 @@ fn a_reset_reaches_back_across_a_move_and_passes_no_backlog() {
 }
 
 #[test]
-fn a_move_keeps_the_rules_of_its_topic_or_changes_nothing() {
+fn a_static_queue_move_preserves_topic_attributes_or_is_rejected() {
     let (_fleet, [ref mut a, ref mut b]) = two_groups();
     let settings = |wire: &mut Wire, topic: &str| {
         wire.call(request::GET_TOPIC_CONFIG, json!({"topic": topic}), b"").unwrap()

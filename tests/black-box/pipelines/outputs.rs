@@ -48,7 +48,7 @@ fn assert_refused(answer: &Answer, part: &str) {
 }
 
 #[test]
-fn what_cannot_be_promised_is_refused_and_stores_nothing() {
+fn invalid_or_over_quota_exactly_once_outputs_are_rejected_and_not_stored() {
     let cluster = with_topics("exactlyOnceBytesMax=1048576\n");
     let mut wire = leader(&cluster);
     let name = input(&mut wire);
@@ -92,7 +92,7 @@ fn what_cannot_be_promised_is_refused_and_stores_nothing() {
 }
 
 #[test]
-fn a_retry_stands_for_its_first_message_until_a_reset() {
+fn outputs_of_a_retried_input_are_deduplicated_until_an_offset_reset() {
     let mut cluster = with_topics("");
     let mut wire = leader(&cluster);
     let name = input(&mut wire);
@@ -116,7 +116,7 @@ fn a_retry_stands_for_its_first_message_until_a_reset() {
 }
 
 #[test]
-fn a_key_of_the_application_replaces_the_id_in_a_topic_that_deduplicates() {
+fn an_explicit_dedup_key_takes_precedence_over_the_message_id() {
     let cluster = start("");
     order(&cluster, "updateTopic -t Outbox -r 1 -w 1 -a +dedup=true");
     let mut wire = leader(&cluster);
@@ -133,7 +133,7 @@ fn a_key_of_the_application_replaces_the_id_in_a_topic_that_deduplicates() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_rust_client_stores_two_outputs_once_although_its_listener_fails() {
+async fn the_rust_client_stores_outputs_exactly_once_when_the_input_is_redelivered() {
     let cluster = with_topics("");
     input(&mut leader(&cluster));
     let client = Client::start(ClientOptions::new(&cluster.name_servers())).await.unwrap();
@@ -159,7 +159,7 @@ async fn the_rust_client_stores_two_outputs_once_although_its_listener_fails() {
 }
 
 #[test]
-fn a_retired_group_finishes_its_stage_and_names_what_only_it_has() {
+fn a_retired_group_accepts_exactly_once_outputs_and_reports_retained_topics() {
     let cluster = with_topics("drainTimeoutMs=0\n");
     let wire = &mut leader(&cluster);
     for (topic, attribute) in

@@ -192,22 +192,22 @@ fn each_number_arrives_once(kinds: &[&str]) {
 }
 
 #[test]
-fn java_push_and_grpc() {
+fn java_push_and_grpc_pipeline_stages_deliver_exactly_once() {
     each_number_arrives_once(&["push", "grpc"]);
 }
 
 #[test]
-fn java_lite_pull_and_pop() {
+fn java_lite_pull_and_pop_pipeline_stages_deliver_exactly_once() {
     each_number_arrives_once(&["lite", "pop"]);
 }
 
 #[test]
-fn go_push() {
+fn go_push_pipeline_stages_deliver_exactly_once() {
     each_number_arrives_once(&["go", "go"]);
 }
 
 #[test]
-fn the_ledger_in_postgresql_has_the_right_balances() {
+fn a_pipeline_into_postgresql_keeps_exact_balances_under_faults() {
     let database = Database::start();
     let kinds = [&*database.url()];
     let Some(mut pipeline) = Pipeline::start(&kinds) else { return };

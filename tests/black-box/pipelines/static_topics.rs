@@ -50,7 +50,7 @@ fn logical_queues_move_to_another_group_and_back_without_a_loss() {
 }
 
 #[test]
-fn a_producer_with_auto_batch_is_told_the_place_of_each_message() {
+fn a_producer_with_auto_batch_gets_the_queue_and_offset_of_each_message() {
     const COUNT: usize = 5_000;
     let cluster = start("");
     let Some(home) = official::prepared_java() else { return };

@@ -36,7 +36,7 @@ fn await_counting(cluster: &Cluster, mut hours: std::ops::Range<usize>) {
 }
 
 #[test]
-fn windows_are_counted_through_a_failover_and_a_restart_of_the_job() {
+fn rocketmq_streams_window_counts_stay_correct_across_failover_and_job_restart() {
     let mut cluster = start("");
     let Some(home) = official::prepared("streams", &["java", "mvn"]) else { return };
     for topic in ["Words", "Counts"] {

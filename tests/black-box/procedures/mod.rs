@@ -28,7 +28,7 @@ fn switch_accounts_on(site: &mut Site) {
 }
 
 #[test]
-fn accounts_are_switched_on_and_secrets_are_replaced() {
+fn the_runbooks_for_enabling_authentication_and_rotating_secrets_work() {
     let Some(mut site) = Site::open(built()) else { return };
     switch_accounts_on(&mut site);
 
@@ -80,7 +80,7 @@ fn tls_is_switched_on_and_a_certificate_is_replaced() {
 }
 
 #[test]
-fn members_get_certificates() {
+fn the_runbook_for_enabling_tls_between_members_works() {
     let Some(mut site) = Site::open(built()) else { return };
     let [authority, certificate] = blocks("security.md", "# Certificates");
     site.run(

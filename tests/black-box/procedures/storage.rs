@@ -49,7 +49,7 @@ fn start_first(site: &mut Site) {
 }
 
 #[test]
-fn of_three_disks_one_is_drained_and_one_is_destroyed_and_replaced() {
+fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
     let Some(mut site) = open() else { return };
     let mut all = Acknowledged::default();
     let segments = |site: &Site, disk: &str| files_below(&site.path(disk)).len().saturating_sub(1);
@@ -96,7 +96,7 @@ fn of_three_disks_one_is_drained_and_one_is_destroyed_and_replaced() {
 }
 
 #[test]
-fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
+fn the_runbooks_for_encryption_archiving_tiering_and_restore_lose_no_message() {
     let Some(mut site) = open() else { return };
     let mut all = Acknowledged::default();
     under_load(&mut site, &mut all, |_| {});

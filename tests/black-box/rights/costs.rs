@@ -93,7 +93,7 @@ fn nested_keys() -> String {
 }
 
 #[test]
-fn at_a_brokers_port() {
+fn huge_requests_to_a_broker_use_bounded_memory() {
     let site = site();
     let ask = |code, fields, body: String| remoting(site.broker(0), code, fields, body);
     let in_body = |code, body| ask(code, json!({}), body);
@@ -196,7 +196,7 @@ fn at_a_brokers_port() {
 }
 
 #[test]
-fn at_a_name_servers_port() {
+fn huge_requests_to_a_name_server_use_bounded_memory() {
     let site = site();
     let ask = |code, fields, body: String| remoting(site.name_server(), code, fields, body);
     let long = |code, field: &str, bytes| {
@@ -273,7 +273,7 @@ fn deflated_zeros(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn at_the_port_for_grpc() {
+fn huge_grpc_requests_use_bounded_memory() {
     let site = site();
     let ask = |method: &str, request: Proto| {
         let call = Grpc::to(site.grpc(0)).call(Signer::NOBODY, "c", method, &request.0);
@@ -365,7 +365,7 @@ fn at_the_port_for_grpc() {
 }
 
 #[test]
-fn at_the_consoles_port() {
+fn huge_console_requests_use_bounded_memory() {
     let mut site = site();
     site.start_console();
     let ask = |name: &str, body: String| {
@@ -434,7 +434,7 @@ fn at_the_consoles_port() {
 
 /// These ports read a few KiB of a stranger's request at most, so there is little to vary.
 #[test]
-fn at_the_ports_for_metrics_and_members() {
+fn huge_requests_to_the_metrics_and_raft_ports_use_bounded_memory() {
     let mut site = Site::with_name_server("");
     let port = site.metrics(0).port();
     let exports = format!(

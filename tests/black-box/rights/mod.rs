@@ -36,7 +36,7 @@ const SHOWING: [&str; 10] = [
 const CHANGING: [&str; 4] = ["settings", "end", "offset", "open transaction"];
 
 #[test]
-fn no_user_reads_or_changes_what_its_rules_do_not_allow() {
+fn random_requests_never_read_or_change_data_beyond_the_users_acl() {
     let seeds = std::env::var("RAFTMQ_RIGHTS_SEEDS").unwrap_or(SEEDS.to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     let (next, end) = (AtomicU64::new(first.parse().unwrap()), end.parse::<u64>().unwrap());

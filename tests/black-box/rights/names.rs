@@ -103,7 +103,7 @@ fn ways(cluster: &Cluster, at: usize, has_topics: bool) -> Vec<(&'static str, bo
 }
 
 #[test]
-fn a_name_is_open_by_every_protocol_or_by_none() {
+fn acl_decisions_for_a_resource_are_the_same_in_every_protocol() {
     let cluster = Cluster::start_with(&format!("{GATEWAYS}{}", accounts::SETTINGS));
     let order =
         |line: &str| cluster.admin(&Vec::from_iter(line.split(' ').chain(["-c", "RaftCluster"])));

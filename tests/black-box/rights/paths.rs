@@ -51,7 +51,7 @@ fn grpc_send(front: &mut Grpc, signer: Signer<'_>, client: &str) -> i64 {
 }
 
 #[test]
-fn a_member_that_is_cut_off_stops_trusting_its_accounts() {
+fn an_isolated_follower_rejects_pulls_once_its_acls_may_be_stale() {
     let mut site = site(3, &["-r Topic:Pay,Group:g -a Sub,Get", "-r Cluster:RaftCluster -a Get"]);
     site.order("sendMessage -t Pay -p secret");
     let mut follower = Remoting::to(site.broker(2));
@@ -85,7 +85,7 @@ fn a_member_that_is_cut_off_stops_trusting_its_accounts() {
 }
 
 #[test]
-fn a_group_without_accounts_has_no_say_at_name_servers_and_proxies() {
+fn a_super_user_of_an_unsecured_group_has_no_privileges_at_name_server_or_proxy() {
     let mut site = site(1, &[]);
     let open = SETTINGS.replace("Enabled=true", "Enabled=false");
     site.start_member(
@@ -125,7 +125,7 @@ fn a_group_without_accounts_has_no_say_at_name_servers_and_proxies() {
 }
 
 #[test]
-fn a_front_end_goes_by_signature_and_address() {
+fn grpc_authorizes_by_signature_and_source_address() {
     let site = site(1, &[&format!("-r Topic:Pay -a Pub -i {CLIENT_ADDRESS}")]);
     let mut front = Grpc::to(site.grpc(0));
     assert_eq!(grpc_send(&mut front, ANN, "c"), GRPC_OK);
@@ -142,7 +142,7 @@ fn a_front_end_goes_by_signature_and_address() {
 }
 
 #[test]
-fn a_producer_that_has_lost_its_right_is_not_asked_about_half_messages() {
+fn a_producer_with_a_revoked_acl_gets_no_transaction_checks() {
     let site = site(1, &["-r Topic:Pay -a Pub"]);
     let (mut broker, mut producer) = (Remoting::to(site.broker(0)), Remoting::to(site.broker(0)));
     let heartbeat = json!({"clientID": "c", "producerDataSet": [{"groupName": "Pay"}]}).to_string();
@@ -162,7 +162,7 @@ fn a_producer_that_has_lost_its_right_is_not_asked_about_half_messages() {
 }
 
 #[test]
-fn a_consumer_gets_no_signature_of_an_operator_and_no_message_without_its_right() {
+fn consume_directly_checks_the_consumers_acl_and_strips_the_admin_signature() {
     let site = site(1, &["-r Topic:News,Group:g -a Sub"]);
     let (mut operator, mut consumer) = (Remoting::to(site.broker(0)), Remoting::to(site.broker(0)));
     let heartbeat = json!({"clientID": "c", "consumerDataSet": [{"groupName": "g"}]}).to_string();
@@ -185,7 +185,7 @@ fn a_consumer_gets_no_signature_of_an_operator_and_no_message_without_its_right(
 }
 
 #[test]
-fn a_message_that_was_sent_on_is_retried_with_the_right_to_its_new_topic() {
+fn retrying_a_republished_message_needs_permission_only_for_its_new_topic() {
     let site = site(1, &["-r Topic:News,Group:g -a Sub"]);
     let mut broker = Remoting::to(site.broker(0));
     let sent_on = sending("News", &properties(&[("RETRY_TOPIC", "Pay")]));
@@ -225,7 +225,7 @@ fn control_characters_of_a_message_do_not_reach_the_terminal() {
 /// Marking an input as processed suppresses its real output, so it requires permission to consume the input in that
 /// group.
 #[test]
-fn nobody_marks_the_inputs_of_another_group_or_topic() {
+fn an_exactly_once_output_requires_permission_to_consume_its_input() {
     let site = site(1, &["-r Topic:News,Group:g -a Pub,Sub"]);
     ["g", "other"]
         .iter()

@@ -78,7 +78,7 @@ fn assert_takes(
 }
 
 #[test]
-fn a_read_only_group_takes_copies_and_decisions() {
+fn a_read_only_group_accepts_only_mirrored_messages_commits_and_rollbacks() {
     let (cluster, prepared) = prepared();
     cluster.admin(&[
         "updateBrokerConfig",
@@ -93,14 +93,14 @@ fn a_read_only_group_takes_copies_and_decisions() {
 }
 
 #[test]
-fn a_retired_group_takes_what_finishes_its_messages() {
+fn a_retired_group_accepts_only_pipeline_outputs_retries_commits_and_rollbacks() {
     let (cluster, prepared) = prepared();
     cluster.ask_admin(&["retireBrokerGroup", "-g", BROKER_NAME, "--force"]);
     assert_takes(&cluster, &prepared, &["output", "retry", "commit", "rollback"], "is retired");
 }
 
 #[test]
-fn a_restored_group_lets_nothing_into_a_queue() {
+fn a_restored_group_accepts_only_rollbacks_during_its_quiet_period() {
     let (mut cluster, prepared) = prepared();
     let copy = tempfile::tempdir().unwrap();
     let copy = copy.path().to_str().unwrap();

@@ -18,7 +18,7 @@ fn refused(cluster: &Cluster, words: &[&str], reason: &str) {
 }
 
 #[test]
-fn a_backup_of_a_running_member_grows_and_bad_input_restores_nothing() {
+fn an_online_backup_is_incremental_and_restore_rejects_bad_input() {
     let mut cluster = Cluster::start_with(&format!("{SMALL_SEGMENTS}restoreQuietMs=0\n"));
     let mut all = Acknowledged::default();
     cluster.connect(leader(&cluster)).create_topic(TOPIC, QUEUES).unwrap();
@@ -96,7 +96,7 @@ fn a_backup_of_a_running_member_grows_and_bad_input_restores_nothing() {
 }
 
 #[test]
-fn an_archive_that_was_away_catches_up_and_pruning_leaves_what_the_group_keeps() {
+fn archiving_catches_up_after_an_outage_and_pruning_keeps_retained_messages() {
     let vault = Vault::new();
     let away = vault.archive().with_extension("away");
     std::fs::rename(vault.archive(), &away).unwrap();

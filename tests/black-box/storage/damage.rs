@@ -35,7 +35,7 @@ fn fill(cluster: &Cluster, topic: &str, blocks: usize) {
 }
 
 #[test]
-fn lost_objects_are_uploaded_again_before_their_segment_leaves_the_disks() {
+fn lost_archive_objects_are_reuploaded_before_the_local_segment_is_deleted() {
     let vault = Vault::new();
     let cluster =
         archived_group(built(), &vault, &format!("{TIERS}archiveScrubBytesPerSecond=0\n"));
@@ -53,7 +53,7 @@ fn lost_objects_are_uploaded_again_before_their_segment_leaves_the_disks() {
 }
 
 #[test]
-fn the_scrub_repairs_a_quiet_archive_and_an_empty_directory_does_not_pass_for_it() {
+fn the_scrub_repairs_an_idle_archive_but_an_emptied_one_needs_backup_init() {
     let vault = Vault::new();
     let mut cluster = archived_group(built(), &vault, "");
     fill(&cluster, TOPIC, 6);
@@ -79,7 +79,7 @@ fn the_scrub_repairs_a_quiet_archive_and_an_empty_directory_does_not_pass_for_it
 }
 
 #[test]
-fn a_lost_block_of_a_tier_costs_only_its_named_messages_until_it_is_back() {
+fn a_lost_tiered_block_makes_only_its_own_messages_unavailable() {
     let (vault, mut all) = (Vault::new(), Acknowledged::default());
     let mut cluster = archived_group(
         built(),
@@ -134,7 +134,7 @@ fn a_lost_block_of_a_tier_costs_only_its_named_messages_until_it_is_back() {
 }
 
 #[test]
-fn no_message_is_skipped_or_denied_while_a_block_that_may_hold_it_is_not_given_up() {
+fn reads_of_a_missing_tiered_block_fail_until_an_operator_accepts_the_loss() {
     let vault = Vault::new();
     let mut cluster = archived_group(built(), &vault, &format!("{TIERS}extentBytes=1048576\n"));
     // Two consecutive messages of a queue are in one segment, with an intact block between them.
@@ -174,7 +174,7 @@ fn no_message_is_skipped_or_denied_while_a_block_that_may_hold_it_is_not_given_u
 }
 
 #[test]
-fn a_search_ends_although_its_blocks_exceed_the_cache_and_doctor_takes_no_miss_for_damage() {
+fn a_tiered_query_larger_than_the_cache_completes_and_doctor_sees_no_corruption() {
     const FOUND: usize = 12;
     let vault = Vault::new();
     let cluster = archived_group(

@@ -48,7 +48,7 @@ fn found_with(settings: impl Fn(&Vault) -> String) -> Vec<Vec<&'static str>> {
 }
 
 #[test]
-fn no_file_has_a_body_or_a_secret_that_files_have_without_encryption() {
+fn encryption_leaves_no_plaintext_body_or_secret_in_any_file() {
     let everywhere = vec!["/blocks/", "/snapshots/", "/checkpoint/", ".snapshot", "/"];
     assert_eq!(found_with(|_| String::new())[..2], [vec!["/blocks/", "/"], everywhere]);
     for cipher in ["AES-256-GCM", "SM4-GCM"] {
@@ -58,7 +58,7 @@ fn no_file_has_a_body_or_a_secret_that_files_have_without_encryption() {
 }
 
 #[test]
-fn the_newest_key_is_enough_for_a_new_member_and_a_restore_and_a_wrong_one_changes_nothing() {
+fn rejoin_and_restore_need_only_the_newest_master_key_and_reject_a_wrong_one() {
     let vault = Vault::new();
     let settings =
         format!("{SMALL_SEGMENTS}{}{}restoreQuietMs=0\n", vault.archive_line(), vault.key_line());

@@ -4,7 +4,7 @@ use super::*;
 use crate::rolling_upgrade::{LAST, released};
 
 #[test]
-fn verify_list_and_restore_agree_that_a_restored_group_needs_its_former_run() {
+fn backup_verify_list_and_restore_detect_a_missing_earlier_archive_generation() {
     let vault = Vault::new();
     let mut cluster = archived_group(built(), &vault, TIERS);
     send(&cluster, 0, 5_000, &mut Acknowledged::default());
@@ -28,7 +28,7 @@ fn verify_list_and_restore_agree_that_a_restored_group_needs_its_former_run() {
 }
 
 #[test]
-fn recover_points_to_the_archive_and_a_restore_resumes_after_a_failure_of_the_store() {
+fn recover_reports_a_newer_archive_and_restore_resumes_after_a_read_error() {
     let (vault, mut all) = (Vault::new(), Acknowledged::default());
     let mut cluster = archived_group(built(), &vault, "");
     cluster.await_equal_logs(LIMIT);
@@ -55,7 +55,7 @@ fn recover_points_to_the_archive_and_a_restore_resumes_after_a_failure_of_the_st
 }
 
 #[test]
-fn an_archive_of_the_last_release_is_restored_with_its_tiers_and_its_replaced_key() {
+fn an_archive_of_the_last_release_is_restored_with_tiering_and_a_rotated_key() {
     let (vault, mut all) = (Vault::new(), Acknowledged::default());
     let mut cluster =
         archived_group(&released(LAST), &vault, &format!("{TIERS}{}", vault.key_line()));

@@ -11,7 +11,7 @@ const SETTINGS: &str = "mappedFileSizeCommitLog=262144\nextentBytes=65536\nresto
 
 /// The official Java client compares each restore with what it saw at that time, under load.
 #[test]
-fn four_moments_are_restored_after_all_machines_were_destroyed() {
+fn point_in_time_restores_match_client_observations_after_losing_all_machines() {
     let vault = Vault::new();
     let mut cluster =
         Cluster::start_with(&format!("{SETTINGS}{}{}", vault.archive_line(), vault.key_line()));
@@ -57,7 +57,7 @@ fn four_moments_are_restored_after_all_machines_were_destroyed() {
 }
 
 #[test]
-fn a_restore_has_every_kind_of_state() {
+fn a_restore_recovers_the_state_of_every_feature() {
     let (shared, segment_bytes) = (tempfile::tempdir().unwrap(), 1 << 20);
     let features = every_feature::settings(shared.path());
     let mut cluster = Cluster::start_with(&format!(

@@ -41,7 +41,7 @@ fn read(wire: &mut Wire, queue: i32) -> Vec<Record> {
 }
 
 #[test]
-fn archived_messages_are_read_in_every_way_while_members_and_the_store_fail() {
+fn tiered_messages_are_readable_after_member_and_s3_failures() {
     let (Some(mut s3), vault) = (S3::start(), Vault::new()) else { return };
     let tiered = format!(
         "tieredStorageLevel=NOT_IN_DISK\ntieredStoreLocalBytesMax={LOCAL_BYTES}\nrestoreQuietMs=0\n"
@@ -134,7 +134,7 @@ fn archived_messages_are_read_in_every_way_while_members_and_the_store_fail() {
 }
 
 #[test]
-fn no_segment_leaves_the_disks_for_a_directory_that_only_the_leader_has() {
+fn no_segment_is_offloaded_to_an_archive_that_only_the_leader_can_see() {
     let tiered =
         format!("tieredStorageLevel=NOT_IN_DISK\ntieredStoreLocalBytesMax={LOCAL_BYTES}\n");
     let mut cluster = Cluster::start_with(&format!("{SMALL_SEGMENTS}{tiered}"));

@@ -99,7 +99,7 @@ async fn pop(ask: &Ask, at: &str) -> RemotingCommand {
 }
 
 #[tokio::test]
-async fn delayed_messages_are_carried_in_order_and_reach_only_their_own_topic() {
+async fn delayed_messages_survive_segment_removal_in_order_but_not_topic_deletion() {
     let (mut cluster, ask) = (start_with("messageDelayLevel=2h").await, Ask::new());
     let at = &cluster.node(0).address.clone();
     send(&ask, at, "for the deleted topic", DELAYED).await;
@@ -132,7 +132,7 @@ async fn delayed_messages_that_fill_much_of_the_log_keep_their_segment_until_the
 }
 
 #[tokio::test]
-async fn a_message_in_flight_keeps_its_segment_and_no_other_joins_it() {
+async fn pops_from_an_expiring_segment_stop_and_its_in_flight_message_is_retried() {
     let cluster = start().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     let (_, position) = send(&ask, at, "in flight", "").await;
@@ -157,7 +157,7 @@ async fn a_message_in_flight_keeps_its_segment_and_no_other_joins_it() {
 }
 
 #[tokio::test]
-async fn transactions_that_fill_most_of_a_segment_outlive_it() {
+async fn large_half_messages_can_be_committed_after_their_segment_is_removed() {
     let cluster = start().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     let (body, properties) = ("x".repeat(100_000), "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}payers\u{2}");
@@ -181,7 +181,7 @@ async fn transactions_that_fill_most_of_a_segment_outlive_it() {
 }
 
 #[tokio::test]
-async fn a_queue_of_amqp_keeps_its_unsettled_messages_in_order_while_the_log_turns_over() {
+async fn unacked_amqp_messages_survive_segment_removal_in_order() {
     let held = HeldPorts::new(1);
     let port = held.numbers()[0];
     let (mut cluster, ask) = (start_with(&format!("amqpPort={port}")).await, Ask::new());
@@ -221,7 +221,7 @@ async fn a_queue_of_amqp_keeps_its_unsettled_messages_in_order_while_the_log_tur
 }
 
 #[tokio::test]
-async fn a_member_keeps_the_files_of_removed_segments_unless_it_is_told_not_to() {
+async fn removed_segment_files_are_kept_for_reuse_unless_spares_are_disabled() {
     let clusters = [start().await, start_with("logSpareSegmentsMax=0").await];
     let has_spare = |cluster: &Cluster| {
         let mut files = std::fs::read_dir(cluster.log_directory(0)).unwrap();

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_most_exact_rule_decides_about_a_marker() {
+    fn the_most_specific_acl_rule_decides_message_visibility() {
         let rule = |resource: &str, actions: &[_], allows| Rule {
             resource: resource.into(),
             actions: actions.into(),

@@ -431,14 +431,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seeds_repeat_and_differ() {
+    fn generated_call_sequences_are_deterministic_and_distinct_per_seed() {
         assert_eq!(sequence(7), sequence(7));
         let texts = BTreeSet::from_iter((0..200).map(|seed| format!("{:?}", sequence(seed))));
         assert_eq!(texts.len(), 200);
     }
 
     #[test]
-    fn a_few_hundred_seeds_have_every_call_and_every_kind_of_send() {
+    fn the_generator_covers_every_call_and_send_kind_in_300_seeds() {
         let calls = Vec::from_iter((0..300).flat_map(sequence));
         assert_eq!(calls.iter().map(discriminant).collect::<HashSet<_>>().len(), 19);
         let kinds = calls.iter().filter_map(|call| match call {

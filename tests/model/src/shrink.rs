@@ -44,12 +44,12 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_failure_needs_is_kept() {
+    fn shrinking_keeps_only_the_items_needed_to_reproduce_the_failure() {
         assert_eq!(shrunk(|items| [3, 17, 29].iter().all(|one| items.contains(one))), [3, 17, 29]);
     }
 
     #[test]
-    fn one_of_several_that_stand_in_for_each_other_is_kept() {
+    fn shrinking_keeps_one_of_several_interchangeable_items() {
         let kept = shrunk(|items| items.contains(&20) && items.iter().any(|one| one % 7 == 1));
         assert!(matches!(kept[..], [1 | 8 | 15, 20] | [20, 22 | 29]), "{kept:?}");
     }

@@ -243,7 +243,7 @@ accounts:
 ";
 
     #[test]
-    fn the_rights_stay_what_they_were() {
+    fn acl_import_preserves_users_and_permissions() {
         let accounts = accounts(FILE).unwrap();
         let [(normal, acl), (king, none)] = &accounts.users[..] else { panic!("{accounts:?}") };
         assert_eq!(
@@ -277,7 +277,7 @@ accounts:
     }
 
     #[test]
-    fn nothing_is_allowed_that_rocketmq_4_refuses() {
+    fn imported_acls_allow_nothing_that_rocketmq_4_denies() {
         use Action::{Create, Get, Pub, Sub, Update};
         use ResourceKind::{Cluster, Group, Topic};
         let sends_only = "defaultTopicPerm: SUB, topicPerms: [Pay=PUB]";
@@ -304,7 +304,7 @@ accounts:
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn an_invalid_acl_file_is_rejected_with_the_reason() {
         for (text, reason) in [
             ("", "empty"),
             ("a: 1", "no list `accounts`"),

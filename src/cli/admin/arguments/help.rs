@@ -183,7 +183,7 @@ mod tests {
     const COLUMNS_MAX: usize = 100;
 
     #[test]
-    fn every_command_stands_under_one_heading() {
+    fn help_lists_every_command_under_exactly_one_heading() {
         let known = AdminCommand::augment_subcommands(Command::new("admin"));
         let known: BTreeSet<&str> = known.get_subcommands().map(Command::get_name).collect();
         let listed: Vec<&str> =
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_room_for_what_a_command_does() {
+    fn command_help_lines_fit_the_column_limit() {
         let text = commands::<AdminCommand>().to_string();
         let long: Vec<&str> =
             text.lines().filter(|line| line.chars().count() > COLUMNS_MAX).collect();

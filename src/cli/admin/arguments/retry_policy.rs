@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_said_is_what_rocketmq_takes() {
+    fn omitted_retry_policy_fields_use_rocketmq_defaults() {
         let text = r#"{"type":"EXPONENTIAL","exponentialRetryPolicy":{"initial":7000}}"#;
         let policy: RetryPolicy = text.parse().unwrap();
         assert_eq!(
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_told_the_same() {
+    fn a_retry_policy_argument_is_encoded_unchanged_in_the_group_config() {
         let text = r#"{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000,5000]}}"#;
         let stored = text.parse::<RetryPolicy>().unwrap().stored().unwrap();
         let group = SubscriptionGroupConfig {

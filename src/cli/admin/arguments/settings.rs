@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_of_attributes_are_pairs() {
+    fn attribute_changes_parse_into_key_value_pairs() {
         let pairs =
             |text: &str| changes(text).map(|changes| changes.into_iter().collect::<Vec<_>>());
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_shows_the_first_of_three_rates_and_the_queues() {
+    fn a_cluster_list_row_shows_current_tps_and_thread_pool_queues() {
         let info = info([
             ("putTps", "12.5 3 1"),
             ("getTransferredTps", "7 0 0"),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_are_differences() {
+    fn daily_message_totals_are_computed_from_midnight_counters() {
         let info = info([
             ("msgPutTotalYesterdayMorning", "10"),
             ("msgPutTotalTodayMorning", "30"),

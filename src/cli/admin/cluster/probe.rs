@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_send_is_not_in_the_average() {
+    fn average_probe_latency_excludes_the_first_send() {
         let mut taken = ProbeStats::default();
         for (succeeded, ms) in [(true, 1_000), (false, 10), (true, 20)] {
             taken.add(succeeded, Duration::from_millis(ms));

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_moments() {
+    fn timestamps_are_formatted_as_utc_dates() {
         assert_eq!(with_milliseconds(1_709_208_000_007), "2024-02-29 12:00:00,007");
         assert_eq!(to_the_second(1_735_689_599_999), "2024-12-31 23:59:59");
         assert_eq!(to_the_second(951_782_400_000), "2000-02-29 00:00:00");
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_read_as_they_are_written() {
+    fn mqadmin_timestamps_parse_and_invalid_dates_are_rejected() {
         assert_eq!(parse("2024-02-29#12:00:00:007"), Some(1_709_208_000_007));
         assert_eq!(parse("2024-2-29#12:0:0:7"), Some(1_709_208_000_007));
         assert_eq!(parse("1970-01-01#00:00:00:000"), Some(0));

@@ -148,7 +148,7 @@ mod tests {
     use crate::AdminCommand;
 
     #[test]
-    fn every_listed_flag_is_one_of_its_command_and_names_no_file() {
+    fn every_flag_the_console_allows_exists_and_takes_no_file_path() {
         let parser = parser();
         for (name, flags) in READ_COMMANDS.iter().chain(CHANGES) {
             let command = parser.find_subcommand(name).expect(name);

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_session_ends_when_it_is_unused_or_old() {
+    async fn a_console_session_expires_on_idle_timeout_or_maximum_age() {
         let sessions = sessions().await;
         let (used, unused, begin) = (open(&sessions), open(&sessions), Instant::now());
         while begin.elapsed() < AGE_MAX {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_least_used_session_makes_room() {
+    async fn the_least_recently_used_session_is_evicted_at_the_limit() {
         let sessions = sessions().await;
         let (used, unused) = (open(&sessions), open(&sessions));
         for _ in 0..SESSIONS_MAX {

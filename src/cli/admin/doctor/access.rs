@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_are_named_before_they_end() {
+    fn an_expiring_certificate_is_a_warning_and_an_expired_one_an_error() {
         let finding = with_certificate(12);
         assert_eq!(finding.severity, Severity::Warning);
         assert_eq!(finding.what, "the certificate in tls.peer.certPath ends in 12 days");
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn an_account_is_unused_only_if_no_member_has_seen_its_user_for_long() {
+    fn an_account_is_reported_unused_only_after_30_days_unseen_on_all_members() {
         let mut facts = healthy();
         let say = |said: &mut BrokerReport, names: &str, days: i64| {
             said.status.timestamp_ms = NOW_MS;

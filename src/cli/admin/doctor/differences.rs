@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_group_lacks_or_has_otherwise_is_named() {
+    fn doctor_reports_metadata_that_differs_between_broker_groups() {
         assert!(found(|it| it.topics.get_mut("Orders").unwrap().write_queue_nums = 2).is_empty());
         type Change = fn(&mut Catalog);
         let cases: [(Change, &str); 6] = [

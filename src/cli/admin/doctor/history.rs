@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_histories_under_one_name_are_an_error() {
+    fn doctor_reports_two_history_ids_in_one_group_as_an_error() {
         let says = |history: &str| {
             let runtime = [("raftHistory".to_owned(), history.to_owned())].into();
             BrokerReport { runtime, ..BrokerReport::default() }

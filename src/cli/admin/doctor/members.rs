@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replacement_is_proposed_after_a_quarter_of_an_hour() {
+    fn doctor_suggests_replacing_a_member_absent_for_15_minutes() {
         let reported = [
             ("raftAbsentSeconds.n1", "899"),
             ("raftAbsentSeconds.n2", "960"),

@@ -87,7 +87,7 @@ mod tests {
     use super::super::examine::tests::with;
 
     #[test]
-    fn a_finding_leads_to_its_message() {
+    fn doctor_reports_the_location_of_stuck_or_unreadable_messages() {
         let stuck = with(|said| said.stuck = vec![("billing".into(), "Orders".into(), 2, 17, 75)]);
         assert!(stuck.advice.contains("queryMsgByOffset -t Orders -b g -i 2 -o 17"), "{stuck:?}");
         assert_eq!(stuck.json()["message"]["offset"], 17);

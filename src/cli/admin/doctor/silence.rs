@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_server_that_runs_is_not_to_be_started() {
+    fn doctor_advice_matches_the_cause_of_a_name_server_error() {
         for (why, advice) in [
             (format!("ns:1 answered code 1: {NO_AUTHORIZING_BROKER}"), "start the brokers"),
             ("ns:1 answered code 16: no signature".to_owned(), SIGN),

@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_screen_is_small_whatever_it_has_to_say() {
+    fn the_status_screen_fits_its_line_and_column_limits() {
         let rows: Vec<Row> =
             (0..40).map(|at| row(&format!("{at}{}", "-long".repeat(20)))).collect();
         let what = format!("{} {}", "does not work at all ".repeat(8), "x".repeat(100));
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_say_how_bad_it_is() {
+    fn the_status_screen_is_coloured_by_severity() {
         let facts = ClusterState::default();
         let of = |findings: &[Finding]| screen(&facts, &[row("b")], findings, true);
         assert!(of(&[finding(Severity::Information, "x")]).starts_with("\x1b[32mAll is well."));

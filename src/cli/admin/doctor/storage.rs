@@ -131,7 +131,7 @@ mod tests {
     use super::super::examine::tests::with;
 
     #[test]
-    fn each_trouble_of_the_storage_is_named_with_its_cause() {
+    fn doctor_reports_each_storage_problem_with_its_cause_and_severity() {
         for (key, value, severity) in [
             ("unusedDirectories", "/b/dledger-g-n0", Severity::Warning),
             ("archiveFailure", "connection refused", Severity::Warning),

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_may_stop_only_while_both_others_do_their_part() {
+    fn a_member_is_safe_to_stop_only_while_both_peers_are_healthy() {
         assert_eq!(stoppable(&healthy(), 1), Ok(()));
         type Fault = fn(&mut BrokerReport);
         let faults: [(&str, Fault); 4] = [

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bad_entry_is_named_and_the_others_are_taken() {
+    fn definitions_import_reports_an_invalid_entry_and_keeps_the_valid_ones() {
         let text =
             r#"{"queues": [{"name": "a", "durable": true, "arguments": []}, {"name": "b"}]}"#;
         let export = parse(text, "shop").unwrap();

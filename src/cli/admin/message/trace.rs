@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_old_and_new_clients_are_read() {
+    fn trace_records_of_old_and_new_clients_are_parsed() {
         let body = [
             record("Pub 1000 r P T id tag key h:1 5 7 0 offset true"),
             record("Pub 1000 r P T id tag key h:1 5 7 0 false h:2"),

@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_does_not_answer_is_shown_by_its_leader() {
+    fn raft_status_shows_an_unreachable_member_from_the_leaders_view() {
         let mut leader = member(1, "Leader", 100, 100);
         leader.status.peers = vec![
             RaftPeer { member: 2, matched: 100, connected: true, ..RaftPeer::default() },

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_exported_of_a_cluster_is_shared_out() {
+    fn import_splits_queue_counts_across_brokers_only_for_cluster_exports() {
         let topic = r#"{"topicName": "T", "readQueueNums": 4, "writeQueueNums": 4}"#;
         let queues = |text: String| {
             let listed = Listed::from(&text, &TOPICS).unwrap();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_read_as_people_write_it_and_an_error_names_its_place() {
+    fn topic_list_import_coerces_numbers_and_errors_name_the_field() {
         let read = |fields: &str| -> Result<Vec<TopicConfig>, String> {
             let text = format!(r#"[{{"topicName": "T", {fields}}}]"#);
             let listed = Listed::from(&text, &TOPICS).unwrap();
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_become_changes() {
+    fn imported_attributes_without_a_sign_become_additions() {
         let pairs = [("message.type", "FIFO"), ("+a", "b"), ("-c", "")];
         let mut attributes: BTreeMap<String, String> =
             pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();

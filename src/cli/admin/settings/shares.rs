@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn broker_groups_that_are_there_again_get_what_they_had() {
+    fn import_restores_per_broker_queue_counts_when_the_brokers_are_unchanged() {
         let exported = json!({
             "a": {"topicConfigTable": {"T": {"readQueueNums": 6, "writeQueueNums": 1}}},
             "b": {"topicConfigTable": {}},
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_mqadmin_exported_is_shared_out() {
+    fn queues_of_an_mqadmin_export_are_divided_among_broker_groups() {
         let few = [Some(topic(4, 1)), Some(topic(4, 1)), None];
         assert_eq!(shares(&TOPICS, &topic(8, 2), &Value::Null, &["a", "b", "c"]), few);
         let group = |retries: i64| json!({"groupName": "G", "retryQueueNums": retries});

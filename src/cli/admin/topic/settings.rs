@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn one_group_of_an_ordered_topic_is_replaced() {
+    fn updating_an_order_topic_conf_replaces_only_one_brokers_entry() {
         assert_eq!(with_group("", "b", "b:2"), "b:2");
         assert_eq!(with_group("a:8;b:4;bb:1", "b", "b:2"), "a:8;bb:1;b:2");
     }

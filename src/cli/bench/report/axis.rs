@@ -123,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn time_ends_where_the_run_does() {
+    fn the_time_axis_ends_at_the_run_duration() {
         let axis = Axis::until(12.3, 0.0, 123.0);
         assert_eq!(axis.ticks(), [0.0, 2.0, 4.0, 6.0, 8.0, 10.0, 12.0]);
         assert!((axis.at(12.3) - 123.0).abs() < 1e-9);
     }
 
     #[test]
-    fn numbers_keep_what_they_are_worth() {
+    fn axis_labels_keep_significant_digits_and_group_thousands() {
         let written: Vec<String> =
             [0.0, 0.004, 0.25, 1.0, 9.876, 12.34, 100.4, 12_345.6, -1_000.0].map(number).into();
         assert_eq!(written, ["0", "4e-3", "0.25", "1", "9.88", "12.3", "100", "12,346", "-1,000"]);

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_comparison_writes_is_read() {
+    fn a_benchmark_comparison_results_file_is_parsed() {
         let text = r#"{"measured_at": "2026-01-31 12:00:00", "machine": "2 cores",
             "systems": ["raftmq", "DLedger"], "rows": [{"title": "64 in flight", "unit": "msgs/s",
             "more_is_better": true, "floor": "60 k/s", "values": [70000.5, null]}]}"#;

@@ -80,7 +80,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn bars_hold_every_latency_once() {
+    fn histogram_bars_count_every_latency_once() {
         let mut recorder = Recorder::new();
         for micros in [1u64, 900, 950, 1000, 1100, 2_000_000] {
             recorder.record(Duration::from_micros(micros));

@@ -59,7 +59,7 @@ fn table(page: &str, heading: &str) -> Vec<Vec<String>> {
 }
 
 #[tokio::test]
-async fn every_interval_stands_in_the_page_as_measured() {
+async fn the_html_report_lists_every_measured_interval() {
     let picture = measured().await;
     assert_eq!((picture.answered, picture.failed), (1680, 17));
     let page = page::render(&picture);
@@ -78,7 +78,7 @@ async fn every_interval_stands_in_the_page_as_measured() {
 }
 
 #[tokio::test]
-async fn the_failover_is_noticed_and_marked() {
+async fn a_failover_is_detected_and_marked_in_the_report_charts() {
     let picture = measured().await;
     let [kill, silence] = &picture.events[..] else { panic!("{:?}", picture.events) };
     assert_eq!((kill.text.as_str(), kill.to_s), ("kill command", None));
@@ -94,7 +94,7 @@ async fn the_failover_is_noticed_and_marked() {
 }
 
 #[tokio::test]
-async fn lines_are_drawn_where_the_numbers_are() {
+async fn throughput_chart_coordinates_match_the_measured_values() {
     let picture = measured().await;
     let drawing = figure::alone(&picture);
     let path = drawing.split("class=\"total\" d=\"").nth(1).unwrap().split('"').next().unwrap();
@@ -118,7 +118,7 @@ async fn lines_are_drawn_where_the_numbers_are() {
 }
 
 #[tokio::test]
-async fn whatever_is_written_in_stays_text() {
+async fn user_text_in_reports_is_html_escaped() {
     let mut picture = measured().await;
     let evil = "</svg></td><script>alert(\"1\" & 'x')</script>";
     picture.title = evil.to_owned();
@@ -145,7 +145,7 @@ async fn whatever_is_written_in_stays_text() {
 }
 
 #[tokio::test]
-async fn a_page_needs_nothing_but_itself() {
+async fn html_and_svg_reports_reference_no_external_resources() {
     let picture = measured().await;
     for text in [page::render(&picture), figure::alone(&picture)] {
         let without_namespace = text.replace("xmlns=\"http://www.w3.org/2000/svg\"", "");
@@ -158,7 +158,7 @@ async fn a_page_needs_nothing_but_itself() {
 }
 
 #[tokio::test]
-async fn nothing_measured_is_still_a_page() {
+async fn an_empty_run_renders_a_well_formed_report() {
     let start = Instant::now();
     let mut timeline = Timeline::new(start, Duration::ZERO, vec!["a".into()]);
     timeline.end_at(start);
@@ -170,7 +170,7 @@ async fn nothing_measured_is_still_a_page() {
 }
 
 #[tokio::test]
-async fn peers_stand_beside_it_with_their_numbers() {
+async fn the_report_shows_compared_systems_side_by_side() {
     let mut picture = measured().await;
     picture.beside = Some(Beside {
         measured_at: "2026-01-31".into(),
@@ -193,7 +193,7 @@ async fn peers_stand_beside_it_with_their_numbers() {
 }
 
 #[test]
-fn a_name_says_what_is_wanted() {
+fn a_report_file_name_must_end_in_html_or_svg() {
     assert!(check_name(Path::new("a/b.html")).is_ok() && check_name(Path::new("c.svg")).is_ok());
     let error = check_name(Path::new("report.pdf")).unwrap_err().to_string();
     assert!(error.contains("report.pdf") && error.contains(".svg"), "{error}");

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_consumed_message_is_lost_when_it_is_overwritten_or_not_read_back() {
+    fn the_checker_counts_overwritten_or_unread_messages_as_lost_even_if_consumed() {
         let mut ledger = Ledger::default();
         for offset in [0, 1, 2, 1, 2] {
             let id = ledger.enter(0);

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn written_files_are_cleared_and_clearing_twice_is_fine() {
+    fn clearing_quickstart_files_is_idempotent() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::new(dir.path().join("demo"), 9876).unwrap();
         layout.write().unwrap();

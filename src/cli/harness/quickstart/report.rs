@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lost_and_duplicated_are_told_apart() {
+    fn the_summary_counts_lost_and_duplicated_messages_separately() {
         let mut ledger = Ledger::default();
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);

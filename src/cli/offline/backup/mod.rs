@@ -319,7 +319,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_is_an_index_or_a_time_with_its_zone() {
+    fn a_restore_target_parses_as_an_index_or_a_time_with_a_zone() {
         assert_eq!((target("last"), target("812")), (Ok(Target::Last), Ok(Target::Index(812))));
         for text in ["1970-01-01T00:00:01.5Z", "1970-01-01 08:00:01.500+08:00"] {
             assert_eq!(target(text), Ok(Target::Time(1_500)));

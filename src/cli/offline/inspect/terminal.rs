@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_keeps_its_letters_and_loses_its_power() {
+    fn terminal_output_escapes_control_characters_and_keeps_unicode_letters() {
         let body = ["订单 \"a\\b\"\n\u{1b}[2J\u{9b}\u{202e}".as_bytes(), &[0xff]].concat();
         assert_eq!(escaped(&quoted(&body)), r#""订单 \"a\\b\"\n\u001b[2J\u009b\u202e\xff""#);
     }

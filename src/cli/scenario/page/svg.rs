@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_cannot_end_its_element() {
+    fn svg_text_is_xml_escaped() {
         assert_eq!(
             escape("</text><b a='1'>&\"\u{7}"),
             "&lt;/text&gt;&lt;b a=&#39;1&#39;&gt;&amp;&quot;\u{FFFD}"
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_interrupted_where_nothing_was_measured() {
+    fn a_chart_line_has_a_gap_at_missing_samples() {
         let mut svg = Svg::default();
         let points = [Some((0.0, 1.0)), Some((1.0, 2.0)), None, Some((3.0, 4.0))];
         svg.path("p50", points.into_iter());

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_holds_what_is_at_most_its_bound() {
+    fn histogram_bucket_upper_bounds_are_inclusive() {
         let histogram = Histogram::new(&[10, 100]);
         for value in [0, 10, 11, 100, 101] {
             histogram.observe(value);

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_young_tells_everything_at_once() {
+    fn a_new_rate_counter_reports_all_its_counts_in_every_window() {
         let flow = Flow::new(START_MS);
         flow.count(5, 500);
         for span in [Span::Minute, Span::Hour, Span::Day] {
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_ends_now_and_forgets_what_is_older() {
+    fn sliding_rate_windows_drop_older_samples() {
         let flow = Flow::with_ten_minutes(START_MS);
         let now_ms = run(&flow, 26 * 3600);
         assert_eq!(flow.over(Span::Minute, now_ms).counted.messages, 6);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_jumps_back_yields_no_nonsense() {
+    fn rate_windows_stay_valid_when_the_clock_jumps_backwards() {
         let flow = Flow::new(START_MS);
         run(&flow, 120);
         let window = flow.over(Span::Minute, START_MS - 3_600_000);

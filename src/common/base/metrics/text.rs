@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_stand_below_their_family_and_values_are_escaped() {
+    fn prometheus_output_groups_samples_by_family_and_escapes_labels() {
         let mut page = Page::new(&[("cluster", "C")]);
         let own = [("member", "n0")];
         let mut family = page.family("a_total", Kind::Counter, "Back\\slash.", &own);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_ends_with_everything() {
+    fn a_prometheus_histogram_ends_with_the_inf_bucket_sum_and_count() {
         let mut page = Page::new(&[]);
         let held =
             Snapshot { cumulative: vec![(100, 1), (1_000_000, 3)], count: 4, sum: 2_500_000 };

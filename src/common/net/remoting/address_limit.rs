@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_address_has_its_own_permits_and_an_ended_connection_frees_one() {
+    fn connections_are_limited_per_ip_and_closing_one_frees_its_permit() {
         let limit_per_address = AddressLimit::new(2);
         let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let first = limit_per_address.take(one);

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn many_refusals_are_one_line() {
+    async fn logging_of_refused_connections_is_rate_limited() {
         let admission = Admission::default();
         assert_eq!(admission.last_refused(), None);
         assert!(admission.should_log());

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_room_is_for_clients_that_have_taken_their_answers() {
+    async fn a_nearly_full_response_backlog_is_reserved_for_clients_that_keep_reading() {
         const EVERYTHING: Option<usize> = Some(usize::MAX);
         let backlog = Backlog::new(800);
         let (old, new) = (ReadRate::default(), ReadRate::default());
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn who_takes_nothing_or_too_little_is_too_slow() {
+    fn a_client_that_reads_too_few_response_bytes_is_flagged_as_slow() {
         let looks_until_too_slow = |taken_at_a_time: u64, unsent: usize| {
             let pace = ReadRate::default();
             (1..100).find(|look| pace.is_too_slow(look * taken_at_a_time, unsent))

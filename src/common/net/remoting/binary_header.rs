@@ -98,7 +98,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn golden_header() {
+    fn a_binary_header_decodes_from_golden_bytes() {
         let header = BytesMut::from(
             &b"\x00\x11\x09\x01\xDF\x01\x02\x03\x04\x00\x00\x00\x01\x00\x00\x00\x02no\x00\x00\x00\x09\x00\x01k\x00\x00\x00\x02vv"[..],
         );
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_character_cannot_span_a_name_and_its_value() {
+    fn a_utf8_character_split_across_field_name_and_value_is_rejected() {
         let fields = b"\0\0\0\x08\0\x01\xC3\0\0\0\x01\xA4";
         let header = BytesMut::from_iter([0; 17].iter().chain(fields));
         assert_eq!(
@@ -122,7 +122,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn encode_and_decode_are_inverse(
+        fn a_binary_header_round_trips(
             fields in prop::collection::btree_map("[a-z]{1,9}", any::<String>(), 0..8),
             remark in prop::option::of("[a-z]{1,9}"),
             code in any::<i16>(),
@@ -142,7 +142,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_without_panic(bytes in prop::collection::vec(0u8..4, 0..60)) {
+        fn decoding_arbitrary_binary_headers_never_panics(bytes in prop::collection::vec(0u8..4, 0..60)) {
             let _ = decode(BytesMut::from(&bytes[..]));
         }
     }

@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn languages_have_their_codes() {
+    fn language_names_map_to_codes_and_unknown_ones_to_other() {
         assert_eq!(Language::from_name("GO"), Language::GO);
         assert_eq!(Language::from_name("NODE_JS").0, 13);
         assert_eq!(Language::from_name("KLINGON"), Language::OTHER);

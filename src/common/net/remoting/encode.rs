@@ -261,7 +261,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn response_header_in_json() {
+    fn a_json_response_header_encodes_to_the_expected_text() {
         let mut out = BytesMut::new();
         let parts = HeaderParts::response(0, 7, None);
         let opaque_at = put_header(&mut out, SerializeType::Json, &parts, |ext| {
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_fields_and_a_remark() {
+    fn a_json_header_encodes_empty_ext_fields_and_escapes_the_remark() {
         let mut out = BytesMut::new();
         let parts = HeaderParts::response(1, 7, Some("a\"b\u{1}\n\\ä"));
         put_header(&mut out, SerializeType::Json, &parts, |_| {});
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn response_header_in_binary() {
+    fn a_binary_response_header_encodes_to_the_expected_bytes() {
         let mut out = BytesMut::new();
         let parts = HeaderParts::response(17, 0x0102_0304, Some("no"));
         put_header(&mut out, SerializeType::RocketMq, &parts, |ext| ext.put("k", "vv"));
@@ -299,7 +299,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn strings_are_json(text in any::<String>()) {
+        fn any_string_round_trips_through_json_encoding(text in any::<String>()) {
             let mut out = BytesMut::new();
             put_json_string(&mut out, &text);
             let read: String = serde_json::from_slice(&out).unwrap();

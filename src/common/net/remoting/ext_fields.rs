@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn inserted_fields_replace_each_other() {
+    fn inserting_an_existing_ext_field_replaces_its_value() {
         let mut fields = ExtFields::default();
         fields.insert("queueId", 3);
         fields.insert("topic", "T");
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_field() {
+    fn ext_field_parse_errors_name_the_field() {
         let mut fields = ExtFields::default();
         fields.insert("queueId", "x");
         fields.insert("flag", "");
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_every_length_are_found() {
+    fn ext_fields_are_found_for_every_name_length() {
         let mut fields = ExtFields::default();
         for length in 0..200usize {
             let name = "k".repeat(length);

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_follow_each_other_and_arrive_in_pieces() {
+    fn consecutive_frames_decode_when_received_byte_by_byte() {
         let mut stream = framed(0, br#"{"code":10,"opaque":1}"#, b"one");
         stream.unsplit(framed(0, br#"{"code":11,"opaque":2}"#, b""));
         let mut buffer = BytesMut::new();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_are_checked_before_memory_is_taken() {
+    fn frame_length_is_validated_before_allocation() {
         let mut buffer = BytesMut::from(&b"\x7F\xFF\xFF\xFF"[..]);
         assert!(matches!(decode(&mut buffer, &LIMITS), Err(FrameError::TooLarge { .. })));
         assert!(buffer.capacity() < 1024);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn other_protocols_are_told_apart() {
+    fn tls_and_proxy_protocol_bytes_are_rejected_as_frames() {
         assert_eq!(
             decode(&mut BytesMut::from(&b"\x16\x03\x01\x02"[..]), &LIMITS).unwrap_err(),
             FrameError::Tls
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_beyond_its_frame_is_an_error() {
+    fn a_header_longer_than_its_frame_or_of_unknown_type_is_rejected() {
         let mut frame = framed(0, br#"{"code":10}"#, b"");
         frame[7] += 1;
         assert!(matches!(
@@ -280,7 +280,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn encode_and_decode_are_inverse(
+        fn a_remoting_frame_round_trips(
             fields in prop::collection::btree_map("[a-zA-Z]{1,9}", any::<String>(), 0..6),
             body in prop::collection::vec(any::<u8>(), 0..100),
             numbers in any::<(i16, i32, bool)>(),
@@ -311,7 +311,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..60), form in 0u8..3) {
+        fn decoding_arbitrary_frames_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..60), form in 0u8..3) {
             let _ = decode(&mut BytesMut::from(&bytes[..]), &LIMITS);
             let _ = decode(&mut framed(form, &bytes, b""), &LIMITS);
         }

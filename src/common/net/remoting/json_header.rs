@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn java_request() {
+    fn a_java_request_header_decodes() {
         let command = read(r#"{"code":105,"extFields":{"topic":"T"},"flag":0,"language":"JAVA","opaque":7,"serializeTypeCurrentRPC":"JSON","version":401}"#).unwrap();
         assert_eq!((command.code, command.opaque, command.version), (105, 7, 401));
         assert_eq!(command.language, Language::JAVA);
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn cpp_request_has_numbers_among_its_fields() {
+    fn a_cpp_client_header_with_unquoted_ext_field_values_decodes() {
         let command = read(
             "{\"code\":310,\"extFields\":{\"AccessKey\":\"\",\"OnsChannel\":\"\",\"Signature\":\"\",\"a\":\"pg\",\"b\":\"T\",\"c\":\"TBW102\",\"d\":4,\"e\":2,\"f\":0,\"g\":\"1700000000000\",\"h\":0,\"i\":\"TAGS\\u0001a\\u0002WAIT\\u0001true\\u0002\",\"j\":\"0\",\"k\":\"false\",\"m\":true,\"x\":null},\"flag\":0,\"language\":\"CPP\",\"opaque\":12,\"remark\":\"\",\"version\":333}\n",
         )
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn go_request_and_missing_parts() {
+    fn a_go_client_header_and_a_header_with_only_a_code_decode() {
         let command = read(r#"{"code":34,"language":"GO","version":317,"opaque":-1,"flag":2,"remark":"r","extFields":null}"#).unwrap();
         assert!(command.is_oneway());
         assert_eq!(command.opaque, -1);
@@ -461,21 +461,21 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_are_passed_over() {
+    fn unknown_json_header_keys_are_skipped() {
         let command = read(r#"{"x":{"y":[1,{"z":"}\"]"}],"w":null},"code":1,"extFields":{"n":{"a":[1,2]},"t":"1"},"v":[[]]}"#).unwrap();
         assert_eq!(command.ext_fields.get("n"), Some(r#"{"a":[1,2]}"#));
         assert_eq!(command.ext_fields.get("t"), Some("1"));
     }
 
     #[test]
-    fn escapes_of_all_kinds() {
+    fn all_json_string_escapes_are_decoded() {
         let command = read(r#"{"code":1,"extFields":{"k\u0065y":"\"\\\/\b\f\n\r\t\u00e4\u4e2d\ud83d\ude00\ud83dx","raw":"ä中😀"}}"#).unwrap();
         assert_eq!(command.ext_fields.get("key"), Some("\"\\/\u{8}\u{c}\n\r\tä中😀\u{fffd}x"));
         assert_eq!(command.ext_fields.get("raw"), Some("ä中😀"));
     }
 
     #[test]
-    fn raw_separators_and_foreign_encodings_are_read() {
+    fn raw_control_characters_and_invalid_utf8_are_tolerated_in_json_headers() {
         let command = read("{\"code\":1,\"extFields\":{\"i\":\"a\u{1}b\u{2}\"}}").unwrap();
         assert_eq!(command.ext_fields.get("i"), Some("a\u{1}b\u{2}"));
         let command =
@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_what_is_wrong() {
+    fn malformed_json_headers_are_rejected_with_specific_errors() {
         assert_eq!(what(""), "it ends too early");
         assert_eq!(what("{}"), "it has no code");
         assert_eq!(what("[]"), "expected an object");
@@ -509,7 +509,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn agrees_with_a_full_parser(
+        fn the_json_header_parser_agrees_with_serde_json(
             fields in prop::collection::btree_map(any::<String>(), any::<String>(), 0..8),
             code in any::<i32>(),
         ) {
@@ -525,7 +525,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_read_without_panic(text in "[\\[\\]{}:,\"\\\\0-9a-fnu ]{0,60}") {
+        fn parsing_arbitrary_json_headers_never_panics(text in "[\\[\\]{}:,\"\\\\0-9a-fnu ]{0,60}") {
             let _ = read(&text);
             let _ = read(&format!(r#"{{"code":1,"extFields":{{"a":"{text}"}},"x":{text}}}"#));
         }

@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn order_is_kept_whatever_the_size() {
+    async fn small_and_large_outbound_writes_keep_their_order() {
         let outbound = outbound(1 << 20);
         let large = Bytes::from(vec![b'L'; BODY_BYTES_QUEUED]);
         let mut expected = Vec::new();
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_reader_goes_on_at_half_the_bound() {
+    async fn reading_resumes_when_the_outbound_buffer_drains_to_half_its_limit() {
         let outbound = outbound(100);
         outbound.push(&[], |out| out.extend_from_slice(&[0; 101]));
         assert!(outbound.is_full());
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_written_is_counted_until_the_end() {
+    fn unsent_bytes_count_in_the_backlog_until_written_or_cleared() {
         let backlog = Arc::new(Backlog::new(usize::MAX));
         let outbound = [(); 2].map(|()| Outbound::new(100, backlog.clone()));
         for outbound in &outbound {
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_are_consumed_across_their_borders() {
+    fn advancing_a_chunked_buffer_crosses_chunk_boundaries() {
         let mut pieces =
             Pieces { pieces: [Bytes::from_static(b"ab"), Bytes::from_static(b"cde")].into() };
         pieces.advance(3);

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_has_the_value_that_every_client_makes() {
+    fn a_request_signature_is_hmac_sha1_of_fields_in_name_order_and_body() {
         let mut command =
             RemotingCommand::request(10).with_ext("b", "2").with_ext("a", "1").with_body("body");
         sign(&mut command, &Credentials::new("user", "secret"));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_signed_in_digits_of_either_case() {
+    fn a_hex_signature_verifies_in_upper_or_lower_case() {
         let secret = Secret::new("key");
         let text = b"The quick brown fox jumps over the lazy dog";
         let signature = "de7c9b85b8b78aa6bc8a7a36f70a90701c9db4d9";
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_added_after_signing_may_be_added_and_nothing_else() {
+    fn only_exempt_fields_may_be_added_to_a_signed_request() {
         let mut signed = RemotingCommand::request(12).with_ext("topic", "t");
         sign(&mut signed, &Credentials::new("user", "secret"));
         let is_right = |command: RemotingCommand| is_signed_with(&command, &Secret::new("secret"));

@@ -139,7 +139,7 @@ fn client() -> RemotingClient {
 }
 
 #[tokio::test]
-async fn pipelined_requests_are_answered_with_their_numbers() {
+async fn pipelined_responses_have_the_opaque_ids_of_their_requests() {
     let bench = Bench::start(ServerOptions::default()).await;
     let mut raw = bench.raw().await;
     for opaque in 0..100 {
@@ -155,7 +155,7 @@ async fn pipelined_requests_are_answered_with_their_numbers() {
 }
 
 #[tokio::test]
-async fn one_way_requests_are_not_answered_and_forgotten_ones_are() {
+async fn one_way_requests_get_no_response_and_dropped_requests_get_an_error() {
     let bench = Bench::start(ServerOptions::default()).await;
     let mut raw = bench.raw().await;
     for code in [ECHO, FORGET, LARGE, 99] {
@@ -169,7 +169,7 @@ async fn one_way_requests_are_not_answered_and_forgotten_ones_are() {
 }
 
 #[tokio::test]
-async fn the_answer_has_the_form_of_the_request() {
+async fn a_response_uses_the_serialization_type_of_its_request() {
     let bench = Bench::start(ServerOptions::default()).await;
     let mut raw = bench.raw().await;
     let mut command = RemotingCommand::request(ECHO);
@@ -186,7 +186,7 @@ async fn the_answer_has_the_form_of_the_request() {
 }
 
 #[tokio::test]
-async fn a_peer_that_does_not_read_is_not_read_from() {
+async fn a_peer_that_reads_no_responses_gets_backpressure() {
     const BOUND: usize = 1 << 20;
     const REQUESTS: usize = 400;
     let options = ServerOptions { outbound_bytes_max: BOUND, ..ServerOptions::default() };
@@ -213,7 +213,7 @@ async fn a_peer_that_does_not_read_is_not_read_from() {
 }
 
 #[tokio::test]
-async fn while_much_waits_peers_that_read_nothing_are_disconnected() {
+async fn peers_that_read_nothing_are_disconnected_when_the_backlog_is_full() {
     let (handler, mut events) = Handler::new();
     let (addr, options) = ("127.0.0.1:0".parse().unwrap(), ServerOptions::default());
     let server = RemotingServer::bind_within(addr, handler.clone(), options, 1 << 20).await;
@@ -264,7 +264,7 @@ async fn an_idle_connection_is_closed() {
 }
 
 #[tokio::test]
-async fn what_is_no_frame_ends_the_connection_and_only_it() {
+async fn an_invalid_frame_closes_only_its_own_connection() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     for (index, bytes) in [
         &b"\x16\x03\x01\x00\xa5"[..],
@@ -288,7 +288,7 @@ async fn what_is_no_frame_ends_the_connection_and_only_it() {
 }
 
 #[tokio::test]
-async fn the_end_of_a_connection_is_told_once() {
+async fn the_handler_is_notified_once_when_a_connection_closes() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     let mut raw = bench.raw().await;
     raw.send(HOLD, 1, 0).await;
@@ -306,7 +306,7 @@ async fn the_end_of_a_connection_is_told_once() {
 }
 
 #[tokio::test]
-async fn a_stopping_server_answers_what_it_has_read() {
+async fn graceful_shutdown_answers_requests_already_received() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     let mut raw = bench.raw().await;
     raw.send(HOLD, 7, 0).await;
@@ -325,7 +325,7 @@ async fn a_stopping_server_answers_what_it_has_read() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_answered_is_reset() {
+async fn shutdown_resets_a_connection_with_unanswered_requests() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     let mut raw = bench.raw().await;
     raw.send(HOLD, 7, 0).await;
@@ -336,7 +336,7 @@ async fn what_cannot_be_answered_is_reset() {
 }
 
 #[tokio::test]
-async fn one_connection_more_than_allowed_is_closed() {
+async fn a_connection_over_the_server_limit_is_closed() {
     let options = ServerOptions { connections_max: 1, ..ServerOptions::default() };
     let bench = Bench::start(options).await;
     let mut first = bench.raw().await;
@@ -353,7 +353,7 @@ async fn one_connection_more_than_allowed_is_closed() {
 }
 
 #[tokio::test]
-async fn one_connection_more_than_an_address_may_have_is_closed() {
+async fn a_connection_over_the_per_ip_limit_is_closed() {
     let (handler, _events) = Handler::new();
     let (addr, options) = ("127.0.0.1:0".parse().unwrap(), ServerOptions::default());
     let security = ServerSecurity { connections_per_address_max: 2, ..ServerSecurity::default() };
@@ -376,7 +376,7 @@ async fn one_connection_more_than_an_address_may_have_is_closed() {
 }
 
 #[tokio::test]
-async fn a_client_shares_one_connection_and_keeps_answers_apart() {
+async fn a_client_multiplexes_concurrent_requests_over_one_connection() {
     let bench = Bench::start(ServerOptions::default()).await;
     let client = client();
     let addr = bench.addr();
@@ -399,7 +399,7 @@ async fn a_client_shares_one_connection_and_keeps_answers_apart() {
 }
 
 #[tokio::test]
-async fn a_template_is_sent_under_a_new_number_each_time() {
+async fn a_request_template_can_be_reused_with_different_bodies() {
     let bench = Bench::start(ServerOptions::default()).await;
     let client = client();
     let addr = bench.addr();
@@ -415,7 +415,7 @@ async fn a_template_is_sent_under_a_new_number_each_time() {
 }
 
 #[tokio::test]
-async fn refused_connections_say_so() {
+async fn a_refused_connection_returns_a_connect_error_with_the_address() {
     // Bound, so that no other process gets the port, but not listening.
     let unused = TcpSocket::new_v4().unwrap();
     unused.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -425,7 +425,7 @@ async fn refused_connections_say_so() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_fails_what_is_in_flight_and_the_next_request_reconnects() {
+async fn a_lost_connection_fails_pending_requests_and_the_next_request_reconnects() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     let client = client();
     let addr = bench.addr();
@@ -448,7 +448,7 @@ async fn a_lost_connection_fails_what_is_in_flight_and_the_next_request_reconnec
 }
 
 #[tokio::test]
-async fn an_orderly_close_fails_what_is_in_flight_too() {
+async fn a_graceful_close_fails_pending_requests() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     let client = client();
     let addr = bench.addr();
@@ -461,7 +461,7 @@ async fn an_orderly_close_fails_what_is_in_flight_too() {
 }
 
 #[tokio::test]
-async fn a_request_nobody_answers_times_out_and_others_go_on() {
+async fn a_request_timeout_does_not_affect_other_requests_on_the_connection() {
     let bench = Bench::start(ServerOptions::default()).await;
     let client = client();
     let addr = bench.addr();
@@ -482,7 +482,7 @@ async fn a_request_nobody_answers_times_out_and_others_go_on() {
 }
 
 #[tokio::test]
-async fn a_silent_peer_is_given_up() {
+async fn the_connection_to_an_unresponsive_peer_is_reset_after_a_timeout() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let client = client();
@@ -502,7 +502,7 @@ async fn a_silent_peer_is_given_up() {
 }
 
 #[tokio::test]
-async fn what_waits_for_a_connection_in_vain_was_not_sent() {
+async fn a_timeout_while_connecting_is_reported_as_a_connect_error() {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let listener = socket.listen(0).unwrap();
@@ -515,7 +515,7 @@ async fn what_waits_for_a_connection_in_vain_was_not_sent() {
 }
 
 #[tokio::test]
-async fn a_server_asks_its_clients() {
+async fn a_server_can_send_requests_to_a_connected_client() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     let (handler, mut client_events) = Handler::new();
     let client = RemotingClient::new(ClientOptions::default(), Some(handler));
@@ -539,7 +539,7 @@ async fn a_server_asks_its_clients() {
 }
 
 #[tokio::test]
-async fn a_client_without_handler_says_that_it_supports_nothing() {
+async fn a_client_without_a_handler_answers_request_code_not_supported() {
     let bench = Bench::start(ServerOptions::default()).await;
     let client = client();
     client.invoke(&bench.addr(), RemotingCommand::request(ECHO), WAIT).await.unwrap();

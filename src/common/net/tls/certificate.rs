@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_or_empty_file_is_named() {
+    fn a_missing_or_empty_certificate_or_key_file_gives_a_descriptive_error() {
         let directory = tempfile::tempdir().unwrap();
         let file = |name| directory.path().join(name);
         let files = CertificateFiles { certificate: file("a.crt"), key: file("a.key") };
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_certificate_is_known() {
+    fn the_expiry_time_is_read_from_a_certificate_file() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("a.crt");
         let mut made = rcgen::CertificateParams::new(["a".to_owned()]).unwrap();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn suites_have_their_registered_names() {
+    fn cipher_suites_are_selected_by_iana_name() {
         let one = ["TLS_AES_128_GCM_SHA256".to_owned(), "TLS_RSA_WITH_RC4_128_MD5".to_owned()];
         assert_eq!(provider(&one).unwrap().cipher_suites.len(), 1);
         let refused = provider(&one[1..]).unwrap_err().to_string();

@@ -140,7 +140,7 @@ mod tests {
     use crate::tls_settings::TlsSettings;
 
     #[tokio::test]
-    async fn a_name_is_checked_if_that_is_asked_for() {
+    async fn the_tls_hostname_is_verified_only_when_enabled() {
         let directory = tempfile::tempdir().unwrap();
         let file = |name| directory.path().join(name);
         let names = ["broker-a", "192.0.2.1"].map(str::to_owned);

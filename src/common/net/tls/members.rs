@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn members_read_keys_with_a_password_again_when_they_change() {
+    async fn encrypted_peer_tls_keys_are_reloaded_when_they_change() {
         let directory = tempfile::tempdir().unwrap();
         let rules = rules(directory.path());
         let first = write(&rules, BY_DEFAULT);

@@ -255,7 +255,7 @@ mod tests {
     const BYTES: usize = 300_000;
 
     #[tokio::test]
-    async fn one_port_takes_both_and_reads_all_that_came_before_an_end() {
+    async fn one_port_accepts_tls_and_plaintext_and_reads_all_data_before_eof() {
         let port = Port::for_remoting(&TlsSettings::default()).unwrap().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_file_and_what_to_do_and_not_the_password() {
+    fn private_key_errors_name_the_file_and_remedy_but_not_the_password() {
         let damaged = BY_DEFAULT.replace("MIHs", "");
         let cases = [
             (BY_DEFAULT, "", "has a password: set x.keyPassword"),

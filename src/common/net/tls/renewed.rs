@@ -110,7 +110,7 @@ mod tests {
     use crate::tls::CertificateError;
 
     #[tokio::test]
-    async fn an_unusable_change_keeps_what_was() {
+    async fn a_failed_reload_keeps_the_previous_value() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("number");
         fs::write(&file, "1").unwrap();

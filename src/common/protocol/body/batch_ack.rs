@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_kinds_of_names_are_read() {
+    fn a_batch_ack_decodes_with_short_or_long_field_names() {
         let short = br#"{"brokerName":"b","acks":[{"c":"g","t":"T","r":"1","so":7,"q":2,"rq":3,"pt":5,"it":60,"b":"BQE="}]}"#;
         let long = br#"{"brokerName":"b","acks":[{"consumerGroup":"g","topic":"T","retry":"1","startOffset":7,"queueId":2,"reviveQueueId":3,"popTime":5,"invisibleTime":60,"bitSet":"BQE="}]}"#;
         let body = BatchAckBody::decode(short).unwrap();
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn bits_that_are_none_are_noticed() {
+    fn a_batch_ack_with_an_invalid_bit_set_is_rejected() {
         let ack = BatchAck { bits: "?".into(), ..BatchAck::default() };
         assert_eq!(ack.distances(32), None);
     }

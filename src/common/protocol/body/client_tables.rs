@@ -228,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn empty_collections_are_written() {
+    fn empty_collections_are_serialized_and_not_omitted() {
         assert_eq!(ConsumerIdList::default().encode(), r#"{"consumerIdList":[]}"#);
         assert_eq!(
             ConsumerConnection::default().encode(),
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn locks_have_their_own_spelling() {
+    fn lock_batch_bodies_use_rocketmq_field_names() {
         let request = LockBatchRequest::decode(
             br#"{"clientId":"c","consumerGroup":"g","mqSet":[{"brokerName":"b","queueId":0,"topic":"t"}]}"#,
         )

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_of_consumers_have_queues_as_keys() {
+    fn consumer_status_round_trips_with_queues_as_json_keys() {
         let queue = MessageQueue { broker_name: "b".into(), queue_id: 1, topic: "t".into() };
         let offsets = QueueMap([(queue, 7)].into());
         let body = ConsumerStatusBody {

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_read_and_written_as_java_does() {
+    fn a_consume_directly_result_decodes_and_prints_as_in_java() {
         let body =
             br#"{"autoCommit":true,"consumeResult":"CR_SUCCESS","order":false,"spentTimeMills":3}"#;
         assert_eq!(

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_registration_comes_back() {
+    fn an_uncompressed_broker_registration_round_trips() {
         let mut body = RegisterBrokerBody::default();
         let table = &mut body.topic_config_serialize_wrapper.topic_config_table;
         table.insert("T".into(), TopicConfig::new("T", 8, 6));
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_list_comes_back_compressed() {
+    fn a_large_broker_registration_round_trips_compressed() {
         let mut body = RegisterBrokerBody::default();
         let wrapper = &mut body.topic_config_serialize_wrapper;
         wrapper.data_version.counter = 7;
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_registrations_are_refused() {
+    fn truncated_or_garbage_broker_registrations_are_rejected() {
         let body =
             deflate(&[&with_length("{}"), &2i32.to_be_bytes(), &with_length("T 8 4 6 SINGLE_TAG")]);
         assert!(RegisterBrokerBody::decode_any(&body, true).is_err());

@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_java_client_answers_is_read() {
+    fn consumer_running_info_from_a_java_client_decodes() {
         let info = ConsumerRunningInfo::decode(
             br#"{"jstack":null,"mqPopTable":{},"mqTable":{{"brokerName":"b","queueId":1,"topic":"T"}:{"cachedMsgCount":3,"cachedMsgSizeInMiB":2,"commitOffset":6,"droped":false}},"properties":{"PROP_CONSUME_TYPE":"CONSUME_PASSIVELY","PROP_CONSUMER_START_TIMESTAMP":17},"statusTable":{"T":{"pullRT":1.5,"consumeFailedMsgs":2}},"subscriptionSet":[{"topic":"T","subString":"*"}],"userConsumerInfo":{}}"#,
         )

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn topic_statistics_have_objects_as_keys() {
+    fn topic_stats_round_trip_with_queues_as_json_keys() {
         let table = TopicStatsTable {
             offset_table: QueueMap(
                 [
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn consumption_statistics_come_back() {
+    fn consume_stats_round_trip() {
         let wrapper = OffsetWrapper {
             broker_offset: 10,
             consumer_offset: 8,
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn consumption_of_all_groups_is_a_list_of_maps() {
+    fn consume_stats_of_all_groups_encode_as_a_list_of_maps() {
         let mut list = ConsumeStatsList { broker_addr: "b:1".into(), ..Default::default() };
         assert_eq!(
             list.encode(),
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_to_reset_come_back() {
+    fn a_reset_offset_body_round_trips() {
         let body = ResetOffsetBody { offset_table: QueueMap([(queue(0), 123)].into()) };
         assert_eq!(
             body.encode(),
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_no_queue_is_refused() {
+    fn an_offset_table_key_that_is_not_a_message_queue_is_rejected() {
         assert!(ResetOffsetBody::decode(br#"{"offsetTable":{{"x":1}:123}}"#).is_err());
         assert!(ResetOffsetBody::decode(br#"{"offsetTable":{5:123}}"#).is_err());
     }

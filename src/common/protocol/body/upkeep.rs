@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_those_that_the_tools_read() {
+    fn ha_info_and_request_mode_bodies_use_the_admin_tools_json_keys() {
         let info = HaRuntimeInfo {
             ha_connection_info: vec![HaConnectionInfo::default()],
             ..HaRuntimeInfo::default()

@@ -84,7 +84,7 @@ mod tests {
     proptest! {
         /// Uses short names and a small alphabet, so that most cases have several matches.
         #[test]
-        fn the_value_is_the_one_that_a_reader_of_all_properties_finds(
+        fn property_lookup_by_name_matches_a_full_scan(
             name in "[ab]{1,2}",
             properties in prop::collection::vec(prop::sample::select(&b"aab\x01\x02"[..]), 0..40),
         ) {

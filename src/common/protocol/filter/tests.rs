@@ -18,7 +18,7 @@ fn outcome(expression: &str, properties: &[u8]) -> &'static str {
 }
 
 #[test]
-fn expressions_select_what_rocketmq_selects() {
+fn sql92_filters_select_the_same_messages_as_rocketmq() {
     let (mut properties, mut wrong, mut count) = (bytes::Bytes::new(), Vec::new(), 0);
     for line in CASES.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (wanted, rest) = line.split_once(' ').unwrap_or((line, ""));
@@ -41,7 +41,7 @@ fn expressions_select_what_rocketmq_selects() {
 }
 
 #[test]
-fn errors_say_what_is_wrong_and_where() {
+fn filter_parse_errors_give_the_cause_and_position() {
     for (text, character, message) in [
         ("a = ", 5, "expected a property or a value, found the end"),
         ("ä = 1", 1, "`ä` has no meaning here"),
@@ -60,13 +60,13 @@ fn errors_say_what_is_wrong_and_where() {
 }
 
 #[test]
-fn the_last_of_equal_properties_counts() {
+fn a_filter_uses_the_last_value_of_a_duplicate_property() {
     assert_eq!(outcome("a = 2", b"a\x011\x02a\x012\x02"), "yes");
     assert_eq!(outcome("a = 1", b"a\x011\x02a\x012\x02"), "no");
 }
 
 #[test]
-fn size_and_depth_are_bounded() {
+fn oversized_or_deeply_nested_filter_expressions_are_rejected() {
     let refused = |text: &str, why: &str| {
         let message = PropertyFilter::parse(text).unwrap_err().message;
         assert!(message.contains(why), "{message}");
@@ -97,12 +97,12 @@ fn word() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn no_text_makes_it_panic(text in any::<String>(), properties in prop::collection::vec(0u8..99, 0..60)) {
+    fn the_filter_never_panics_on_arbitrary_text(text in any::<String>(), properties in prop::collection::vec(0u8..99, 0..60)) {
         outcome(&text, &properties);
     }
 
     #[test]
-    fn no_sequence_of_its_words_makes_it_panic(
+    fn the_filter_never_panics_on_arbitrary_token_sequences(
         words in prop::collection::vec(word(), 0..12),
         values in prop::collection::vec("[a-b0-9.]{1,3}", 2),
     ) {

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_match_as_mqtt_says() {
+    fn topic_filter_wildcards_follow_the_mqtt_spec() {
         for (filter, topic, is_matched) in [
             ("a/#", "a", true),
             ("a/+", "a", false),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_match_as_amqp_says() {
+    fn routing_key_wildcards_follow_the_amqp_spec() {
         for (pattern, key, is_matched) in [
             ("#", "", true),
             ("*", "", false),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn many_devices_take_one_lane_and_many_queues_of_one_pattern_take_all() {
+    fn the_fanout_limit_counts_only_queues_with_overlapping_patterns() {
         let mut routes = Routes::new(Gateway::Amqp);
         (0..1_000).for_each(|id| routes.insert(&format!("device.{id}.#"), id));
         let room = (0..).take_while(|id| {
@@ -204,7 +204,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_name_has_more_targets_than_there_are_lanes(
+        fn a_routing_key_never_matches_more_queues_than_the_computed_fanout_bound(
             patterns in prop::collection::vec(("[ab*#](\\.[ab*#]){0,3}", 0..5_u64), 0..30),
             name in "[ab](\\.[ab]){0,3}",
         ) {

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_two_histories_refuse_each_other() {
+    fn members_with_different_history_ids_reject_the_handshake() {
         let (one, other) = (History::founded(1), History::founded(2));
         assert_eq!(meets(&of(&one), &one), HandshakeDecision::Accept);
         assert_eq!(meets(&of(&one), &other), HandshakeDecision::Refuse);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_entries_takes_the_history_of_its_peer() {
+    fn a_member_with_an_empty_log_adopts_its_peers_history_id() {
         let history = History::founded(1);
         let outvoted = History::founded(2);
         for empty in [own(None, false), own(Some((HistoryState::Proposed, &outvoted)), false)] {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_fences_members_with_entries_and_takes_those_without() {
+    fn a_force_recovered_group_fences_old_members_unless_their_logs_are_empty() {
         let old = History::founded(1);
         let new = History::successor_of(Some(&old), 2);
         assert_eq!(meets(&of(&old), &new), HandshakeDecision::Fence(new.clone()));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_of_an_earlier_release_is_not_spliced_with_a_new_group() {
+    fn a_legacy_log_without_a_history_id_cannot_join_a_new_group() {
         let (unnamed, founded, upgraded) =
             (own(None, true), History::founded(1), History::upgraded(2));
         let says_unnamed = report(None, true);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_took_part_with_an_earlier_program_stays_after_its_upgrade() {
+    fn a_known_legacy_member_is_still_accepted_after_its_upgrade() {
         let founded = History::founded(1);
         let mut witness = of(&founded);
         assert_eq!(meet(&witness, PEER, None), HandshakeDecision::Accept);

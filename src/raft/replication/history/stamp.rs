@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_follower_gets_the_record_of_its_leader() {
+    fn the_history_id_sent_to_followers_round_trips() {
         let sent = |record| Stamp::decode(&Stamp::of(record).encode()).unwrap();
         let records = [
             HistoryRecord::new(HistoryState::Proposed, History::founded(7)),

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn all_others_or_a_majority_for_a_while_settle_it() {
+    fn the_rollback_check_passes_with_all_peers_or_a_majority_after_a_timeout() {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         assert!(!claims.are_settled());
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_heard_of_more_is_enough_at_any_time() {
+    fn one_peer_remembering_a_later_log_position_proves_a_rollback() {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         claims.remembered.insert(2, claim(3, 9));
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_durable_is_told_a_new_term_at_once_and_entries_now_and_then() {
+    fn log_progress_is_announced_after_fsync_and_throttled_except_for_a_new_term() {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         claims.sync_began(claim(3, 10));

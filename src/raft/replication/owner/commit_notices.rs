@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_that_no_entry_carries_is_told_in_time_and_once() {
+    fn a_commit_index_not_piggybacked_on_an_append_is_sent_once_after_a_delay() {
         let (mut notices, start) = (CommitNotices::default(), Instant::now());
         assert!(!notices.is_overdue(Some(7), start));
         assert_eq!(notices.due(), Some(start + NOTICE_DELAY_MAX));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_carries_the_commit_and_a_follower_has_no_notice() {
+    fn a_commit_notice_is_cancelled_by_an_append_or_by_losing_leadership() {
         let (mut notices, start) = (CommitNotices::default(), Instant::now());
         assert!(!notices.is_overdue(Some(7), start));
         notices.sent(&append(7));

@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_needs_room_on_half_of_the_peers() {
+    fn group_disk_space_is_the_level_that_half_of_the_peers_have() {
         let (ample, reserve, least) =
             (Some(DiskSpace::Ample), Some(DiskSpace::Reserve), Some(DiskSpace::Least));
         let cases: &[(&[Option<DiskSpace>], DiskSpace)] = &[
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disks_of_members_that_a_majority_can_do_without_do_not_count() {
+    fn group_disk_usage_ignores_peers_not_needed_for_a_quorum() {
         let cases: &[(&[u8], u8)] =
             &[(&[], 0), (&[90], 90), (&[90, 40], 40), (&[40, 90, 95, 60], 60), (&[99, 99], 99)];
         for (peers, expected) in cases {

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_of_different_rank_do_not_stand_together() {
+    fn early_elections_are_staggered_by_member_rank() {
         let now = Instant::now();
         let mut first = EarlyElection::leader_gone(now, 0);
         let mut second = EarlyElection::leader_gone(now, 1);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn it_gives_up_after_a_few_attempts() {
+    fn early_elections_stop_after_the_attempt_limit() {
         let mut hint = EarlyElection::group_assembled(Instant::now(), 1);
         for _ in 0..ATTEMPTS_MAX {
             assert!(!hint.exhausted());

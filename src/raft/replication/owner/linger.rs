@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn few_callers_never_wait() {
+    fn proposals_do_not_linger_when_there_are_few_callers() {
         let now = Instant::now();
         assert_eq!(answering(CALLERS_MIN - 1, now).choose(1, false, now), Choice::Propose);
         assert_eq!(Linger::default().choose(1, true, now), Choice::Propose);
     }
 
     #[test]
-    fn callers_that_come_back_share_an_entry_and_stragglers_join_the_next() {
+    fn linger_batches_returning_callers_and_defers_stragglers_to_the_next_entry() {
         let now = Instant::now();
         let mut linger = answering(64, now);
         assert_eq!(linger.choose(1, false, now), Choice::AwaitCallers(58, now + 2 * COMMIT));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_commits_do_not_make_the_wait_long() {
+    fn linger_time_is_capped_when_commits_are_slow() {
         let now = Instant::now();
         let mut linger = answering(64, now);
         (0..50).for_each(|_| linger.committed(64, Duration::from_secs(1), now));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_in_vain_become_rare_and_useful_ones_come_back() {
+    fn linger_backs_off_when_useless_and_resumes_when_it_fills_batches() {
         let mut linger = answering(64, Instant::now());
         assert!(waits(&mut linger, 10_000, 20) < 30);
         waits(&mut linger, 600, 64);

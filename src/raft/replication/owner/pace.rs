@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_disk_among_fast_ones_is_given_up_after_the_window_and_within_three_seconds() {
+    fn a_slow_leader_disk_triggers_a_leadership_transfer_within_three_seconds() {
         let mut pace = SlowDiskDetector::new(100);
         let gave_up = run(&mut pace, 200 * MS, 5 * MS, Duration::from_secs(20));
         let after = gave_up.expect("it is slow");
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn fast_syncs_short_spells_and_disks_that_are_all_slow_are_no_reason() {
+    fn mild_brief_or_group_wide_disk_slowness_triggers_no_leadership_transfer() {
         let long = Duration::from_secs(20);
         assert_eq!(
             run(&mut SlowDiskDetector::new(100), 40 * MS, 5 * MS, long),
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_that_never_ends_is_reason_enough() {
+    fn a_hung_fsync_triggers_a_leadership_transfer() {
         let (mut pace, start) = (SlowDiskDetector::new(100), Instant::now());
         pace.began(start, 7);
         pace.followed(start + 20 * MS, 7);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn rest_is_no_evidence_and_it_is_not_given_away_twice() {
+    fn a_slow_disk_triggers_no_leadership_transfer_while_idle_or_in_cooldown() {
         let (mut pace, start) = (SlowDiskDetector::new(100), Instant::now());
         for at in 0..4 {
             pace.began(start + at * 300 * MS, 7);

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_sync_releases_what_was_written_before_it_began_and_what_needs_none() {
+    async fn an_fsync_releases_only_raft_messages_that_depend_on_no_later_write() {
         let mut persist = Persist::new(Instant::now());
         persist.push(1, Durability::Durable, message(1));
         persist.mark_dirty();

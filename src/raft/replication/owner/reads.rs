@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_waits_for_its_round_and_for_its_index() {
+    fn a_read_index_request_waits_for_quorum_confirmation_and_apply() {
         let mut reads = Reads::default();
         let (first, mut first_answer) = oneshot::channel();
         reads.push(first);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_leadership_fails_what_is_not_confirmed() {
+    fn losing_leadership_fails_unconfirmed_reads() {
         let mut reads = Reads::default();
         let (asked, mut asked_answer) = oneshot::channel();
         reads.push(asked);

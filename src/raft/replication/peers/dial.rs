@@ -349,7 +349,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_speaks_another_version_is_not_spoken_to() {
+    fn a_peer_with_another_protocol_version_is_rejected() {
         let welcome = Welcome { magic: MAGIC, version: 99, member: 2, ..Welcome::default() };
         let refused = check_welcome(&welcome, 2).err().map(|error| error.to_string());
         let said = "the peer speaks protocol version 99, this member speaks 2".to_owned();
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_to_a_second_and_start_over() {
+    fn reconnect_backoff_grows_to_one_second_and_can_be_reset() {
         let mut backoff = Backoff::new(42);
         let pauses: Vec<u64> = (0..20).map(|_| backoff.next().as_millis() as u64).collect();
         assert!(pauses.iter().all(|pause| (50..=1000).contains(pause)), "{pauses:?}");

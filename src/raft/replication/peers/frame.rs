@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_cross_a_pipe_narrower_than_they_are() {
+    async fn peer_frames_round_trip_across_partial_reads_and_writes() {
         let (mut near, far) = tokio::io::duplex(7);
         let sent = tokio::spawn(async move {
             let mut frames = FrameBuffer::default();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_frame_above_the_bound_and_a_torn_one_are_errors() {
+    async fn oversized_and_truncated_peer_frames_are_rejected() {
         let mut reader = FrameReader::new(&[0, 0, 1, 0, 1, 2][..], 255);
         assert_eq!(reader.next().await.unwrap_err().kind(), io::ErrorKind::InvalidData);
         let mut reader = FrameReader::new(&[0, 0, 0, 9, 1, 2][..], 255);

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_been_silent_longest_goes_first() {
+    fn the_oldest_pending_handshake_is_evicted_at_the_limit() {
         let mut strangers = PendingHandshakes::default();
         let mut silent: Vec<_> = (0..PENDING_HANDSHAKES_MAX).map(|_| strangers.let_in()).collect();
         drop(silent.remove(3));

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_shutdown_releases_what_the_tasks_hold() {
+    async fn shutdown_waits_until_aborted_tasks_drop_their_resources() {
         let (tasks, log) = (Tasks::default(), Arc::new(()));
         let held = Arc::clone(&log);
         tasks.spawn(async move {

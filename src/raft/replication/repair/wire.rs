@@ -95,7 +95,7 @@ mod tests {
     use raft_log::{EntryKind, Position, StoredEntry, Term};
 
     #[test]
-    fn an_answer_survives_the_wire() {
+    fn a_repair_fetch_response_round_trips() {
         let stored = StoredEntry {
             index: LogIndex(7),
             term: Term(3),

@@ -62,7 +62,7 @@ async fn try_tear(doubt_wait_ms: u64) -> Option<Torn> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_forgot_waits_for_whoever_may_know() {
+async fn a_member_that_lost_unsynced_entries_does_not_vote_until_all_peers_respond() {
     let Torn { mut cluster, leader, forgot, behind } = torn(0).await;
     assert_eq!(cluster.open_log(forgot).standing(), Standing::Doubtful);
     cluster.start_member(forgot).await;
@@ -74,7 +74,7 @@ async fn who_forgot_waits_for_whoever_may_know() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_may_prefer_to_go_on_and_who_knew_more_ends_and_says_so() {
+async fn a_recovery_timeout_accepts_data_loss_and_the_diverged_old_leader_exits() {
     let Torn { mut cluster, leader, forgot, behind } = torn(300).await;
     cluster.start_member(forgot).await;
     let serving = cluster.leader_except(leader).await;
@@ -90,7 +90,7 @@ async fn an_operator_may_prefer_to_go_on_and_who_knew_more_ends_and_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_machine_that_loses_power_takes_part_again_while_the_others_go_on() {
+async fn async_flush_loses_nothing_when_one_member_loses_power() {
     let settings = Settings { flush_mode: FlushMode::Async, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
     cluster.start_all().await;
@@ -116,7 +116,7 @@ async fn one_machine_that_loses_power_takes_part_again_while_the_others_go_on() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_all_lose_power_they_go_on_with_what_is_left() {
+async fn async_flush_members_converge_after_all_lose_power() {
     let settings = Settings { flush_mode: FlushMode::Async, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
     cluster.start_all().await;
@@ -147,7 +147,7 @@ async fn when_all_lose_power_they_go_on_with_what_is_left() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_with_a_standby_syncs_whatever_its_members_are_set_to() {
+async fn a_group_with_a_standby_fsyncs_even_when_configured_for_async_flush() {
     let mut cluster = Cluster::running_on(Settings::default(), |_| SimDisk::new()).await;
     let switch = async |cluster: &Cluster<SimDisk>, voters: &[u64]| loop {
         let change = Reconfiguration::Switch(voters.iter().copied().collect());

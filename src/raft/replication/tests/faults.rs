@@ -23,7 +23,7 @@ async fn try_append(cluster: &Cluster<SimDisk>, id: u64, value: u64) -> Answer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_sync_ends_the_member_and_nothing_more_is_acknowledged() {
+async fn a_failed_fsync_stops_the_member_and_nothing_more_is_acknowledged() {
     let disk = SimDisk::new();
     let settings = Settings { members: 1, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| disk.clone()).await;
@@ -62,7 +62,7 @@ async fn a_leader_whose_disk_fails_is_replaced() {
 
 // Single-threaded, so that no proposal arrives after a rejection and triggers another free-space check.
 #[tokio::test]
-async fn a_full_disk_refuses_and_when_there_is_room_again_takes() {
+async fn a_full_disk_rejects_writes_until_space_is_freed() {
     let disk = SimDisk::new();
     let settings = Settings { members: 1, segment_bytes: 128 << 10, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| disk.clone()).await;
@@ -96,7 +96,7 @@ async fn start_with_reserves(settings: Settings) -> Cluster<SimDisk> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough() {
+async fn writes_are_rejected_while_both_follower_disks_are_full_and_resume_with_one() {
     let settings = Settings { segment_bytes: 128 << 10, ..Settings::default() };
     let cluster = start_with_reserves(settings).await;
     let leader = cluster.leader().await;
@@ -124,7 +124,7 @@ async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_in_flight_that_no_follower_has_room_for_are_answered() {
+async fn in_flight_proposals_do_not_hang_when_all_follower_disks_are_full() {
     let settings =
         Settings { segment_bytes: 64 << 10, entry_bytes_target: 4 << 10, ..Settings::default() };
     let cluster = start_with_reserves(settings).await;
@@ -140,7 +140,7 @@ async fn entries_in_flight_that_no_follower_has_room_for_are_answered() {
 
 /// A member blocked on disk space cannot even acknowledge what it has stored, so the leader must not count on its disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_waits_for_a_member_that_found_no_room_while_it_caught_up() {
+async fn writes_fail_fast_when_the_quorum_needs_a_lagging_follower_with_a_full_disk() {
     let settings =
         Settings { segment_bytes: 64 << 10, entry_bytes_target: 4 << 10, ..Settings::default() };
     let mut cluster = start_with_reserves(settings).await;

@@ -69,7 +69,7 @@ async fn whole_log(
 type Hurt = fn(&SimDisk, &std::path::Path, u64) -> bool;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_among_entries_that_the_group_gave_up_keeps_no_member_from_starting() {
+async fn corruption_in_superseded_uncommitted_entries_does_not_block_startup() {
     let flip: Hurt = |disk, path, offset| disk.flip_bit(path, offset + 20, 3);
     let lose: Hurt = |disk, path, offset| disk.lose_page(path, offset);
     // If the group was idle, its log has not reached the indexes of the corrupt entries.

@@ -80,7 +80,7 @@ async fn a_new_group_forms_without_one_of_its_members_who_joins_later() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_with_an_empty_disk_is_given_everything_and_then_counts() {
+async fn a_wiped_follower_catches_up_and_votes_again() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let leader = cluster.leader().await;
     let acknowledged = append_many(&cluster, leader, 0, 1000, 100).await;
@@ -136,7 +136,7 @@ async fn a_leader_that_loses_its_disk_comes_back_as_a_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn while_the_only_other_copy_is_away_nobody_is_elected_without_it() {
+async fn a_wiped_member_cannot_help_elect_a_leader_missing_committed_entries() {
     let mut cluster = Cluster::start(Settings::with_short_election_timeout()).await;
     let leader = cluster.leader().await;
     append_many(&cluster, leader, 0, 100, 100).await;
@@ -165,7 +165,7 @@ async fn while_the_only_other_copy_is_away_nobody_is_elected_without_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_votes_are_unreadable_keeps_its_log_and_asks() {
+async fn a_member_that_lost_its_hard_state_keeps_its_log_and_recovers_from_peers() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let leader = cluster.leader().await;
     let acknowledged = append_many(&cluster, leader, 0, 500, 100).await;
@@ -188,7 +188,7 @@ async fn a_member_whose_votes_are_unreadable_keeps_its_log_and_asks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_of_five_and_then_another_lose_their_disks() {
+async fn two_of_five_members_recover_from_simultaneous_disk_loss() {
     let settings = Settings { members: 5, ..Settings::default() };
     let mut cluster = Cluster::start(settings).await;
     let leader = cluster.leader().await;

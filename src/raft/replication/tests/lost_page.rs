@@ -16,7 +16,7 @@ const SEGMENT_BYTES: u64 = 64 << 10;
 const AT_ONCE: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_with_many_entries_is_mended_at_once() {
+async fn all_entries_on_an_unreadable_page_are_repaired_together() {
     // One entry for each value.
     let settings =
         Settings { segment_bytes: SEGMENT_BYTES, entry_bytes_target: 1, ..Settings::default() };
@@ -47,7 +47,7 @@ async fn a_page_with_many_entries_is_mended_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_is_to_apply_a_damaged_entry_waits_for_its_repair() {
+async fn applying_a_corrupt_entry_waits_for_its_repair() {
     let settings =
         Settings { segment_bytes: SEGMENT_BYTES, entry_bytes_target: 1, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;

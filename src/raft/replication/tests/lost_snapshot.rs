@@ -73,7 +73,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_cannot_read_its_first_snapshot_is_given_it_and_goes_on_as_before() {
+async fn an_unreadable_base_snapshot_is_restored_from_a_peer() {
     let (mut cluster, leader) = Cluster::with_segments().await;
     cluster.compact(leader, &[1, 2, 3], 4, 1000).await;
     let [lost, other] = cluster.others(leader)[..] else { unreachable!("three members") };
@@ -94,7 +94,7 @@ async fn who_cannot_read_its_first_snapshot_is_given_it_and_goes_on_as_before() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_lacks_a_snapshot_that_nobody_has_is_given_everything_by_the_leader() {
+async fn a_follower_fully_resyncs_when_no_peer_has_its_lost_snapshot() {
     let (mut cluster, leader) = Cluster::with_segments().await;
     let lost = cluster.others(leader)[0];
     cluster.compact(leader, &[1, 2, 3], 4, 1000).await;
@@ -114,7 +114,7 @@ async fn who_lacks_a_snapshot_that_nobody_has_is_given_everything_by_the_leader(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_of_one_gives_up_nothing_when_it_lacks_its_first_snapshot() {
+async fn a_sole_member_missing_its_base_snapshot_fails_startup_and_deletes_nothing() {
     let (mut cluster, only) = Cluster::of_members_with_segments(1).await;
     cluster.compact(only, &[only], 4, 1000).await;
     cluster.kill(only).await;
@@ -125,7 +125,7 @@ async fn a_group_of_one_gives_up_nothing_when_it_lacks_its_first_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_of_one_gives_up_nothing_when_it_lacks_entries() {
+async fn a_sole_member_missing_a_segment_fails_startup_and_deletes_nothing() {
     let (mut cluster, only) = Cluster::of_members_with_segments(1).await;
     cluster.kill(only).await;
     cluster.lose_segment(only, 2);
@@ -147,7 +147,7 @@ async fn without_a_segment() -> (Cluster, u64, Shared, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_lacks_entries_that_all_others_gave_up_is_given_everything_by_the_leader() {
+async fn a_follower_fully_resyncs_when_peers_compacted_its_missing_entries() {
     for with_its_state in [false, true] {
         let (mut cluster, leader, applied, lost) = without_a_segment().await;
         let others: Vec<u64> = (1..=3).filter(|&id| id != lost).collect();
@@ -166,7 +166,7 @@ async fn who_lacks_entries_that_all_others_gave_up_is_given_everything_by_the_le
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_lacks_entries_before_the_others_begin_begins_there_too_and_keeps_what_follows() {
+async fn a_follower_with_a_gap_before_its_peers_log_start_keeps_the_later_entries() {
     for with_its_state in [false, true] {
         let (mut cluster, leader, applied, lost) = without_a_segment().await;
         let others: Vec<u64> = (1..=3).filter(|&id| id != lost).collect();
@@ -189,7 +189,7 @@ async fn who_lacks_entries_before_the_others_begin_begins_there_too_and_keeps_wh
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_that_another_member_has_not_applied_for_good_are_not_given_up() {
+async fn an_unrepairable_log_gap_fails_startup_and_keeps_later_segments() {
     let (cluster, leader, _, lost) = without_a_segment().await;
     // Nothing in the member's own log proves that its entries after the gap continue from the peers' snapshot.
     cluster.lose_segment(lost, 5);
@@ -202,7 +202,7 @@ async fn entries_that_another_member_has_not_applied_for_good_are_not_given_up()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_member_begins_anew_when_the_others_begin_at_a_segment_that_it_lacks() {
+async fn a_member_with_corrupt_recovery_state_and_an_unrepairable_gap_fully_resyncs() {
     let (mut cluster, leader, _, lost) = without_a_segment().await;
     cluster.lose_segment(lost, 5);
     #[allow(clippy::disallowed_methods)] // a standing that cannot be read counts as lost
@@ -216,7 +216,7 @@ async fn a_lost_member_begins_anew_when_the_others_begin_at_a_segment_that_it_la
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_cannot_read_its_first_snapshot_gets_it_and_sends_it() {
+async fn a_leader_repairs_its_unreadable_snapshot_and_sends_it_to_a_follower() {
     let (mut cluster, leader) = Cluster::with_segments().await;
     let [behind, other] = cluster.others(leader)[..] else { unreachable!("three members") };
     cluster.kill(behind).await;
@@ -235,7 +235,7 @@ async fn a_leader_that_cannot_read_its_first_snapshot_gets_it_and_sends_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_lost_snapshot_no_peer_has_advances_to_their_first_one() {
+async fn a_leader_whose_lost_snapshot_no_peer_has_compacts_to_a_peers_snapshot() {
     let (mut cluster, leader) = Cluster::with_segments().await;
     let [behind, other] = cluster.others(leader)[..] else { unreachable!("three members") };
     cluster.kill(behind).await;

@@ -44,7 +44,7 @@ async fn hear_followers(cluster: &Cluster<HeldDisk>, leader: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_next_step_waits_until_a_quorum_has_adopted_the_last() {
+async fn a_membership_change_waits_until_a_quorum_has_persisted_the_previous_one() {
     let (cluster, leader, followers) = group().await;
     followers.iter().for_each(|id| cluster.disk(*id).refuse_members_file(true));
     assert_eq!(change(&cluster, leader, addition()).await, 1);

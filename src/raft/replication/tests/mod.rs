@@ -132,7 +132,7 @@ async fn a_dead_leader_is_replaced_at_once_and_nothing_acknowledged_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_member_catches_up_from_where_its_state_stands() {
+async fn a_restarted_member_catches_up_from_its_applied_index() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let leader = cluster.leader().await;
     append_many(&cluster, leader, 0, 100, 100).await;
@@ -272,7 +272,7 @@ async fn leadership_is_handed_over_on_request_and_on_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_cut_off_abandons_what_is_in_flight_as_unknown() {
+async fn a_partitioned_leader_fails_in_flight_proposals_with_unknown_outcome() {
     let cluster = Cluster::start(Settings::default()).await;
     let leader = cluster.leader().await;
     append_many(&cluster, leader, 0, 10, 100).await;
@@ -323,7 +323,7 @@ async fn one_broken_connection_does_not_depose_a_live_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_alone_serves_at_once_and_again_after_a_restart() {
+async fn a_single_member_group_serves_before_and_after_a_restart() {
     for flush_mode in [FlushMode::Sync, FlushMode::Async] {
         let settings = Settings { members: 1, flush_mode, ..Settings::default() };
         let mut cluster = Cluster::start(settings).await;
@@ -341,7 +341,7 @@ async fn a_member_alone_serves_at_once_and_again_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_machine_ahead_of_its_log_is_put_back() {
+async fn a_state_machine_ahead_of_its_log_is_rebuilt_from_the_log() {
     let settings = Settings { members: 1, ..Settings::default() };
     let mut cluster = Cluster::start(settings).await;
     cluster.leader().await;
@@ -355,7 +355,7 @@ async fn a_machine_ahead_of_its_log_is_put_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn more_than_may_wait_is_refused_as_overload() {
+async fn proposals_beyond_the_queue_limit_are_rejected_as_overloaded() {
     let settings = Settings { waiting_proposals_max: 8, ..Settings::default() };
     let mut cluster = Cluster::start(settings).await;
     let leader = cluster.leader().await;
@@ -412,7 +412,7 @@ async fn knock<D: Disk>(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_and_impostors_are_refused_with_the_reason() {
+async fn peer_handshakes_with_a_wrong_identity_or_version_are_rejected_with_the_reason() {
     let cluster = Cluster::start(Settings::default()).await;
     let leader = cluster.leader().await;
     cluster.converge(leader).await;
@@ -448,7 +448,7 @@ async fn strangers_and_impostors_are_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_member_that_replays_more_than_it_may_hold_applies_all_of_it() {
+async fn replay_applies_a_log_larger_than_the_unapplied_bytes_limit() {
     let settings = Settings { unapplied_bytes_max: 4 << 10, ..Settings::default() };
     let mut cluster = Cluster::start(settings).await;
     let leader = cluster.leader().await;
@@ -485,7 +485,7 @@ async fn asynchronous_flush_survives_the_death_of_a_process() {
 }
 
 #[tokio::test]
-async fn settings_that_contradict_each_other_are_refused() {
+async fn an_election_timeout_equal_to_the_heartbeat_interval_is_rejected() {
     let settings = Settings { members: 1, ..Settings::default() };
     let cluster = Cluster::prepare(settings).await;
     let mut options = cluster.options(1).await;

@@ -95,7 +95,7 @@ async fn copied() -> Copied {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_on_an_older_copy_is_given_what_it_lacks() {
+async fn a_follower_restored_from_a_stale_disk_copy_catches_up() {
     let Copied { mut cluster, leader, restored, held, other, mut acknowledged } = copied().await;
     acknowledged.extend(append_many(&cluster, leader, 100, 100, 100).await);
     cluster.converge(leader).await;
@@ -118,7 +118,7 @@ async fn a_follower_on_an_older_copy_is_given_what_it_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn while_the_only_other_copy_is_away_nobody_is_elected_without_it() {
+async fn a_rolled_back_member_cannot_help_elect_a_leader_missing_committed_entries() {
     let Copied { mut cluster, leader, restored, held, other, .. } = copied().await;
     cluster.converge(leader).await;
     // One member learns how far the other two logs reach, without receiving the entries.
@@ -151,7 +151,7 @@ async fn while_the_only_other_copy_is_away_nobody_is_elected_without_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_knows_better_is_believed_whenever_it_is_heard() {
+async fn a_disk_rollback_is_detected_late_when_a_peer_with_evidence_reconnects() {
     let Copied { mut cluster, leader, restored, held, other, .. } = copied().await;
     cluster.converge(leader).await;
     cluster.cut(restored, other);
@@ -178,7 +178,7 @@ async fn who_knows_better_is_believed_whenever_it_is_heard() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_honest_restart_is_not_taken_for_an_older_copy_whatever_the_power_took() {
+async fn a_restart_after_power_loss_is_not_mistaken_for_a_disk_rollback() {
     let settings = Settings { segment_bytes: 128 << 10, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
     cluster.start_all().await;

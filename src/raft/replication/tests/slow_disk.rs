@@ -24,7 +24,7 @@ async fn load(cluster: &Cluster<HeldDisk>, leader: u64, value: &mut u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_on_a_slow_disk_lets_another_lead_and_does_not_ask_it_back() {
+async fn a_leader_with_a_slow_disk_transfers_leadership_and_is_not_picked_again() {
     // Use a long election timeout, so that a leadership transfer has enough time. A busy follower counts as fast while
     // it needs less than a quarter of the leader's 1.5 s.
     let settings =
@@ -51,7 +51,7 @@ async fn a_leader_on_a_slow_disk_lets_another_lead_and_does_not_ask_it_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn while_all_disks_are_slow_nobody_gives_way() {
+async fn leadership_does_not_move_when_all_disks_are_slow() {
     let settings = Settings { slow_sync_ms: 100, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| HeldDisk::default()).await;
     cluster.start_all().await;
@@ -68,7 +68,7 @@ async fn while_all_disks_are_slow_nobody_gives_way() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_stops_stays_until_a_slow_successor_leads() {
+async fn leader_shutdown_waits_until_a_slow_successor_is_elected() {
     let settings = Settings { election_timeout_ms: 20_000, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| HeldDisk::default()).await;
     cluster.start_all().await;

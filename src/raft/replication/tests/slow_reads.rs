@@ -48,7 +48,7 @@ async fn expect_calm(cluster: &Cluster<HeldDisk>, leader: u64, value: &mut u64) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_waits_for_its_disk_to_feed_a_follower_is_heard_by_all() {
+async fn a_stalled_catch_up_read_does_not_block_the_leader() {
     let mut cluster = Cluster::prepare_on(settings(), |_| HeldDisk::default()).await;
     cluster.start_all().await;
     let leader = cluster.leader().await;
@@ -71,7 +71,7 @@ async fn a_leader_that_waits_for_its_disk_to_feed_a_follower_is_heard_by_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_is_read_for_a_follower_holds_up_nobody() {
+async fn a_stalled_snapshot_read_does_not_block_the_leader() {
     let mut cluster = Cluster::prepare_on(settings(), |_| HeldDisk::default()).await;
     cluster.start_all().await;
     let leader = cluster.leader().await;
@@ -94,7 +94,7 @@ async fn a_snapshot_that_is_read_for_a_follower_holds_up_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_waits_for_its_disk_to_replay_takes_part() {
+async fn a_follower_with_stalled_replay_still_acknowledges_appends() {
     let mut cluster = Cluster::prepare_on(settings(), |_| HeldDisk::default()).await;
     cluster.start_all().await;
     let leader = cluster.leader().await;

@@ -20,7 +20,7 @@ async fn hears(cluster: &Cluster, id: u64, peer: u64, level: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_member_hears_which_level_the_others_know_now() {
+async fn members_learn_peer_feature_levels_across_upgrade_and_downgrade() {
     let mut cluster = Cluster::prepare(Settings::default()).await;
     // The first member sends no level, like a program older than feature levels.
     for (id, level) in [(1, 0), (2, 1), (3, 2)] {

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_is_listed_once_and_until_its_front_end_says_otherwise() {
+    async fn proxy_clients_are_listed_once_until_removed_disconnected_or_expired() {
         let front_ends = FrontEnds::default();
         assert!(front_ends.consumers("g").is_none() && front_ends.producers("T").is_empty());
         front_ends.told(1, clients(&["b", "a"]));

@@ -72,7 +72,7 @@ fn told(manager: &ClientManager<Channel>, channel: &Channel) -> usize {
 }
 
 #[tokio::test]
-async fn every_change_is_told_to_all_members_and_nothing_else_is() {
+async fn consumers_are_notified_only_when_membership_or_subscriptions_change() {
     let manager = ClientManager::new(true);
     let (a, b) = (channel(1), channel(2));
     assert!(beat(&manager, &a, &heartbeat("a", &["T"])));
@@ -114,7 +114,7 @@ async fn subscriptions_get_their_tag_hashes_and_outlive_members() {
 }
 
 #[tokio::test]
-async fn a_client_has_left_when_its_last_connection_has() {
+async fn a_client_leaves_its_group_only_when_its_last_connection_closes() {
     let manager = ClientManager::new(true);
     let (old, new) = (channel(1), channel(2));
     beat(&manager, &old, &heartbeat("a", &["T"]));
@@ -129,7 +129,7 @@ async fn a_client_has_left_when_its_last_connection_has() {
 }
 
 #[tokio::test]
-async fn silence_expires_a_client_and_closes_its_connection() {
+async fn a_heartbeat_timeout_expires_a_client_and_closes_its_connection() {
     let manager = ClientManager::new(true);
     let (a, b) = (channel(1), channel(2));
     let before = Instant::now();
@@ -158,7 +158,7 @@ async fn a_heartbeat_without_subscriptions_needs_a_full_one_before() {
 }
 
 #[tokio::test]
-async fn a_group_that_may_not_exist_is_skipped() {
+async fn a_heartbeat_does_not_register_a_disallowed_consumer_group() {
     let manager = ClientManager::new(true);
     let a = channel(1);
     manager.heartbeat(&a, Language::JAVA, 400, &heartbeat("a", &["T"]), |_| false);
@@ -167,7 +167,7 @@ async fn a_group_that_may_not_exist_is_skipped() {
 }
 
 #[tokio::test]
-async fn a_crowd_is_told_in_turns_and_each_client_once() {
+async fn rebalance_notifications_go_out_in_batches_and_once_per_client() {
     let manager = ClientManager::new(true);
     let crowd: Vec<_> = (0..2_000).map(channel).collect();
     for one in &crowd {
@@ -188,7 +188,7 @@ async fn a_crowd_is_told_in_turns_and_each_client_once() {
 }
 
 #[tokio::test]
-async fn the_list_of_ids_is_that_of_now() {
+async fn the_consumer_id_list_reflects_joins_and_disconnects() {
     let manager = ClientManager::new(true);
     let ids = || {
         let list = manager.id_list("g").map(|list| ConsumerIdList::decode(&list).unwrap());
@@ -207,7 +207,7 @@ async fn the_list_of_ids_is_that_of_now() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_group_is_told_when_it_has_rested() {
+async fn rebalance_notifications_of_a_large_group_are_debounced() {
     let manager = ClientManager::new(true);
     let crowd: Vec<_> = (0..150).map(channel).collect();
     let told = || crowd.iter().map(|one| one.told.lock().len()).sum::<usize>();
@@ -230,7 +230,7 @@ async fn a_large_group_is_told_when_it_has_rested() {
 }
 
 #[test]
-fn the_ids_of_a_large_group_are_listed_once_for_all_who_are_told_together() {
+fn a_large_groups_consumer_id_list_is_cached_until_the_next_notification_round() {
     let manager = ClientManager::new(true);
     let ids = || {
         let list = manager.id_list("g").unwrap();
@@ -256,7 +256,7 @@ fn the_ids_of_a_large_group_are_listed_once_for_all_who_are_told_together() {
 }
 
 #[test]
-fn members_with_other_subscriptions_are_noticed() {
+fn inconsistent_subscriptions_within_a_consumer_group_are_detected() {
     let manager = ClientManager::new(true);
     let (a, b) = (channel(1), channel(2));
     beat(&manager, &a, &heartbeat("a", &["T", "U"]));

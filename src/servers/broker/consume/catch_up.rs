@@ -119,13 +119,13 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_while_nothing_is_sent() {
+    fn catch_up_reads_are_not_throttled_while_producers_are_idle() {
         let (catch_up, now) = catch_up(MIB);
         assert!(read_beside(&catch_up, now, Totals::default()) > 1_000 * MIB);
     }
 
     #[test]
-    fn while_messages_are_sent_all_together_keep_to_the_bound() {
+    fn catch_up_reads_keep_to_the_rate_limit_while_producers_send() {
         let (catch_up, now) = catch_up(80 * MIB);
         let read =
             read_beside(&catch_up, now, Totals { messages: 1_000, bytes: MIB, times: 1_000 });
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_gains_on_who_sends() {
+    fn the_catch_up_read_limit_stays_above_the_produce_rate() {
         let (catch_up, now) = catch_up(80 * MIB);
         let much = Totals { messages: 200_000, bytes: 200 * MIB, times: 10_000 };
         let read = read_beside(&catch_up, now, much);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_ever() {
+    fn the_catch_up_throttle_delay_is_capped() {
         let now = Instant::now();
         let catch_up = CatchUp::new(1, now);
         let later = now + WINDOW;
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_wait_delays_nobody() {
+    fn a_throttled_read_that_does_not_wait_reserves_no_bandwidth() {
         let (catch_up, now) = catch_up(MIB);
         let later = now + WINDOW;
         let turn = |waits| {

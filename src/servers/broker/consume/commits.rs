@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_flush_per_period_with_the_last_offset_of_each_queue() {
+    async fn offset_commits_are_coalesced_per_queue_and_flushed_periodically() {
         let commits = OffsetCommits::new(Duration::from_millis(200), 100);
         let begin = Instant::now();
         commits.commit(key(0), 1, None);
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_for_an_answer_makes_the_flush_urgent() {
+    async fn an_offset_commit_awaiting_a_reply_is_flushed_immediately() {
         let commits = OffsetCommits::new(Duration::from_secs(3600), 100);
         let (tell, told) = oneshot::channel();
         commits.commit(key(0), 1, Some(Box::new(move |outcome| tell.send(outcome).unwrap())));
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_late_commit_takes_nothing_back() {
+    async fn a_late_commit_never_rewinds_the_consumer_offset() {
         let commits = OffsetCommits::new(Duration::from_secs(3600), 100);
         let late = |offset, known| {
             let (tell, told) = oneshot::channel();
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_pull_carries_takes_nothing_back() {
+    async fn a_commit_piggybacked_on_a_pull_never_rewinds_the_consumer_offset() {
         let commits = OffsetCommits::new(Duration::from_millis(200), 100);
         let by_pull = |offset, known| commits.commit_by_pull(key(0), offset, |_| known);
         by_pull(66, Some(67));
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_reader_waits_for_gathered_and_flushing_commits_of_its_key_only() {
+    async fn an_offset_query_waits_only_for_pending_commits_of_its_queue() {
         let commits = Arc::new(OffsetCommits::new(Duration::from_secs(3600), 100));
         commits.commit(key(0), 1, None);
         commits.settled(Some(&key(9))).await;
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_reset_is_taken_before_what_is_committed_after_it() {
+    async fn an_offset_reset_discards_earlier_pending_commits_and_keeps_later_ones() {
         let commits = OffsetCommits::new(Duration::from_secs(3600), 100);
         commits.commit(key(0), 9, None);
         commits.commit(key(1), 9, None);
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn that_a_reset_was_taken_is_said_until_it_is_heard() {
+    async fn flushing_an_offset_reset_is_retried_on_overload_but_not_after_leadership_loss() {
         let commits = OffsetCommits::new(Duration::from_millis(200), 100);
         commits.take_reset(key(0), 2);
         let flush = commits.next_flush().await;
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn more_than_the_bound_is_refused_and_abandoned_waiters_are_told() {
+    async fn offset_commits_fail_on_buffer_overflow_and_on_leadership_loss() {
         let commits = OffsetCommits::new(Duration::from_secs(3600), 1);
         let answer = |tell: oneshot::Sender<_>| -> CommitReply {
             Box::new(move |outcome| tell.send(outcome).unwrap())

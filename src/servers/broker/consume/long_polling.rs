@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_arrival_wakes_only_its_queue_and_only_who_waits_for_less() {
+    async fn a_new_message_wakes_only_long_polls_waiting_for_its_queue_and_offset() {
         let table = LongPolling::new(10);
         let far = Instant::now() + Duration::from_secs(60);
         table.park(parked("T", 0, 5, far)).unwrap();
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn deadline_and_release_give_each_pull_back_once() {
+    async fn a_long_poll_is_woken_once_by_timeout_or_release() {
         let table = LongPolling::new(10);
         let now = Instant::now();
         table.park(parked("T", 0, 0, now)).unwrap();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_closed_connection_takes_its_pulls_along_and_the_bound_holds() {
+    async fn long_polls_are_capped_and_dropped_when_their_connection_closes() {
         let table = LongPolling::new(1);
         let far = Instant::now() + Duration::from_secs(60);
         table.park(parked("T", 0, 0, far)).unwrap();

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_not_heard_has_missed_it() {
+    fn a_missed_offset_reset_is_detected_per_connection_and_queue() {
         let (notices, now) = (ResetNotices::default(), Instant::now());
         assert!(notices.is_empty() && !notices.has_missed(&key(0), 1, 60, 20, now));
         notices.heard(&key(0), 1, 20);
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_when_all_pull_from_the_queue() {
+    fn offset_reset_tracking_ends_when_the_connection_limit_is_exceeded() {
         let (notices, now) = (ResetNotices::default(), Instant::now());
         notices.begin(vec![reset(0, 100)], now);
         (1..=CONNECTIONS_MAX as u64).for_each(|connection| notices.heard(&key(0), connection, 20));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_when_the_group_is_past_it_and_in_the_end() {
+    fn offset_reset_tracking_ends_when_the_group_catches_up_or_the_ttl_expires() {
         let (notices, now) = (ResetNotices::default(), Instant::now());
         notices.begin(vec![reset(0, 100), reset(1, 100)], now);
         assert!(notices.has_missed(&key(0), 3, 100, 99, now));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_told_before_the_operator_has_heard() {
+    fn an_offset_reset_delivered_while_still_pending_does_not_count_as_missed() {
         let (notices, now) = (ResetNotices::default(), Instant::now());
         let resets = vec![reset(0, 100), reset(1, 100)];
         notices.announce(&resets);

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn waiting_for_an_election_never_stops_who_tells_of_it() {
+    async fn waiting_for_an_election_does_not_deadlock_status_updates() {
         let (tell, role) = watch::channel(ReplicaStatus::default());
         let agreement = Arc::new(Agreement::new(role.into(), false));
         let waiting = agreement.clone();

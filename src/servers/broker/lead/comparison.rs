@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_decides_and_else_the_leader_or_who_has_made_sure() {
+    fn state_digests_are_judged_by_majority_and_otherwise_marked_disputed() {
         let disputed = |rebuilt, leader| ComparisonResult::Disputed { rebuilt, leader };
         let cases = [
             (vec![], 1, ComparisonResult::Agreed),
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn verdicts_cross_the_wire() {
+    fn state_comparison_verdicts_round_trip() {
         for verdict in [OWN, Verdict::Fits, Verdict::Unknown] {
             let mut command = RemotingCommand::request(request::COMPARE_STATE);
             put(&mut command, verdict);

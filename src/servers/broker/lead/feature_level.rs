@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_knows_what_its_oldest_member_knows() {
+    fn the_supported_feature_level_is_the_minimum_across_members() {
         for (peers, level, connected) in [
             (&[][..], LEVEL, true),
             (&[(true, LEVEL), (true, LEVEL + 1)], LEVEL, true),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_feature_waits_for_its_level_and_says_what_to_do() {
+    fn a_feature_above_the_groups_level_is_rejected_with_upgrade_advice() {
         assert_eq!(require(2, 2, "recall"), Ok(()));
         let refused = require(1, 2, "recall").unwrap_err();
         assert_eq!(refused.code, response::REQUEST_CODE_NOT_SUPPORTED);

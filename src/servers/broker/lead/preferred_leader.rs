@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn name_servers_count_before_preference_and_equals_change_nothing() {
+    fn name_server_reachability_outranks_leader_preference_and_ties_keep_the_leader() {
         let first = |preferred: &[u64], reached: [usize; 3]| {
             let member =
                 |(id, reached)| Candidate { id, reached, lacks_archive: false, is_full: false };
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn free_space_comes_before_preference() {
+    fn free_disk_space_outranks_leader_preference() {
         let first = |preferred: &[u64], full: [bool; 3]| {
             let member =
                 |(id, is_full)| Candidate { id, reached: 1, lacks_archive: false, is_full };
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_fit_member_that_is_preferred_to_this_one_is_better() {
+    fn leadership_moves_only_to_a_more_preferred_connected_and_caught_up_member() {
         use PeerState::{Probe, Replicate};
         let two_fit = status(true, &[(2, true, Replicate, 1_000), (3, true, Replicate, 990)]);
         for (preferred, expected) in [

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn silent_name_servers_delay_a_leader_for_a_bounded_time() {
+    async fn unresponsive_name_servers_delay_a_leader_only_until_a_timeout() {
         let registrar = with_two_name_servers();
         tokio::time::advance(NAME_SERVER_WAIT).await;
         assert!(registrar.allows_leading());

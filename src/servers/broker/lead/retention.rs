@@ -365,7 +365,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_operator_is_warned_of_messages_that_went_early() {
+    fn deleting_segments_before_their_retention_time_is_detected() {
         let segment = |end, newest_ms| SegmentAge { end: Position(end), newest_ms };
         let segments = [segment(10, 100), segment(20, 500), segment(30, i64::MAX)];
         let early = |position| is_early(&segments, Position(position), 1_000, 600);
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fullest_disk_decides_wherever_it_is() {
+    fn retention_uses_the_fuller_of_the_leader_and_follower_disks() {
         let of = |needed| FullestDisk::of((70, Some(1_000)), needed, 450);
         let own = FullestDisk { used_percent: 70, elsewhere: false, disk_bytes: Some(1_000) };
         assert_eq!((of(0), of(70)), (own, own));
@@ -386,14 +386,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_free_of_a_disk_of_unknown_size_has_no_end() {
+    fn free_space_is_unlimited_when_the_disk_size_is_unknown() {
         assert_eq!(free_bytes(Some(1000), 85), 150);
         assert_eq!(free_bytes(Some(1000), 100), 0);
         assert_eq!(free_bytes(None, 99), u64::MAX);
     }
 
     #[test]
-    fn a_log_at_rest_takes_little_of_what_is_free() {
+    fn idle_log_preallocation_is_a_small_capped_share_of_free_space() {
         assert_eq!(idle_preallocation_bytes(None, 0), 0);
         assert_eq!(idle_preallocation_bytes(Some(100 << 20), 36), 1 << 20);
         assert_eq!(idle_preallocation_bytes(Some(100 << 20), 100), 0);

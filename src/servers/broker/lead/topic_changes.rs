@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_are_known_one_by_one_since_everything_was() {
+    fn topic_changes_are_tracked_incrementally_since_the_last_full_update() {
         let mut changes = TopicChanges::default();
         assert_eq!(changes.everything_changed(), 1);
         assert_eq!(changes.topics_changed(&["a".into(), "b".into()]), 2);
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn who_missed_too_many_is_told_of_all() {
+    fn overflowing_the_topic_change_history_forces_a_full_update() {
         let mut changes = TopicChanges::default();
         let many: Vec<Arc<str>> = (0..RECENT_MAX).map(|nth| format!("t{nth}").into()).collect();
         changes.topics_changed(&many);

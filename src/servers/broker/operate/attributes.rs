@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_change_is_refused() {
+    fn malformed_or_unknown_attribute_changes_are_rejected() {
         for bad in [
             "priority.factor=2",
             "+priority.factor",

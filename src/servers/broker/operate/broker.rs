@@ -403,7 +403,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_operator_hears_why_nobody_takes_over() {
+    fn an_impossible_leadership_transfer_reports_the_reason() {
         let peer = |id, connected| PeerStatus {
             id,
             matched: LogIndex(0),

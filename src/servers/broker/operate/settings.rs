@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_of_the_group_changes_as_in_a_file() {
+    fn runtime_config_updates_parse_every_group_key_like_the_config_file() {
         for (key, value) in file("").texts().into_iter().filter(|(key, _)| *key != HAS_ARCHIVE) {
             let other = match &*value {
                 "true" => "false",
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn one_wrong_line_refuses_the_whole_change() {
+    fn one_invalid_line_rejects_the_whole_config_update() {
         for (text, named) in [
             ("brokerPermission=4\nlistenPort=1", "listenPort cannot be changed"),
             ("brokerPermission=4\nhasArchive=false", "hasArchive is not a key"),

@@ -29,7 +29,7 @@ mod tests {
     }
 
     #[test]
-    fn each_priority_has_its_queue_while_there_are_enough() {
+    fn message_priority_maps_to_a_queue_clamped_to_the_queue_count() {
         for (priority, queue) in [("0", 0), ("3", 3), ("4", 3), ("99999999999", 3), ("-1", 0)] {
             assert_eq!(queue_of("PRIORITY", &[(PRIORITY, priority)]), Some(queue), "{priority}");
         }

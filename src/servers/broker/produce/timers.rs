@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_property_says_when() {
+    fn timer_properties_set_the_due_time_in_precedence_order() {
         assert_eq!(due(&[]), None);
         assert_eq!(due(&[("TIMER_DELIVER_MS", "7000")]), Some(7_000));
         assert_eq!(due(&[("TIMER_DELIVER_MS", "7000"), ("TIMER_DELAY_MS", "5")]), Some(1_005));

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pulls_are_counted_whatever_they_found() {
+    fn pull_rates_count_both_hits_and_misses() {
         let stats = BrokerStats::new(0);
         assert_eq!(stats.get_rates(1000), "0.00 0.00 0.00");
         stats.get_found.count(70, 0);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_day_begins_with_what_was_counted_before() {
+    fn daily_totals_roll_over_when_the_day_changes() {
         let stats = BrokerStats::new(0);
         let noon_ms = 20_000 * DAY_MS + DAY_MS / 2;
         stats.observe_day(noon_ms, (5, 3));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_of_ten_seconds_a_minute_and_ten_minutes() {
+    fn rates_cover_ten_second_one_minute_and_ten_minute_windows() {
         let flow = Flow::with_ten_minutes(0);
         for tick in 1..=60 {
             flow.count(if tick > 54 { 20 } else { 10 }, 1);

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_have_their_keys_and_their_figures() {
+    fn broker_stats_are_looked_up_by_rocketmq_stat_name_and_key() {
         let traffic = Traffic::default();
         let now_ms = raftmq_base::clock::now_ms() + 10_000;
         let mut gathered = Gathered::default();

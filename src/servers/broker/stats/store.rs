@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_have_a_unit() {
+    fn byte_sizes_are_formatted_with_binary_units() {
         let sizes = [0, 1023, 1536, 83_214_499_840, u64::MAX].map(size);
         assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "77.5 GiB", "16.0 EiB"]);
         let space = DiskSpace { total_bytes: 3 << 40, free_bytes: 1 << 20 };
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn each_write_is_in_one_of_the_times() {
+    fn each_write_is_counted_in_exactly_one_latency_bucket() {
         let cumulative = vec![(5_000, 3), (10_000, 5), (50_000, 6), (5_000_000, 8)];
         let text = distribution(&Snapshot { cumulative, count: 9, sum: 0 });
         let counts: Vec<&str> =

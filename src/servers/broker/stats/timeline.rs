@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_has_only_what_happened_since_the_one_before() {
+    fn a_timeline_point_covers_only_the_interval_since_the_previous_sample() {
         let (mut timeline, commits) = (Timeline::default(), Histogram::new(&[10, 100, 1000]));
         (0..50).for_each(|_| commits.observe(999));
         timeline.add(reading(0, 500, &commits));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn points_older_than_the_span_are_forgotten() {
+    fn timeline_points_older_than_the_window_are_dropped() {
         let (mut timeline, commits) = (Timeline::default(), Histogram::new(&[10]));
         for at_ms in (0..=2 * SPAN_MS).step_by(SAMPLE_PERIOD_MS as usize) {
             timeline.add(reading(at_ms, 0, &commits));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_lags_the_largest_are_kept_and_the_others_are_unknown() {
+    fn the_timeline_keeps_only_the_largest_consumer_lags() {
         let mut timeline = Timeline::default();
         let lags = |count: i64| (0..count).map(|lag| (format!("g{lag}").into(), lag)).collect();
         timeline.add_lags(1, lags(10));

@@ -111,7 +111,7 @@ fn tx(number: u8) -> Vec<u8> {
 }
 
 #[test]
-fn a_new_leader_delivers_what_was_not_acknowledged_in_its_place_and_marks_it() {
+fn unacked_messages_are_redelivered_in_order_and_flagged_after_failover() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     broker.publish("q", &["0", "1", "2", "3", "4", "5"]);
@@ -126,7 +126,7 @@ fn a_new_leader_delivers_what_was_not_acknowledged_in_its_place_and_marks_it() {
 }
 
 #[test]
-fn a_queue_that_is_made_again_is_empty_and_old_tags_do_not_touch_it() {
+fn a_recreated_queue_is_empty_and_ignores_stale_delivery_tags() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     broker.ask(&[amqp::bind("q", "amq.topic", "#")]);
@@ -145,7 +145,7 @@ fn a_queue_that_is_made_again_is_empty_and_old_tags_do_not_touch_it() {
 }
 
 #[test]
-fn a_message_for_many_queues_is_stored_once_for_each_record_that_their_names_fill() {
+fn a_fanout_message_is_stored_once_per_batch_of_queues() {
     let mut broker = Broker::new();
     let queues = Vec::from_iter((0..=gateway::QUEUES_MAX).map(|number| format!("q{number}")));
     for queue in &queues {
@@ -159,7 +159,7 @@ fn a_message_for_many_queues_is_stored_once_for_each_record_that_their_names_fil
 }
 
 #[test]
-fn private_queues_go_with_their_clients_also_when_the_leader_changes() {
+fn exclusive_and_abandoned_auto_delete_queues_are_deleted_after_failover() {
     let mut broker = Broker::new();
     let declare = |name, flags| amqp::declare_queue(name, flags, &[]);
     broker.ask(&[
@@ -181,7 +181,7 @@ fn private_queues_go_with_their_clients_also_when_the_leader_changes() {
 }
 
 #[test]
-fn rejected_expired_and_excess_messages_become_dead_letters_and_wait_while_the_broker_is_full() {
+fn rejected_expired_and_overflow_messages_are_dead_lettered_once_there_is_space() {
     let mut broker = Broker::new();
     broker.declare("dead", &[]);
     broker.declare(
@@ -204,7 +204,7 @@ fn rejected_expired_and_excess_messages_become_dead_letters_and_wait_while_the_b
 }
 
 #[test]
-fn a_dead_letter_does_not_go_round_for_ever() {
+fn a_dead_letter_cycle_drops_the_message() {
     let mut broker = Broker::new();
     broker.declare("dead", &[&DEAD_LETTERS[..], &[("x-message-ttl", "0")]].concat());
     broker.publish("dead", &["once"]);
@@ -273,7 +273,7 @@ fn a_length_limit_treats_a_burst_like_single_messages() {
 }
 
 #[test]
-fn headers_fill_a_frame_once_all_members_can_read_them() {
+fn large_headers_are_accepted_only_after_all_members_are_upgraded() {
     let mut broker = Broker::new();
     broker.declare("dead", &[]);
     broker.declare("q", &DEAD_LETTERS);
@@ -297,7 +297,7 @@ fn headers_fill_a_frame_once_all_members_can_read_them() {
 }
 
 #[test]
-fn a_message_whose_reading_fills_a_step_is_delivered() {
+fn a_message_that_exhausts_the_batch_read_budget_is_still_delivered() {
     let body = "x".repeat(1 << 20);
     for reading in [amqp::get("q"), amqp::consume("q")] {
         let mut broker = Broker::new();
@@ -310,7 +310,7 @@ fn a_message_whose_reading_fills_a_step_is_delivered() {
 }
 
 #[test]
-fn damage_delays_a_queue_and_loses_nothing() {
+fn log_corruption_delays_delivery_but_loses_no_messages() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     broker.publish("q", &["0", "1"]);
@@ -326,7 +326,7 @@ fn damage_delays_a_queue_and_loses_nothing() {
 }
 
 #[test]
-fn a_client_that_dies_while_its_get_waits_gives_its_deliveries_back() {
+fn a_disconnect_during_a_pending_get_requeues_unacked_messages() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     broker.publish("q", &["0", "1"]);
@@ -340,7 +340,7 @@ fn a_client_that_dies_while_its_get_waits_gives_its_deliveries_back() {
 }
 
 #[test]
-fn no_queue_or_dead_letter_leads_round_a_right() {
+fn queues_bindings_and_dead_lettering_cannot_bypass_acls() {
     let mut broker = Broker::new();
     broker.0.world.lock().topics.insert("secret".to_owned());
     broker.declare("theirs", &[]);
@@ -370,7 +370,7 @@ fn no_queue_or_dead_letter_leads_round_a_right() {
 }
 
 #[test]
-fn what_has_no_effect_or_is_malformed_is_refused_with_its_code() {
+fn unsupported_or_malformed_requests_get_the_matching_amqp_error_code() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     let cases = [

@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn under_a_new_leader_exactly_the_unsettled_messages_come_again() {
+    fn a_new_leader_redelivers_exactly_the_unacknowledged_messages() {
         for settled in 0..1_u32 << 6 {
             let mut deliveries = Deliveries::new(10);
             (10..16).for_each(|offset| assert!(!deliveries.take(offset)));

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_cannot_set_what_a_broker_acts_on() {
+    fn reserved_broker_properties_set_by_a_client_are_dropped() {
         let names = ["DELAY", "RETRY_TOPIC", "CONSUMED_FROM", "RAFTMQ_DEDUP_KEY", "amqpHeader"];
         let users = names.into_iter().chain(["colour", "a\u{2}DELAY", "KEYS"]).map(|it| (it, "1"));
         let (properties, body) = complete(BytesMut::new(), users, Bytes::new()).unwrap();

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_finds_what_a_route_would_deliver() {
+    fn retained_message_search_matches_the_same_topics_as_live_routing() {
         let topics = names(&["", "$s", "a", "a-", "a0", "\u{e4}"]);
         let retained = holding(topics.clone());
         for filter in
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_for_one_device_does_not_look_at_the_others() {
+    fn a_wildcard_search_of_retained_messages_skips_unrelated_topics() {
         let retained = holding((0..6_000).map(|n| format!("fleet/{}/{}", n % 3, n / 3)));
         let found = retained.find("fleet/+/150", "", 1);
         assert_eq!((found.rows.len(), found.searched, found.reached), (3, 9, None));

@@ -126,7 +126,7 @@ fn a_message_with_qos_2_is_stored_once_whenever_the_leader_changes() {
 }
 
 #[test]
-fn a_delivery_goes_on_under_a_new_leader_where_it_was() {
+fn qos_2_deliveries_resume_their_handshake_after_failover() {
     let mut broker = Broker::new();
     let client = broker.subscriber("s", "t", 2);
     broker.publish_all(["done", "received", "sent"].map(|payload| Publish::new("t", payload, 2)));
@@ -143,7 +143,7 @@ fn a_delivery_goes_on_under_a_new_leader_where_it_was() {
 }
 
 #[test]
-fn a_session_that_has_ended_leaves_no_row_and_its_successor_no_old_message() {
+fn an_ended_session_leaves_no_state_or_messages_for_the_next_session() {
     let mut broker = Broker::new();
     let client = broker.subscriber("s", "t/#", 1);
     broker.say(client, &mqtt::subscribe("$share/g/t/x", 1));
@@ -165,7 +165,7 @@ fn a_session_that_has_ended_leaves_no_row_and_its_successor_no_old_message() {
 }
 
 #[test]
-fn retained_messages_outlast_the_leader_and_come_before_new_ones() {
+fn retained_messages_survive_failover_and_precede_live_messages() {
     let mut broker = Broker::new();
     broker.publish_all((0..200).map(|n| retained(&format!("a/{n:03}"), "old")));
     broker.publish_all([retained("a", "top"), retained("ab", "other"), retained("a/000", "")]);
@@ -179,7 +179,7 @@ fn retained_messages_outlast_the_leader_and_come_before_new_ones() {
 }
 
 #[test]
-fn a_value_comes_either_as_retained_or_in_its_place_among_the_new_ones() {
+fn a_publish_racing_a_subscribe_arrives_once_as_retained_or_live() {
     let mut broker = Broker::new();
     let (client, _) = broker.connect("s");
     let before = [Publish::new("a", "gone", 0), retained("a", "kept"), retained("b", "0")];
@@ -209,7 +209,7 @@ fn a_session_gets_the_messages_of_all_its_filters_in_the_order_of_publishing() {
 }
 
 #[test]
-fn an_unsubscribe_does_not_overtake_the_clients_own_message() {
+fn a_message_published_just_before_unsubscribe_is_still_delivered() {
     let mut broker = Broker::new();
     let client = broker.subscriber("s", "t", 0);
     let publish = |payload| Publish::new("t", payload, 0).encode();
@@ -225,7 +225,7 @@ fn an_unsubscribe_does_not_overtake_the_clients_own_message() {
 }
 
 #[test]
-fn a_feed_is_freed_when_its_last_delivery_is_acknowledged() {
+fn an_unsubscribed_filters_queue_is_freed_after_the_last_ack() {
     let mut broker = Broker::new();
     let client = broker.subscriber("s", "t", 1);
     broker.publish("t", "open", 1);
@@ -238,7 +238,7 @@ fn a_feed_is_freed_when_its_last_delivery_is_acknowledged() {
 }
 
 #[test]
-fn an_operator_deletes_more_retained_messages_than_a_step_holds() {
+fn bulk_deletion_of_retained_messages_spans_several_batches() {
     let mut broker = Broker::new();
     broker.publish_all((0..900).map(|n| retained(&format!("a/{n}/{}", n % 3), "x")));
     assert_eq!(
@@ -251,7 +251,7 @@ fn an_operator_deletes_more_retained_messages_than_a_step_holds() {
 }
 
 #[test]
-fn a_will_is_published_for_a_client_that_is_gone_and_not_for_one_that_has_lost_its_leader() {
+fn a_will_is_published_on_client_loss_but_not_on_reconnect_after_failover() {
     let mut broker = Broker::new();
     let watcher = broker.subscriber("watcher", "wills", 0);
     let mut connect = |client_id, keep_alive_s, delay_s| {
@@ -288,7 +288,7 @@ fn a_will_is_published_for_a_client_that_is_gone_and_not_for_one_that_has_lost_i
 }
 
 #[test]
-fn a_new_connection_does_not_overtake_the_last_packets_of_the_former_one() {
+fn session_takeover_first_processes_the_old_connections_pending_packets() {
     let mut broker = Broker::new();
     let watcher = broker.subscriber("watcher", "t", 0);
     let connect = Connect { client_id: "meter", will: Some(("t", 0)), ..Connect::default() };
@@ -300,7 +300,7 @@ fn a_new_connection_does_not_overtake_the_last_packets_of_the_former_one() {
 }
 
 #[test]
-fn members_of_a_shared_subscription_take_turns_and_take_over() {
+fn a_shared_subscription_delivers_round_robin_and_reassigns_unacked_messages() {
     let mut broker = Broker::new();
     let [one, other] = ["one", "other"].map(|name| broker.subscriber(name, "$share/g/t", 1));
     broker.publish_all(["0", "1", "2", "3"].map(|payload| Publish::new("t", payload, 1)));
@@ -314,7 +314,7 @@ fn members_of_a_shared_subscription_take_turns_and_take_over() {
 }
 
 #[test]
-fn topic_aliases_are_those_of_one_connection() {
+fn topic_aliases_are_scoped_to_one_connection() {
     let mut broker = Broker::new();
     for _ in 0..2 {
         let connect =
@@ -329,7 +329,7 @@ fn topic_aliases_are_those_of_one_connection() {
 }
 
 #[test]
-fn damage_delays_messages_and_retention_counts_those_it_takes() {
+fn log_corruption_delays_delivery_and_messages_lost_to_retention_are_counted() {
     let mut broker = Broker::new();
     let client = broker.subscriber("s", "t", 0);
     broker.0.world.lock().is_damaged = true;
@@ -361,7 +361,7 @@ fn a_refused_message_is_not_acknowledged_as_stored_nor_retained() {
 }
 
 #[test]
-fn no_wildcard_retained_message_or_session_leads_round_a_right() {
+fn wildcards_retained_messages_and_session_takeover_cannot_bypass_acls() {
     let mut broker = Broker::new();
     broker.0.world.lock().topics.insert("secret".to_owned());
     broker.publish_all([retained("secret/a", "kept secret"), retained("open", "kept")]);
@@ -396,7 +396,7 @@ fn no_wildcard_retained_message_or_session_leads_round_a_right() {
 }
 
 #[test]
-fn a_user_with_the_same_rights_resumes_only_an_absent_session() {
+fn another_user_with_equal_permissions_resumes_only_a_disconnected_session() {
     let mut broker = Broker::new();
     broker.deny("nobody", "");
     let as_user = |name| Connect {
@@ -412,7 +412,7 @@ fn a_user_with_the_same_rights_resumes_only_an_absent_session() {
 }
 
 #[test]
-fn a_bad_packet_ends_its_connection_with_its_reason() {
+fn an_invalid_packet_disconnects_the_client_with_a_reason_code() {
     let mut broker = Broker::new();
     let cases: [(&[u8], u8); 6] = [
         (&[0x30, 0xff, 0xff, 0xff, 0x7f], 0x95),

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_says_where_its_message_lies() {
+    fn a_receipt_handle_round_trips_and_locates_its_message() {
         let text = "100 1700000000000 60000 0 1 RaftNode00 3 101 4096";
         let handle = Handle::parse(text).unwrap();
         assert_eq!(handle.to_string(), text);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn malformed_receipt_handles_are_rejected() {
         for text in ["", "x", "100 1700000000000 60000 0 1 RaftNode00 3 101", "1 2 3 4 5 6 7 8 9"] {
             let code = Handle::parse(text).unwrap_err().code;
             assert_eq!(code, i32::from(Code::InvalidReceiptHandle), "{text}");

@@ -428,7 +428,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
-    async fn an_empty_answer_comes_before_the_clients_deadline() {
+    async fn long_polling_time_is_clamped_to_fit_the_clients_deadline() {
         let waits = |deadline: u32, polling: Option<u32>, request_timeout: Option<u32>| {
             let (polling, usual) =
                 (polling.map(|s| s * SECOND), request_timeout.map(|s| s * SECOND));

@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn remoting_clients_find_everything_under_its_usual_name() {
+    fn grpc_message_fields_map_to_the_standard_remoting_properties() {
         let checked = checked(|message, system| {
             message.user_properties = HashMap::from([("colour".to_owned(), "red".to_owned())]);
             system.tag = Some("A".to_owned());
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mistake_has_its_code() {
+    fn each_kind_of_invalid_message_is_rejected_with_its_status_code() {
         let text = |text: &str| Some(text.to_owned());
         let code =
             |change: &dyn Fn(&mut Message, &mut SystemProperties)| checked(change).unwrap_err();
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compressed_body_is_stored_plain_and_must_fit_then() {
+    fn a_gzip_body_is_decompressed_and_checked_against_the_size_limit() {
         use std::io::Write as _;
         let gzip = |body: &[u8]| {
             let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());

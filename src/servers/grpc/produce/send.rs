@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_more_queue_moves_few_groups() {
+    fn adding_a_queue_remaps_few_message_groups() {
         let groups = 10_000u64;
         let moved = (0..groups).filter(|key| jump_hash(*key, 8) != jump_hash(*key, 9)).count();
         assert!((800..1_500).contains(&moved), "{moved} of {groups} groups moved");
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_keeps_its_queue_while_its_broker_has_no_leader() {
+    fn a_message_group_keeps_its_queue_while_the_broker_has_no_leader() {
         let queues = |name: &str| QueueData {
             broker_name: name.to_owned(),
             perm: 6,
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_with_different_outcomes_says_so() {
+    fn a_send_with_mixed_outcomes_returns_the_multiple_results_status() {
         let busy = Status::new(Code::TooManyRequests, "busy");
         assert!(common_status([Status::ok(), Status::ok()].iter()).is_ok());
         assert_eq!(common_status([busy.clone(), busy.clone()].iter()), busy);

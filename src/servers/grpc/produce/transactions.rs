@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_says_where_the_half_message_is() {
+    fn a_transaction_id_round_trips_and_malformed_ids_are_rejected() {
         let id = TransactionId {
             broker_name: "RaftNode00".to_owned(),
             transaction: 7,

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_keep_their_milliseconds() {
+    fn protobuf_timestamps_and_durations_round_trip_milliseconds() {
         for ms in [0, 1, 999, 1_000, 1_700_000_000_123, -1, -1_001] {
             assert_eq!(Timestamp::from_ms(ms).to_ms(), ms);
             assert_eq!(Duration::from_ms(ms).to_ms(), ms);

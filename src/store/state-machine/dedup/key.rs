@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_key_is_that_of_topic_and_unique_key() {
+    fn the_dedup_key_depends_only_on_topic_and_unique_or_application_key() {
         let key = |topic, properties: &str| MessageKey::of(topic, properties.as_bytes());
         let first = key("t", "UNIQ_KEY\u{1}a\u{2}TAGS\u{1}x\u{2}");
         assert!(first.is_some());

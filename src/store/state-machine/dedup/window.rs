@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_place_is_kept_as_long_as_the_window() {
+    fn the_dedup_window_keeps_the_first_location_of_a_key_until_it_expires() {
         let mut window = window(100, 10);
         insert(&mut window, "a", place(1, 10));
         insert(&mut window, "a", place(2, 60));
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_keys_shorten_the_window() {
+    fn a_full_dedup_window_evicts_its_oldest_keys() {
         let mut window = window(100, 3);
         window.first = u32::MAX - 1;
         for at in 0..6 {
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn another_life_of_a_topic_begins_with_no_keys() {
+    fn dedup_keys_from_before_topic_recreation_or_retention_are_discarded() {
         let mut window = window(100, 10);
         insert(&mut window, "a", place(1, 0));
         window.insert(key("a"), place(7, 0), Position(5), |_| false);
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_half_message_is_replaced_only_after_a_rollback() {
+    fn a_resent_half_message_replaces_its_dedup_entry_only_after_a_rollback() {
         let mut window = window(100, 10);
         window.insert(key("a"), half(1), Position(0), |_| false);
         window.insert(key("a"), half(2), Position(0), |open| open == 1);

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_counts_only_if_it_is_based_on_the_last_one() {
+    fn an_account_change_based_on_a_stale_version_is_ignored() {
         let mut state = State::default();
         assert_eq!(apply(&mut state, 0, "ann", Some("a")), ["ann a"]);
         assert_eq!(apply(&mut state, 0, "ann", Some("b")), ["ann a"], "it came too late");

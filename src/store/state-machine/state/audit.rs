@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_records_are_kept_with_their_numbers() {
+    fn the_audit_log_keeps_the_newest_records_and_their_sequence_numbers() {
         let mut state = State::default();
         for number in 0..RECORDS_MAX + 5 {
             note(&mut state, &number.to_string());
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn large_records_leave_room_for_fewer() {
+    fn the_audit_log_is_limited_by_total_bytes() {
         let mut state = State::default();
         for _ in 0..20 {
             note(&mut state, &"x".repeat(1 << 20));

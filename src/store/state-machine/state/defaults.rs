@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn producers_may_create_topics_only_when_the_model_topic_exists() {
+    fn the_template_topic_exists_only_if_topic_auto_creation_is_enabled() {
         let mut settings = DefaultTopics {
             cluster_name: "c",
             broker_name: "b",

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_row_of_a_queue_counts_its_light_queue_until_it_is_removed() {
+    fn gateway_state_size_includes_a_queues_index_overhead_until_its_removal() {
         let (mut rows, key) = (Rows::default(), Arc::from(gateway::queue_key(7)));
         rows.set(&key, Some(b""));
         assert!(rows.bytes() > ROW_OVERHEAD_BYTES + LIGHT_QUEUE_BYTES);

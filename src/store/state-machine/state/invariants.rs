@@ -133,12 +133,12 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "a deleted topic leaves no offsets")]
-    fn a_change_that_breaks_an_invariant_is_a_bug() {
+    fn a_state_change_that_breaks_an_invariant_panics() {
         with_orphan().take_changes();
     }
 
     #[test]
-    fn wrong_pieces_are_none() {
+    fn an_invariant_violation_restored_from_a_snapshot_does_not_panic() {
         let mut state = State::restore(&with_orphan().snapshot()).expect("it decodes");
         state.changed.insert(Key::Topic("t".into()));
         state.take_changes();

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_has_one_holder_until_its_lease_has_run_out() {
+    fn a_queue_lock_is_exclusive_until_its_lease_expires() {
         let mut state = with_topic();
         lock(&mut state, 100, "a", &[0, 1]);
         lock(&mut state, 200, "b", &[1, 2]);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_takes_only_what_the_client_was_granted_until_then() {
+    fn an_unlock_releases_only_the_clients_own_locks_granted_up_to_the_cutoff() {
         let mut state = with_topic();
         lock(&mut state, 100, "a", &[0, 1, 2]);
         lock(&mut state, 200, "a", &[2]);
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn locks_go_with_their_topic_and_with_their_group() {
+    fn deleting_a_topic_or_group_removes_its_queue_locks() {
         let mut state = with_topic();
         lock(&mut state, 100, "a", &[0]);
         apply(&mut state, 100, Command::delete_topic("t"));

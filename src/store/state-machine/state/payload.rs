@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_payload_is_taken_apart_as_it_was_put_together() {
+    fn an_entry_payload_round_trips() {
         let batch =
             CommandBatch { commands: vec![Command::delete_topic("t")], store_timestamp_ms: 7 };
         let mut out = bytes::BytesMut::new();
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_first_release_does_not_know_is_too_short_for_it() {
+    fn a_payload_of_a_newer_feature_level_looks_truncated_to_older_releases() {
         let commands = vec![Command::delete_topic("t"), Command::raise_level(1)];
         let batch = CommandBatch { commands, store_timestamp_ms: 7 };
         let mut out = bytes::BytesMut::new();

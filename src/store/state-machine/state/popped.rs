@@ -497,7 +497,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_pops_of_the_same_messages_one_counts() {
+    fn a_pop_with_a_stale_offset_or_too_many_messages_is_ignored() {
         let mut state = with_group();
         pop(&mut state, 100, None, 5, &[0, 1, 4]);
         pop(&mut state, 101, None, 5, &[0, 1, 4]);
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_visible_again_at_their_time_unless_acknowledged() {
+    fn unacked_popped_messages_become_visible_after_their_invisible_time() {
         let mut state = with_group();
         pop(&mut state, 100, None, 3, &[0, 1, 2]);
         pop(&mut state, 90, Some(3), 5, &[3, 4]);
@@ -531,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_with_another_invisible_time_has_a_new_name() {
+    fn changing_the_invisible_time_invalidates_the_old_receipt_handle() {
         let mut state = with_group();
         pop(&mut state, 100, None, 3, &[0, 1, 2]);
         let change = |pop_time_ms, message| {
@@ -552,7 +552,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_and_the_end_of_topic_or_group_end_what_is_in_flight() {
+    fn offset_reset_and_topic_or_group_deletion_clear_in_flight_pops() {
         let offset =
             CommittedOffset { group: "g".into(), topic: "t".into(), queue_id: 1, offset: 0 };
         for end in [
@@ -593,7 +593,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pop_takes_a_reset_up() {
+    fn a_pop_clears_a_pending_offset_reset() {
         let mut state = with_group();
         let offset =
             CommittedOffset { group: "g".into(), topic: "t".into(), queue_id: 1, offset: 2 };
@@ -604,7 +604,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_that_no_state_writes_are_refused() {
+    fn malformed_checkpoint_records_of_pop_state_are_rejected() {
         let mut state = with_group();
         pop(&mut state, 100, None, 3, &[0, 1, 2]);
         let (queue, _) = state.popped().queues().next().unwrap();

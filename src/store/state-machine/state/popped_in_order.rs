@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn the_queue_is_free_when_all_messages_are_visible_or_acknowledged() {
+    fn an_ordered_pop_blocks_its_queue_until_all_messages_are_acked_or_visible() {
         let mut state = with_popped();
         let visible_at_ms =
             |state: &State| state.popped().in_order("g", "t", 1).unwrap().visible_at_ms();
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn lite_topics_are_popped_until_they_are_forgotten() {
+    fn removing_a_lite_topic_clears_its_in_flight_pops_and_offsets() {
         let queue = "%LMQ%$t$lite";
         let mut state = with_popped();
         let run =
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn attempts_are_counted_but_not_their_repetitions() {
+    fn an_ordered_pop_with_the_same_attempt_id_does_not_count_as_a_redelivery() {
         let mut state = with_popped();
         assert_eq!(attempts(&state), [(5, 0), (6, 0), (7, 0)]);
         pop(&mut state, 110, Some(5), "a", 5, 3);

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mode_lasts_until_it_is_changed_or_its_topic_or_group_goes() {
+    fn a_pop_or_pull_mode_persists_until_changed_or_its_topic_or_group_is_deleted() {
         for end in [Command::delete_topic("t"), Command::delete_group("g", false)] {
             let mut state = State::default();
             assert_eq!(set(&mut state, "t", Some(0)), None, "there is no such topic");

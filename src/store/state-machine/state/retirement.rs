@@ -31,7 +31,7 @@ mod tests {
     use crate::state::{CommandBatch, Kind};
 
     #[test]
-    fn the_first_time_of_a_retirement_lasts_through_snapshots_until_it_is_taken_back() {
+    fn the_first_retirement_timestamp_survives_snapshots_until_retirement_is_undone() {
         let mut state = State::default();
         let steps =
             [(true, 10, Some(10)), (true, 20, Some(10)), (false, 30, None), (true, 40, Some(40))];

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn tiers_follow_each_other_and_end_with_retention() {
+    fn offloaded_log_ranges_are_merged_in_order_and_dropped_by_retention() {
         let tier = |until, run: &str| Tier { until, run: run.to_owned() };
         let mut state = State::default();
         for offloaded in [tier(100, "a"), tier(200, "a"), tier(200, "late"), tier(300, "b")] {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restore_is_resumed_by_the_first_entry_behind_it() {
+    fn the_first_entry_after_a_restore_sets_the_resume_timestamp() {
         let mut state = State::default();
         apply(&mut state, Kind::MarkRestored(MarkRestored {}), 10);
         assert_eq!(state.last_restore(), Some(Restore { position: 900, resumed_ms: None }));

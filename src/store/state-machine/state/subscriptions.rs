@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_lasts_until_it_is_replaced_or_its_topic_or_group_goes() {
+    fn a_subscription_persists_until_replaced_or_its_topic_or_group_is_deleted() {
         let by_sql = StoredSubscription { expression: Some("a = 1".to_owned()), version: 7 };
         let set = |state: &mut State, subscription: &StoredSubscription| {
             apply(state, Command::set_subscription("g", "t", subscription.clone()));

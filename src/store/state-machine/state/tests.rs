@@ -49,7 +49,7 @@ fn creating_a_topic_that_exists_changes_nothing() {
 }
 
 #[test]
-fn upserting_keeps_queues_and_position_and_counts_changes() {
+fn a_topic_update_keeps_queue_offsets_and_increments_the_data_version() {
     let mut state = with_topic("t");
     state.apply_entry(Position(80), &batch(vec![], 150), &[run("t", 1, 0, 3)]);
     let wider = TopicConfig::new("t", 8, 6);
@@ -64,7 +64,7 @@ fn upserting_keeps_queues_and_position_and_counts_changes() {
 }
 
 #[test]
-fn a_topic_created_again_begins_anew_without_its_former_progress() {
+fn a_recreated_topic_starts_at_offset_zero_without_consumer_offsets() {
     let mut state = with_topic("t");
     state.apply_entry(
         Position(80),
@@ -83,7 +83,7 @@ fn a_topic_created_again_begins_anew_without_its_former_progress() {
 }
 
 #[test]
-fn lower_offsets_are_taken_and_group_deletion_may_clean() {
+fn offset_commits_may_go_backwards_and_group_deletion_optionally_drops_offsets() {
     let mut state = with_topic("t");
     let group = SubscriptionGroupConfig::new("g");
     let commands =
@@ -99,7 +99,7 @@ fn lower_offsets_are_taken_and_group_deletion_may_clean() {
 }
 
 #[test]
-fn a_reset_stands_until_the_group_pulls_from_there() {
+fn after_an_offset_reset_commits_are_ignored_until_the_group_pulls_from_it() {
     let at = |at| offset("g", "t", 0, at);
     let mut state = with_topic("t");
     let apply = |state: &mut State, command| {
@@ -122,7 +122,7 @@ fn a_reset_stands_until_the_group_pulls_from_there() {
 }
 
 #[test]
-fn retention_never_goes_back() {
+fn the_retention_position_never_decreases() {
     let mut state = State::default();
     let retain = |state: &mut State, position| {
         let command = Command::retain(Position(position));
@@ -135,12 +135,12 @@ fn retention_never_goes_back() {
 
 #[test]
 #[should_panic(expected = "but 0 is next")]
-fn a_gap_in_a_queue_is_never_applied() {
+fn applying_an_entry_with_a_queue_offset_gap_panics() {
     with_topic("t").apply_entry(Position(80), &batch(vec![], 100), &[run("t", 0, 1, 1)]);
 }
 
 #[test]
-fn a_delay_level_moves_on_and_is_kept() {
+fn delay_level_progress_advances_and_survives_a_snapshot() {
     let mut state = with_topic("t");
     assert_eq!(state.schedule().next(2), 0);
     let before = state.snapshot();
@@ -160,7 +160,7 @@ fn a_delay_level_moves_on_and_is_kept() {
 
 #[test]
 #[should_panic(expected = "but 5 is next")]
-fn nothing_is_delivered_twice() {
+fn applying_overlapping_delay_level_deliveries_panics() {
     let mut state = State::default();
     for (from, until) in [(0, 5), (4, 6)] {
         let command = Command::advance_schedule(0, from, until);
@@ -169,7 +169,7 @@ fn nothing_is_delivered_twice() {
 }
 
 #[test]
-fn what_does_not_fit_is_known_before_it_is_applied() {
+fn invalid_entries_are_detected_before_they_are_applied() {
     let state = with_topic("t");
     let check =
         |commands, runs: &[QueueRun]| state.check_entry(Position(80), &batch(commands, 100), runs);
@@ -206,7 +206,7 @@ fn at_level_1(topic: &str) -> State {
 }
 
 #[test]
-fn from_level_1_on_a_topic_created_again_goes_on_where_it_ended() {
+fn a_recreated_topic_continues_its_offsets_from_feature_level_1_on() {
     let mut state = at_level_1("t");
     let mut apply = |at, commands, runs: &[QueueRun]| {
         state.apply_entry(Position(at), &batch(commands, 100), runs);
@@ -229,7 +229,7 @@ fn from_level_1_on_a_topic_created_again_goes_on_where_it_ended() {
 }
 
 #[test]
-fn a_level_is_never_lowered_and_its_state_is_closed_to_older_programs() {
+fn the_feature_level_never_decreases_and_newer_snapshots_are_rejected() {
     let mut state = at_level_1("t");
     state.apply_entry(Position(24), &batch(vec![Command::raise_level(0)], 100), &[]);
     assert_eq!((state.level(), with_topic("t").level()), (1, 0));
@@ -245,7 +245,7 @@ fn a_level_is_never_lowered_and_its_state_is_closed_to_older_programs() {
 }
 
 #[test]
-fn void_entries_are_remembered_as_long_as_their_place() {
+fn skipped_invalid_entries_are_tracked_until_retention_passes_them() {
     let mut state = with_topic("t");
     state.leave_out(LogIndex(5), Position(80));
     state.leave_out(LogIndex(7), Position(160));
@@ -353,7 +353,7 @@ impl From<Command> for Step {
 
 proptest! {
     #[test]
-    fn equal_logs_make_equal_bytes_however_they_are_kept(steps in prop::collection::vec(step(), 0..60)) {
+    fn state_is_deterministic_across_snapshots_and_incremental_checkpoints(steps in prop::collection::vec(step(), 0..60)) {
         let (mut state, mut other) = (State::default(), State::default());
         let mut kept: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
         for (i, step) in steps.into_iter().enumerate() {

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_leave_from_where_the_others_stopped() {
+    fn timer_progress_must_advance_from_its_current_value() {
         let mut state = State::default();
         let (begin, first) = (TimerProgress::default(), progress(at(20, 7), 0));
         apply(&mut state, Command::advance_timers(begin, first, 3));
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_is_by_time_and_then_by_position() {
+    fn timers_are_ordered_by_due_time_then_log_position() {
         let progress = progress(at(20, 7), 3);
         for (timer, has_left) in [
             (at(19, 99), true),
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recall_is_remembered_until_its_timer_would_have_left() {
+    fn a_timer_recall_is_kept_until_delivery_progress_passes_the_timer() {
         let mut state = State::default();
         let first = progress(at(20, 7), 0);
         apply(&mut state, Command::advance_timers(TimerProgress::default(), first, 1));

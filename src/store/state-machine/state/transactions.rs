@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_ends_once() {
+    fn a_transaction_cannot_be_opened_or_ended_twice() {
         let mut state = with_three();
         let end = || vec![Command::end_transaction(1)];
         apply(&mut state, 400, end());
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_come_due_in_their_order_and_are_counted() {
+    fn transaction_checks_come_due_in_time_order_and_are_counted() {
         let mut state = with_three();
         assert_eq!(state.transactions().due(5, 9), (vec![], Some(10)));
         assert_eq!(state.transactions().due(20, 9), (vec![1, 2], Some(30)));
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_kept_survives_retention_and_others_end_with_their_messages() {
+    fn retention_ends_open_transactions_unless_their_half_message_was_rewritten() {
         let mut state = with_three();
         assert_eq!(state.transactions().below(Position(300)).collect::<Vec<_>>(), [0, 1]);
         apply(&mut state, 400, vec![Command::keep_transaction(0, 3)]);
@@ -324,14 +324,14 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_may_give_up_a_transaction_and_end_it() {
+    fn one_entry_may_both_expire_a_transaction_by_retention_and_end_it() {
         let mut state = with_three();
         apply(&mut state, 400, vec![Command::retain(Position(300)), Command::end_transaction(0)]);
         assert_eq!(state.transactions().count(), 1);
     }
 
     #[test]
-    fn what_was_given_up_is_resumed_once() {
+    fn an_abandoned_transaction_can_be_resumed_only_once() {
         let mut state = State::default();
         let resume = |transaction| vec![Command::open_transaction(transaction, "p", 5, Some(7))];
         apply(&mut state, 100, resume(4));
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_that_say_too_little_are_refused() {
+    fn a_truncated_checkpoint_record_of_transactions_is_rejected() {
         let mut state = State::default();
         apply(&mut state, 100, vec![open(600, 5), open(601, 5)]);
         let transactions = state.transactions();

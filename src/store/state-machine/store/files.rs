@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_several_parts_is_whole() {
+    fn a_file_written_in_several_chunks_round_trips() {
         let files = DirectoryFiles::new(SimDisk::new(), Path::new("/extents")).unwrap();
         for bytes in [0, PART_BYTES - 1, PART_BYTES, 2 * PART_BYTES + 7] {
             let content: Vec<u8> = (0..=250).cycle().take(bytes).collect();

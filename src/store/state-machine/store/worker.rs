@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_waits_for_the_end_finds_all_done() {
+    fn finishing_a_worker_waits_for_all_submitted_jobs() {
         let worker = Worker::start("test").expect("a thread");
         let done = Arc::new(AtomicUsize::new(0));
         for _ in 0..2 * QUEUE_JOBS {

@@ -77,7 +77,7 @@ fn put(node: &mut Node, key: &str, value: &str) -> (i64, String) {
 }
 
 #[test]
-fn carried_messages_keep_their_offsets_times_and_keys_through_rounds_and_restarts() {
+fn rewritten_messages_keep_offsets_timestamps_and_keys_across_restarts() {
     let (mut node, mut sent) = (node_with(RESERVE_TIME, "1000"), Vec::new());
     for round in 0..4 {
         for number in 0..12 {
@@ -106,7 +106,7 @@ fn carried_messages_keep_their_offsets_times_and_keys_through_rounds_and_restart
 }
 
 #[test]
-fn a_replay_without_a_broker_takes_carried_messages_as_the_members_do() {
+fn offline_replay_of_rewritten_messages_reaches_the_brokers_state() {
     use crate::store::log::CommittedLog as _;
     let mut node = node_with(RESERVE_TIME, "1000");
     put(&mut node, "key", "kept");
@@ -125,7 +125,7 @@ fn a_replay_without_a_broker_takes_carried_messages_as_the_members_do() {
 }
 
 #[test]
-fn the_newest_message_of_each_key_stays_and_a_deletion_goes_after_its_time() {
+fn compaction_keeps_the_newest_message_per_key_and_expires_tombstones() {
     let mut node = node_with(CLEANUP_POLICY, "COMPACTION");
     let cold = put(&mut node, "cold", "only");
     put(&mut node, "hot", "1");
@@ -149,7 +149,7 @@ fn the_newest_message_of_each_key_stays_and_a_deletion_goes_after_its_time() {
 }
 
 #[test]
-fn what_was_read_in_a_topics_former_life_is_not_carried_into_the_next() {
+fn messages_of_a_deleted_topic_are_not_rewritten_into_the_recreated_topic() {
     let mut node = node_with(RESERVE_TIME, "1000");
     put(&mut node, "key", "former");
     let below = next_segment(&mut node);
@@ -161,7 +161,7 @@ fn what_was_read_in_a_topics_former_life_is_not_carried_into_the_next() {
 }
 
 #[test]
-fn an_expired_message_is_found_in_no_way() {
+fn an_expired_message_is_not_found_by_offset_position_time_or_key() {
     let mut node = node_with(RESERVE_TIME, "1s");
     let position = node.send_message("t", 0, message("old", "", "key")).first_position;
     let young = put(&mut node, "key", "young");
@@ -187,7 +187,7 @@ fn an_expired_message_is_found_in_no_way() {
 }
 
 #[test]
-fn attributes_that_an_earlier_release_has_stored_have_no_effect() {
+fn retention_attributes_stored_by_an_earlier_release_have_no_effect() {
     for (attribute, value) in [(RESERVE_TIME, "1"), (CLEANUP_POLICY, "COMPACTION")] {
         let mut node = Node::new();
         node.command(Command::upsert_topic(&topic_with(attribute, value)));
@@ -196,7 +196,7 @@ fn attributes_that_an_earlier_release_has_stored_have_no_effect() {
 }
 
 #[test]
-fn only_tombstones_may_take_the_last_room_of_a_disk() {
+fn only_tombstone_writes_may_use_the_last_reserved_disk_space() {
     use raftmq_replication::machine::Urgency;
     let urgency = |bodies: &[&str]| {
         let messages = bodies.iter().map(|body| message(body, "", "key")).collect();

@@ -67,7 +67,7 @@ fn send(node: &mut Node, queue_id: i32, unique_keys: &[&str]) -> (i32, i64, Vec<
 }
 
 #[test]
-fn a_copy_is_answered_with_the_first_place() {
+fn a_duplicate_send_returns_the_original_offset_and_writes_nothing() {
     let mut node = with_topic();
     let first = send(&mut node, 0, &["a"]);
     let entries = node.disk.log.entries().len();
@@ -79,7 +79,7 @@ fn a_copy_is_answered_with_the_first_place() {
 }
 
 #[test]
-fn a_copy_waits_for_the_first_one_in_flight() {
+fn a_duplicate_send_is_answered_only_after_the_original_commits() {
     let mut node = with_topic();
     offer(&mut node, 0, &["a"]);
     offer(&mut node, 1, &["a"]);
@@ -93,7 +93,7 @@ fn a_copy_waits_for_the_first_one_in_flight() {
 }
 
 #[test]
-fn a_copy_begins_anew_when_leadership_is_lost() {
+fn a_pending_duplicate_fails_on_leadership_loss_and_its_retry_is_stored() {
     let mut node = with_topic();
     offer(&mut node, 0, &["a"]);
     assert!(node.sequence());
@@ -110,7 +110,7 @@ fn a_copy_begins_anew_when_leadership_is_lost() {
 }
 
 #[test]
-fn the_keys_are_known_after_a_restart() {
+fn dedup_keys_survive_a_restart() {
     let mut node = with_topic();
     let first = send(&mut node, 2, &["a"]);
     for at in 0..50 {
@@ -125,7 +125,7 @@ fn the_keys_are_known_after_a_restart() {
 }
 
 #[test]
-fn copies_are_stored_after_the_window() {
+fn a_duplicate_is_stored_again_after_the_dedup_window() {
     let mut node = with_topic();
     assert!(!send(&mut node, 0, &["a"]).3);
     node.now_ms += DedupLimits::default().window_ms;
@@ -137,7 +137,7 @@ fn copies_are_stored_after_the_window() {
 }
 
 #[test]
-fn the_rest_of_a_batch_is_stored() {
+fn a_batch_with_duplicates_stores_only_its_new_messages() {
     let mut node = with_topic();
     let first = send(&mut node, 0, &["a", "b"]);
     assert_eq!(send(&mut node, 1, &["a", "b"]), (0, 0, first.2.clone(), true));
@@ -153,7 +153,7 @@ fn the_rest_of_a_batch_is_stored() {
 }
 
 #[test]
-fn a_topic_that_is_created_again_knows_no_keys() {
+fn a_recreated_topic_starts_without_dedup_keys() {
     let mut node = with_topic();
     send(&mut node, 0, &["a"]);
     node.propose(Command::delete_topic("t"));
@@ -170,7 +170,7 @@ fn a_topic_that_is_created_again_knows_no_keys() {
 }
 
 #[test]
-fn a_delayed_message_is_recognised_when_it_is_sent() {
+fn a_delayed_message_is_deduplicated_on_send_and_not_on_delivery() {
     let mut node = with_topic();
     node.create_topic(SCHEDULE_TOPIC);
     let waits = || vec![keyed_message("a", &[("REAL_TOPIC", "t"), ("REAL_QID", "3")])];

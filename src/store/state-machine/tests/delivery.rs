@@ -38,7 +38,7 @@ fn offer(
 }
 
 #[test]
-fn one_entry_brings_the_messages_and_moves_the_level_on() {
+fn one_entry_delivers_delayed_messages_and_advances_their_delay_level() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     let before = node.disk.log.entries().len();
     offer(&mut node, &outcomes, (0, 2), vec![due("t", 0, &["first"]), due("t", 3, &["second"])]);
@@ -53,7 +53,7 @@ fn one_entry_brings_the_messages_and_moves_the_level_on() {
 }
 
 #[test]
-fn a_repeated_proposal_is_void_while_the_first_is_in_flight_and_afterwards() {
+fn a_repeated_proposal_to_deliver_delayed_messages_is_ignored() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     offer(&mut node, &outcomes, (0, 1), vec![due("t", 0, &["first"])]);
     assert!(node.sequence());
@@ -68,7 +68,7 @@ fn a_repeated_proposal_is_void_while_the_first_is_in_flight_and_afterwards() {
 }
 
 #[test]
-fn what_a_lost_leader_had_in_flight_is_delivered_by_the_next() {
+fn a_new_leader_redoes_an_uncommitted_delivery_of_delayed_messages() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     let last = node.disk.log.last_index();
     offer(&mut node, &outcomes, (0, 1), vec![due("t", 0, &["first"])]);
@@ -85,7 +85,7 @@ fn what_a_lost_leader_had_in_flight_is_delivered_by_the_next() {
 }
 
 #[test]
-fn messages_whose_topic_is_gone_go_too() {
+fn delayed_messages_for_a_deleted_topic_are_discarded() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     offer(&mut node, &outcomes, (0, 2), vec![due("gone", 0, &["first"]), due("t", 0, &["second"])]);
     node.settle();
@@ -96,7 +96,7 @@ fn messages_whose_topic_is_gone_go_too() {
 }
 
 #[test]
-fn nothing_is_delivered_before_its_time() {
+fn a_delayed_message_is_not_delivered_early() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     let mut early = Node::new();
     early.now_ms = 999;
@@ -110,7 +110,7 @@ fn nothing_is_delivered_before_its_time() {
 }
 
 #[test]
-fn a_delivery_too_large_for_an_entry_moves_nothing() {
+fn an_oversized_delayed_delivery_is_rejected_without_advancing_the_level() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     let large = "x".repeat(40_000);
     offer(&mut node, &outcomes, (0, 1), vec![due("t", 0, &[&large])]);
@@ -121,7 +121,7 @@ fn a_delivery_too_large_for_an_entry_moves_nothing() {
 }
 
 #[test]
-fn a_message_that_waits_creates_the_topic_it_waits_for() {
+fn sending_a_delayed_message_auto_creates_its_target_topic() {
     let mut node = with_waiting();
     node.propose(Proposal::Messages(MessagesProposal {
         topic: Arc::from(SCHEDULE_TOPIC),

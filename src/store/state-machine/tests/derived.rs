@@ -41,7 +41,7 @@ fn with_checkpoint_of(old: &Node, node: &Node) -> Disk {
 }
 
 #[test]
-fn with_everything_derived_deleted_all_comes_back() {
+fn deleted_indexes_and_checkpoint_are_rebuilt_identically_from_the_log() {
     let node = filled(60);
     assert!(node.disk.files.names().len() > 10);
     let again = Node::start(node.disk.log_only());
@@ -53,7 +53,7 @@ fn with_everything_derived_deleted_all_comes_back() {
 }
 
 #[test]
-fn a_restart_reads_no_more_than_its_share_of_the_log() {
+fn a_restart_scans_only_a_bounded_part_of_the_log() {
     let node = filled(60);
     let (visible, disk) = (node.visible(), node.disk.clone());
     drop(node);
@@ -66,7 +66,7 @@ fn a_restart_reads_no_more_than_its_share_of_the_log() {
 }
 
 #[test]
-fn making_all_extents_again_reads_the_log_a_few_times_and_not_once_for_each() {
+fn rebuilding_all_index_files_does_not_rescan_the_log_for_each_file() {
     let node = filled(60);
     let (visible, disk) = (node.visible(), node.disk.clone());
     drop(node);
@@ -81,7 +81,7 @@ fn making_all_extents_again_reads_the_log_a_few_times_and_not_once_for_each() {
 }
 
 #[test]
-fn a_restart_without_a_last_checkpoint_replays_and_agrees() {
+fn a_restart_from_an_old_checkpoint_replays_to_the_same_state() {
     let node = filled(60);
     let old = filled(20);
     let again = Node::start(with_checkpoint_of(&old, &node));
@@ -89,7 +89,7 @@ fn a_restart_without_a_last_checkpoint_replays_and_agrees() {
 }
 
 #[test]
-fn damaged_files_are_made_again() {
+fn corrupt_index_files_are_rebuilt() {
     let node = filled(60);
     let (visible, disk) = (node.visible(), node.disk.clone());
     drop(node);
@@ -109,7 +109,7 @@ fn damaged_files_are_made_again() {
 /// Found by the simulation: the file was rebuilt from the entries applied so far, and the later entries stayed
 /// missing.
 #[test]
-fn a_damaged_file_that_replay_is_within_is_made_again_whole() {
+fn a_corrupt_index_file_read_before_replay_is_rebuilt_completely() {
     let node = filled(60);
     let old = filled(20);
     let disk = with_checkpoint_of(&old, &node);
@@ -128,7 +128,7 @@ fn a_damaged_file_that_replay_is_within_is_made_again_whole() {
 }
 
 #[test]
-fn files_of_a_tail_that_was_lost_are_not_used() {
+fn index_files_of_a_truncated_log_tail_are_not_used() {
     let mut node = filled(30);
     let (kept, kept_visible) = (node.disk.log.last_index(), node.visible());
     let early = filled(30);
@@ -167,7 +167,7 @@ const LONG_BYTES: usize = 2_000;
 /// Found by the simulation: a long entry in the next segment closed the last extent of a segment, and was lost.
 /// The short entry in its place belongs to that extent.
 #[test]
-fn an_extent_that_only_a_lost_entry_closed_is_open_again() {
+fn an_index_extent_closed_by_a_truncated_entry_is_reopened() {
     let mut node = almost_full_segment();
     let early = almost_full_segment();
     let kept = node.disk.log.last_index();
@@ -224,7 +224,7 @@ fn a_checkpoint_of_a_newer_program_is_refused_and_kept() {
 }
 
 #[test]
-fn retention_gives_the_same_minimum_everywhere() {
+fn min_offsets_after_retention_match_after_rebuild_and_snapshot_install() {
     let mut node = filled(400);
     let boundary = 3 * SEGMENT_BYTES;
     // The state at the boundary, as replication saves it when the log passes the boundary.
@@ -266,7 +266,7 @@ fn retention_gives_the_same_minimum_everywhere() {
 }
 
 #[test]
-fn an_idle_queue_whose_messages_went_is_empty_at_its_maximum() {
+fn a_queue_emptied_by_retention_has_min_offset_equal_to_max_offset() {
     let mut node = Node::new();
     node.create_topic("t");
     node.create_topic("u");
@@ -284,7 +284,7 @@ fn an_idle_queue_whose_messages_went_is_empty_at_its_maximum() {
 }
 
 #[test]
-fn a_member_put_back_to_the_very_start_replays_to_the_same_state() {
+fn a_member_restored_from_an_empty_snapshot_replays_to_the_same_state() {
     let node = filled(30);
     let mut again = filled(5);
     again.disk = node.disk.log_only();
@@ -331,7 +331,7 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn what_is_visible_is_a_function_of_the_log(steps in prop::collection::vec(step(), 1..120)) {
+    fn restarts_and_index_rebuilds_never_change_the_visible_messages(steps in prop::collection::vec(step(), 1..120)) {
         let mut node = Node::new();
         node.create_topic("t");
         for (i, step) in steps.into_iter().enumerate() {

@@ -40,7 +40,7 @@ fn assert_reads_all(node: &Node) {
 }
 
 #[test]
-fn a_pull_checks_only_the_blocks_that_it_needs_and_goes_on_behind_damage() {
+fn a_pull_verifies_only_the_index_blocks_it_reads_and_repairs_corruption() {
     let (disk, good) = filled();
     // Corrupt a tag hash in the fourth page, which only the checksum can detect.
     let units_at = HEADER_BYTES + 8 + 1 + 24;
@@ -56,7 +56,7 @@ fn a_pull_checks_only_the_blocks_that_it_needs_and_goes_on_behind_damage() {
 }
 
 #[test]
-fn damage_in_any_page_hides_no_message_and_no_key() {
+fn corruption_in_any_index_page_hides_no_message_or_key() {
     let (disk, good) = filled();
     let pages = (PAGE_BYTES..good.len()).step_by(PAGE_BYTES);
     for begin in pages.chain([HEADER_BYTES, good.len() - 8]) {
@@ -94,7 +94,7 @@ fn a_key_is_found_once_when_its_extent_closes_during_the_search() {
 }
 
 #[test]
-fn a_file_that_is_damaged_while_it_is_closed_hides_no_message() {
+fn an_index_file_corrupted_while_closed_is_rebuilt_on_the_next_read() {
     let mut node = Node::new();
     node.create_topic("t");
     // More extents than there may be open files, so reading all of them closes the first.
@@ -111,7 +111,7 @@ fn a_file_that_is_damaged_while_it_is_closed_hides_no_message() {
 }
 
 #[test]
-fn a_file_of_version_1_is_used_as_it_is_and_checked_whole() {
+fn a_version_1_index_file_is_used_unchanged_and_rebuilt_if_corrupt() {
     let (disk, good) = filled();
     let mut old = good[..good.len() - 4 * good.len().div_ceil(PAGE_BYTES + 4)].to_vec();
     old[7] = 1;

@@ -31,7 +31,7 @@ proptest! {
 
     /// Compares each fetch result with evaluating the filter on every message.
     #[test]
-    fn a_filter_selects_what_it_says_of_each_message(
+    fn a_filtered_fetch_matches_evaluating_the_filter_on_each_message(
         keys in prop::collection::vec(0..4_u8, 1..150),
         reads in prop::collection::vec(
             (0..EXPRESSIONS.len(), any::<prop::sample::Index>(), 1..40_usize, 1..3_000_usize, 1..60_usize),

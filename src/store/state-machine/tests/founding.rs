@@ -4,7 +4,7 @@ use super::*;
 use crate::state::{CommandBatch, payload};
 
 #[test]
-fn a_group_stays_new_through_elections_sends_and_restarts() {
+fn a_raft_group_counts_as_new_until_its_feature_level_is_raised() {
     let disk = Disk::new();
     disk.log.append(Term(1), Bytes::new());
     let mut node = Node::start(disk);
@@ -20,7 +20,7 @@ fn a_group_stays_new_through_elections_sends_and_restarts() {
 }
 
 #[test]
-fn a_group_that_an_earlier_release_founded_is_not_new_and_has_the_same_state() {
+fn a_raft_group_bootstrapped_by_an_earlier_release_does_not_count_as_new() {
     let create = Command::create_topic_if_absent(&TopicConfig::new("t", 4, 6));
     let (disk, mut first) = (Disk::new(), BytesMut::new());
     payload::begin(

@@ -64,7 +64,7 @@ async fn a_wall_clock_that_jumps_back_makes_no_lease_longer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_leader_goes_on_from_what_the_log_says() {
+async fn a_new_leader_resumes_lease_time_from_the_log_not_the_wall_clock() {
     let mut node = with_topic();
     assert_eq!(node.lock("a"), "a");
     node.now_ms += DAY_MS;
@@ -77,7 +77,7 @@ async fn a_new_leader_goes_on_from_what_the_log_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lease_time_stands_where_nobody_leads() {
+async fn lock_leases_do_not_age_without_a_leader() {
     let mut node = with_topic();
     assert_eq!(node.lock("a"), "a");
     node.group.sequencer.end_term();

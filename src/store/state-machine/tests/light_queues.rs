@@ -45,7 +45,7 @@ fn content(node: &Node, queue: &str) -> ((i64, i64), Vec<String>) {
 }
 
 #[test]
-fn a_message_is_in_each_queue_that_it_names() {
+fn a_multi_dispatch_message_appears_in_each_listed_light_queue() {
     let mut node = with_light_queues();
     node.send_message("t", 0, light("both", &["a", "b"]));
     node.send_message("t", 1, light("a only", &["a"]));
@@ -67,7 +67,7 @@ fn a_message_is_in_each_queue_that_it_names() {
 }
 
 #[test]
-fn offsets_go_on_over_entries_in_flight_and_within_one() {
+fn light_queue_offsets_are_contiguous_within_and_across_in_flight_entries() {
     let mut node = with_light_queues();
     node.payload_bytes_target = 500;
     for batch in 0..4 {
@@ -88,7 +88,7 @@ fn offsets_go_on_over_entries_in_flight_and_within_one() {
 }
 
 #[test]
-fn offsets_rise_with_positions_in_an_entry_of_several_queues() {
+fn light_queue_offsets_follow_log_order_in_an_entry_of_several_queues() {
     let mut node = with_light_queues();
     for number in 0..24 {
         // The entry has the messages queue by queue, and spans several extents.
@@ -105,7 +105,7 @@ fn offsets_rise_with_positions_in_an_entry_of_several_queues() {
 }
 
 #[test]
-fn a_start_from_the_log_alone_shows_the_same() {
+fn light_queues_are_rebuilt_identically_from_log_checkpoint_or_snapshot() {
     let mut node = with_light_queues();
     for number in 0..60_usize {
         let queues = [format!("q{}", number % 7), format!("r{}", number % 3)];
@@ -127,7 +127,7 @@ fn a_start_from_the_log_alone_shows_the_same() {
 }
 
 #[test]
-fn a_queue_whose_messages_went_is_forgotten_and_begins_behind_them() {
+fn a_light_queue_removed_by_retention_continues_its_offsets_when_reused() {
     let mut node = with_light_queues();
     for _ in 0..3 {
         node.send_message("t", 0, light("soon gone", &["idle", "busy"]));
@@ -158,7 +158,7 @@ fn a_queue_whose_messages_went_is_forgotten_and_begins_behind_them() {
 }
 
 #[test]
-fn retention_does_not_void_the_first_message_of_a_queue_that_was_sent_before_it() {
+fn concurrent_retention_keeps_the_first_message_of_a_new_light_queue() {
     let mut node = with_light_queues();
     node.send_message("t", 0, light("soon gone", &["idle"]));
     for number in 0..100 {
@@ -172,7 +172,7 @@ fn retention_does_not_void_the_first_message_of_a_queue_that_was_sent_before_it(
 }
 
 #[test]
-fn what_waits_enters_when_it_is_delivered_and_copies_do_not() {
+fn light_queues_index_delayed_messages_on_delivery_and_skip_retry_copies() {
     let mut node = with_light_queues();
     node.create_topic(SCHEDULE_TOPIC);
     node.create_topic("%RETRY%g");
@@ -205,7 +205,7 @@ fn what_waits_enters_when_it_is_delivered_and_copies_do_not() {
 }
 
 #[test]
-fn before_its_level_and_without_the_setting_the_property_is_the_users() {
+fn multi_dispatch_is_ignored_until_light_queues_are_enabled_and_supported() {
     let users = light("x", &["a"]);
     let mut node = Node::new();
     node.create_topic("t");
@@ -228,7 +228,7 @@ fn before_its_level_and_without_the_setting_the_property_is_the_users() {
 }
 
 #[test]
-fn lite_topics_need_no_setting_and_go_with_their_parent() {
+fn lite_topics_need_no_setting_and_are_deleted_with_their_parent_topic() {
     let mut node = Node::new();
     node.command(Command::raise_level(level::LITE_TOPICS));
     node.create_topic("t");

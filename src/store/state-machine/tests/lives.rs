@@ -96,7 +96,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_topic_serves_exactly_the_messages_of_its_present_life(
+    fn a_topic_serves_only_retained_messages_sent_since_its_last_creation(
         level in prop::sample::select(vec![0, level::MEMBERSHIP, LEVEL]),
         steps in prop::collection::vec(step(), 1..80),
     ) {
@@ -182,7 +182,7 @@ fn offer_again(node: &mut Node) {
 }
 
 #[test]
-fn a_delayed_message_enters_only_the_life_to_which_it_was_sent() {
+fn a_delayed_message_is_discarded_if_its_topic_was_recreated() {
     let mut node = with_topics();
     let level = |until| Advance::Level { queue_id: 0, from: 0, until };
     let old = waiting_in(&mut node, SCHEDULE_TOPIC, "old");
@@ -198,7 +198,7 @@ fn a_delayed_message_enters_only_the_life_to_which_it_was_sent() {
 }
 
 #[test]
-fn a_timer_of_a_former_life_is_not_stored_again() {
+fn a_timer_message_is_not_rewritten_if_its_topic_was_recreated() {
     let mut node = with_topics();
     let old = waiting_in(&mut node, TIMER_TOPIC, "old");
     offer_again(&mut node);
@@ -213,7 +213,7 @@ fn a_timer_of_a_former_life_is_not_stored_again() {
 }
 
 #[test]
-fn a_commit_that_a_deletion_overtakes_stores_nothing() {
+fn a_transaction_commit_after_topic_recreation_stores_nothing() {
     let mut node = with_topics();
     let committed = waiting_in(&mut node, TRANSACTION_HALF_TOPIC, "old");
     node.command(Command::open_transaction(0, "p", 0, None));
@@ -234,7 +234,7 @@ fn a_commit_that_a_deletion_overtakes_stores_nothing() {
 }
 
 #[test]
-fn a_deletion_ends_more_lite_topics_than_an_entry_could_name() {
+fn deleting_a_parent_topic_removes_more_lite_topics_than_fit_in_one_entry() {
     let mut node = with_topics();
     let mut parent = TopicConfig::new("t", 1, 6);
     parent.attributes.insert("message.type".to_owned(), "LITE".to_owned());

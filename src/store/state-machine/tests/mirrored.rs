@@ -20,7 +20,7 @@ fn with_topic(level: u32) -> Node {
 }
 
 #[test]
-fn repeated_copies_are_stored_once_at_the_offsets_of_their_origin() {
+fn mirrored_messages_are_stored_once_at_their_source_offsets_despite_retries() {
     for level in [level::MIRRORS, level::OWN_MIRROR_COMMANDS] {
         store_repeated_copies(with_topic(level));
     }
@@ -44,7 +44,7 @@ fn store_repeated_copies(mut node: Node) {
 }
 
 #[test]
-fn copies_follow_what_producers_have_sent() {
+fn mirrored_messages_are_appended_after_locally_produced_messages() {
     let mut node = with_topic(level::LEVEL);
     node.offer("t", 0, &[message("sent", "", "")]);
     for (span, copies) in [(0..41, &["a"][..]), (41..50, &[]), (50..51, &["b"])] {
@@ -62,7 +62,7 @@ fn last_entry(node: &Node) -> (u32, Vec<Kind>) {
 }
 
 #[test]
-fn a_mirror_goes_on_across_the_level_that_gives_it_commands_of_its_own() {
+fn mirroring_continues_across_a_feature_level_upgrade() {
     let mut node = with_topic(level::OWN_MIRROR_COMMANDS - 1);
     offer(&mut node, 0..40, &[]);
     node.settle();
@@ -86,7 +86,7 @@ fn a_mirror_goes_on_across_the_level_that_gives_it_commands_of_its_own() {
 }
 
 #[test]
-fn a_program_of_the_release_reaches_the_same_state_from_the_new_commands() {
+fn the_released_api_reaches_the_same_state_from_the_new_mirror_commands() {
     let mut node = with_topic(level::LEVEL);
     offer(&mut node, 0..40, &[]);
     node.settle();

@@ -58,7 +58,7 @@ fn outputs(node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn the_first_attempt_wins_in_its_own_entry_in_flight_and_later() {
+fn only_the_first_exactly_once_output_of_an_input_is_stored() {
     let (mut node, inputs) = with_inputs(1);
     offer(&mut node, &[(Some(&inputs[0]), "first")]);
     offer(&mut node, &[(Some(&inputs[0]), "in the same entry")]);
@@ -76,7 +76,7 @@ fn the_first_attempt_wins_in_its_own_entry_in_flight_and_later() {
 }
 
 #[test]
-fn another_group_or_number_has_an_output_of_its_own() {
+fn outputs_are_deduplicated_per_consumer_group_and_output_number() {
     let (mut node, inputs) = with_inputs(1);
     let (mut of_other_group, mut second) = (inputs[0].clone(), inputs[0].clone());
     (of_other_group.pipeline.group, second.pipeline.output_number) = ("h".into(), 1);
@@ -86,7 +86,7 @@ fn another_group_or_number_has_an_output_of_its_own() {
 }
 
 #[test]
-fn a_batch_loses_only_its_copies() {
+fn a_batch_drops_only_its_duplicate_outputs() {
     let (mut node, inputs) = with_inputs(3);
     send(&mut node, &inputs[1], "1");
     offer(
@@ -110,7 +110,7 @@ fn a_batch_loses_only_its_copies() {
 }
 
 #[test]
-fn marks_come_back_from_the_checkpoint_and_from_the_log_alone() {
+fn idempotency_records_are_recovered_from_the_checkpoint_or_the_log() {
     let (mut node, inputs) = with_inputs(40);
     for input in inputs.iter().step_by(2) {
         send(&mut node, input, &long("output"));
@@ -128,7 +128,7 @@ fn marks_come_back_from_the_checkpoint_and_from_the_log_alone() {
 }
 
 #[test]
-fn a_reset_opens_the_inputs_from_its_offset_on() {
+fn an_offset_reset_clears_idempotency_records_from_that_offset_on() {
     let (mut node, inputs) = with_inputs(3);
     assert!(inputs.iter().all(|input| send(&mut node, input, "first") == Some(input.offset)));
     let reset = CommittedOffset { group: "g".into(), topic: "in".into(), queue_id: 0, offset: 1 };
@@ -139,7 +139,7 @@ fn a_reset_opens_the_inputs_from_its_offset_on() {
 }
 
 #[test]
-fn a_copy_is_not_acknowledged_if_a_deletion_takes_the_first_output() {
+fn a_duplicate_output_is_rejected_while_its_groups_deletion_is_in_flight() {
     let (mut node, inputs) = with_inputs(1);
     send(&mut node, &inputs[0], "first");
     node.propose(Command::delete_group("g", true));
@@ -150,7 +150,7 @@ fn a_copy_is_not_acknowledged_if_a_deletion_takes_the_first_output() {
 }
 
 #[test]
-fn an_input_whose_mark_has_left_with_the_log_is_refused() {
+fn an_output_is_rejected_after_retention_drops_its_idempotency_record() {
     let (mut node, inputs) = with_inputs(1);
     send(&mut node, &inputs[0], "first");
     let bytes = node.group.view.with_state(|state| state.done_inputs().bytes());

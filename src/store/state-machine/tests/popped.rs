@@ -58,7 +58,7 @@ fn revive(node: &mut Node, distances: &[u32]) -> Arc<Mutex<Option<DeliveryOutcom
 }
 
 #[test]
-fn one_entry_creates_the_topic_and_has_the_copies_and_ends_the_flight() {
+fn pop_revival_creates_the_retry_topic_and_requeues_messages_in_one_entry() {
     let mut node = with_popped();
     let entries = node.disk.log.entries().len();
     let outcome = revive(&mut node, &[0, 1]);
@@ -71,7 +71,7 @@ fn one_entry_creates_the_topic_and_has_the_copies_and_ends_the_flight() {
 }
 
 #[test]
-fn a_message_is_copied_only_while_nothing_can_end_its_flight() {
+fn a_popped_message_is_not_requeued_twice_or_after_a_concurrent_ack() {
     let mut node = with_popped();
     let first = revive(&mut node, &[0]);
     assert!(node.sequence());
@@ -93,7 +93,7 @@ fn a_message_is_copied_only_while_nothing_can_end_its_flight() {
 }
 
 #[test]
-fn a_reset_in_flight_comes_first() {
+fn an_in_flight_offset_reset_cancels_the_requeue_of_popped_messages() {
     let mut node = with_popped();
     let offset = crate::state::CommittedOffset {
         group: "g".into(),

@@ -8,7 +8,7 @@ use crate::fetch::IndexScan;
 use crate::store::extent::Unit;
 
 #[test]
-fn messages_come_back_as_they_were_sent() {
+fn messages_round_trip_through_send_and_fetch() {
     let mut node = Node::new();
     node.create_topic("t");
     let stored = node.send("t", 1, "one");
@@ -25,7 +25,7 @@ fn messages_come_back_as_they_were_sent() {
 }
 
 #[test]
-fn each_status_has_its_offset() {
+fn an_out_of_range_fetch_returns_the_right_status_and_next_offset() {
     let mut node = Node::new();
     node.create_topic("t");
     for body in ["a", "b", "c"] {
@@ -44,7 +44,7 @@ fn each_status_has_its_offset() {
 }
 
 #[test]
-fn limits_leave_at_least_one_message() {
+fn a_fetch_respects_its_limits_but_returns_at_least_one_message() {
     let mut node = Node::new();
     node.create_topic("t");
     for body in ["a", "b", "c"] {
@@ -64,7 +64,7 @@ fn limits_leave_at_least_one_message() {
 }
 
 #[test]
-fn who_has_to_wait_for_a_turn_reads_nothing_and_stays_where_it_is() {
+fn a_throttled_fetch_returns_nothing_and_keeps_its_offset() {
     let mut node = Node::new();
     node.create_topic("t");
     for body in ["a", "b", "c"] {
@@ -89,7 +89,7 @@ fn who_has_to_wait_for_a_turn_reads_nothing_and_stays_where_it_is() {
 }
 
 #[test]
-fn places_from_a_damaged_index_are_looked_up_without_panic() {
+fn positions_from_a_corrupt_index_are_looked_up_without_panic() {
     let node = Node::new();
     for spans in [[(9, 1), (3, 1)], [(0, 1), (u64::MAX, 1)], [(u64::MAX, 1), (0, 1)]] {
         let mut taken = IndexScan::default();
@@ -102,7 +102,7 @@ fn places_from_a_damaged_index_are_looked_up_without_panic() {
 }
 
 #[test]
-fn a_filter_skips_and_says_how_far_it_looked() {
+fn a_tag_filter_skips_messages_and_advances_the_next_offset() {
     let mut node = Node::new();
     node.create_topic("t");
     for (i, tag) in ["A", "B", "A", "", "B"].into_iter().enumerate() {
@@ -118,7 +118,7 @@ fn a_filter_skips_and_says_how_far_it_looked() {
 }
 
 #[test]
-fn properties_choose_messages_wherever_they_lie() {
+fn a_property_filter_selects_interleaved_messages_within_the_fetch_limits() {
     let mut node = Node::new();
     node.create_topic("t");
     for (i, tag) in ["A", "A", "B", "A", "B", "B"].into_iter().enumerate() {
@@ -152,7 +152,7 @@ fn texts(bodies: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn sends_of_one_entry_lie_together_by_queue() {
+fn messages_in_one_entry_are_stored_contiguously_per_queue() {
     let mut node = Node::new();
     node.create_topic("t");
     for (queue_id, body) in [(0, "a0"), (1, "b0"), (0, "a1"), (1, "b1"), (0, "a2")] {
@@ -168,7 +168,7 @@ fn sends_of_one_entry_lie_together_by_queue() {
 }
 
 #[test]
-fn a_topic_created_again_shows_nothing_of_its_former_life() {
+fn a_recreated_topic_serves_no_old_messages_or_keys() {
     let mut node = Node::new();
     node.create_topic("t");
     for i in 0..12 {
@@ -215,7 +215,7 @@ fn keys_find_messages_newest_first_in_open_and_closed_extents() {
 }
 
 #[test]
-fn a_time_stands_for_an_offset() {
+fn offset_lookup_by_timestamp_respects_lower_and_upper_boundaries() {
     let mut node = Node::new();
     node.create_topic("t");
     for stored_ms in [2_000, 2_000, 3_000, 5_000] {
@@ -232,7 +232,7 @@ fn a_time_stands_for_an_offset() {
 }
 
 #[test]
-fn a_position_is_believed_only_where_a_record_is() {
+fn lookup_by_log_position_succeeds_only_at_the_start_of_a_record() {
     let mut node = Node::new();
     node.create_topic("t");
     let stored = node.send("t", 0, "body");
@@ -247,7 +247,7 @@ fn a_position_is_believed_only_where_a_record_is() {
 }
 
 #[test]
-fn arrivals_are_told_once_a_batch_with_the_last_offset() {
+fn arrivals_are_notified_once_per_batch_and_queue_with_the_max_offset() {
     let mut node = Node::new();
     node.create_topic("t");
     for queue_id in [0, 1, 0] {
@@ -262,7 +262,7 @@ fn arrivals_are_told_once_a_batch_with_the_last_offset() {
 }
 
 #[test]
-fn only_a_queue_without_messages_begins_at_another_offset() {
+fn only_an_empty_queue_can_have_its_start_offset_raised() {
     // With all proposals in flight at once, and with each applied before the next.
     let levels = [crate::state::level::QUEUE_BEGINS, crate::state::level::OWN_MIRROR_COMMANDS];
     for (settles, level) in levels.into_iter().flat_map(|level| [(false, level), (true, level)]) {

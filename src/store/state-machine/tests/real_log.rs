@@ -106,7 +106,7 @@ fn send(queue_id: i32, body: &str) -> Proposal {
 }
 
 #[test]
-fn a_start_finds_what_was_there_with_and_without_derived_files() {
+fn a_restart_recovers_all_messages_with_intact_corrupt_or_missing_indexes() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = start(dir.path());
     for i in 0..60 {
@@ -137,7 +137,7 @@ fn a_start_finds_what_was_there_with_and_without_derived_files() {
 }
 
 #[test]
-fn an_index_that_is_damaged_under_its_readers_is_made_again() {
+fn an_index_corrupted_while_in_use_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = start(dir.path());
     for i in 0..30 {

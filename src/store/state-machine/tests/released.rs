@@ -4,7 +4,7 @@ use super::*;
 use crate::released;
 
 #[test]
-fn released_proposals_keep_their_order_across_entries_and_take_effect() {
+fn proposals_through_the_released_api_are_applied_in_order() {
     let disk = Disk::new();
     let mut group = released::open(options(&disk, Arc::default())).unwrap();
     group.sequencer.begin_term(Term(1));

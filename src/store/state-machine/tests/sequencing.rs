@@ -5,7 +5,7 @@ use raftmq_replication::machine::Refusal;
 use super::*;
 
 #[test]
-fn offsets_go_on_over_entries_in_flight() {
+fn queue_offsets_are_contiguous_across_in_flight_entries() {
     let mut node = Node::new();
     node.create_topic("t");
     node.send("t", 0, "applied");
@@ -34,7 +34,7 @@ fn offsets_go_on_over_entries_in_flight() {
 }
 
 #[test]
-fn a_first_message_creates_its_topic_in_its_own_entry() {
+fn topic_auto_creation_and_the_first_messages_share_one_log_entry() {
     let mut node = Node::new();
     let before = node.disk.log.entries().len();
     for body in ["one", "two"] {
@@ -54,7 +54,7 @@ fn a_first_message_creates_its_topic_in_its_own_entry() {
 }
 
 #[test]
-fn without_topic_nothing_is_written() {
+fn a_send_to_a_missing_topic_fails_and_writes_nothing() {
     let mut node = Node::new();
     node.offer("t", 0, &[message("x", "", "")]);
     assert!(!node.sequence());
@@ -62,7 +62,7 @@ fn without_topic_nothing_is_written() {
 }
 
 #[test]
-fn a_deletion_comes_behind_the_messages_sent_before_it() {
+fn a_topic_deletion_is_ordered_between_earlier_and_later_sends() {
     let mut node = Node::new();
     node.create_topic("t");
     node.offer("t", 0, &[message("before", "", "")]);
@@ -77,7 +77,7 @@ fn a_deletion_comes_behind_the_messages_sent_before_it() {
 }
 
 #[test]
-fn deletion_creation_and_messages_in_flight_begin_at_zero() {
+fn a_send_during_in_flight_topic_recreation_gets_offset_zero() {
     let mut node = Node::new();
     node.create_topic("t");
     node.send("t", 0, "old");
@@ -122,7 +122,7 @@ fn store_timestamps_never_go_backwards() {
 }
 
 #[test]
-fn messages_without_queue_take_turns() {
+fn messages_without_a_queue_id_are_assigned_round_robin() {
     let mut node = Node::new();
     node.create_topic("t");
     let mut queues: Vec<i32> = (0..4).map(|_| node.send("t", -1, "x").queue_id).collect();
@@ -131,7 +131,7 @@ fn messages_without_queue_take_turns() {
 }
 
 #[test]
-fn those_who_wait_for_an_abandoned_entry_hear_that_it_is_unknown() {
+fn a_send_in_an_abandoned_entry_fails_with_an_unknown_outcome() {
     let mut node = Node::new();
     node.create_topic("t");
     node.offer("t", 0, &[message("x", "", "")]);
@@ -142,7 +142,7 @@ fn those_who_wait_for_an_abandoned_entry_hear_that_it_is_unknown() {
 }
 
 #[test]
-fn a_new_term_forgets_what_did_not_commit() {
+fn a_new_term_reuses_the_queue_offsets_of_uncommitted_messages() {
     let mut node = Node::new();
     node.create_topic("t");
     node.send("t", 0, "kept");

@@ -91,7 +91,7 @@ async fn timers_are_found_in_the_order_in_which_they_are_due() {
 }
 
 #[tokio::test]
-async fn a_timeline_without_room_holds_the_first_and_finds_the_others_later() {
+async fn a_full_timer_cache_holds_the_earliest_timers_and_loads_the_rest_later() {
     let due_ms: Vec<i64> = (0..40).map(|n| 2_000 + n * 7 % 40).collect();
     let (mut node, outcomes) = (with_timers(&due_ms), Outcomes::default());
     let mut timeline = Timeline::with_limit(8);
@@ -111,7 +111,7 @@ async fn a_timeline_without_room_holds_the_first_and_finds_the_others_later() {
 }
 
 #[tokio::test]
-async fn one_entry_delivers_timers_and_only_once() {
+async fn due_timers_are_delivered_exactly_once_in_a_single_entry() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_500, 1_600]), Outcomes::default());
     let mut timeline = Timeline::default();
     let (read, _) = waiting(&node, &mut timeline).await;
@@ -134,7 +134,7 @@ async fn one_entry_delivers_timers_and_only_once() {
 }
 
 #[tokio::test]
-async fn a_delivery_follows_the_one_in_flight() {
+async fn timer_deliveries_can_be_pipelined() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_600]), Outcomes::default());
     let mut timeline = Timeline::default();
     let (read, _) = waiting(&node, &mut timeline).await;
@@ -151,7 +151,7 @@ async fn a_delivery_follows_the_one_in_flight() {
 }
 
 #[tokio::test]
-async fn a_delivery_passes_over_no_timer_that_was_stored_since() {
+async fn timer_delivery_does_not_skip_a_newly_stored_earlier_timer() {
     let (mut node, outcomes) = (with_timers(&[1_500]), Outcomes::default());
     let mut timeline = Timeline::default();
     let (read, _) = waiting(&node, &mut timeline).await;
@@ -183,7 +183,7 @@ async fn a_delivery_passes_over_no_timer_that_was_stored_since() {
 }
 
 #[tokio::test]
-async fn a_timer_that_is_late_for_its_entry_is_due_right_behind_it() {
+async fn an_overdue_timer_becomes_due_one_millisecond_after_it_is_stored() {
     let mut node = with_timers(&[900, 1_000]);
     assert_eq!(waiting(&node, &mut Timeline::default()).await.1, [1_001, 1_001]);
     let slot_ms = 1 << 22;
@@ -221,7 +221,7 @@ async fn a_recalled_timer_is_not_delivered() {
 }
 
 #[tokio::test]
-async fn timers_that_were_stored_again_come_once() {
+async fn rewritten_timer_messages_are_delivered_once() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_600, 1_600]), Outcomes::default());
     let mut timeline = Timeline::default();
     let (read, _) = waiting(&node, &mut timeline).await;

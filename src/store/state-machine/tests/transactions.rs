@@ -54,7 +54,7 @@ fn open_now(node: &Node) -> Vec<(i64, u32)> {
 }
 
 #[test]
-fn a_commit_is_one_entry_and_the_only_one() {
+fn a_transaction_commit_writes_one_entry_and_repeats_are_rejected() {
     let (mut node, outcomes) = with_two_open();
     let before = node.disk.log.entries().len();
     offer(&mut node, &outcomes, end(0), Some(("t", "first")));
@@ -76,7 +76,7 @@ fn a_commit_is_one_entry_and_the_only_one() {
 }
 
 #[test]
-fn what_a_lost_leader_had_in_flight_is_ended_by_the_next() {
+fn a_new_leader_can_end_a_transaction_whose_commit_entry_was_lost() {
     let (mut node, outcomes) = with_two_open();
     let last = node.disk.log.last_index();
     offer(&mut node, &outcomes, end(0), Some(("t", "first")));
@@ -94,7 +94,7 @@ fn what_a_lost_leader_had_in_flight_is_ended_by_the_next() {
 }
 
 #[test]
-fn a_check_that_is_proposed_again_before_its_time_counts_once() {
+fn a_transaction_check_repeated_within_its_interval_counts_once() {
     let (mut node, outcomes) = with_two_open();
     let check = || TransactionChange::Check { transactions: vec![0], check_after_ms: 30 };
     for (now_ms, checks) in [(1_000, 1), (1_029, 1), (1_030, 2)] {
@@ -106,7 +106,7 @@ fn a_check_that_is_proposed_again_before_its_time_counts_once() {
 }
 
 #[test]
-fn only_those_that_stay_open_are_checked() {
+fn only_open_transactions_are_checked() {
     let (mut node, outcomes) = with_two_open();
     let check = || TransactionChange::Check { transactions: vec![0, 1], check_after_ms: 30 };
     offer(&mut node, &outcomes, end(0), None);
@@ -128,7 +128,7 @@ fn only_those_that_stay_open_are_checked() {
 }
 
 #[test]
-fn retention_ends_what_was_not_kept_and_nothing_else() {
+fn retention_ends_only_transactions_whose_half_message_was_not_rewritten() {
     let (mut node, outcomes) = with_two_open();
     let keep = TransactionChange::Keep { transaction: 0 };
     offer(&mut node, &outcomes, keep, Some((HALF_TOPIC, "first")));
@@ -146,7 +146,7 @@ fn retention_ends_what_was_not_kept_and_nothing_else() {
 }
 
 #[test]
-fn what_was_given_up_is_resumed_once_also_while_that_is_in_flight() {
+fn an_abandoned_transaction_is_resumed_once_despite_concurrent_requests() {
     let (mut node, outcomes) = with_two_open();
     offer(&mut node, &outcomes, open(Some(7)), Some((HALF_TOPIC, "again")));
     assert!(node.sequence());

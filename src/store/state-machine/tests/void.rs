@@ -42,7 +42,7 @@ fn with_rogues() -> (Node, Vec<LogEntry>) {
 }
 
 #[test]
-fn an_entry_that_does_not_fit_is_void_now_and_at_every_start() {
+fn an_invalid_committed_entry_is_skipped_on_apply_and_on_every_restart() {
     let (node, rogues) = with_rogues();
     let check = |node: &Node| {
         assert_eq!(node.bounds("t", 0), (0, 5));
@@ -70,7 +70,7 @@ fn an_entry_that_does_not_fit_is_void_now_and_at_every_start() {
 }
 
 #[test]
-fn a_wrong_state_leaves_no_index_behind_that_hides_messages() {
+fn indexes_built_from_a_diverged_state_hide_no_messages_after_recovery() {
     let mut node = Node::new();
     node.create_topic("t");
     let expected: Vec<String> = (0..12).map(|i| long(&i.to_string())).collect();
@@ -91,7 +91,7 @@ fn a_wrong_state_leaves_no_index_behind_that_hides_messages() {
 }
 
 #[test]
-fn who_sent_what_became_void_is_told_to_send_it_again() {
+fn a_send_whose_entry_is_skipped_as_invalid_fails_with_an_unknown_outcome() {
     let mut node = Node::new();
     node.create_topic("t");
     node.send("t", 0, "0");
@@ -107,7 +107,7 @@ fn who_sent_what_became_void_is_told_to_send_it_again() {
 }
 
 #[test]
-fn from_level_1_on_a_consumer_is_not_ahead_of_a_topic_that_comes_again() {
+fn a_recreated_topic_continues_its_offsets_until_retention_passes_the_deletion() {
     let mut node = Node::new();
     node.create_topic("t");
     node.command(Command::raise_level(1));

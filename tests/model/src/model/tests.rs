@@ -142,7 +142,7 @@ fn a_send_with_an_unknown_outcome_may_arrive_or_not() {
 }
 
 #[test]
-fn a_timer_is_not_early_and_does_not_outlive_its_recall_or_its_topic() {
+fn the_model_rejects_timer_delivery_when_early_recalled_or_after_topic_deletion() {
     let mut story = Story::new();
     for message in [M1, M2, Message(3)] {
         story.send(message, Kind::Timer, Front::Remoting);
@@ -160,7 +160,7 @@ fn a_timer_is_not_early_and_does_not_outlive_its_recall_or_its_topic() {
 }
 
 #[test]
-fn a_commit_that_succeeds_delivers_and_one_that_fails_does_not() {
+fn a_half_message_must_be_delivered_if_and_only_if_its_commit_succeeds() {
     let mut story = Story::new();
     story.send(M1, Kind::Half, Front::Grpc);
     story.send(M2, Kind::Half, Front::Grpc);
@@ -198,7 +198,7 @@ fn a_commit_and_a_reset_move_the_offset() {
 }
 
 #[test]
-fn a_popped_message_comes_again_only_when_its_time_is_over() {
+fn a_popped_message_is_redelivered_only_after_its_invisible_time() {
     let (mut story, pop) = (Story::with_two_messages(), pop(Group::G, Front::Remoting));
     assert_eq!(rule(story.model.check_popped(&pop, story.now_ms)), "pop-withholds");
     assert_eq!(rule(story.pops(pop, &[(M2, 0)])), "pop-skips");
@@ -231,7 +231,7 @@ fn the_last_attempt_ends_in_a_dead_letter() {
 }
 
 #[test]
-fn messages_of_a_pop_whose_answer_is_lost_must_still_come() {
+fn messages_of_a_lost_pop_response_must_be_redelivered() {
     let (mut story, pop) = (Story::with_two_messages(), pop(Group::G, Front::Remoting));
     story.model.pop(&pop, &story.unknown()).unwrap();
     story.model.check_popped(&pop, story.now_ms).unwrap();
@@ -245,7 +245,7 @@ fn messages_of_a_pop_whose_answer_is_lost_must_still_come() {
 }
 
 #[test]
-fn a_grpc_client_learns_that_its_handle_is_of_no_use() {
+fn the_model_requires_grpc_to_reject_a_stale_receipt_handle() {
     let mut story = Story::with_two_messages();
     let leases = story.pops(pop(Group::G, Front::Grpc), &[(M1, 0), (M2, 0)]).unwrap();
     story.model.ack(leases[0], Front::Grpc, &story.answer(()));
@@ -259,7 +259,7 @@ fn a_grpc_client_learns_that_its_handle_is_of_no_use() {
 }
 
 #[test]
-fn a_queue_in_order_is_blocked_and_then_read_again() {
+fn an_ordered_pop_blocks_its_queue_until_redelivery_or_dead_lettering() {
     let (mut story, pop) = (Story::with_two_messages(), pop(Group::Ordered, Front::Grpc));
     story.pops(pop, &[(M1, 0)]).unwrap();
     story.model.check_popped(&pop, story.now_ms).unwrap();
@@ -279,7 +279,7 @@ fn a_queue_in_order_is_blocked_and_then_read_again() {
 }
 
 #[test]
-fn a_message_in_order_does_not_block_its_queue_for_ever() {
+fn the_model_rejects_an_ordered_redelivery_after_the_last_attempt() {
     let (mut story, pop) = (Story::with_two_messages(), pop(Group::Ordered, Front::Grpc));
     for attempt in 0..2 {
         story.pops(pop, &[(M1, attempt)]).unwrap();

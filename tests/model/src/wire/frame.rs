@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_that_are_numbers_or_objects_are_read() {
+    fn json_with_number_or_object_keys_is_parsed() {
         let body = r#"{"a":{0:"x:1",1:"y"},"offsetTable":{{"queueId":0,"topic":"t"}:5,{"queueId":1,"topic":"t"}:{"b":6}}}"#;
         let frame = Frame::new(0).with_body(body);
         assert_eq!(frame.json()["a"]["0"], "x:1");

@@ -66,12 +66,12 @@ pub fn with(change: impl FnOnce(&mut BrokerReport)) -> Finding {
 }
 
 #[test]
-fn nothing_is_wrong_with_a_healthy_cluster() {
+fn doctor_reports_nothing_for_a_healthy_cluster() {
     assert_eq!(examine(&healthy()), []);
 }
 
 #[test]
-fn a_member_with_too_many_keys_says_so() {
+fn doctor_warns_of_a_shortened_dedup_window() {
     let with_window = |now_ms: &str| {
         let now_ms = now_ms.to_owned();
         move |said: &mut BrokerReport| {
@@ -88,7 +88,7 @@ fn a_member_with_too_many_keys_says_so() {
 }
 
 #[test]
-fn a_silent_member_is_a_warning_and_a_missing_majority_an_error() {
+fn an_unreachable_member_is_a_warning_and_a_lost_quorum_an_error() {
     let mut facts = healthy();
     facts.brokers.get_mut("h:3").unwrap().said = Err("refused".to_owned());
     let finding = one(&facts);
@@ -100,7 +100,7 @@ fn a_silent_member_is_a_warning_and_a_missing_majority_an_error() {
 }
 
 #[test]
-fn a_member_that_sends_clients_away_is_not_to_be_started() {
+fn a_broker_that_closes_connections_is_not_diagnosed_as_down() {
     let mut facts = healthy();
     let closed = format!("h:3: {}", InvokeError::Closed);
     facts.brokers.get_mut("h:3").unwrap().said = Err(closed);
@@ -133,7 +133,7 @@ fn a_group_without_a_leader_and_one_with_two_are_errors() {
 }
 
 #[test]
-fn lag_clock_disk_clients_and_memory_are_told_with_their_member() {
+fn doctor_names_the_member_with_lag_skew_full_disk_refused_clients_or_lost_state() {
     let cases: [(&str, Finding); 6] = [
         ("entries behind", with(|said| said.status.applied = 20_000)),
         (
@@ -176,7 +176,7 @@ fn lag_clock_disk_clients_and_memory_are_told_with_their_member() {
 }
 
 #[test]
-fn groups_that_lose_messages_and_open_ports_are_told() {
+fn doctor_reports_inconsistent_subscriptions_and_disabled_authentication() {
     let finding = with(|said| drop(said.runtime.insert("groupsThatDisagree".into(), "a".into())));
     assert_eq!(finding.severity, Severity::Warning);
     assert!(finding.what.contains("consumer group a subscribe to different"), "{finding:?}");
@@ -189,7 +189,7 @@ fn groups_that_lose_messages_and_open_ports_are_told() {
 }
 
 #[test]
-fn configurations_that_differ_are_told_but_not_what_belongs_to_a_member() {
+fn doctor_reports_config_differences_except_per_member_keys() {
     let finding = with(|said| drop(said.config.insert("fileReservedTime".into(), "1".into())));
     assert_eq!(
         finding.what,
@@ -198,7 +198,7 @@ fn configurations_that_differ_are_told_but_not_what_belongs_to_a_member() {
 }
 
 #[test]
-fn members_of_two_versions_are_no_fault() {
+fn doctor_reports_mixed_versions_as_information_only() {
     let finding = with(|said| {
         said.status.known_feature_level = 1;
         said.config.insert("aKeyOfTheNewerVersion".into(), "1".into());
@@ -219,7 +219,7 @@ fn members_of_two_versions_are_no_fault() {
 }
 
 #[test]
-fn a_name_server_is_missed_less_when_there_is_another() {
+fn an_unreachable_name_server_is_a_warning_unless_it_is_the_only_one() {
     let mut facts = healthy();
     facts.name_servers.push(("ns:2".to_owned(), Some("refused".to_owned())));
     assert_eq!(one(&facts).severity, Severity::Warning);

@@ -307,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pull_comes_back() {
+    fn a_pull_header_round_trips() {
         let header = PullHeader {
             consumer_group: "g",
             topic: "T",
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn cpp_leaves_the_expression_type_out() {
+    fn a_pull_header_without_expression_type_defaults_to_tag() {
         let mut fields = ExtFields::default();
         for key in ["queueId", "queueOffset", "maxMsgNums", "sysFlag"] {
             fields.insert(key, 1);

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_come_back() {
+    fn a_create_topic_header_round_trips() {
         let header = CreateTopicHeader {
             topic: "T".into(),
             default_topic: "TBW102".into(),
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn a_missing_required_header_field_is_named_in_the_error() {
         let mut fields = ExtFields::default();
         fields.insert("consumerGroup", "g");
         fields.insert("topic", "T");
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_those_of_the_protocol() {
+    fn omitted_header_fields_get_the_protocol_defaults() {
         let mut fields = ExtFields::default();
         fields.insert("topic", "T");
         fields.insert("queueId", 0);

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reply_comes_back_under_the_names_that_clients_read() {
+    fn a_push_reply_header_round_trips_with_the_field_names_clients_expect() {
         let header = PushReplyHeader {
             producer_group: "pg".into(),
             topic: "c_REPLY_TOPIC".into(),

@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn both_spellings_come_back() {
+    fn a_send_header_round_trips_with_long_and_short_field_names() {
         for code in [10, 310, 320, 324, 325] {
             let command = header().request(code);
             assert_eq!(SendHeader::decode(code, &command.ext_fields).unwrap(), header(), "{code}");
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn the_code_decides_the_spelling() {
+    fn the_request_code_selects_long_or_short_send_header_field_names() {
         let command = header().request(310);
         assert_eq!(
             SendHeader::decode(10, &command.ext_fields).unwrap_err(),
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn go_leaves_out_what_is_optional() {
+    fn a_go_client_send_header_decodes_without_optional_fields() {
         let mut fields = ExtFields::default();
         for (key, value) in [
             ("producerGroup", "pg"),

@@ -150,7 +150,7 @@ mod tests {
     use crate::consume::pop::target::Target;
 
     #[test]
-    fn a_queue_is_claimed_once_and_who_was_refused_is_woken() {
+    fn a_pop_queue_lock_is_exclusive_and_its_release_wakes_a_waiter() {
         let key = |queue_id| OffsetKey { group: "g".into(), topic: "t".into(), queue_id };
         let waiting = Arc::new(WaitingPops::new(9, 9));
         let claims = Claims::new(Arc::clone(&waiting), Arc::default());
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_pop_goes_on_behind_what_is_proposed() {
+    fn a_pipelined_pop_continues_after_the_previous_uncommitted_pop() {
         let key = || OffsetKey { group: "g".into(), topic: "t".into(), queue_id: 0 };
         let waiting = Arc::new(WaitingPops::new(9, 9));
         let claims = Claims::new(Arc::clone(&waiting), Arc::default());

@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_queue_has_its_turn_however_many_groups_share_the_count() {
+    fn pop_rotation_reaches_every_queue_for_any_number_of_groups() {
         for (queues, groups) in
             (1..=16).flat_map(|queues| (1..=16).map(move |groups| (queues, groups)))
         {

@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arrival_wakes_one_pop_of_each_group_and_who_wants_to_know() {
+    fn a_new_message_wakes_one_pop_per_group_and_all_notification_requests() {
         let pops = WaitingPops::new(9, 9);
         let mut entered = [
             interest("a", 1, true),
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_woken_and_does_not_look_wakes_the_next() {
+    fn a_cancelled_pop_passes_its_wakeup_to_the_next_waiter() {
         let pops = WaitingPops::new(9, 9);
         let (first, mut second) =
             (pops.enter(interest("a", -1, true)), pops.enter(interest("a", 3, true)));
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_pop_is_woken_among_many_for_other_queues() {
+    fn a_new_message_wakes_the_oldest_pop_waiting_for_its_queue() {
         let pops = WaitingPops::new(100_000, 9);
         let queue_ids = (0..50_000).rev().chain([-1, 7]);
         let mut entered: Vec<_> = queue_ids.map(|id| pops.enter(interest("a", id, true))).collect();
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bounds_hold_and_nothing_is_left() {
+    fn waiting_pops_are_capped_and_leak_no_table_entries() {
         let pops = WaitingPops::new(3, 2);
         let entered = [0, 0, 0, 1, 2].map(|queue_id| pops.enter(interest("a", queue_id, true)));
         let has_room = entered.each_ref().map(Option::is_some);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn urgent_messages_come_first_also_under_a_new_leader() {
+fn priority_order_survives_failover() {
     let mut broker = Broker::new();
     broker.declare("q", &[("x-max-priority", "5"), ("x-queue-type", "quorum")]);
     let publish =
@@ -18,7 +18,7 @@ fn urgent_messages_come_first_also_under_a_new_leader() {
 }
 
 #[test]
-fn a_limit_in_bytes_counts_the_waiting_bodies() {
+fn max_length_bytes_counts_only_the_bodies_of_ready_messages() {
     for (overflow, left) in
         [("drop-head", &["ccc", "dddd", "e"][..]), ("reject-publish", &["aaaa+", "bb", "e"])]
     {
@@ -40,7 +40,7 @@ fn a_limit_in_bytes_counts_the_waiting_bodies() {
 }
 
 #[test]
-fn deliveries_are_counted_across_leaders_until_their_limit() {
+fn the_delivery_count_survives_failover_and_dead_letters_at_the_limit() {
     let mut broker = Broker::new();
     broker.declare("dead", &[]);
     broker.declare("q", &[&DEAD_LETTERS[..], &[("x-delivery-limit", "2")]].concat());
@@ -63,7 +63,7 @@ fn deliveries_are_counted_across_leaders_until_their_limit() {
 }
 
 #[test]
-fn a_consumer_of_lower_priority_gets_what_the_other_has_no_room_for_or_keeps_too_long() {
+fn a_low_priority_consumer_gets_messages_when_the_preferred_is_full_or_times_out() {
     let mut broker = Broker::new();
     broker.declare("q", &[("x-consumer-timeout", "1000")]);
     let (spare, preferred) = (broker.connect_as(""), broker.connect_as(""));
@@ -79,7 +79,7 @@ fn a_consumer_of_lower_priority_gets_what_the_other_has_no_room_for_or_keeps_too
 }
 
 #[test]
-fn what_an_older_leader_would_ignore_is_refused_beside_it() {
+fn new_queue_arguments_are_rejected_until_all_members_are_upgraded() {
     let mut broker = Broker::new();
     broker.0.world.lock().has_old_members = true;
     for name in ["x-max-priority", "x-max-length-bytes", "x-delivery-limit", "x-consumer-timeout"] {

@@ -5,7 +5,7 @@ use raftmq_protocol::gateway::operation::{Operation, QueueName};
 use super::*;
 
 #[test]
-fn a_dead_letter_is_routed_by_its_death_and_by_the_keys_in_cc() {
+fn a_dead_letter_is_routed_by_its_death_headers_and_cc_keys() {
     let mut broker = Broker::new();
     ["by reason", "by key"].into_iter().for_each(|queue| broker.declare(queue, &[]));
     broker.declare("a", &[("x-dead-letter-exchange", "amq.headers")]);
@@ -50,7 +50,7 @@ fn a_requeue_of_all_does_not_overtake_a_publish() {
 }
 
 #[test]
-fn a_full_target_holds_up_only_its_own_dead_letters() {
+fn a_full_dead_letter_queue_blocks_only_the_messages_routed_to_it() {
     let mut broker = Broker::new();
     broker.declare("full", &[("x-max-length", "1"), ("x-overflow", "reject-publish")]);
     broker.declare("free", &[]);
@@ -71,7 +71,7 @@ fn a_full_target_holds_up_only_its_own_dead_letters() {
 }
 
 #[test]
-fn a_queue_that_ends_in_any_way_first_stores_the_dead_letters_that_it_owes() {
+fn pending_dead_letters_survive_every_kind_of_queue_deletion() {
     let rules = [&DEAD_LETTERS[..], &[("x-message-ttl", "1000"), ("x-expires", "2000")]].concat();
     let expired = Vec::from_iter((0..100).map(|number| number.to_string()));
     let ways =
@@ -109,7 +109,7 @@ fn a_queue_that_ends_in_any_way_first_stores_the_dead_letters_that_it_owes() {
 }
 
 #[test]
-fn a_deleted_queue_takes_its_other_messages_along_and_spares_its_successor() {
+fn queue_deletion_keeps_only_pending_dead_letters_and_spares_a_recreated_queue() {
     let mut broker = Broker::new();
     broker.declare("dead", &[("x-max-length", "1"), ("x-overflow", "reject-publish")]);
     broker.declare("q", &[&DEAD_LETTERS[..], &[("x-message-ttl", "1000")]].concat());
@@ -129,7 +129,7 @@ fn a_deleted_queue_takes_its_other_messages_along_and_spares_its_successor() {
 }
 
 #[test]
-fn an_operator_gives_up_the_dead_letters_of_a_deleted_queue() {
+fn an_operator_can_discard_the_pending_dead_letters_of_a_deleted_queue() {
     let mut broker = Broker::new();
     broker.declare("q", &[&DEAD_LETTERS[..], &[("x-message-ttl", "0")]].concat());
     broker.declare("dead", &[("x-max-length", "0"), ("x-overflow", "reject-publish")]);

@@ -46,7 +46,7 @@ fn a_client_signs_in_with_amqplain() {
 }
 
 #[test]
-fn arguments_that_hold_for_every_queue_are_accepted() {
+fn ha_and_quorum_queue_arguments_are_accepted() {
     let mut broker = Broker::new();
     broker.declare("q", &[("x-ha-policy", "all"), ("x-queue-version", "2")]);
     broker.declare(
@@ -90,7 +90,7 @@ fn a_direct_reply_reaches_only_its_requester_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_cancel_does_not_overtake_the_clients_own_message() {
+fn a_message_published_before_a_consumer_cancel_is_still_delivered() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     let (cancel, publish) =
@@ -107,7 +107,7 @@ fn a_cancel_does_not_overtake_the_clients_own_message() {
 }
 
 #[test]
-fn a_prefetch_count_reaches_running_consumers_unless_it_is_for_the_next_one() {
+fn a_prefetch_change_applies_to_running_consumers_unless_a_new_consume_follows() {
     let mut broker = Broker::new();
     ["q", "other"].into_iter().for_each(|queue| broker.declare(queue, &[]));
     broker.publish("q", &["0", "1", "2", "3"]);

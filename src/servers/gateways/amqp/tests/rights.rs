@@ -20,7 +20,7 @@ fn delay_queue() -> Vec<u8> {
 }
 
 #[test]
-fn no_dead_letter_alternate_binding_or_copy_reaches_what_its_declarer_may_not() {
+fn dead_letter_alternate_exchange_and_cc_routing_cannot_bypass_acls() {
     let fanout = || amqp::declare_exchange("x", "fanout");
     let copy =
         with_header("CC", AMQPValue::FieldArray(vec![AMQPValue::LongString("pay".into())].into()));
@@ -54,7 +54,7 @@ fn no_dead_letter_alternate_binding_or_copy_reaches_what_its_declarer_may_not() 
 }
 
 #[test]
-fn a_denied_dead_letter_waits_for_the_successor_of_a_deleted_declarer() {
+fn a_denied_dead_letter_waits_until_an_authorized_user_redeclares_the_queue() {
     let mut broker = guarded();
     broker.0.world.lock().topics.insert("pay".to_owned());
     let (shop, bank) = (broker.connect_as("shop"), broker.connect_as("bank"));
@@ -69,7 +69,7 @@ fn a_denied_dead_letter_waits_for_the_successor_of_a_deleted_declarer() {
 }
 
 #[test]
-fn a_dead_letter_keeps_the_name_under_which_it_was_published() {
+fn reading_a_dead_letter_is_authorized_by_its_original_routing_key() {
     let mut broker = guarded();
     broker.declare("dead", &[]);
     broker.declare("all", &[&DEAD_LETTERS[..], &[("x-message-ttl", "0")]].concat());

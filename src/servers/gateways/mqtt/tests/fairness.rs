@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn keep_alives_run_out_beside_a_busy_publisher() {
+fn keep_alive_timeouts_fire_despite_a_busy_publisher() {
     let mut broker = Broker::new();
     let [busy, silent] =
         [(); 2].map(|()| broker.connect_as(Connect { keep_alive_s: 1, ..Connect::default() }).0);
@@ -14,7 +14,7 @@ fn keep_alives_run_out_beside_a_busy_publisher() {
 }
 
 #[test]
-fn a_busy_publisher_leaves_room_in_every_step() {
+fn a_busy_publisher_does_not_starve_other_publishers() {
     let mut broker = Broker::new();
     let [busy, calm] = [(); 2].map(|()| broker.connect_as(Connect::default()).0);
     broker.0.queue(busy, &Publish::new("t", "x", 0).encode().repeat(1_000));
@@ -24,7 +24,7 @@ fn a_busy_publisher_leaves_room_in_every_step() {
 }
 
 #[test]
-fn slow_devices_take_bounded_memory_and_hold_up_no_small_message() {
+fn slow_subscribers_use_bounded_memory_and_do_not_block_small_messages() {
     let mut broker = Broker::new();
     let devices =
         Vec::from_iter((0..300).map(|n| broker.subscriber(&n.to_string(), "firmware", 0)));
@@ -40,7 +40,7 @@ fn slow_devices_take_bounded_memory_and_hold_up_no_small_message() {
 }
 
 #[test]
-fn an_expired_retained_message_leaves_no_row() {
+fn an_expired_retained_message_is_removed_from_replicated_state() {
     let mut broker = Broker::new();
     let brief = |topic| Publish { properties: vec![0x02, 0, 0, 0, 2], ..retained(topic, "x") };
     broker.publish_all([brief("earlier"), brief("replaced")]);
@@ -51,7 +51,7 @@ fn an_expired_retained_message_leaves_no_row() {
 }
 
 #[test]
-fn a_full_state_still_publishes_wills_and_lets_a_client_make_room() {
+fn at_the_state_size_limit_wills_and_retained_deletions_still_work() {
     let mut broker = Broker::new();
     let watcher = broker.subscriber("watcher", "status/+", 0);
     let with_retained_will = |topic| {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn no_text_with_a_control_character_reaches_a_subscriber() {
+fn control_characters_in_topics_and_properties_are_replaced_on_delivery() {
     let mut broker = Broker::new();
     let client = broker.subscriber("s", "#", 0);
     let properties = b"\x26\0\x02n\0\0\x03a\nb".to_vec();
@@ -29,7 +29,7 @@ fn an_expiry_of_zero_and_an_empty_id_without_clean_start_are_legal() {
 }
 
 #[test]
-fn only_version_3_1_repeats_a_release_with_dup() {
+fn pubrel_with_the_dup_flag_is_accepted_only_in_mqtt_3_1() {
     let mut broker = Broker::new();
     for (connect, is_legal) in [
         (&b"\x10\x0f\0\x06MQIsdp\x03\x02\0\0\0\x01a"[..], true),
@@ -55,7 +55,7 @@ fn a_bridge_gets_the_retain_flag_and_not_its_own_messages() {
 }
 
 #[test]
-fn names_that_other_brokers_act_on_are_refused() {
+fn unsupported_delayed_and_sys_topics_are_rejected() {
     let mut broker = Broker::new();
     let (client, _) = broker.connect("c");
     for (name, published, subscribed) in [
@@ -75,7 +75,7 @@ fn names_that_other_brokers_act_on_are_refused() {
 }
 
 #[test]
-fn a_lasting_session_of_version_3_expires_if_that_is_configured() {
+fn a_persistent_mqtt_3_session_expires_after_the_configured_time() {
     let mut broker = Broker(Harness::new(|rows, host| {
         load(rows, host, Settings { session_expiry_s: 5, ..Settings::default() })
     }));
@@ -105,7 +105,7 @@ fn a_null_in_a_name_or_a_field_without_its_flag_ends_the_connection() {
 }
 
 #[test]
-fn an_acknowledgement_of_the_wrong_kind_settles_nothing() {
+fn an_ack_of_the_wrong_type_disconnects_and_the_message_is_redelivered() {
     for (qos, kind) in [(1, PUBREC), (1, PUBCOMP), (2, PUBACK), (2, PUBCOMP)] {
         let mut broker = Broker::new();
         let client = broker.subscriber("c", "t", qos);

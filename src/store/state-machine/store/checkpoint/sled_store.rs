@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_saved_is_loaded_after_opening_again() {
+    fn a_saved_checkpoint_is_loaded_after_reopening() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("checkpoint");
         let mut store = SledCheckpoint::open(&path).unwrap();
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_save_of_several_batches_is_loaded_whole_or_not_at_all() {
+    fn a_checkpoint_saved_in_several_batches_is_atomic() {
         let dir = tempfile::tempdir().unwrap();
         let mut store = SledCheckpoint::open(dir.path()).unwrap();
         let changes =
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_still_holds_is_waited_for_and_not_made_again() {
+    fn opening_a_locked_checkpoint_waits_for_the_lock_and_keeps_the_data() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("checkpoint");
         let mut store = SledCheckpoint::open(&path).unwrap();
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_no_database_is_begun_anew() {
+    fn a_corrupt_checkpoint_database_is_recreated_empty() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("checkpoint");
         std::fs::create_dir_all(&path).unwrap();

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_does_not_count() {
+    fn the_state_digest_depends_on_content_and_not_on_change_history() {
         let (mut one, mut other) = (Tally::default(), Tally::default());
         one.take(&[change("a", Some("1")), change("b", Some("2"))]);
         other.take(&[change("b", Some("x")), change("c", Some("3")), change("c", None)]);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_is_believed_as_a_whole_or_not_at_all() {
+    fn a_checkpoint_with_a_missing_corrupt_or_duplicate_record_is_rejected() {
         let (unsealed, tally) = unseal(sealed()).unwrap();
         assert_eq!((unsealed.entries.len(), tally.digest().pieces), (3, 3));
         for i in 0..4 {

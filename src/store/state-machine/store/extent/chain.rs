@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn each_run_gives_back_its_own_units() {
+    fn queues_sharing_an_index_chain_read_back_their_own_entries() {
         let (chain, runs, units) = filled(&[1, 2, STRIDE - 1, STRIDE, STRIDE + 1, 5 * STRIDE + 3]);
         assert_eq!(chain.len(), units.iter().map(Vec::len).sum::<usize>());
         for (run, units) in runs.iter().zip(&units) {
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn any_stretch_of_a_run_is_shown_in_its_order() {
+    fn any_range_of_a_queue_index_is_visited_in_order() {
         let (chain, runs, units) = filled(&[3 * STRIDE + 5, 2 * STRIDE]);
         for (run, units) in runs.iter().zip(&units) {
             for start in 0..=units.len() {
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_shown_once_told_to_stop() {
+    fn an_index_scan_stops_when_the_visitor_returns_false() {
         let (chain, runs, _) = filled(&[3 * STRIDE]);
         let mut shown = 0;
         chain.visit(&runs[0], 1..3 * STRIDE, |_, _| {

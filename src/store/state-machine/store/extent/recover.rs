@@ -173,7 +173,7 @@ mod tests {
     use crate::store::files::DirectoryFiles;
 
     #[test]
-    fn what_is_forgotten_does_not_come_back_when_power_fails() {
+    fn deleted_index_files_stay_deleted_after_a_power_failure() {
         let (disk, dir) = (SimDisk::new(), Path::new("/extents"));
         let files = DirectoryFiles::new(disk.clone(), dir).unwrap();
         for number in 0..4 {

@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn subscribers_hear_of_their_queues_until_they_are_silent() {
+    async fn lite_topic_subscribers_are_woken_by_new_messages_and_expire_when_idle() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
         let who = |client_id| SubscriberRef {
             client_id,
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_who_asks_has_an_exclusive_topic() {
+    async fn a_new_subscriber_evicts_the_previous_one_from_an_exclusive_lite_topic() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
         let who = |client_id, group| SubscriberRef {
             client_id,
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_bounds_hold() {
+    async fn lite_topic_subscriptions_beyond_the_limit_are_rejected() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
         let who =
             SubscriberRef { client_id: "a", group: "g", channel: &channel, is_exclusive: false };
