@@ -139,7 +139,7 @@ def markdown(titles, rows):
 def build(kinds):
     """Builds raftmq unless RAFTMQ_PROGRAM names one, and fetches the other systems if they are measured."""
     if "RAFTMQ_PROGRAM" not in os.environ:
-        command = ["cargo", "build", "--release", "--locked", "--bin", "raftmq"]
+        command = ["cargo", "build", "--release", "--locked", "-p", "raftmq"]
         subprocess.run(command, cwd=systems.ROOT, check=True)
     if any(issubclass(kind, systems.Apache) for kind in kinds):
         systems.Apache.prepare()
