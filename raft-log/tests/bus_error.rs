@@ -1,7 +1,11 @@
 //! A process that reads an unreadable mapped page exits with a message, a note file and a dedicated exit code. The next
 //! process repairs the page before it is read.
+//!
+//! These tests are a program of their own, because their children would briefly inherit other tests' file locks.
 #![allow(clippy::unwrap_used)]
 
+#[allow(dead_code, reason = "the other test program uses the rest")]
+#[path = "log/support/mod.rs"]
 mod support;
 
 use std::fs::OpenOptions;
@@ -17,6 +21,7 @@ use raft_log::{
     RealDisk, SEGMENT_BYTES_MIN, remove_unreadable_files, touch_what_the_kernel_could_not_read,
 };
 use support::{ENTRIES, entry, fill, now, options};
+use tempfile::TempDir;
 
 /// Environment variable that makes a child process read an unreadable page, and names its directory.
 const DIR: &str = "RAFT_LOG_TEST_BUS_ERROR_DIR";
@@ -40,41 +45,39 @@ fn set_len(path: &Path, bytes: u64) {
     OpenOptions::new().write(true).open(path).unwrap().set_len(bytes).unwrap();
 }
 
-/// Runs one of the tests below in a child process, which is the only place where it does anything.
-fn in_a_process(test: &str, dir: &Path) -> Output {
-    let program = std::env::current_exe().unwrap();
-    Command::new(program).args(["--exact", test, "--nocapture"]).env(DIR, dir).output().unwrap()
+/// Starts the current test again as a child process, in which it runs only `body`. Returns the child's directory.
+fn in_a_process(body: fn(&Path)) -> (TempDir, Output) {
+    if let Some(dir) = std::env::var_os(DIR) {
+        body(Path::new(&dir));
+        panic!("the child has survived its bus error");
+    }
+    let (dir, thread) = (tempfile::tempdir().unwrap(), std::thread::current());
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    // The test harness names a thread after its test.
+    child.args(["--exact", thread.name().unwrap(), "--nocapture"]).env(DIR, dir.path());
+    (dir, child.output().unwrap())
 }
 
-/// Returns the test directory, if this is a child process.
-fn dir_of_this_process() -> Option<PathBuf> {
-    std::env::var_os(DIR).map(PathBuf::from)
+/// Returns a filled, reopened log.
+fn reopened(dir: &Path) -> Log<RealDisk> {
+    fill(&mut open(RealDisk::new(), dir));
+    open(RealDisk::new(), dir)
 }
 
-/// Returns the test directory and a filled, reopened log, if this is a child process.
-fn log_of_this_process() -> Option<(PathBuf, Log<RealDisk>)> {
-    let dir = dir_of_this_process()?;
-    fill(&mut open(RealDisk::new(), &dir));
-    let log = open(RealDisk::new(), &dir);
-    Some((dir, log))
-}
-
-#[test]
-fn process_that_reads_a_page_which_is_gone() {
-    let Some((dir, log)) = log_of_this_process() else { return };
+fn read_a_truncated_page(dir: &Path) {
+    let log = reopened(dir);
     let reader = log.reader();
     let position = raft_log::Position(LOST_OFFSET);
     // The read succeeds while the file is still intact.
     assert_eq!(reader.read(position, 10).unwrap().len(), 10);
-    set_len(&segment(&dir, 0), KEPT_BYTES);
+    set_len(&segment(dir, 0), KEPT_BYTES);
     let bytes = reader.read(position, 10).unwrap();
     panic!("{bytes:?} was read");
 }
 
 #[test]
-fn a_page_that_is_gone_under_a_map_ends_the_process_in_good_order() {
-    let dir = tempfile::tempdir().unwrap();
-    let output = in_a_process("process_that_reads_a_page_which_is_gone", dir.path());
+fn reading_an_unreadable_mapped_page_exits_with_code_9_and_records_the_page() {
+    let (dir, output) = in_a_process(read_a_truncated_page);
     let told = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(Fatal::PageUnreadable.exit_code()), "{told}");
     // The entry begins in the page before the bytes, and is checked from its beginning.
@@ -97,12 +100,11 @@ fn a_page_that_is_gone_under_a_map_ends_the_process_in_good_order() {
     assert!(note.exists());
 }
 
-#[test]
-fn process_whose_kernel_reads_a_page_which_is_gone() {
-    let Some((dir, _log)) = log_of_this_process() else { return };
-    let map = RealDisk::new().open(&segment(&dir, 0)).unwrap().map(SEGMENT_BYTES_MIN).unwrap();
+fn send_a_truncated_page(dir: &Path) {
+    let _log = reopened(dir);
+    let map = RealDisk::new().open(&segment(dir, 0)).unwrap().map(SEGMENT_BYTES_MIN).unwrap();
     let bytes = map.slice(LOST_OFFSET..LOST_OFFSET + 10);
-    set_len(&segment(&dir, 0), KEPT_BYTES);
+    set_len(&segment(dir, 0), KEPT_BYTES);
     let (mut socket, _peer) = UnixStream::pair().unwrap();
     let refused = socket.write_all(&bytes).unwrap_err();
     touch_what_the_kernel_could_not_read(&refused, [&bytes[..]]);
@@ -110,17 +112,14 @@ fn process_whose_kernel_reads_a_page_which_is_gone() {
 }
 
 #[test]
-fn a_page_that_the_kernel_cannot_send_ends_the_process_as_well() {
-    let dir = tempfile::tempdir().unwrap();
-    let output = in_a_process("process_whose_kernel_reads_a_page_which_is_gone", dir.path());
+fn sending_an_unreadable_mapped_page_exits_with_code_9() {
+    let (dir, output) = in_a_process(send_a_truncated_page);
     let told = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(Fatal::PageUnreadable.exit_code()), "{told}");
     assert!(dir.path().join("unreadable").exists());
 }
 
-#[test]
-fn process_with_a_map_that_is_not_watched() {
-    let Some(dir) = dir_of_this_process() else { return };
+fn read_an_unwatched_map(dir: &Path) {
     let gone = dir.join("gone");
     std::fs::create_dir(&gone).unwrap();
     let (disk, path) = (RealDisk::new(), gone.join("file"));
@@ -134,9 +133,8 @@ fn process_with_a_map_that_is_not_watched() {
 }
 
 #[test]
-fn a_bus_error_elsewhere_ends_the_process_as_ever() {
-    let dir = tempfile::tempdir().unwrap();
-    let output = in_a_process("process_with_a_map_that_is_not_watched", dir.path());
+fn a_bus_error_in_an_unwatched_map_kills_the_process_with_sigbus() {
+    let (dir, output) = in_a_process(read_an_unwatched_map);
     let told = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.signal(), Some(SIGBUS), "{:?}: {told}", output.status);
     assert!(!dir.path().join("unreadable").exists());
@@ -162,7 +160,7 @@ fn filled() -> SimDisk {
 }
 
 #[test]
-fn what_is_noted_is_mended_before_it_is_read() {
+fn a_page_recorded_as_unreadable_is_repaired_after_a_restart() {
     let dir = Path::new(SIM_DIR);
     for offset in [0, 3 * PAGE_BYTES, SEGMENT_BYTES_MIN - PAGE_BYTES] {
         let disk = filled();
@@ -195,7 +193,7 @@ fn what_is_noted_is_mended_before_it_is_read() {
 }
 
 #[test]
-fn a_note_that_names_nothing_lost_harms_nothing() {
+fn invalid_records_of_unreadable_pages_are_ignored() {
     let whole = format!("page 1 4096 4096 {:020}\n", 0);
     let elsewhere = [
         whole.as_str(),
@@ -230,7 +228,7 @@ fn a_note_that_names_nothing_lost_harms_nothing() {
 }
 
 #[test]
-fn a_note_that_cannot_be_read_itself_harms_nothing() {
+fn an_unreadable_list_of_unreadable_pages_is_deleted() {
     let disk = filled();
     let note = note_on(&disk, b"page 1 4096 4096 00000000000000000000\n");
     assert!(disk.lose_page(&note, 0));
@@ -239,7 +237,7 @@ fn a_note_that_cannot_be_read_itself_harms_nothing() {
 }
 
 #[test]
-fn power_may_go_while_a_noted_page_is_looked_at_and_mended() {
+fn the_repair_of_an_unreadable_page_survives_power_loss_at_every_call() {
     let dir = Path::new(SIM_DIR);
     let path = segment(dir, 0);
     let mend_all = |disk: &SimDisk| -> Result<(), String> {
@@ -273,7 +271,7 @@ fn power_may_go_while_a_noted_page_is_looked_at_and_mended() {
 }
 
 #[test]
-fn files_that_are_made_again_go_when_they_cannot_be_read() {
+fn derived_files_with_unreadable_pages_are_deleted() {
     let disk = SimDisk::new();
     let dir = Path::new(SIM_DIR);
     for name in ["sound", "lost"] {
@@ -289,7 +287,7 @@ fn files_that_are_made_again_go_when_they_cannot_be_read() {
 }
 
 #[test]
-fn the_hostile_disk_tells_whom_it_ends_and_leaves_the_same_note() {
+fn the_simulated_disk_reports_a_bus_error_and_records_the_page() {
     let (disk, dir) = (SimDisk::new(), Path::new("/log"));
     fill(&mut open(disk.clone(), dir));
     disk.end_by_maps(true);

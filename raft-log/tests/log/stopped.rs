@@ -1,7 +1,4 @@
 //! Reading a stopped log changes nothing, agrees with startup recovery, and continues past corruption.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +6,8 @@ use raft_log::fault::{Loss, SimDisk};
 use raft_log::{
     Depth, Disk, Found, Log, LogIndex, Opened, Overview, SEGMENT_BYTES_MIN, Standing, StoppedLog,
 };
-use support::{ENTRIES, entry, fill, options};
+
+use crate::support::{ENTRIES, entry, fill, options};
 
 const DIR: &str = "/log";
 

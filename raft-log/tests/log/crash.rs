@@ -3,10 +3,6 @@
 //! After each crash: all synced data is present; the log is a prefix of its state before or after the interrupted step,
 //! so nothing stale reappears; term and vote are those of the last completed sync or a later one; reopening changes
 //! nothing, with or without another power loss; and the log remains writable.
-#![allow(clippy::unwrap_used)]
-
-#[path = "support/small.rs"]
-mod small;
 
 use std::path::Path;
 
@@ -15,7 +11,8 @@ use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, Storage};
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Log, LogError, Position, SEGMENT_BYTES_MIN, SyncTicket};
-use small::{DIR, entry, options};
+
+use crate::support::small::{DIR, entry, options};
 
 const PAYLOAD_BYTES: [usize; 6] = [0, 9, 600, 4090, 17_000, 40_000];
 

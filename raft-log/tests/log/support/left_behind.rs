@@ -1,5 +1,4 @@
 //! A log whose uncommitted suffix was superseded while its member was offline.
-#![allow(dead_code, reason = "every test file uses a part of it")]
 
 use raft::Storage as _;
 use raft::eraftpb::{Entry, HardState};
@@ -7,7 +6,7 @@ use raft_log::fault::SimDisk;
 use raft_log::{Log, LogIndex, Standing};
 
 use super::hurt::{lost_pages, open};
-use super::support::{ENTRIES, entry};
+use super::{ENTRIES, entry};
 
 /// The last index of the prefix that the member shares with the group.
 pub const SHARED: u64 = 100;

@@ -1,8 +1,5 @@
 //! Corruption in an open log: a scrub finds it, readers never see it, and only the original entry can replace it. Power
 //! may fail during any disk call.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,7 +9,8 @@ use raft::eraftpb::Entry;
 use raft::{GetEntriesContext, Storage, StorageError};
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{DamagedEntry, Log, LogError, LogIndex, MendError, Mended, SEGMENT_BYTES_MIN};
-use support::{ENTRIES, entry, fill, now, options};
+
+use crate::support::{ENTRIES, entry, fill, now, options};
 
 const DIR: &str = "/log";
 const STEP_BYTES: u64 = 10_000;

@@ -1,16 +1,13 @@
 //! The recovery stage that a log reports across restarts, data loss and crashes.
-#![allow(clippy::unwrap_used)]
-
-#[path = "support/empty.rs"]
-mod empty;
 
 use std::path::Path;
 
-use empty::{open, options};
 use raft::Storage as _;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Log, LogOptions, Past, SEGMENT_BYTES_MIN, Standing};
+
+use crate::support::empty::{open, options};
 
 #[test]
 fn the_recovery_stage_starts_as_new_and_each_change_survives_power_loss() {

@@ -1,25 +1,19 @@
 //! Corruption of synced but uncommitted entries in a sealed segment with a valid index. The log opens, the group's
 //! conflicting entries prove that they are superseded, and the log is reopened with a forced scan of that segment.
 //! Power may fail during any disk call.
-#![allow(clippy::unwrap_used)]
-
-#[path = "support/hurt.rs"]
-mod hurt;
-#[path = "support/left_behind.rs"]
-mod left_behind;
-mod support;
 
 use std::path::Path;
 
-use hurt::*;
-use left_behind::*;
 use raft::Storage as _;
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{
     Disk, Log, LogError, LogIndex, LogOptions, MendError, Opened, PAGE_BYTES, Position,
     SEGMENT_BYTES_MIN,
 };
-use support::{ENTRIES, now, options};
+
+use crate::support::hurt::*;
+use crate::support::left_behind::*;
+use crate::support::{ENTRIES, now, options};
 
 /// The outcome of an online repair.
 #[derive(Debug, PartialEq)]

@@ -1,6 +1,5 @@
 //! The log on the operating system's files: what it stores it gives back, before and after
 //! reopening, across segments, truncations, compaction and snapshots.
-#![allow(clippy::unwrap_used)]
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;

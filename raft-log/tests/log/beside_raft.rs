@@ -1,8 +1,5 @@
 //! Asynchronous reads: Raft is served from memory, waits for data that is only on disk, and never receives corrupt
 //! data.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -12,7 +9,8 @@ use raft::{GetEntriesContext, Storage, StorageError};
 use raft_log::{
     ENTRY_HEADER_BYTES, Log, LogError, LogIndex, LogOptions, Position, RealDisk, SEGMENT_BYTES_MIN,
 };
-use support::{ENTRIES, entry, fill, options};
+
+use crate::support::{ENTRIES, entry, fill, options};
 
 const LAST: u64 = ENTRIES + 1;
 

@@ -1,8 +1,4 @@
 //! Parts of entries are read as they were appended or not at all, whichever bit flips and whenever it does.
-#![allow(clippy::unwrap_used)]
-
-#[allow(dead_code, reason = "these tests have entries of their own")]
-mod support;
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +8,8 @@ use raft_log::{
     Disk, DiskFile, ENTRY_HEADER_BYTES, Log, LogError, LogIndex, LogOptions, Position, RealDisk,
     SEGMENT_BYTES_MIN,
 };
-use support::{now, options};
+
+use crate::support::{now, options};
 
 const DIR: &str = "/log";
 /// Payload sizes for entries verified whole and block by block, at and near block boundaries. The first eight fill a

@@ -1,5 +1,4 @@
 //! Helpers that corrupt a log on the simulated disk and repair it from a peer.
-#![allow(dead_code, reason = "every test file uses a part of it")]
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use raft_log::{
     SEGMENT_BYTES_MIN,
 };
 
-use super::support::{ENTRIES, fill, now, options};
+use super::{ENTRIES, fill, now, options};
 
 pub const DIR: &str = "/log";
 const LIMIT_BYTES: usize = 3_000;

@@ -1,15 +1,9 @@
 //! Corruption of durable data: opening reports it and changes nothing, a peer's entries restore the original bytes, and
 //! other entries are rejected. Power may fail during any disk call.
-#![allow(clippy::unwrap_used)]
-
-#[path = "support/hurt.rs"]
-mod hurt;
-mod support;
 
 use std::path::Path;
 
 use bytes::Bytes;
-use hurt::*;
 use raft::Storage as _;
 use raft::eraftpb::{Entry, Snapshot};
 use raft_log::fault::{Loss, SimDisk};
@@ -17,7 +11,9 @@ use raft_log::{
     BoundarySnapshot, DamageEnd, Disk, DiskFile, Log, LogError, LogIndex, Opened, PatchRefused,
     Position, SEGMENT_BYTES_MIN, Standing,
 };
-use support::{ENTRIES, entry, now, options};
+
+use crate::support::hurt::*;
+use crate::support::{ENTRIES, entry, now, options};
 
 fn flip(disk: &SimDisk, index: u64, offset: u64) {
     let (path, begin) = place(disk, index);

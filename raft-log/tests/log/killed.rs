@@ -4,7 +4,6 @@
 //! The next process acts on the recovered state without another sync: it reports entries as stored and replies to a
 //! repeated vote request. So that state must be durable once the log is open, or a power loss would undo
 //! acknowledgements and votes.
-#![allow(clippy::unwrap_used)]
 
 use std::path::Path;
 

@@ -1,24 +1,18 @@
 //! Corrupt entries that were synced but never committed are truncated, once the group's conflicting entries prove that.
 //! Power may fail during any disk call.
-#![allow(clippy::unwrap_used)]
-
-#[path = "support/hurt.rs"]
-mod hurt;
-#[path = "support/left_behind.rs"]
-mod left_behind;
-mod support;
 
 use std::path::Path;
 
-use hurt::*;
-use left_behind::*;
 use raft::Storage as _;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{
     Disk, Log, LogError, LogIndex, Opened, PAGE_BYTES, PatchRefused, SEGMENT_BYTES_MIN,
 };
-use support::{ENTRIES, entry, now, options};
+
+use crate::support::hurt::*;
+use crate::support::left_behind::*;
+use crate::support::{ENTRIES, entry, now, options};
 
 type Count = fn() -> u64;
 

@@ -1,5 +1,4 @@
 //! A log with a reserve file survives a full disk: accepted entries are written once space is freed.
-#![allow(clippy::unwrap_used)]
 
 use std::path::Path;
 

@@ -1,15 +1,12 @@
 //! Claims (reported term and last index), both the peers' and the log's own, survive a crash at any disk call.
-#![allow(clippy::unwrap_used)]
-
-#[path = "support/empty.rs"]
-mod empty;
 
 use std::path::Path;
 
-use empty::open;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Claim, Heard, HeardOf, Log, Standing};
+
+use crate::support::empty::open;
 
 fn heard(term: u64) -> HeardOf {
     let mut heard = Heard::default();

@@ -1,6 +1,5 @@
 //! Unreadable pages whose contents cannot be inferred: the log's tail, term and vote, and dispensable files. Possible
 //! votes and acknowledgements are never lost silently.
-#![allow(clippy::unwrap_used)]
 
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,5 @@
 //! Recycled segment files: stale data is never accepted as entries, and never hides corruption.
-#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "looks at real files")]
-
-#[path = "support/small.rs"]
-mod small;
+#![allow(clippy::disallowed_methods, reason = "looks at real files")]
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -13,7 +10,8 @@ use raft_log::{
     Depth, Disk, DiskFile as _, Lane, Log, LogError, Position, RealDisk, SEGMENT_BYTES_MIN,
     StoppedLog,
 };
-use small::{DIR, entry, options};
+
+use crate::support::small::{DIR, entry, options};
 
 const SEGMENT: u64 = SEGMENT_BYTES_MIN;
 const MARK_AT: usize = SEGMENT as usize + 1024;

@@ -1,15 +1,12 @@
 //! The log acknowledges nothing that it cannot keep when the disk fails an fsync, fills up or flips a bit.
-#![allow(clippy::unwrap_used)]
-
-#[path = "support/small.rs"]
-mod small;
 
 use std::path::Path;
 
 use raft::eraftpb::Entry;
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Log, LogError, Position, SEGMENT_BYTES_MIN};
-use small::{DIR, entry, options};
+
+use crate::support::small::{DIR, entry, options};
 
 #[test]
 fn nothing_is_acknowledged_after_a_failed_fsync() {

@@ -1,5 +1,4 @@
 //! The folders of `src` depend on each other in one direction: that of the list in `lib.rs`.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 use std::path::{Path, PathBuf};

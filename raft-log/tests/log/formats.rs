@@ -1,5 +1,5 @@
 //! A directory in which a newer program wrote: refused with the file's name, and left as it is.
-#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "forges files")]
+#![allow(clippy::disallowed_methods, reason = "forges files")]
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,7 +1,4 @@
 //! A log in several directories: written, drained and with a disk replaced, while power may go during any disk call.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +8,8 @@ use raft_log::{
     Directories, Disk, Log, LogError, LogIndex, Opened, Patched, Position, SEGMENT_BYTES_MIN,
     SpreadDisk, Standing,
 };
-use support::{ENTRIES, entry, fill, now, options};
+
+use crate::support::{ENTRIES, entry, fill, now, options};
 
 type Spread = SpreadDisk<SimDisk>;
 

@@ -1,5 +1,4 @@
 //! The tail cache's memory accounting is accurate, whatever buffers the entries arrived in.
-#![allow(clippy::unwrap_used)]
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,14 +1,12 @@
 //! The log keeps working when opening files temporarily fails for lack of descriptors or memory.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::path::Path;
 
 use raft::eraftpb::Entry;
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Log, LogIndex, Position, SEGMENT_BYTES_MIN};
-use support::{ENTRIES, entry, fill, options};
+
+use crate::support::{ENTRIES, entry, fill, options};
 
 /// Number of times each open fails, for lack of descriptors or memory, before it succeeds.
 const REFUSED: u32 = 3;

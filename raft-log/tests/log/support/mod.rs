@@ -1,5 +1,10 @@
 //! A filled log of several small segments, for tests that corrupt it.
 
+pub mod empty;
+pub mod hurt;
+pub mod left_behind;
+pub mod small;
+
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{Disk, Log, LogOptions, SEGMENT_BYTES_MIN};
@@ -30,7 +35,6 @@ pub fn fill<D: Disk>(log: &mut Log<D>) {
     log.begin_sync().wait().unwrap();
 }
 
-#[allow(dead_code, reason = "not every test file needs it")]
 /// Runs a future of the simulated disk, which never waits.
 pub fn now<T>(future: impl Future<Output = T>) -> T {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());

@@ -4,7 +4,6 @@
 //! Commands: `open`, `close`, `append FIRST..LAST term=T bytes=B`, `vote term=T for=V commit=C`, `write`, `sync`,
 //! `entries`, `files`, `crash all|nothing|torn:SEED`, `flip FILE OFFSET`, `fail-sync NTH`, `slices on|off`,
 //! `snapshot POSITION`, `compact POSITION`, `save NAME POSITION`, `install NAME`, `wipe`.
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
