@@ -198,7 +198,7 @@ fn mqadmin(nodes: &Nodes) -> Option<Process> {
     if std::env::var("RAFTMQ_MQADMIN").is_err() {
         return None;
     }
-    let home = official::prepared_java()?;
+    let home = official::prepared_java();
     Some(official::mqadmin(&home, nodes.directory(), &nodes.name_servers(), None))
 }
 

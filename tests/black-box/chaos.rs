@@ -8,7 +8,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::support::poll;
-use crate::support::process::{Process, signal};
+use crate::support::process::{Process, Signal, signal};
 
 const LIMIT: Duration = Duration::from_secs(240);
 /// Keeps stores small, detects corruption quickly, and disables leadership transfer on a slow disk.
@@ -148,7 +148,7 @@ fn chaos_lets_the_applications_child_processes_shut_down_gracefully() {
     poll::until("it handles SIGTERM", LIMIT, || {
         chaos.home.path().join("ready").exists().then_some(())
     });
-    signal("INT", chaos.process.id());
+    signal(Signal::INT, chaos.process.id());
     assert_eq!(chaos.exit_code(), Some(130));
     assert!(chaos.home.path().join("stopped").exists());
     chaos.await_no_process();
@@ -162,7 +162,7 @@ fn ctrl_c_removes_the_chaos_directory_and_all_processes_even_frozen_ones() {
     poll::until("itself, four servers and two of the application", LIMIT, || {
         (chaos.processes() == 7).then_some(())
     });
-    signal("INT", chaos.process.id());
+    signal(Signal::INT, chaos.process.id());
     assert_eq!(chaos.exit_code(), Some(130));
     assert!(!chaos.own.exists());
     chaos.await_no_process();

@@ -38,13 +38,13 @@ type Rounds = BTreeMap<(&'static str, String), Vec<Figures>>;
 
 #[test]
 fn producers_and_consumers_pause_only_briefly_when_a_node_dies() {
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     play_faults(&home, &[]);
 }
 
 #[test]
 fn stock_producers_fail_no_send_when_one_of_three_nodes_dies() {
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     for (case, rounds) in play_faults(&home, &[("FAILOVER_STOCK", "true")]) {
         assert_eq!(sum(&rounds, "failed"), 0, "{case:?}");
         let longest = sorted(&rounds, "gap_ms").pop().unwrap();
@@ -74,7 +74,7 @@ fn play_faults(home: &Path, variables: &[(&str, &str)]) -> Rounds {
 
 #[test]
 fn all_nodes_are_replaced_while_leaders_die() {
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     let mut fleet = Fleet::found(&GROUPS, 3);
     for side in SIDES {
         fleet.order(&format!("updateTopic -c RaftCluster -t FailoverTable-{side} -r 2 -w 2"));
@@ -98,7 +98,7 @@ fn all_nodes_are_replaced_while_leaders_die() {
 
 #[test]
 fn stock_producers_fail_no_send_when_the_site_is_switched() {
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     let times = std::env::var("RAFTMQ_FAILOVERS").map_or(1, |times| times.parse().unwrap());
     let mut fleet = Fleet::found(&GROUPS, 3);
     for side in SIDES {

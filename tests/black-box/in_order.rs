@@ -29,7 +29,7 @@ struct Delivery {
 
 #[test]
 fn order_survives_the_death_of_a_consumer_and_of_the_leader_of_its_queues() {
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     let mut nodes = Nodes::start_with("");
     nodes.create_topic(TOPIC, &QUEUES_EACH.to_string());
     let start = |name: &str, queues: usize| {

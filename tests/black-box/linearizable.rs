@@ -1,7 +1,6 @@
 //! Porcupine checks histories of the official Java client while members are killed, frozen and cut off.
 //!
-//! The program in `tests/linearizable/` starts its own clusters. Without Go, a JDK and Maven the tests say so and pass.
-//! With `CI=true` they fail.
+//! The program in `tests/linearizable/` starts its own clusters. It needs Go, a JDK and Maven.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,9 +10,7 @@ use crate::support::official::{prepared, say};
 
 #[test]
 fn histories_with_every_fault_are_linearizable() {
-    if !has_tools() {
-        return;
-    }
+    prepare();
     // The program removes its files unless it fails.
     let (code, printed) = run(check().args(["-histories", "6", "-clusters", "2"]));
     assert_eq!(code, Some(0), "{printed}");
@@ -23,9 +20,7 @@ fn histories_with_every_fault_are_linearizable() {
 
 #[test]
 fn the_linearizability_check_fails_when_stores_are_rolled_back() {
-    if !has_tools() {
-        return;
-    }
+    prepare();
     let directory = tempfile::tempdir().unwrap();
     let arguments = ["-histories", "1", "-set-back", "-directory"];
     let (code, printed) = run(check().args(arguments).arg(directory.path()));
@@ -37,15 +32,13 @@ fn the_linearizability_check_fails_when_stores_are_rolled_back() {
 
 #[test]
 fn each_linearizability_model_rejects_invalid_histories() {
-    if !has_tools() {
-        return;
-    }
+    prepare();
     let (code, printed) = run(Command::new("go").args(["test", "."]).current_dir(folder()));
     assert_eq!(code, Some(0), "{printed}");
 }
 
-fn has_tools() -> bool {
-    prepared("java-5.5.0", &["java", "mvn", "go"]).is_some()
+fn prepare() {
+    prepared("java-5.5.0", &["java", "mvn", "go"]);
 }
 
 fn folder() -> PathBuf {

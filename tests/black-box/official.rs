@@ -8,9 +8,6 @@
 //! Some suites run with authentication, and their clients have only the permissions listed here. Such a suite has one
 //! extra case per kind of client, with a wrong secret. `RAFTMQ_ACCOUNTS=all` enables authentication for every suite,
 //! `RAFTMQ_ACCOUNTS=none` for none. With authentication, clients that support TLS also use it.
-//!
-//! Without the runtime of a suite (JDK and Maven, Python, Go, Node, Cargo) the test says so and passes. With
-//! `CI=true` it fails.
 
 use std::path::Path;
 use std::process::Command;
@@ -19,7 +16,7 @@ use std::time::Duration;
 use crate::support::accounts::{self, Rights};
 use crate::support::certificates::{Authority, lines};
 use crate::support::nodes::{GROUPS, Nodes};
-use crate::support::official::{JAVA_TLS, java, play, prepared, say, suites};
+use crate::support::official::{JAVA_TLS, java, play, prepared, suites};
 
 /// Only Java 5 has a call that recalls a message, and consumers that pop.
 const JAVA_CASES: [(&str, usize); 2] = [("4.9.8", 64), ("5.5.0", 66)];
@@ -100,12 +97,11 @@ fn java_client_5_5_0_sends_consumes_and_survives_a_failover() {
     java_client("5.5.0", Signing { usually: true, ..JAVA_SIGNING });
 }
 
+/// Its wheel has a library for x86_64 only.
+#[cfg(target_arch = "x86_64")]
 #[test]
 fn cpp_client_through_python_sends_consumes_and_survives_a_failover() {
-    if !cfg!(target_arch = "x86_64") {
-        return say("NOT RUN: the C++ client: its wheel has a library for x86_64 only");
-    }
-    let Some(home) = prepared("python", &["python3"]) else { return };
+    let home = prepared("python", &["python3"]);
     let program = home.join("venv/bin/python");
     let name = "C++ client through PyPI rocketmq 0.4.4";
     let signing = Signing { usually: true, ..PLAIN_SIGNING };
@@ -118,7 +114,7 @@ fn cpp_client_through_python_sends_consumes_and_survives_a_failover() {
 
 #[test]
 fn go_client_2_1_2_sends_consumes_and_survives_a_failover() {
-    let Some(home) = prepared("go", &["go"]) else { return };
+    let home = prepared("go", &["go"]);
     // Go's admin clients and pull consumers do not sign their name server requests.
     let signing = Signing { usually: true, is_operator: true, open: ",105", ..PLAIN_SIGNING };
     run_suite("Go client 2.1.2", GO_CASES, signing, |_, name_servers| {
@@ -130,7 +126,7 @@ fn go_client_2_1_2_sends_consumes_and_survives_a_failover() {
 
 #[test]
 fn node_client_3_12_0_sends_consumes_and_survives_a_failover() {
-    let Some(home) = prepared("node", &["node", "npm"]) else { return };
+    let home = prepared("node", &["node", "npm"]);
     run_suite("Node client 3.12.0", NODE_CASES, PLAIN_SIGNING, |_, name_servers| {
         let mut command = Command::new("node");
         command.arg(suites().join("node/suite.js")).arg(name_servers);
@@ -141,7 +137,7 @@ fn node_client_3_12_0_sends_consumes_and_survives_a_failover() {
 
 #[test]
 fn rust_client_1_0_0_sends_consumes_and_survives_a_failover() {
-    let Some(home) = prepared("rust", &["cargo"]) else { return };
+    let home = prepared("rust", &["cargo"]);
     let rights = &[("Topic:Official*", "Pub,Sub,Create")];
     let signing = Signing { usually: true, rights, ..PLAIN_SIGNING };
     run_suite("Rust client 1.0.0", RUST_CASES, signing, |_, name_servers| {
@@ -152,7 +148,7 @@ fn rust_client_1_0_0_sends_consumes_and_survives_a_failover() {
 }
 
 fn java_client(version: &str, signing: Signing) {
-    let Some(home) = prepared(&format!("java-{version}"), &["java", "mvn"]) else { return };
+    let home = prepared(&format!("java-{version}"), &["java", "mvn"]);
     let cases = JAVA_CASES.into_iter().find(|(known, _)| *known == version).unwrap().1;
     run_suite(&format!("Java client {version}"), cases, signing, |directory, name_servers| {
         java(&home, "Main", directory, name_servers)

@@ -6,9 +6,6 @@
 //!
 //! One suite runs on a cluster with accounts, where it has a case more: a client with a wrong secret. The environment
 //! variable `RAFTMQ_ACCOUNTS` changes that as in `official.rs`.
-//!
-//! Without the runtime of a suite (JDK and Maven, Python, Node, Cargo, Go) the test says so and passes. With `CI=true`
-//! it fails.
 
 use std::path::Path;
 use std::process::Command;
@@ -38,7 +35,7 @@ const SUITE_LIMIT: Duration = Duration::from_secs(600);
 
 #[test]
 fn python_client_5_1_2_sends_consumes_and_survives_a_failover() {
-    let Some(home) = prepared("v5-python", &["python3"]) else { return };
+    let home = prepared("v5-python", &["python3"]);
     let name = "gRPC client for Python 5.1.2";
     run_suite(name, PYTHON_CASES, true, Connects::ToOne, |_, endpoints| {
         let mut command = Command::new(home.join("venv/bin/python"));
@@ -49,7 +46,7 @@ fn python_client_5_1_2_sends_consumes_and_survives_a_failover() {
 
 #[test]
 fn java_client_5_2_2_sends_consumes_and_survives_a_failover() {
-    let Some(home) = prepared("v5-java", &["java", "mvn"]) else { return };
+    let home = prepared("v5-java", &["java", "mvn"]);
     run_suite(
         "gRPC client for Java 5.2.2",
         JAVA_CASES,
@@ -73,7 +70,7 @@ fn java_client_5_2_2_sends_consumes_and_survives_a_failover() {
 
 #[test]
 fn node_client_1_0_8_sends_and_consumes() {
-    let Some(home) = prepared("v5-node", &["node", "npm"]) else { return };
+    let home = prepared("v5-node", &["node", "npm"]);
     let name = "gRPC client for Node.js 1.0.8";
     run_suite(name, NODE_CASES, false, Connects::ToOne, |_, endpoints| {
         let mut command = Command::new("node");
@@ -85,7 +82,7 @@ fn node_client_1_0_8_sends_and_consumes() {
 
 #[test]
 fn rust_client_5_0_0_sends_consumes_and_survives_a_failover() {
-    let Some(home) = prepared("v5-rust", &["cargo"]) else { return };
+    let home = prepared("v5-rust", &["cargo"]);
     let name = "gRPC client for Rust 5.0.0";
     run_suite(name, RUST_CASES, false, Connects::ToOne, |_, endpoints| {
         let mut command = Command::new(home.join("debug/suite"));
@@ -96,7 +93,7 @@ fn rust_client_5_0_0_sends_consumes_and_survives_a_failover() {
 
 #[test]
 fn go_client_5_1_3_sends_consumes_and_survives_a_failover() {
-    let Some(home) = prepared("v5-go", &["go"]) else { return };
+    let home = prepared("v5-go", &["go"]);
     let name = "gRPC client for Go 5.1.3";
     run_suite(name, GO_CASES, false, Connects::ToOne, |directory, endpoints| {
         let mut command = Command::new(home.join("suite"));

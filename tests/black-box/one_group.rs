@@ -25,18 +25,18 @@ fn measured_rounds() -> Option<usize> {
 }
 
 /// Starts the clients and returns them by topic. Each topic deduplicates.
-fn clients(cluster: &Cluster) -> Option<Vec<(&'static str, SteadyClients)>> {
-    let mut programs = vec![("Java550", "8", SteadyClients::java("5.5.0", cluster)?)];
+fn clients(cluster: &Cluster) -> Vec<(&'static str, SteadyClients)> {
+    let mut programs = vec![("Java550", "8", SteadyClients::java("5.5.0", cluster))];
     if measured_rounds().is_none() {
         programs[0].2.envs([PATIENT]);
     } else {
-        programs.push(("Java498", "8", SteadyClients::java("4.9.8", cluster)?));
+        programs.push(("Java498", "8", SteadyClients::java("4.9.8", cluster)));
         for (topic, queues) in [("Go8", "8"), ("Go2", "2")] {
-            let mut go = Command::new(official::prepared("go", &["go"])?.join("suite"));
+            let mut go = Command::new(official::prepared("go", &["go"]).join("suite"));
             go.arg(cluster.name_servers()).env("HOME", cluster.directory());
             programs.push((topic, queues, go));
         }
-        let home = official::prepared("v5-java", &["java", "mvn"])?;
+        let home = official::prepared("v5-java", &["java", "mvn"]);
         let mut grpc = Command::new("java");
         grpc.arg(format!("-Duser.home={}", cluster.directory().display()));
         grpc.args(["-Xmx256m", "-cp", &format!("{0}/suite.jar:{0}/lib/*", home.display())]);
@@ -51,7 +51,7 @@ fn clients(cluster: &Cluster) -> Option<Vec<(&'static str, SteadyClients)>> {
         clients.ask("start");
         (topic, clients)
     };
-    Some(programs.into_iter().map(started).collect())
+    programs.into_iter().map(started).collect()
 }
 
 /// Stops the clients and returns the statistics of Java 5.5.0, which must have no lost or duplicated messages.
@@ -75,7 +75,7 @@ fn bring_back(cluster: &mut Cluster, member: usize) {
 #[test]
 fn no_send_fails_when_the_leader_shuts_down_gracefully() {
     let mut cluster = Cluster::start_with(&format!("{SHIPPED_DRAIN}grpcServerPort={GRPC_PORT}"));
-    let Some(clients) = clients(&cluster) else { return };
+    let clients = clients(&cluster);
     for _ in 0..measured_rounds().unwrap_or(1) {
         let (leader, _) = cluster.await_leader(None);
         let began = Instant::now();
@@ -93,7 +93,7 @@ fn no_send_fails_when_the_leader_is_killed() {
     let checks =
         "transactionTimeOut=1000\ntransactionCheckInterval=3000\ntransactionCheckMax=100\n";
     let mut cluster = Cluster::start_with(&format!("{ALIASES}{checks}grpcServerPort={GRPC_PORT}"));
-    let Some(mut clients) = clients(&cluster) else { return };
+    let mut clients = clients(&cluster);
     let queues = clients[0].1.ask("queues");
     assert_eq!(queues, "01234567012345670123");
     for _ in 0..measured_rounds().unwrap_or(1) {
@@ -112,9 +112,9 @@ fn no_send_fails_when_the_leader_is_killed() {
 }
 
 /// Measures the impact on stock clients when the leader is killed just after their route refresh and stays down.
-fn kill_beside_stock_clients(settings: &str) -> Option<Figures> {
+fn kill_beside_stock_clients(settings: &str) -> Figures {
     let mut cluster = Cluster::start_as_told(settings);
-    let mut java = SteadyClients::java("5.5.0", &cluster)?;
+    let mut java = SteadyClients::java("5.5.0", &cluster);
     java.envs([PLAIN]);
     cluster.admin(&["waitUntilBack"]);
     let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-a", "+dedup=true"]);
@@ -126,19 +126,19 @@ fn kill_beside_stock_clients(settings: &str) -> Option<Figures> {
     clients.ask("flow");
     let figures = finish("kill", vec![("stock Java550", clients)]);
     assert!(figures.of("consume_wait_ms") < STOCK_WAIT_MS_MAX, "{figures:?}");
-    Some(figures)
+    figures
 }
 
 #[test]
 fn stock_producers_fail_no_send_with_broker_aliases_when_the_leader_is_killed() {
-    let Some(figures) = kill_beside_stock_clients(ALIASES) else { return };
+    let figures = kill_beside_stock_clients(ALIASES);
     assert_eq!(figures.of("failed"), 0, "{figures:?}");
     assert!(figures.of("send_pause_ms") < STOCK_SEND_MS, "{figures:?}");
 }
 
 #[test]
 fn stock_clients_resume_after_a_route_refresh_when_the_leader_is_killed() {
-    let Some(figures) = kill_beside_stock_clients("") else { return };
+    let figures = kill_beside_stock_clients("");
     assert!(figures.of("send_pause_ms") < STOCK_WAIT_MS_MAX, "{figures:?}");
 }
 
@@ -191,7 +191,7 @@ fn shutdown_draining_ends_on_last_disconnect_quorum_loss_or_a_second_signal() {
 
 #[test]
 fn mqadmin_lists_broker_aliases_without_double_counting_queues_or_messages() {
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     let cluster = Cluster::start_with(ALIASES);
     cluster.admin(&["waitUntilBack"]);
     cluster.admin(&["updateTopic", "-c", "RaftCluster", "-t", "Orders", "-r", "2", "-w", "2"]);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::support::cluster::Cluster;
 use crate::support::load::{Acknowledged, Load};
 use crate::support::poll;
-use crate::support::process::signal;
+use crate::support::process::{Signal, signal};
 use crate::support::wire::{SUCCESS, Wire};
 
 const TOPIC: &str = "Paused";
@@ -66,7 +66,7 @@ fn a_frozen_leader_is_killed_by_its_watchdog() {
     // A watchdog that dies is replaced.
     let process = cluster.process_mut(leader).id();
     let first = await_watchdog(process, None);
-    signal("KILL", first);
+    signal(Signal::KILL, first);
     let second = await_watchdog(process, Some(first));
 
     cluster.process_mut(leader).send_pause();
@@ -82,7 +82,7 @@ fn a_frozen_leader_is_killed_by_its_watchdog() {
     // A watchdog ignores SIGTERM, and ends with the process that it watches.
     let process = cluster.process_mut(other).id();
     let watchdog = await_watchdog(process, None);
-    signal("TERM", watchdog);
+    signal(Signal::TERM, watchdog);
     assert_eq!(await_watchdog(process, None), watchdog);
     cluster.process_mut(other).terminate();
     assert!(cluster.process_mut(other).wait().success());

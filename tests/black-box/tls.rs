@@ -237,7 +237,7 @@ fn a_group_moves_from_plain_text_to_tls_member_by_member() {
 
 #[test]
 fn an_official_java_client_sends_and_consumes_over_tls() {
-    let Some(home) = prepared_java() else { return };
+    let home = prepared_java();
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let authority = Authority::new(directory, "authority");

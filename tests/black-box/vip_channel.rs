@@ -84,7 +84,7 @@ fn the_vip_port_serves_until_another_broker_is_configured_to_use_it() {
 
 #[test]
 fn an_old_java_client_sends_and_consumes_with_its_defaults() {
-    let Some(home) = prepared(&format!("java-{OLD_CLIENT}"), &["java", "mvn"]) else { return };
+    let home = prepared(&format!("java-{OLD_CLIENT}"), &["java", "mvn"]);
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let ports = HeldPorts::with_steps(&[2, 3, 4]);

@@ -152,7 +152,7 @@ fn deployment_file_validation_detects_injected_errors() {
     }
 }
 
-/// Besides the test's own list of settings, systemd itself checks the units on machines that have it.
+/// Besides the test's own list of settings, systemd itself checks the units.
 #[test]
 fn systemd_analyze_accepts_the_unit_files() {
     let folder = tempfile::tempdir().unwrap();
@@ -161,21 +161,17 @@ fn systemd_analyze_accepts_the_unit_files() {
         // The program need not be installed on the machine that runs the tests.
         fs::write(&path, text.replace(units::PROGRAM, "/bin/true")).unwrap();
         let mut command = Command::new("systemd-analyze");
-        let output = command.arg("verify").arg(&path).stdin(Stdio::null()).output().ok()?;
+        let output = command.arg("verify").arg(&path).stdin(Stdio::null()).output();
+        let output = output.expect("this test needs systemd-analyze: `.ci/run` installs it");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         // systemd also reports problems of the machine's other units.
-        Some(said.lines().filter(|line| line.contains("raftmq-")).collect::<Vec<_>>().join("\n"))
+        said.lines().filter(|line| line.contains("raftmq-")).collect::<Vec<_>>().join("\n")
     };
     for name in FILES.iter().filter(|name| name.ends_with(".service")) {
         let text = read(name);
         let unknown = verified(name, &text.replacen("[Service]", "[Service]\nNoSuchKey=1", 1));
-        if !unknown.is_some_and(|said| said.contains("NoSuchKey")) {
-            // The test harness captures the output of tests that pass, so this goes to standard error directly.
-            let absent = "NOT RUN: systemd's own check of the units: no systemd-analyze here";
-            writeln!(std::io::stderr().lock(), "{absent}").unwrap();
-            return;
-        }
-        assert_eq!(verified(name, &text).as_deref(), Some(""), "{name}");
+        assert!(unknown.contains("NoSuchKey"), "{name}: {unknown}");
+        assert_eq!(verified(name, &text), "", "{name}");
     }
 }
 

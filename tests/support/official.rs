@@ -11,21 +11,24 @@ pub fn suites() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients")
 }
 
-/// Builds a suite if it is out of date. Returns `None` if a required program is missing, which is a failure in CI.
-pub fn prepared(suite: &str, programs: &[&str]) -> Option<PathBuf> {
+/// Finds a program on the PATH. Without it the test fails, because it would show nothing.
+pub fn required(program: &str) -> PathBuf {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut files = std::env::split_paths(&path).map(|folder| folder.join(program));
+    files
+        .find(|file| file.exists())
+        .unwrap_or_else(|| panic!("this test needs {program}: `.ci/run --all` installs it"))
+}
+
+/// Builds a suite if it is out of date, and returns its folder. Panics if a required program is missing.
+pub fn prepared(suite: &str, programs: &[&str]) -> PathBuf {
     for program in programs {
-        // Any exit code will do: it shows that the program exists.
-        if Command::new(program).arg("--version").output().is_err() {
-            say(&format!("NOT RUN: official client suite {suite}: no {program} on this machine"));
-            let in_gate = std::env::var("CI").is_ok_and(|value| value == "true");
-            assert!(!in_gate, "the gate must run the official client suite {suite}");
-            return None;
-        }
+        required(program);
     }
     let output = Command::new(suites().join("prepare")).arg(suite).output().unwrap();
     let problem = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "preparing suite {suite}: {problem}");
-    Some(PathBuf::from(String::from_utf8(output.stdout).unwrap().trim()))
+    PathBuf::from(String::from_utf8(output.stdout).unwrap().trim())
 }
 
 /// Makes the clients of a Java program speak TLS.
@@ -60,8 +63,8 @@ pub fn java_within(
     command
 }
 
-/// Builds the programs with the newest Java client. `None` as in [`prepared`].
-pub fn prepared_java() -> Option<PathBuf> {
+/// Builds the programs with the newest Java client.
+pub fn prepared_java() -> PathBuf {
     prepared("java-5.5.0", &["java", "mvn"])
 }
 

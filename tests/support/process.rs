@@ -7,6 +7,9 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+pub use rustix::process::Signal;
+use rustix::process::{Pid, kill_process};
+
 use super::poll;
 
 const LOG_TAIL_LINES: usize = 40;
@@ -83,12 +86,12 @@ impl Process {
 
     /// Sends SIGTERM, the orderly stop.
     pub fn terminate(&mut self) {
-        self.signal("TERM");
+        signal(Signal::TERM, self.id());
     }
 
     /// Sends SIGSTOP and waits until no thread of the process runs any more.
     pub fn pause(&mut self) {
-        self.signal("STOP");
+        signal(Signal::STOP, self.id());
         poll::until("the process is stopped", STOP_LIMIT, || {
             let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();
             // The state follows the name in parentheses, which may contain anything.
@@ -98,16 +101,12 @@ impl Process {
 
     /// Sends SIGSTOP to a process whose watchdog will kill it.
     pub fn send_pause(&mut self) {
-        self.signal("STOP");
+        signal(Signal::STOP, self.id());
     }
 
     /// Sends SIGCONT.
     pub fn resume(&mut self) {
-        self.signal("CONT");
-    }
-
-    fn signal(&mut self, name: &str) {
-        signal(name, self.child.id());
+        signal(Signal::CONT, self.id());
     }
 
     /// Waits for the process to end by itself. Panics if it hangs, so that its log is shown.
@@ -153,10 +152,9 @@ pub fn await_full_members(broker: &Process, count: usize) {
     });
 }
 
-/// Sends a signal, named without SIG.
-pub fn signal(name: &str, process: u32) {
-    let status = Command::new("kill").args([format!("-{name}"), process.to_string()]).status();
-    assert!(status.unwrap().success(), "SIG{name} for process {process}");
+pub fn signal(signal: Signal, process: u32) {
+    let sent = kill_process(Pid::from_raw(process.cast_signed()).unwrap(), signal);
+    sent.unwrap_or_else(|error| panic!("{signal:?} for process {process}: {error}"));
 }
 
 impl Drop for Process {

@@ -16,16 +16,16 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// A server with one bucket. `None` if the machine has no Python.
-    pub fn start() -> Option<S3> {
-        let home = official::prepared("s3", &["python3"])?;
+    /// A server with one bucket.
+    pub fn start() -> S3 {
+        let home = official::prepared("s3", &["python3"]);
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new(home.join("venv/bin/python"));
         command.arg(official::suites().join("s3/serve.py")).args(["archive", "raftmq", SECRET_KEY]);
         let process = Process::spawn("S3", command, &directory.path().join("s3.log"));
         let line = process.await_line("LISTENING", START_LIMIT);
         let port = line.split_once(' ').unwrap().1.parse().unwrap();
-        Some(S3 { process, port, _directory: directory })
+        S3 { process, port, _directory: directory }
     }
 
     /// The lines for a broker's file.

@@ -62,10 +62,10 @@ impl SteadyClients {
         ))
     }
 
-    /// The program with a Java client of the remoting protocol. `None` if the machine has no Java.
-    pub fn java(version: &str, cluster: &Cluster) -> Option<Command> {
-        let home = official::prepared(&format!("java-{version}"), &["java", "mvn"])?;
-        Some(official::java(&home, "Steady", cluster.directory(), &cluster.name_servers()))
+    /// The program with a Java client of the remoting protocol.
+    pub fn java(version: &str, cluster: &Cluster) -> Command {
+        let home = official::prepared(&format!("java-{version}"), &["java", "mvn"]);
+        official::java(&home, "Steady", cluster.directory(), &cluster.name_servers())
     }
 
     pub fn ask(&mut self, command: &str) -> String {

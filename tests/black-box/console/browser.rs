@@ -29,23 +29,13 @@ struct Browser {
 }
 
 impl Browser {
-    /// Prepares the browser. Returns `None` if a required program is missing, which is a failure in CI.
-    fn prepared() -> Option<Browser> {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let find = |name| {
-            std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| file.exists())
-        };
-        let Some(chromium) = find("npm").and(find("chromium")) else {
-            official::say(
-                "NOT RUN: the console in a browser: no chromium or no npm on this machine",
-            );
-            assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "the gate must run a browser");
-            return None;
-        };
+    fn prepared() -> Browser {
+        official::required("npm");
+        let chromium = official::required("chromium");
         let suites = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/console");
         let output = Command::new(suites.join("prepare")).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        Some(Browser { suites, chromium })
+        Browser { suites, chromium }
     }
 
     fn play(
@@ -72,7 +62,7 @@ fn admin(cluster: &Cluster, words: &[String]) -> Value {
 
 #[test]
 fn every_console_page_works_in_a_browser_and_shows_a_failover() {
-    let Some(browser) = Browser::prepared() else { return };
+    let browser = Browser::prepared();
     let vault = Vault::new();
     let storage = vault.archive_line() + &vault.key_line();
     let (mut cluster, held) = (
@@ -115,7 +105,7 @@ fn every_console_page_works_in_a_browser_and_shows_a_failover() {
 
 #[test]
 fn a_brokers_console_lets_users_sign_in_and_ends_with_the_broker() {
-    let Some(browser) = Browser::prepared() else { return };
+    let browser = Browser::prepared();
     let files = tempfile::tempdir().unwrap();
     let authority = Authority::new(files.path(), "authority");
     let tls = certificates::lines("tls.server", &authority.sign("server"), &authority);
@@ -133,7 +123,7 @@ fn a_brokers_console_lets_users_sign_in_and_ends_with_the_broker() {
 
 #[test]
 fn ten_thousand_topics_and_groups_are_searched_and_sorted() {
-    let Some(browser) = Browser::prepared() else { return };
+    let browser = Browser::prepared();
     let (cluster, held) = (Cluster::start(), HeldPorts::new(1));
     let mut wire = cluster.connect(cluster.await_leader(None).0);
     for (code, list, key) in [

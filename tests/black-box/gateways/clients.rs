@@ -33,7 +33,7 @@ fn run(name: &str, cases: usize, mut cluster: Cluster, command: Command) {
 
 /// Runs a suite in Python on a cluster with accounts and TLS.
 fn run_python(suite: &str, cases: usize, addresses: fn(&Cluster) -> &[SocketAddr]) {
-    let Some(home) = prepared("gateways-python", &["python3"]) else { return };
+    let home = prepared("gateways-python", &["python3"]);
     let files = tempfile::tempdir().unwrap();
     let authority = Authority::new(files.path(), "authority");
     let tls = lines("tls.server", &authority.sign("localhost"), &authority);
@@ -66,7 +66,7 @@ fn the_pika_and_celery_suite_passes_against_the_amqp_gateway() {
 
 #[test]
 fn spring_amqp_and_java_clients_interoperate_across_all_four_protocols() {
-    let Some(home) = prepared("gateways-java", &["java", "mvn"]) else { return };
+    let home = prepared("gateways-java", &["java", "mvn"]);
     let cluster = start(&format!("grpcServerPort={GRPC_PORT}\n"));
     order(&cluster, "updateTopic -t Crossing -r 1 -w 1");
     await_gateways(&cluster, ROOT);
@@ -78,7 +78,7 @@ fn spring_amqp_and_java_clients_interoperate_across_all_four_protocols() {
 
 #[test]
 fn php_amqplib_and_nestjs_work_with_the_amqp_gateway() {
-    let Some(home) = prepared("gateways-node", &["php", "node", "npm"]) else { return };
+    let home = prepared("gateways-node", &["php", "node", "npm"]);
     for (program, script) in [("php", "amqplib.php"), ("node", "nest.js")] {
         let (cluster, mut command) = (start(""), Command::new(program));
         await_gateways(&cluster, ANYBODY);
@@ -102,7 +102,7 @@ fn block(page: &str, language: &str) -> String {
 
 #[test]
 fn the_mqtt_and_amqp_doc_examples_print_the_documented_output() {
-    let Some(home) = prepared("gateways-python", &["python3", "mosquitto_sub"]) else { return };
+    let home = prepared("gateways-python", &["python3", "mosquitto_sub"]);
     let cluster = start("");
     await_gateways(&cluster, ROOT);
     let (python, follower) = (home.join("venv/bin/python"), follower(&cluster));

@@ -61,7 +61,7 @@ async fn clients(tools: &Tools) -> (Client, PushConsumer, Producer, Vec<String>)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raftmq_admin_and_mqadmin_print_the_same_output() {
-    let Some(mut tools) = Tools::start_with("") else { return };
+    let mut tools = Tools::start_with("");
     let tools = &mut tools;
     let create = ["updateTopic", "-c", CLUSTER, "-t", TOPIC, "-r", "2", "-w", "2"];
     tools.same(&create, exact);
@@ -85,7 +85,7 @@ async fn raftmq_admin_and_mqadmin_print_the_same_output() {
 
 #[test]
 fn raftmq_admin_and_mqadmin_agree_on_user_and_acl_commands() {
-    let Some(mut tools) = Tools::start_with(accounts::SETTINGS) else { return };
+    let mut tools = Tools::start_with(accounts::SETTINGS);
     access::compare(&mut tools);
     assert!(tools.differences.is_empty(), "{}", tools.differences.concat());
 }

@@ -23,12 +23,12 @@ pub type Mask = fn(Vec<String>) -> Vec<String>;
 
 impl Tools {
     /// Starts a cluster with more lines in each broker's file.
-    pub fn start_with(settings: &str) -> Option<Tools> {
-        let home = official::prepared_java()?;
+    pub fn start_with(settings: &str) -> Tools {
+        let home = official::prepared_java();
         let cluster = Cluster::start_with(settings);
         let name_servers = cluster.name_servers();
         let java = official::mqadmin(&home, cluster.directory(), &name_servers, cluster.operator());
-        Some(Tools { cluster, java, differences: Vec::new() })
+        Tools { cluster, java, differences: Vec::new() }
     }
 
     pub fn mqadmin(&mut self, words: &[&str]) -> Vec<String> {

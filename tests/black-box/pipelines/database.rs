@@ -8,7 +8,7 @@ use std::process::Command;
 use super::LIMIT;
 use crate::support::poll;
 use crate::support::ports::HeldPorts;
-use crate::support::process::{Process, signal};
+use crate::support::process::{Process, Signal, signal};
 
 /// PostgreSQL does not run as root.
 const NOBODY: u32 = 65_534;
@@ -65,7 +65,7 @@ impl Database {
 impl Drop for Database {
     /// A kill would leave the server's children and its shared memory behind.
     fn drop(&mut self) {
-        signal("QUIT", self.server.id());
+        signal(Signal::QUIT, self.server.id());
         self.server.wait();
     }
 }

@@ -34,16 +34,16 @@ struct Pipeline<'a> {
 }
 
 /// Returns the command that runs a client, or `None` if its language runtime is missing.
-fn command(cluster: &Cluster, kind: &str) -> Option<Command> {
+fn command(cluster: &Cluster, kind: &str) -> Command {
     let (directory, name_servers) = (cluster.directory(), cluster.name_servers());
     let mut command;
     match kind {
         "go" => {
-            command = Command::new(official::prepared("go", &["go"])?.join("suite"));
+            command = Command::new(official::prepared("go", &["go"]).join("suite"));
             command.arg(name_servers).env("HOME", directory);
         }
         "grpc" => {
-            let home = official::prepared("v5-java", &["java", "mvn"])?;
+            let home = official::prepared("v5-java", &["java", "mvn"]);
             let endpoints =
                 Vec::from_iter(cluster.grpc_addresses().iter().map(ToString::to_string));
             command = Command::new("java");
@@ -52,16 +52,15 @@ fn command(cluster: &Cluster, kind: &str) -> Option<Command> {
             command.args(["org.raftmq.official.V5Stage", &endpoints.join(";")]);
         }
         _ => {
-            command =
-                official::java(&official::prepared_java()?, "Stage", directory, &name_servers);
+            command = official::java(&official::prepared_java(), "Stage", directory, &name_servers);
             command.arg(kind);
         }
     }
-    Some(command)
+    command
 }
 
 impl Pipeline<'_> {
-    fn start<'a>(kinds: &'a [&'a str]) -> Option<Pipeline<'a>> {
+    fn start<'a>(kinds: &'a [&'a str]) -> Pipeline<'a> {
         // A frozen consumer loses its queues with its connection. Go's heartbeats are 30 s apart.
         let idle_s = if kinds.contains(&"go") { 35 } else { 10 };
         let levels = ["1s"; 18].join(" ");
@@ -82,13 +81,13 @@ impl Pipeline<'_> {
         }
         let mut pipeline = Pipeline { cluster, kinds, consumers: Vec::new(), sent: 0 };
         for stage in 0..kinds.len() {
-            pipeline.consumers.push([pipeline.consumer(stage)?, pipeline.consumer(stage)?]);
+            pipeline.consumers.push([pipeline.consumer(stage), pipeline.consumer(stage)]);
         }
-        Some(pipeline)
+        pipeline
     }
 
-    fn consumer(&self, stage: usize) -> Option<Process> {
-        let mut command = command(&self.cluster, self.kinds[stage])?;
+    fn consumer(&self, stage: usize) -> Process {
+        let mut command = command(&self.cluster, self.kinds[stage]);
         command.args([GROUPS[stage], TOPICS[stage], TOPICS[stage + 1]]);
         let consumer = Process::spawn(
             GROUPS[stage],
@@ -96,7 +95,7 @@ impl Pipeline<'_> {
             &self.cluster.directory().join(format!("stage{stage}.log")),
         );
         consumer.await_line("STARTED", LIMIT);
-        Some(consumer)
+        consumer
     }
 
     /// Sends more numbers, and returns when the last stage has begun with them.
@@ -153,7 +152,7 @@ impl Pipeline<'_> {
         self.feed(messages / 4);
         self.consumers.iter_mut().for_each(|pair| pair[0].kill());
         for stage in 0..self.kinds.len() {
-            self.consumers[stage][0] = self.consumer(stage).unwrap();
+            self.consumers[stage][0] = self.consumer(stage);
         }
         self.feed(messages / 4);
         self.consumers.iter_mut().for_each(|pair| pair[1].pause());
@@ -179,7 +178,7 @@ impl Pipeline<'_> {
 }
 
 fn each_number_arrives_once(kinds: &[&str]) {
-    let Some(mut pipeline) = Pipeline::start(kinds) else { return };
+    let mut pipeline = Pipeline::start(kinds);
     let sent = pipeline.run_with_faults();
     for topic in &TOPICS[1..] {
         let numbers = pipeline.numbers(topic);
@@ -210,7 +209,7 @@ fn go_push_pipeline_stages_deliver_exactly_once() {
 fn a_pipeline_into_postgresql_keeps_exact_balances_under_faults() {
     let database = Database::start();
     let kinds = [&*database.url()];
-    let Some(mut pipeline) = Pipeline::start(&kinds) else { return };
+    let mut pipeline = Pipeline::start(&kinds);
     let sent = pipeline.run_with_faults();
     let balance = |account| sent.clone().skip(account).step_by(ACCOUNTS).sum::<usize>().to_string();
     let expected = Vec::from_iter((0..ACCOUNTS).map(balance)).join("\n");

@@ -16,7 +16,7 @@ const GET_MAX_OFFSET: i32 = 30;
 #[test]
 fn logical_queues_move_to_another_group_and_back_without_a_loss() {
     let fleet = Fleet::found(&["a", "b"], 1);
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     let mut mqadmin = official::mqadmin(&home, fleet.directory(), &fleet.name_servers(), None);
     let mut order = |line: &str| {
         mqadmin.say(&line.replace(' ', "\t"));
@@ -53,7 +53,7 @@ fn logical_queues_move_to_another_group_and_back_without_a_loss() {
 fn a_producer_with_auto_batch_gets_the_queue_and_offset_of_each_message() {
     const COUNT: usize = 5_000;
     let cluster = start("");
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     order(&cluster, "updateTopic -t Batched -r 2 -w 2 -a +queue.type=BatchCQ");
     let mut java = official::java(&home, "AutoBatch", cluster.directory(), &cluster.name_servers());
     java.args(["Batched", &COUNT.to_string()]);

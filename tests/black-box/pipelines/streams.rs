@@ -38,7 +38,7 @@ fn await_counting(cluster: &Cluster, mut hours: std::ops::Range<usize>) {
 #[test]
 fn rocketmq_streams_window_counts_stay_correct_across_failover_and_job_restart() {
     let mut cluster = start("");
-    let Some(home) = official::prepared("streams", &["java", "mvn"]) else { return };
+    let home = official::prepared("streams", &["java", "mvn"]);
     for topic in ["Words", "Counts"] {
         order(&cluster, &format!("updateTopic -t {topic} -r 1 -w 1"));
     }

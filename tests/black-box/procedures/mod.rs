@@ -29,7 +29,7 @@ fn switch_accounts_on(site: &mut Site) {
 
 #[test]
 fn the_runbooks_for_enabling_authentication_and_rotating_secrets_work() {
-    let Some(mut site) = Site::open(built()) else { return };
+    let mut site = Site::open(built());
     switch_accounts_on(&mut site);
 
     let [second_user, old_user_goes] = blocks("security.md", "Replacing a user's secret");
@@ -55,7 +55,7 @@ fn the_runbooks_for_enabling_authentication_and_rotating_secrets_work() {
 
 #[test]
 fn tls_is_switched_on_and_a_certificate_is_replaced() {
-    let Some(mut site) = Site::open(built()) else { return };
+    let mut site = Site::open(built());
     let [authority, certificate] = blocks("security.md", "# Certificates");
     site.run(&format!("{authority}{certificate}"));
     let [own, trust, enforcing] = blocks("security.md", "Only TLS");
@@ -81,7 +81,7 @@ fn tls_is_switched_on_and_a_certificate_is_replaced() {
 
 #[test]
 fn the_runbook_for_enabling_tls_between_members_works() {
-    let Some(mut site) = Site::open(built()) else { return };
+    let mut site = Site::open(built());
     let [authority, certificate] = blocks("security.md", "# Certificates");
     site.run(
         &format!("{authority}{certificate}")
@@ -101,7 +101,7 @@ fn the_runbook_for_enabling_tls_between_members_works() {
 
 #[test]
 fn a_machine_is_replaced_and_a_lost_majority_is_recovered() {
-    let Some(mut site) = Site::open(built()) else { return };
+    let mut site = Site::open(built());
     let address = site.free_address();
     site.names.push(("host3:40911".to_owned(), address));
     let [joins, replace] = blocks("members.md", "Replace a machine");
@@ -152,7 +152,7 @@ fn start_second_group(site: &mut Site) -> Process {
 
 #[test]
 fn a_broker_group_is_added_and_the_first_one_is_retired() {
-    let Some(mut site) = Site::open(built()) else { return };
+    let mut site = Site::open(built());
     switch_accounts_on(&mut site);
     site.run(
         "raftmq admin updateTopic -c RaftCluster -t Ledger -a +message.type=FIFO
@@ -211,7 +211,7 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
 /// the hardest case.
 #[test]
 fn stock_clients_notice_no_restart_of_the_name_server_and_the_leader() {
-    let Some(mut site) = Site::open_stock() else { return };
+    let mut site = Site::open_stock();
     site.round_of_name_servers("");
     site.restart(site.cluster.await_leader(None).0, built());
     let figures = site.finish("restarts, stock clients");
@@ -222,7 +222,7 @@ fn stock_clients_notice_no_restart_of_the_name_server_and_the_leader() {
 
 #[test]
 fn stock_clients_move_from_a_retired_group_to_a_new_one() {
-    let Some(mut site) = Site::open_stock() else { return };
+    let mut site = Site::open_stock();
     let _new = start_second_group(&mut site);
     let [add] = blocks("members.md", "Add a broker group");
     let [retire] = blocks("members.md", "Retire a broker group");
@@ -233,7 +233,7 @@ fn stock_clients_move_from_a_retired_group_to_a_new_one() {
 
 /// Upgrades a group from the program of a release.
 pub fn upgrade_from(released: &Path) {
-    let Some(mut site) = Site::open(released) else { return };
+    let mut site = Site::open(released);
     let [away, raise] = blocks("upgrading.md", "Upgrade a group");
     site.round_of_name_servers("");
     for member in 0..3 {

@@ -31,24 +31,23 @@ pub struct Site {
 }
 
 impl Site {
-    /// `None` if the machine has no Java.
-    pub fn open(program: &Path) -> Option<Site> {
+    pub fn open(program: &Path) -> Site {
         Site::open_with(program, "")
     }
 
     /// Like `open`, with more lines in each broker's file.
-    pub fn open_with(program: &Path, settings: &str) -> Option<Site> {
+    pub fn open_with(program: &Path, settings: &str) -> Site {
         let cluster = Cluster::start_of(program, &format!("{STEADY}{SETTINGS}{settings}"));
         Site::with_clients(cluster, &[PATIENT, ("STEADY_ROUTE_MS", "500")])
     }
 
     /// Stock clients, and members with the shipped times for elections and drains. The test must run alone.
-    pub fn open_stock() -> Option<Site> {
+    pub fn open_stock() -> Site {
         Site::with_clients(Cluster::start_as_told(SHIPPED_DRAIN), &[])
     }
 
-    fn with_clients(cluster: Cluster, tuning: &[(&str, &str)]) -> Option<Site> {
-        let mut java = SteadyClients::java("5.5.0", &cluster)?;
+    fn with_clients(cluster: Cluster, tuning: &[(&str, &str)]) -> Site {
+        let mut java = SteadyClients::java("5.5.0", &cluster);
         java.envs(tuning.iter().copied());
         let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-r", "2", "-w", "2"]);
         clients.ask("start");
@@ -60,14 +59,14 @@ impl Site {
         names.extend(
             (0..3).map(|at| (format!("host{at}:40911"), cluster.raft_address(at).to_string())),
         );
-        Some(Site {
+        Site {
             clients,
             variables: Vec::new(),
             names,
             began: Instant::now(),
             ports: Vec::new(),
             cluster,
-        })
+        }
     }
 
     fn named(&self, text: &str) -> String {

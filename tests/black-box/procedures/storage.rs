@@ -14,8 +14,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 const TOPIC: &str = "Bulk";
 const QUEUES: i32 = 4;
 
-fn open() -> Option<Site> {
-    let mut site = Site::open_with(built(), &format!("{SMALL_SEGMENTS}restoreQuietMs=1000\n"))?;
+fn open() -> Site {
+    let mut site = Site::open_with(built(), &format!("{SMALL_SEGMENTS}restoreQuietMs=1000\n"));
     let here = site.cluster.directory().display().to_string();
     site.names.extend([
         ("/disk".to_owned(), format!("{here}/disk")),
@@ -26,7 +26,7 @@ fn open() -> Option<Site> {
     site.run(&format!(
         "raftmq admin updateTopic -c RaftCluster -t {TOPIC} -r {QUEUES} -w {QUEUES}"
     ));
-    Some(site)
+    site
 }
 
 /// Fills some segments through another member than the first, beside the Java clients. `step` runs meanwhile.
@@ -50,7 +50,7 @@ fn start_first(site: &mut Site) {
 
 #[test]
 fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
-    let Some(mut site) = open() else { return };
+    let mut site = open();
     let mut all = Acknowledged::default();
     let segments = |site: &Site, disk: &str| files_below(&site.path(disk)).len().saturating_sub(1);
     let [three] = blocks("disks.md", "Add disks");
@@ -97,7 +97,7 @@ fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
 
 #[test]
 fn the_runbooks_for_encryption_archiving_tiering_and_restore_lose_no_message() {
-    let Some(mut site) = open() else { return };
+    let mut site = open();
     let mut all = Acknowledged::default();
     under_load(&mut site, &mut all, |_| {});
     let [make_key, key_line] = blocks("encryption.md", "Turn it on");

@@ -15,7 +15,7 @@ fn point_in_time_restores_match_client_observations_after_losing_all_machines() 
     let vault = Vault::new();
     let mut cluster =
         Cluster::start_with(&format!("{SETTINGS}{}{}", vault.archive_line(), vault.key_line()));
-    let Some(home) = official::prepared_java() else { return };
+    let home = official::prepared_java();
     let java = official::java(&home, "Restored", cluster.directory(), &cluster.name_servers());
     let mut clients = SteadyClients::of(java, &cluster, TOPIC, &["-r", "2", "-w", "2"]);
     cluster.admin(&["updateSubGroup", "-c", "RaftCluster", "-g", "poppers"]);

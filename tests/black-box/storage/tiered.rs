@@ -42,7 +42,7 @@ fn read(wire: &mut Wire, queue: i32) -> Vec<Record> {
 
 #[test]
 fn tiered_messages_are_readable_after_member_and_s3_failures() {
-    let (Some(mut s3), vault) = (S3::start(), Vault::new()) else { return };
+    let (mut s3, vault) = (S3::start(), Vault::new());
     let tiered = format!(
         "tieredStorageLevel=NOT_IN_DISK\ntieredStoreLocalBytesMax={LOCAL_BYTES}\nrestoreQuietMs=0\n"
     );
