@@ -6,11 +6,9 @@
     reason = "a test reads its own source tree"
 )]
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const FILE_LINES_MAX: usize = 700;
 /// rustfmt limits code to 100 characters, but not comments.
@@ -36,13 +34,11 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[(
 
 /// The first line of the programs in tests/api.
 const GENERATED: &str = "// Written by generate.py.";
-const ADDED_BY_CARGO: &[&str] =
-    &[".cargo_vcs_info.json", "Cargo.lock", "Cargo.toml", "Cargo.toml.orig"];
 const SOURCE_FOLDERS: &[&str] = &["src", "raft-log", "tests", "fuzz", "benches", "simulation"];
 const SKIPPED_FOLDERS: &[&str] = &["target", ".git", "corpus", "artifacts", "raftmq-data"];
 
 #[test]
-fn rust_files_keep_the_rules_of_the_house() {
+fn rust_files_have_a_header_a_bounded_size_and_no_forbidden_text() {
     let root = root();
     let mut problems = String::new();
     let mut files = 0;
@@ -61,7 +57,7 @@ fn rust_files_keep_the_rules_of_the_house() {
 }
 
 #[test]
-fn links_between_the_documents_lead_somewhere() {
+fn markdown_links_lead_to_existing_files() {
     let root = root();
     let mut problems = String::new();
     for path in files_below(&root, "md") {
@@ -78,7 +74,7 @@ fn links_between_the_documents_lead_somewhere() {
 }
 
 #[test]
-fn files_that_the_documents_name_are_there() {
+fn source_files_named_in_markdown_exist() {
     let root = root();
     let mut problems = String::new();
     let mut named = 0;
@@ -97,74 +93,8 @@ fn files_that_the_documents_name_are_there() {
     assert!(problems.is_empty(), "\n{problems}");
 }
 
-/// What a package lacks is noticed only on the machine where it is to be built.
 #[test]
-fn packages_have_what_builds_the_program_and_nothing_else() {
-    let cases = [
-        ("raftmq", &["LICENSE", "README.md", "build.rs", "conf", "docs", "src"][..]),
-        ("raftmq-log", &["LICENSE", "src"]),
-        (
-            "raftmq-net",
-            &[
-                "LICENSE",
-                "access_question.rs",
-                "balancers.rs",
-                "keepalive.rs",
-                "lib.rs",
-                "proxy_header.rs",
-                "remoting",
-                "request_limits.rs",
-                "spare_port.rs",
-                "tls",
-                "tls_settings.rs",
-            ],
-        ),
-    ];
-    for (package, expected) in cases {
-        let mut list = Command::new(env!("CARGO"));
-        list.args(["package", "--list", "--allow-dirty", "--offline", "--package", package]);
-        let output = list.current_dir(root()).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let files = String::from_utf8(output.stdout).unwrap();
-        let tops: BTreeSet<&str> =
-            files.lines().filter_map(|file| file.split('/').next()).collect();
-        let own = tops.into_iter().filter(|top| !ADDED_BY_CARGO.contains(top));
-        assert_eq!(own.collect::<Vec<_>>(), expected, "{package}");
-    }
-}
-
-#[test]
-fn the_client_builds_without_the_broker_and_the_simulation_without_tools() {
-    let dependencies = |folder: &str, package: &str| {
-        let mut tree = Command::new(env!("CARGO"));
-        tree.args([
-            "tree",
-            "--locked",
-            "--edges",
-            "normal",
-            "--prefix",
-            "none",
-            "--package",
-            package,
-        ]);
-        let output = tree.current_dir(root().join(folder)).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let lines = String::from_utf8(output.stdout).unwrap();
-        BTreeSet::from_iter(
-            lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned),
-        )
-    };
-    let client = dependencies(".", "raftmq-client");
-    assert!(client.contains("raftmq-net"), "{client:?}");
-    for heavy in ["sled", "raft", "raftmq-log", "hyper", "tonic", "clap"] {
-        assert!(!client.contains(heavy), "the client depends on {heavy}");
-    }
-    let simulation = dependencies("simulation", "simulation");
-    assert!(simulation.contains("raftmq-broker") && !simulation.contains("raftmq-tools"));
-}
-
-#[test]
-fn the_rules_find_what_breaks_them() {
+fn the_source_check_reports_each_kind_of_violation() {
     let mut problems = String::new();
     let long = "x".repeat(LINE_CHARACTERS_MAX + 1);
     check_rust_file("a.rs", &format!("fn a() {{ dbg{}1); }}\n// {long}\n", "!("), &mut problems);

@@ -1,7 +1,7 @@
 //! Real processes of the built program, driven from outside.
 //!
-//! They are one test program, because each program links the libraries. `cargo test --test black-box crash::` runs one
-//! module.
+//! `./check` runs these tests; `cargo test` runs only those in `smoke/`. `cargo test --test black-box paused::` runs
+//! one module.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
 
@@ -15,13 +15,11 @@ mod bench;
 mod chaos;
 mod closed_output;
 mod console;
-mod crash;
 mod damage;
 mod dedup;
 mod delayed;
 mod derived;
 mod doctor;
-mod every_feature;
 mod exactly_once;
 mod examples;
 mod failover;
@@ -29,7 +27,6 @@ mod failover_table;
 mod first_commands;
 mod follower_reads;
 mod gateways;
-mod grpc_answers;
 mod held_ports;
 mod history;
 mod import;
@@ -51,6 +48,7 @@ mod mqadmin;
 mod official;
 mod official_v5;
 mod one_group;
+mod packages;
 mod paused;
 mod pipelines;
 mod pop;
@@ -71,5 +69,4 @@ mod support;
 mod timers;
 mod tls;
 mod transactions;
-mod upgrade;
 mod vip_channel;

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use raftmq_protocol::code::{request, response};
 use serde_json::json;
 
-use crate::every_feature::{self, Leader};
 use crate::support::accounts;
 use crate::support::cluster::{BROKER_NAME, Cluster, GATEWAYS, built};
+use crate::support::every_feature::{self, Leader};
 use crate::support::official::say;
 use crate::support::poll;
 use crate::support::restless::{Consumer, Place, Producers};

@@ -6,11 +6,11 @@ use raftmq_protocol::code::request::UPDATE_CONSUMER_OFFSET;
 use raftmq_protocol::code::response::PULL_OFFSET_MOVED;
 use serde_json::json;
 
-use crate::every_feature::{self, Leader};
 use crate::history::{
     GROUP, LIMIT, QUEUES, TOPIC, assert_served, await_copy, listed, lose_disk, run, send, served,
 };
 use crate::support::cluster::{BROKER_NAME, Cluster, GATEWAYS, built};
+use crate::support::every_feature::{self, Leader};
 use crate::support::fleet::Fleet;
 use crate::support::load::{Acknowledged, Load};
 use crate::support::poll;

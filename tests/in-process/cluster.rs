@@ -1,22 +1,28 @@
 //! Starts brokers, each in its own runtime, so that a test can end one as `kill -9` would.
 
+use std::cell::RefCell;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use raft_log::Fatal;
 use raftmq_broker::Broker;
 use raftmq_broker::StartOptions;
 use raftmq_config::{BrokerConfig, Configuration};
 use raftmq_replication::{Listen, ReplicaStatus};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::timeout;
 
-use super::machine::Machine;
+use super::machine::{Machine, TestHost};
 use super::ports::HeldPorts;
 use super::steady::STEADY;
 
 /// A test that waits longer than this has failed.
 pub const LIMIT: Duration = Duration::from_secs(60);
+
+/// The brokers of more tests could exceed the usual limit of 1,024 open files, which they share.
+const TESTS_AT_ONCE_MAX: usize = 6;
 
 /// A group of brokers.
 pub struct Cluster {
@@ -24,6 +30,7 @@ pub struct Cluster {
     directories: Vec<TempDir>,
     configs: Vec<String>,
     nodes: Vec<Option<Node>>,
+    fatal_errors: Arc<Mutex<Vec<Fatal>>>,
     /// Holds the ports of the Raft connections.
     _ports: HeldPorts,
 }
@@ -76,6 +83,7 @@ impl Cluster {
         name_servers: &str,
         lines: &str,
     ) -> Cluster {
+        await_turn().await;
         let members = machines.len();
         let ports = HeldPorts::new(members);
         let numbers = ports.numbers().into_iter().enumerate();
@@ -97,7 +105,14 @@ impl Cluster {
         };
         let configs = directories.iter().enumerate().map(|(n, dir)| config(n, dir)).collect();
         let nodes = Vec::new();
-        let mut cluster = Cluster { machines, directories, configs, nodes, _ports: ports };
+        let mut cluster = Cluster {
+            machines,
+            directories,
+            configs,
+            nodes,
+            fatal_errors: Arc::default(),
+            _ports: ports,
+        };
         for n in 0..members {
             let node = if n < running { Some(cluster.start_node(n).await) } else { None };
             cluster.nodes.push(node);
@@ -130,11 +145,12 @@ impl Cluster {
             .enable_all()
             .build()
             .unwrap();
-        let machine = self.machines[n];
+        let host =
+            TestHost { machine: self.machines[n], fatal_errors: Arc::clone(&self.fatal_errors) };
         let started = runtime.spawn(async move {
             let listen = Listen::Address(settings.own_peer().address());
             let options = StartOptions { listen: Some(listen), ..StartOptions::default() };
-            raftmq_broker::start(&machine, settings, options).await.unwrap()
+            raftmq_broker::start(&host, settings, options).await.unwrap()
         });
         let broker = started.await.unwrap();
         Node { runtime, address: broker.address().to_string(), status: broker.status(), broker }
@@ -189,6 +205,17 @@ impl Cluster {
     }
 }
 
+/// Waits until the calling test may start brokers. It keeps the permit until its thread ends, so a test with several
+/// clusters cannot wait for itself.
+async fn await_turn() {
+    static PERMITS: Semaphore = Semaphore::const_new(TESTS_AT_ONCE_MAX);
+    thread_local!(static PERMIT: RefCell<Option<SemaphorePermit<'static>>> = const { RefCell::new(None) });
+    if PERMIT.with_borrow(Option::is_none) {
+        raftmq_base::open_files::raise_limit();
+        PERMIT.set(Some(PERMITS.acquire().await.unwrap()));
+    }
+}
+
 /// Returns the leader that all running members agree on, if it is serving.
 fn agreed(members: &[ReplicaStatus]) -> Option<usize> {
     let leader = members.first()?.leader?;
@@ -206,9 +233,14 @@ fn end(runtime: Runtime) {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Stop the members before removing their directories. A failed write would exit the whole test process.
+        // Stop the members before removing their directories, because a failed write is fatal.
         for node in self.nodes.drain(..).flatten() {
             end(node.runtime);
+        }
+        let errors = self.fatal_errors.lock().unwrap();
+        if !errors.is_empty() {
+            eprintln!("fatal errors of members: {errors:?}");
+            assert!(std::thread::panicking(), "a member had a fatal error");
         }
     }
 }

@@ -1,8 +1,9 @@
 //! A machine whose memory and disk use the test chooses.
 
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
-use raft_log::RealDisk;
+use raft_log::{Fatal, RealDisk};
 use raftmq_broker::{Host, ThisMachine};
 use raftmq_replication::FatalHandler;
 use raftmq_state_machine::store::StoreError;
@@ -24,7 +25,14 @@ impl Default for Machine {
     }
 }
 
-impl Host for Machine {
+/// A machine that records fatal errors. Exiting, as a real one does, would end all tests of this process.
+#[derive(Debug, Clone)]
+pub struct TestHost {
+    pub machine: Machine,
+    pub fatal_errors: Arc<Mutex<Vec<Fatal>>>,
+}
+
+impl Host for TestHost {
     type Disk = RealDisk;
 
     fn disk(&self) -> RealDisk {
@@ -40,7 +48,7 @@ impl Host for Machine {
     }
 
     fn memory_bytes(&self) -> u64 {
-        self.memory_bytes
+        self.machine.memory_bytes
     }
 
     fn cores(&self) -> u64 {
@@ -52,11 +60,12 @@ impl Host for Machine {
     }
 
     fn disk_gauge(&self) -> impl Fn(&Path) -> u8 + Send + Sync + 'static {
-        let used_percent = self.used_percent;
+        let used_percent = self.machine.used_percent;
         move |_| used_percent
     }
 
     fn on_fatal(&self) -> FatalHandler {
-        ThisMachine.on_fatal()
+        let errors = Arc::clone(&self.fatal_errors);
+        Arc::new(move |fatal| errors.lock().unwrap().push(fatal))
     }
 }

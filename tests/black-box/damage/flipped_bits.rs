@@ -11,8 +11,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};
 
-use super::{FILLER_BODIES, LIMIT, MEMBERS, create_topics, segment, send_filler};
 use crate::support::cluster::{BROKER_NAME, Cluster};
+use crate::support::damage::{FILLER_BODIES, LIMIT, MEMBERS, create_topics, segment, send_filler};
 use crate::support::grpc::{Channel, Receive};
 use crate::support::poll;
 use crate::support::pop::PopGroup;

@@ -1,10 +1,10 @@
 //! Which requests wait for the repair of a corrupt entry, and which do not.
 
-use super::{
+use crate::support::cluster::Cluster;
+use crate::support::damage::{
     FILLER_BODIES, LIMIT, MARK, MARKED_TOPIC, MEMBERS, assert_equal_bytes, create_topics,
     flip_a_bit_of, segment, send_filler, send_marked,
 };
-use crate::support::cluster::Cluster;
 use crate::support::poll;
 
 const SETTINGS: &str = "memoryBudgetBytes=33554432\nlogScrubBytesPerSecond=0";

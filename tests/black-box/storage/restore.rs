@@ -1,8 +1,8 @@
 //! Restores from the archive, after all machines were destroyed.
 
 use super::*;
-use crate::every_feature::{self, Leader};
 use crate::support::cluster::GATEWAYS;
+use crate::support::every_feature::{self, Leader};
 use crate::support::official;
 use crate::support::steady_clients::SteadyClients;
 

@@ -8,10 +8,10 @@ use raftmq_model::{amqp, mqtt};
 use raftmq_protocol::code::request;
 use serde_json::json;
 
-use crate::support::cluster::{BROKER_NAME, Cluster};
-use crate::support::gateways::{amqp_at, mqtt_at};
-use crate::support::wire::Wire;
-use crate::support::{admin, poll};
+use super::cluster::{BROKER_NAME, Cluster};
+use super::gateways::{amqp_at, mqtt_at};
+use super::wire::Wire;
+use super::{admin, poll};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const TOPICS: [(&str, &str); 5] = [

@@ -1,27 +1,10 @@
 //! Corruption of durable data. A member that detects it at startup repairs it from its peers before rejoining. A
 //! running member repairs it online. The group loses nothing and keeps serving.
 
-mod flipped_bits;
-mod waiting;
-
-use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
 use crate::support::cluster::Cluster;
+use crate::support::damage::*;
 use crate::support::load::{Acknowledged, Load};
 use crate::support::poll;
-
-const TOPIC: &str = "Kept";
-const MARKED_TOPIC: &str = "Marked";
-const MARK: &[u8] = b"this text stands nowhere else in the log";
-/// Even with the smallest memory budget the log keeps its last 8 MiB in memory. This filler is larger, so older
-/// entries are read from the file.
-const FILLER_BODIES: usize = 4;
-const FILLER_BODY_BYTES: usize = 3 << 20;
-const QUEUES: i32 = 4;
-const LIMIT: Duration = Duration::from_secs(60);
-const MEMBERS: usize = 3;
 
 #[test]
 fn a_log_found_corrupt_at_startup_is_repaired_from_peers_under_load() {
@@ -160,70 +143,4 @@ fn doctor_reports_a_queues_newest_message_that_is_corrupt_on_all_members() {
     let said = cluster.ask_admin(&["doctor"]);
     let finding = format!("cannot read the newest message of {MARKED_TOPIC}, queue 0");
     assert_eq!((said.code, said.printed.matches(&finding).count()), (2, MEMBERS), "{said:?}");
-}
-
-fn create_topics(cluster: &Cluster, leader: usize) {
-    for topic in [TOPIC, MARKED_TOPIC] {
-        cluster.connect(leader).create_topic(topic, QUEUES).unwrap();
-    }
-}
-
-fn send_some(cluster: &Cluster, leader: usize, round: usize, all: &mut Acknowledged) {
-    let load = Load::start(cluster.address(leader), TOPIC, QUEUES, round);
-    poll::until("sends acknowledged", LIMIT, || (load.acknowledged() >= 1_000).then_some(()));
-    load.finish(all);
-}
-
-fn send_marked(cluster: &Cluster, leader: usize, mark: &[u8]) {
-    let mut connection = cluster.connect(leader);
-    connection.request_send(MARKED_TOPIC, 0, mark).unwrap();
-    connection.receive().unwrap().succeeded().unwrap();
-}
-
-fn send_filler(cluster: &Cluster, leader: usize, bodies: usize) {
-    let mut connection = cluster.connect(leader);
-    for _ in 0..bodies {
-        connection.request_send(MARKED_TOPIC, 1, &vec![b'.'; FILLER_BODY_BYTES]).unwrap();
-        connection.receive().unwrap().succeeded().unwrap();
-    }
-}
-
-/// The first segment of a member's log.
-fn segment(cluster: &Cluster, member: usize) -> PathBuf {
-    cluster.directory().join(format!("store-n{member}/dledger-n{member}/{:020}", 0))
-}
-
-/// Asserts that the logs of all members are equal up to the end of `text`.
-fn assert_equal_bytes(cluster: &Cluster, text: &[u8]) {
-    let logs: Vec<Vec<u8>> = (0..MEMBERS)
-        .map(|member| {
-            let mut content = std::fs::read(segment(cluster, member)).unwrap();
-            content.truncate(find(&content, text) + text.len());
-            content
-        })
-        .collect();
-    assert!(logs.iter().all(|log| *log == logs[0]), "the logs differ");
-}
-
-/// Flips a bit of `text` in the segment.
-fn flip_a_bit_of(segment: &Path, text: &[u8]) {
-    let content = std::fs::read(segment).unwrap();
-    flip(segment, &content, find(&content, text));
-}
-
-/// Flips a bit in the header of the entry that contains `text`.
-fn flip_a_bit_before(segment: &Path, text: &[u8]) {
-    let content = std::fs::read(segment).unwrap();
-    let text = find(&content, text);
-    let header = content[..text].windows(4).rposition(|window| window == b"RMQE").unwrap();
-    flip(segment, &content, header + 24);
-}
-
-fn find(content: &[u8], text: &[u8]) -> usize {
-    content.windows(text.len()).position(|window| window == text).unwrap()
-}
-
-fn flip(segment: &Path, content: &[u8], at: usize) {
-    let file = std::fs::File::options().write(true).open(segment).unwrap();
-    file.write_all_at(&[content[at] ^ 1], at as u64).unwrap();
 }

@@ -4,7 +4,7 @@
 //! The archives `fixtures/store-level-N.tar.gz` are of groups at these feature levels and have an open transaction and
 //! a waiting timer too. From level 6 on they also have popped messages, a topic that was created again, and changed
 //! members. A later format or level gets another archive beside them, written by
-//! `RAFTMQ_KEEP_STORE=tests/fixtures/store-level-N.tar.gz cargo test --test black-box upgrade::`.
+//! `RAFTMQ_KEEP_STORE=tests/fixtures/store-level-N.tar.gz cargo test --test smoke upgrade::`.
 //! `RAFTMQ_WRITER=PATH` has another program write it.
 //! `RAFTMQ_KEEP_FEATURES=tests/fixtures/features-level-N.tar.gz` keeps the store of [`every_feature`] in the same way.
 
@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::every_feature::{self, Leader};
 use crate::support::admin;
 use crate::support::cluster::{BOOT_LIMIT, built};
 use crate::support::disk::ROOMY_DISK;
+use crate::support::every_feature::{self, Leader};
 use crate::support::poll;
 use crate::support::pop::PopGroup;
 use crate::support::ports::{HeldPorts, OWN_PORTS};

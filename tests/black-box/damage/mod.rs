@@ -1,0 +1,4 @@
+//! Reads of corrupt entries. The smoke tests cover their repair.
+
+mod flipped_bits;
+mod waiting;

@@ -1,0 +1,78 @@
+//! What Cargo puts into the packages, and what they depend on.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+
+const ADDED_BY_CARGO: &[&str] =
+    &[".cargo_vcs_info.json", "Cargo.lock", "Cargo.toml", "Cargo.toml.orig"];
+
+/// What a package lacks is noticed only on the machine where it is to be built.
+#[test]
+fn cargo_packages_contain_exactly_the_expected_files() {
+    let cases = [
+        ("raftmq", &["LICENSE", "README.md", "build.rs", "conf", "docs", "src"][..]),
+        ("raftmq-log", &["LICENSE", "src"]),
+        (
+            "raftmq-net",
+            &[
+                "LICENSE",
+                "access_question.rs",
+                "balancers.rs",
+                "keepalive.rs",
+                "lib.rs",
+                "proxy_header.rs",
+                "remoting",
+                "request_limits.rs",
+                "spare_port.rs",
+                "tls",
+                "tls_settings.rs",
+            ],
+        ),
+    ];
+    for (package, expected) in cases {
+        let mut list = Command::new(env!("CARGO"));
+        list.args(["package", "--list", "--allow-dirty", "--offline", "--package", package]);
+        let output = list.current_dir(root()).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let files = String::from_utf8(output.stdout).unwrap();
+        let tops: BTreeSet<&str> =
+            files.lines().filter_map(|file| file.split('/').next()).collect();
+        let own = tops.into_iter().filter(|top| !ADDED_BY_CARGO.contains(top));
+        assert_eq!(own.collect::<Vec<_>>(), expected, "{package}");
+    }
+}
+
+#[test]
+fn the_client_builds_without_the_broker_and_the_simulation_without_tools() {
+    let dependencies = |folder: &str, package: &str| {
+        let mut tree = Command::new(env!("CARGO"));
+        tree.args([
+            "tree",
+            "--locked",
+            "--edges",
+            "normal",
+            "--prefix",
+            "none",
+            "--package",
+            package,
+        ]);
+        let output = tree.current_dir(root().join(folder)).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let lines = String::from_utf8(output.stdout).unwrap();
+        BTreeSet::from_iter(
+            lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned),
+        )
+    };
+    let client = dependencies(".", "raftmq-client");
+    assert!(client.contains("raftmq-net"), "{client:?}");
+    for heavy in ["sled", "raft", "raftmq-log", "hyper", "tonic", "clap"] {
+        assert!(!client.contains(heavy), "the client depends on {heavy}");
+    }
+    let simulation = dependencies("simulation", "simulation");
+    assert!(simulation.contains("raftmq-broker") && !simulation.contains("raftmq-cli-common"));
+}
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}

@@ -1,0 +1,15 @@
+//! The black-box tests that `cargo test` runs: a failover, a crash, damaged files, each protocol and each released
+//! store.
+//!
+//! Invariant: they need no program but raftmq, tar and gzip, and no idle machine.
+
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
+
+mod crash;
+mod damage;
+mod failover;
+mod gateways;
+mod grpc_answers;
+#[path = "../../support/mod.rs"]
+mod support;
+mod upgrade;
