@@ -1,8 +1,8 @@
 //! A group of an earlier release is upgraded member by member under load, goes back, and is upgraded again.
 //! No acknowledged message is lost, and all members have equal data, whichever version wrote it.
 //!
-//! `tests/released/prepare` builds those programs from the repository's history. `RAFTMQ_RELEASED=PATH` and
-//! `RAFTMQ_RELEASED_LEVEL_6=PATH` name ones that are built already.
+//! `tests/released/prepare` builds those programs from the repository's history. `RAFTMQ_RELEASED=PATH`,
+//! `RAFTMQ_RELEASED_LEVEL_12=PATH` and `RAFTMQ_RELEASED_LEVEL_6=PATH` name ones that are built already.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,11 +27,12 @@ const PRODUCERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Releases, as `tests/released/prepare` names them.
 pub const LAST: &str = "last";
+pub const WITH_FIRST_ARCHIVE: &str = "level-12";
 const EARLIER: &str = "level-6";
 /// The highest feature level of the earlier release.
 const EARLIER_LEVEL: u64 = 6;
 /// The highest feature level of the last release, and that of this version.
-const LAST_LEVEL: u64 = 12;
+const LAST_LEVEL: u64 = 13;
 const LEVEL: u64 = 13;
 /// Acknowledged messages between two steps.
 const SENDS: u64 = 300;
@@ -181,9 +182,18 @@ fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
 
 #[test]
 fn a_group_of_the_last_release_is_upgraded_with_every_feature_on() {
+    upgrade_with_every_feature(LAST, LAST_LEVEL);
+}
+
+#[test]
+fn a_group_of_feature_level_12_is_upgraded_with_every_feature_on() {
+    upgrade_with_every_feature(WITH_FIRST_ARCHIVE, 12);
+}
+
+fn upgrade_with_every_feature(release: &str, level: u64) {
     let shared = tempfile::tempdir().unwrap();
     let settings = format!("{STEADY}{GATEWAYS}{}", every_feature::settings(shared.path()));
-    let mut upgrade = Upgrade::start(&released(LAST), LAST_LEVEL, &settings);
+    let mut upgrade = Upgrade::start(&released(release), level, &settings);
     upgrade.leader().write(1 << 20);
     for member in 0..MEMBERS {
         upgrade.replace(member, built());

@@ -1,7 +1,7 @@
 //! Archives with several histories, or of the last release, and restores that are interrupted.
 
 use super::*;
-use crate::rolling_upgrade::{LAST, released};
+use crate::rolling_upgrade::{LAST, WITH_FIRST_ARCHIVE, released};
 
 #[test]
 fn backup_verify_list_and_restore_detect_a_missing_earlier_archive_generation() {
@@ -55,10 +55,15 @@ fn recover_reports_a_newer_archive_and_restore_resumes_after_a_read_error() {
 }
 
 #[test]
-fn an_archive_of_the_last_release_is_restored_with_tiering_and_a_rotated_key() {
+fn archives_of_releases_are_restored_with_tiering_and_a_rotated_key() {
+    restore_an_archive_of(WITH_FIRST_ARCHIVE);
+    restore_an_archive_of(LAST);
+}
+
+fn restore_an_archive_of(release: &str) {
     let (vault, mut all) = (Vault::new(), Acknowledged::default());
     let mut cluster =
-        archived_group(&released(LAST), &vault, &format!("{TIERS}{}", vault.key_line()));
+        archived_group(&released(release), &vault, &format!("{TIERS}{}", vault.key_line()));
     send(&cluster, 0, 3_000, &mut all);
     let former = fact(&cluster, 0, "encryptionKey");
     vault.write_key(2);
