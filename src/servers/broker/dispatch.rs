@@ -28,8 +28,8 @@ use super::fields::{body, header};
 use super::forward::lead_or_forward;
 use super::requests::HandledBy;
 use super::{
-    aliases, audit, auth, clients, consume, current_accounts, follower_read, gateways, lead,
-    long_names, operate, produce, repair_wait, static_topics, stats,
+    aliases, audit, auth, clients, consistency, consume, current_accounts, delivery, follower_read,
+    gateways, long_names, operate, produce, repair_wait, role, static_topics, stats,
 };
 
 /// Handles the requests of clients, tools and other members to one broker.
@@ -203,7 +203,7 @@ async fn carry_out(
             let id = produce::recall::recall(core, &header(command)?).await?;
             Ok(success().with_ext("msgId", id))
         }
-        request::CHECK_TRANSACTION_STATE => lead::transactions::pass_on(core, command),
+        request::CHECK_TRANSACTION_STATE => delivery::transactions::pass_on(core, command),
         request::STORE_COPIES => produce::mirrored::store(core, command).await,
         request::GET_MIRROR_PROGRESS => produce::mirrored::progress(core, command).await,
         request::GET_ALL_CONSUMER_OFFSET => Ok(success_with(offsets::all(core).await?.encode())),
@@ -334,10 +334,10 @@ async fn carry_out(
         request::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
         request::GET_READ_INDEX => follower_read::read_index(core).await,
         request::RAFT_STATUS => broker::raft_status(core),
-        request::COMPARE_STATE => lead::comparison::answer(core, command).await,
-        request::RAISE_FEATURE_LEVEL => lead::feature_level::raise_on_request(core).await,
+        request::COMPARE_STATE => consistency::comparison::answer(core, command).await,
+        request::RAISE_FEATURE_LEVEL => role::feature_level::raise_on_request(core).await,
         request::CHANGE_MEMBERS | request::ADD_STANDBYS | request::SWITCH_SITE => {
-            lead::members::change_on_request(core, command).await
+            role::members::change_on_request(core, command).await
         }
         request::SET_RETIRED => operate::retirement::set(core, command).await,
         request::UPDATE_GATEWAY => gateways::operate(core, command).await,

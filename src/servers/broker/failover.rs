@@ -12,7 +12,7 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::core::Core;
 use super::drain;
-use super::lead::name_server_list;
+use super::registration::name_server_list;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 /// How long a deposed leader may be unresponsive before its pending requests fail and go to its successor. A live one

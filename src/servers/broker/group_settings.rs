@@ -19,8 +19,8 @@ use raftmq_state_machine::state::{Kind, SetSettings, StoredSetting, StoredSettin
 use tokio::time::{Duration, sleep};
 
 use super::core::Core;
-use super::lead::duties::bootstrap;
-use super::lead::name_server_list;
+use super::registration::name_server_list;
+use super::role::duties::bootstrap;
 
 /// `RAFT_STATUS` response field: the values in the member's config file, as a JSON object.
 pub const FILE_SETTINGS: &str = "fileSettings";

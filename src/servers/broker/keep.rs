@@ -8,7 +8,7 @@ use raftmq_config::BrokerConfig;
 use raftmq_state_machine::host::Host;
 use tokio::time::{Duration, sleep};
 
-use super::lead::agreement::Distrust;
+use super::consistency::agreement::Distrust;
 use super::lifecycle::{Broker, StartOptions, start};
 
 /// Backoff before a failed restart is repeated.

@@ -10,7 +10,11 @@
 //! | [`consume`] | pulls, long polling, offsets and their commits, queue locks |
 //! | [`clients`] | the connected clients, and notices to consumers that their group changed |
 //! | [`gateways`] | the ports for MQTT and AMQP, and their machines on the leader |
-//! | [`lead`] | duties that no request triggers, mostly those of a leader |
+//! | [`role`] | what starts and stops with leadership; the preferred leader, membership, the feature level |
+//! | [`registration`] | registration with the name servers |
+//! | [`delivery`] | messages that become due: delay levels, timers, POP redeliveries, transaction check-backs |
+//! | [`retention`] | removal of old messages, and the live data that must outlast it |
+//! | [`consistency`] | comparison of the members' states |
 //! | [`operate`] | requests of operators |
 //! | [`static_topics`] | logical queues, which move between groups |
 //! | [`storage`] | the archive, and the keys of encryption |
@@ -34,11 +38,13 @@ mod audit_record;
 mod auth;
 mod clients;
 // A simulation starts no processes.
+mod consistency;
 #[cfg(not(madsim))]
 mod console;
 mod consume;
 mod core;
 mod current_accounts;
+mod delivery;
 mod disk;
 mod disk_reserve;
 mod dispatch;
@@ -60,7 +66,6 @@ mod keep;
 // A simulated process has no threads.
 #[cfg(not(madsim))]
 mod last_words;
-mod lead;
 mod lifecycle;
 mod long_names;
 // The simulated machines have no resolver.
@@ -74,10 +79,13 @@ pub mod observe;
 mod operate;
 mod produce;
 mod propose;
+mod registration;
 pub mod released;
 mod repair_wait;
 mod requests;
+mod retention;
 mod rights;
+mod role;
 mod secured;
 // This module handles signals, which a simulation does not have.
 #[cfg(not(madsim))]
@@ -87,9 +95,9 @@ mod seen_callers;
 #[cfg(not(madsim))]
 mod vip_port;
 
+pub use self::consistency::agreement::Distrust;
 pub use self::error::BrokerError;
 pub use self::keep::keep;
-pub use self::lead::agreement::Distrust;
 pub use self::lifecycle::{Broker, StartOptions, start};
 #[cfg(not(madsim))]
 pub use self::run::run;

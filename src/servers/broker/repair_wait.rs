@@ -11,7 +11,7 @@ use raftmq_state_machine::store::StoreError;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::answer::Failure;
-use super::lead::due::PAUSE_STUCK;
+use super::delivery::due::PAUSE_STUCK;
 
 /// How long a request waits for a repair. Clients time out after three seconds.
 const WAIT_MAX: Duration = Duration::from_secs(2);

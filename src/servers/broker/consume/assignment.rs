@@ -19,7 +19,7 @@ use tokio::time::Duration;
 use crate::answer::{Failure, Outcome, success};
 use crate::clients::ids;
 use crate::core::Core;
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 const PULL: &str = "PULL";
 const POP: &str = "POP";

@@ -28,8 +28,8 @@ use super::Shared;
 use super::host::BrokerHost;
 use super::link::{Event, Pipe};
 use crate::core::Core;
-use crate::lead::feature_level;
 use crate::produce::admission::WritePermit;
+use crate::role::feature_level;
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
 /// Backoff before retrying a step that found the proposal queue full.

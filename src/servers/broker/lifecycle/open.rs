@@ -16,10 +16,10 @@ use raftmq_state_machine as engine;
 use raftmq_state_machine::host::Host;
 use raftmq_state_machine::{DedupLimits, Group, GroupOptions, StorageOptions};
 
+use crate::consistency::agreement::Distrust;
 use crate::disk_reserve;
 use crate::error::BrokerError;
-use crate::lead::agreement::Distrust;
-use crate::lead::duties::Effects;
+use crate::role::duties::Effects;
 use crate::storage::{Storage, check_key};
 
 /// At or above this disk usage, a failed startup is retried after releasing the log's reserved space.

@@ -12,7 +12,7 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 use super::Broker;
 use crate::core::Core;
 use crate::drain;
-use crate::lead::name_servers;
+use crate::registration::name_servers;
 
 /// How long a stopping leader waits for offsets to be stored, in addition to the time for the handover.
 const SETTLE_LIMIT: Duration = Duration::from_secs(2);

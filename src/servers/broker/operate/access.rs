@@ -18,7 +18,7 @@ use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::auth::{Sender, sender};
 use crate::core::Core;
 use crate::fields::{body, named};
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 /// Maximum attempts of an account change that conflicts with concurrent changes.
 const TRIES: usize = 5;

@@ -20,8 +20,8 @@ use crate::answer::{Failure, Outcome, success, success_with};
 use crate::core::Core;
 use crate::disk::DISK_IS_FULL;
 use crate::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
-use crate::lead::name_server_list;
 use crate::produce::delayed::queue_of_level;
+use crate::registration::name_server_list;
 use crate::stats::counters::{MidnightTotals, shown_rates};
 use crate::stats::store;
 

@@ -16,8 +16,8 @@ use raftmq_state_machine::state::{Kind, SetRetired, level};
 
 use crate::answer::{Failure, Outcome, success, success_json};
 use crate::core::Core;
-use crate::lead::feature_level;
-use crate::lead::inventory::LiveDataKind;
+use crate::retention::inventory::LiveDataKind;
+use crate::role::feature_level;
 
 /// A send that has passed its checks is stored or refused within this time.
 const SEND_LIMIT_MS: i64 = 3_000;

@@ -16,7 +16,8 @@ use crate::audit;
 use crate::core::Core;
 use crate::forward::lead_or_forward;
 use crate::group_settings::effective;
-use crate::lead::{feature_level, name_server_list};
+use crate::registration::name_server_list;
+use crate::role::feature_level;
 
 /// The largest body of a change, in bytes.
 const CHANGE_BYTES_MAX: usize = 64 << 10;

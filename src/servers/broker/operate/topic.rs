@@ -28,8 +28,8 @@ use super::attributes::{self, Attributes};
 use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::consume::backlog;
 use crate::core::Core;
-use crate::lead::feature_level;
-use crate::lead::retention::log_keeps_ms;
+use crate::retention::log_keeps_ms;
+use crate::role::feature_level;
 
 /// Maximum number of queues of a topic. Each queue costs memory on every member.
 pub const QUEUES_MAX: i32 = 65_536;

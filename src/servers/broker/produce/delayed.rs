@@ -1,6 +1,6 @@
 //! Delayed messages: they are stored in the queue of their delay level, with their destination in their properties.
 //!
-//! Invariant: a waiting message contains everything for its delivery, and [`crate::lead::schedule`] uses
+//! Invariant: a waiting message contains everything for its delivery, and [`crate::delivery::schedule`] uses
 //! nothing else. So any later leader can deliver it.
 
 use std::sync::Arc;

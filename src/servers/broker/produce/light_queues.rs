@@ -9,7 +9,7 @@ use raftmq_state_machine::state::{LightQueues, State, level};
 
 use crate::answer::Failure;
 use crate::core::Core;
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 /// Routes a message to its lite topic's light queue, and validates the light queues that it names. Like RocketMQ, a
 /// broker without light queues treats the property as a user property.

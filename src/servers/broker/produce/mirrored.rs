@@ -20,7 +20,7 @@ use super::send::check_body;
 use crate::answer::{Failure, Outcome, success};
 use crate::consume::offsets::check_queue;
 use crate::core::Core;
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 /// Maximum source offset. A queue that starts there still cannot overflow its offsets.
 const OFFSET_MAX: i64 = 1 << 60;

@@ -25,7 +25,7 @@ use std::sync::atomic::AtomicU32;
 use raftmq_protocol::message_id::UniqueIdGenerator;
 use tokio::time::Instant;
 
-use super::lead::pacing::ClientWrites;
+use super::delivery::pacing::ClientWrites;
 
 /// Shared state used only for storing messages.
 pub struct Producing {

@@ -29,7 +29,7 @@ use raftmq_state_machine::{Input, KeyQuery, NewMessage, deduplicates};
 use super::held_message::{self, SAME_ID_MAX};
 use crate::answer::Failure;
 use crate::core::Core;
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 fn refused(why: impl Display) -> Failure {
     Failure::new(response::MESSAGE_ILLEGAL, format!("{OUTPUT_OF}: {why}"))

@@ -47,7 +47,7 @@ use crate::consume::offsets::check_queue;
 use crate::consume::retry_owner;
 use crate::core::Core;
 use crate::forward::{self, hand_over};
-use crate::lead::feature_level;
+use crate::role::feature_level;
 use crate::{repair_wait, static_topics};
 
 /// Maximum number of messages in one batch.

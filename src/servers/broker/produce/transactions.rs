@@ -35,8 +35,9 @@ use super::send::dedup_keys;
 use super::timers;
 use crate::answer::Failure;
 use crate::core::Core;
-use crate::lead::{due, feature_level};
+use crate::delivery::due;
 use crate::operate::message;
+use crate::role::feature_level;
 
 /// Maximum number of open transactions, not counting those that are being sent. They take about 150 MB of memory.
 const OPEN_MAX: usize = 1_000_000;

@@ -15,8 +15,8 @@ use super::moved::Queue;
 use super::{Logical, arrival};
 use crate::answer::{Failure, Outcome, success};
 use crate::core::Core;
-use crate::lead::feature_level;
 use crate::operate::topic;
+use crate::role::feature_level;
 
 fn mapping_of(core: &Core, topic: &str) -> Option<Mapping> {
     core.view.rules(topic)?.mapping.clone()

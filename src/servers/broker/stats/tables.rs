@@ -16,7 +16,7 @@ use crate::answer::{Outcome, success_json};
 use crate::clients::heartbeat::client_connection;
 use crate::consume::stuck;
 use crate::core::Core;
-use crate::lead::inventory::LiveDataKind;
+use crate::retention::inventory::LiveDataKind;
 
 /// Maximum number of stuck queues that are listed.
 const STUCK_MAX: usize = 100;

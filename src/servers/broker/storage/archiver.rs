@@ -17,7 +17,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{Failure, UploadProgress, identity, note};
 use crate::core::Core;
-use crate::lead::retention::{has_tiers, reserved_ms};
+use crate::retention::{has_tiers, reserved_ms};
 
 /// Upload interval for full blocks. Uploading a whole archive interval's worth in one burst would delay sends.
 const BLOCKS_PERIOD: Duration = Duration::from_millis(100);

@@ -12,7 +12,7 @@ use super::waiting::Interest;
 use crate::answer::Failure;
 use crate::consume::offsets::check_queue;
 use crate::core::Core;
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 /// One POP in this many scans the retry topic first.
 const RETRY_FIRST_EVERY: u32 = 5;

@@ -23,7 +23,7 @@ use crate::consume::pop::receive::{CheckedPop, INIT_AT_END, Next, Popped, take_f
 use crate::consume::pop::target::{Target, message_count};
 use crate::consume::pop::waiting::hold;
 use crate::core::Core;
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 /// Maximum number of queues scanned per hold of the state lock, so that applying entries is not blocked.
 const SCANNED_AT_ONCE: usize = 256;

@@ -17,7 +17,7 @@ use super::subscriptions::{Evicted, Full, SubscriberRef};
 use crate::answer::Failure;
 use crate::clients::manager::ClientChannel;
 use crate::core::Core;
-use crate::lead::feature_level;
+use crate::role::feature_level;
 
 /// Updates subscriptions. Every member records them, and the leader also sets the requested start offsets.
 pub async fn change(

@@ -13,10 +13,15 @@
 //! Invariants:
 //! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
 //!   it applies the entry.
-//! - No [live data](super::inventory) that needs the log is removed, however full the disk is.
+//! - No [live data](self::inventory) that needs the log is removed, however full the disk is.
 
+pub mod inventory;
+pub mod kept_topics;
+mod old_timers;
+mod pins;
 mod removal;
 mod tiered;
+mod waiting_queues;
 
 use std::path::Path;
 use std::pin::pin;

@@ -5,8 +5,8 @@ use raftmq_state_machine::state::{Command, Kind, Tier};
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, sleep};
 
+use super::inventory::{LiveDataKind, RequiredTier};
 use crate::core::Core;
-use crate::lead::inventory::{LiveDataKind, RequiredTier};
 use crate::storage::{UploadProgress, read_back};
 
 /// How long deletion on a too-full disk waits for segments to be verified in the archive.

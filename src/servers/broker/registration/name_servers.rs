@@ -18,8 +18,8 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, broadcast};
 use tokio::time::{Duration, sleep};
 
+use super::register::{RegistrationError, RegistrationState, broker_id, identified, tell};
 use super::registrar::{NameServer, NameServerState};
-use super::registration::{RegistrationError, RegistrationState, broker_id, identified, tell};
 use crate::core::Core;
 use crate::gateways;
 

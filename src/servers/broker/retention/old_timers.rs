@@ -12,8 +12,8 @@ use raftmq_state_machine::{
     Advance, Guard, NewMessage, OldTimers, Records, TimersAdvance, WaitingTimer, Write,
 };
 
-use super::timers::{fetch, may_wait, recalled_until};
 use crate::core::Core;
+use crate::delivery::timers::{fetch, may_wait, recalled_until};
 use crate::produce::admission::WritePermit;
 
 /// Maximum number of timers that are looked up at once. They take about 10 MB.

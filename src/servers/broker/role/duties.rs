@@ -15,20 +15,20 @@ use raftmq_state_machine::{Arrival, EffectsSink};
 use tokio::time::{Duration, Instant, interval, sleep};
 
 use super::feature_level;
-use super::kept_topics;
-use super::registrar::Registrar;
-use super::revival;
-use super::schedule;
-use super::timers;
-use super::transactions;
 use crate::consume::long_polling::LongPolling;
 use crate::consume::parked_pull::Pull;
 use crate::consume::pop::lite::subscriptions::LiteSubscriptions;
 use crate::consume::pop::waiting::WaitingPops;
 use crate::consume::stuck;
 use crate::core::Core;
+use crate::delivery::revival;
+use crate::delivery::schedule;
+use crate::delivery::timers;
+use crate::delivery::transactions;
 use crate::gateways::{self, Gateways};
 use crate::group_settings;
+use crate::registration::registrar::Registrar;
+use crate::retention::kept_topics;
 
 /// Interval between expiry sweeps. A parked pull may overrun its deadline by this much.
 const SWEEP_PERIOD: Duration = Duration::from_millis(50);

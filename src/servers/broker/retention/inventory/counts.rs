@@ -11,7 +11,7 @@ use raftmq_state_machine::state::State;
 use crate::answer::Failure;
 use crate::consume::backlog::{self, Progress};
 use crate::core::Core;
-use crate::lead::kept_topics::long_lived_topics;
+use crate::retention::kept_topics::long_lived_topics;
 
 fn queue_ids(core: &Core, topic: &str) -> Range<i32> {
     0..core.view.topic(topic).map_or(0, |it| it.config.queue_nums())

@@ -18,7 +18,7 @@ use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
 use super::pins::unacked_blocking_expiry;
-use super::retention::reserved_ms;
+use super::reserved_ms;
 use crate::answer::Failure;
 use crate::consume::catch_up::CatchUp;
 use crate::core::Core;

@@ -10,9 +10,10 @@ use raftmq_protocol::remains::Remains;
 use raftmq_state_machine::state::{Command, level};
 use tokio::sync::MutexGuard;
 
-use super::{kept_topics, old_timers, pins, transactions, waiting_queues};
+use super::{kept_topics, old_timers, pins, waiting_queues};
 use crate::answer::Failure;
 use crate::core::Core;
+use crate::delivery::transactions;
 
 /// On a full disk, half messages are rewritten only up to the size of the removed log divided by this.
 const KEPT_PER_REMOVED: u64 = 4;

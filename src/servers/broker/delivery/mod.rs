@@ -1,0 +1,8 @@
+//! The leader's tasks for messages that become due: delay levels, timers, POP redeliveries and transaction check-backs.
+
+pub mod due;
+pub mod pacing;
+pub mod revival;
+pub mod schedule;
+pub mod timers;
+pub mod transactions;
