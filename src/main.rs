@@ -19,7 +19,7 @@ use std::time::Duration;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use raftmq_base::{contained, open_files, output};
 use raftmq_broker::BrokerError;
-use raftmq_cli_common::tls_flags::TlsArgs;
+use raftmq_cli_common::tls_args::TlsArgs;
 use raftmq_config::{
     self as config, BrokerConfig, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
 };

@@ -20,8 +20,8 @@ use tokio::time::Instant;
 use super::error::ClientError;
 use super::instance::Client;
 use super::message::ReceivedMessage;
-use super::patience::TimeoutBudget;
 use super::remote::{Answer, Ask};
+use super::timeout_budget::TimeoutBudget;
 
 /// A broker as the NameServer reports it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -30,7 +30,6 @@ mod members;
 mod message;
 mod operate;
 mod options;
-mod patience;
 mod producer;
 mod remote;
 mod replies;
@@ -41,6 +40,7 @@ mod selector;
 #[cfg(test)]
 mod tests;
 mod timed;
+mod timeout_budget;
 #[doc(hidden)]
 pub mod trace;
 mod transaction;

@@ -26,7 +26,7 @@ pub mod access {
     }
 
     pub mod guard {
-        pub use raftmq_access::guard::{Caller, Denied, Guard, GuardOptions};
+        pub use raftmq_access::authorizer::{Caller, Denied, Guard, GuardOptions};
     }
 
     pub mod needs {
@@ -254,7 +254,7 @@ pub mod store {
 
 pub mod tls {
     #[cfg(not(madsim))]
-    pub use raftmq_cli_common::tls_flags::TlsArgs;
+    pub use raftmq_cli_common::tls_args::TlsArgs;
     #[cfg(not(madsim))]
     pub use raftmq_net::tls::CertificateError;
     pub use raftmq_net::tls::{Dialer, Members, Port, Stream, TlsError, ends_at_ms, socket};

@@ -3,11 +3,11 @@
 //! Lock order: `background`, `persist`, `next`, `table`, then `unwritten` or `checksums`. `background` is held during a
 //! preallocation step, `persist` during a group sync, and the others only briefly.
 
-pub(crate) mod at_rest;
 pub(crate) mod checksums;
 pub(crate) mod damaged;
 pub(crate) mod given_up;
 pub(crate) mod group_size;
+pub(crate) mod idle_detector;
 pub(crate) mod readers;
 mod report;
 pub(crate) mod spares;
@@ -28,9 +28,9 @@ use crate::files::group::{GroupWriter, PendingWrite};
 use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::segment::{Segment, SyncMarker};
 use crate::files::snapshot::SnapshotStore;
-use crate::memory::at_rest::IdleDetector;
 use crate::memory::checksums::ChecksumCache;
 use crate::memory::group_size::GroupSize;
+use crate::memory::idle_detector::IdleDetector;
 use crate::memory::readers::ReadAheadWindows;
 use crate::memory::spares::Spares;
 use crate::memory::table::{Located, Table, TableSegment};

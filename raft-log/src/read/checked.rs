@@ -18,7 +18,7 @@ use crate::files::segment::{ReadGuard, Segment};
 use crate::memory::Shared;
 use crate::memory::checksums::EntryChecksums;
 use crate::read::LogReader;
-use crate::read::stretch::damaged;
+use crate::read::segment_cursor::damaged;
 use crate::types::{Boundary, Position};
 
 /// The source of a read: memory or a file.

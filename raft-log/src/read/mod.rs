@@ -11,7 +11,7 @@
 mod checked;
 pub(crate) mod fetch;
 mod read_ahead;
-mod stretch;
+mod segment_cursor;
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::entry::{EntryDamage, StoredEntry};
 use crate::error::LogError;
 use crate::memory::Shared;
 use crate::memory::tail::TailEntry;
-use crate::read::stretch::{SegmentCursor, damaged};
+use crate::read::segment_cursor::{SegmentCursor, damaged};
 use crate::types::{Boundary, LogIndex, Position};
 
 /// Minimum read size that triggers read-ahead. Smaller reads are treated as point lookups.

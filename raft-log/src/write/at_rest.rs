@@ -66,8 +66,8 @@ mod tests {
     use super::*;
     use crate::disk::PAGE_BYTES;
     use crate::disk::fault::SimDisk;
-    use crate::memory::at_rest::{IDLE_GROWTH_BYTES_MAX, IDLE_POLLS_MIN};
     use crate::memory::group_size::SMALL_GROUP_BYTES;
+    use crate::memory::idle_detector::{IDLE_GROWTH_BYTES_MAX, IDLE_POLLS_MIN};
     use crate::options::{LogOptions, SEGMENT_BYTES_MIN};
 
     const AHEAD_BYTES: u64 = 4 * SEGMENT_BYTES_MIN;

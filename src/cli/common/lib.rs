@@ -10,4 +10,4 @@
 
 pub mod progress;
 pub mod sign_in;
-pub mod tls_flags;
+pub mod tls_args;

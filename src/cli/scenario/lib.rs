@@ -4,21 +4,21 @@
 //!
 //! This crate is internal to raftmq: any release may change it.
 
-mod chronicle;
 pub mod dice;
 mod file;
 pub mod page;
 mod playback;
+mod run_record;
 mod settings;
 
 use std::time::Duration;
 
 use serde::Deserialize;
 
-pub use self::chronicle::RunRecord;
 use self::dice::Dice;
 pub use self::file::parse_duration;
 pub use self::playback::{Change, Playback};
+pub use self::run_record::RunRecord;
 pub use self::settings::{Equipment, Settings};
 
 /// Fault-free period at the start and end of a generated timeline. Consecutive faults are at least half this far apart.

@@ -265,7 +265,7 @@ mod tests {
     use raftmq_protocol::gateway::{AMQP_TOPIC, MQTT_TOPIC};
 
     use super::super::Reading;
-    use super::super::asker::tests::{account, asker, reads};
+    use super::super::principal::tests::{account, asker, reads};
     use super::*;
 
     #[test]

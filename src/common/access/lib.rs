@@ -10,8 +10,8 @@
 //! | [`gateway_rules`] | rules for the names of MQTT and AMQP |
 //! | [`changes`] | what operators change about users and rules |
 //! | [`needs`] | the permissions that each request needs |
-//! | [`guard`] | authenticates and authorizes requests |
-//! | [`asker`] | per-message authorization |
+//! | [`authorizer`] | authenticates and authorizes requests |
+//! | [`principal`] | per-message authorization |
 //! | [`quota`] | per-client rate limits |
 //!
 //! This crate is internal to raftmq: any release may change it.
@@ -24,17 +24,17 @@
 
 pub mod account;
 pub mod accounts;
-pub mod asker;
+pub mod authorizer;
 pub mod changes;
 pub mod gateway_rules;
-pub mod guard;
 pub mod needs;
 pub mod policy;
+pub mod principal;
 pub mod quota;
 
 pub use account::Account;
 pub use accounts::Accounts;
-pub use asker::{Principal, Reading};
-pub use guard::{Caller, Denied, Guard};
+pub use authorizer::{Caller, Denied, Guard};
 pub use needs::{Need, Needs};
 pub use policy::{Action, Decision, Resource, ResourceKind, Rule};
+pub use principal::{Principal, Reading};

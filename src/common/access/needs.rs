@@ -5,7 +5,7 @@
 //!
 //! The table follows RocketMQ's and is stricter for two requests: in some RocketMQ versions, lite pull (361) and group
 //! updates (200) need no permission. A row covers the resources that a request names. Individual messages are
-//! authorized when they are found ([`super::asker`]).
+//! authorized when they are found ([`super::principal`]).
 
 use std::borrow::Cow;
 

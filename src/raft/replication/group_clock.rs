@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use raftmq_base::clock;
 use tokio::time::{Duration, Instant};
 
-use super::clock_reading::SLEW_FACTOR;
+use super::clock_sample::SLEW_FACTOR;
 use super::peers::Roster;
 
 /// Returns the interval that contains the median, whatever the `unknown` further clocks show. It is never wider than
@@ -117,7 +117,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::clock_reading::ClockSample;
+    use crate::clock_sample::ClockSample;
     use crate::{Listen, ReplicaOptions};
 
     const HOUR_S: i64 = 3_600;

@@ -13,12 +13,12 @@ use tokio::task::AbortHandle;
 
 use super::change::{ChangeError, Reconfiguration};
 use super::disks::{Disks, GroupDisks};
+use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
 use super::history::Lineage;
 use super::machine::Refusal;
 use super::peers::Roster;
 use super::queue::ProposalQueue;
-use super::stats::ReplicaFigures;
 
 /// The role of a member in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

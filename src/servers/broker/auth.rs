@@ -9,7 +9,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use raftmq_access::guard::GuardOptions;
+use raftmq_access::authorizer::GuardOptions;
 use raftmq_access::quota::{ASKED_BY, Allowance, Quotas};
 use raftmq_access::{Accounts, Caller, Denied, Guard, Principal};
 use raftmq_config::BrokerConfig;

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::answer::Failure;
 use super::clients::front_ends::FrontEnds;
-use super::clients::known_lists::ClientListCache;
+use super::clients::list_cache::ClientListCache;
 use super::clients::lost_pulls::LostPulls;
 use super::clients::manager::ClientManager;
 use super::consistency::agreement::Agreement;

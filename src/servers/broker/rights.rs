@@ -1,4 +1,4 @@
-//! Authorizes access to individual messages after a request has found them; see [`raftmq_access::asker`].
+//! Authorizes access to individual messages after a request has found them; see [`raftmq_access::principal`].
 
 use raftmq_access::{Principal, Reading};
 use raftmq_net::remoting::Connection;

@@ -7,7 +7,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`wire`] | the messages, as clients encode them |
-//! | [`security`], [`server`], [`service`], [`intake`] | the port, its connections, HTTP/2, and its memory |
+//! | [`security`], [`server`], [`service`], [`memory_budget`] | the port, its connections, HTTP/2, and its memory |
 //! | [`methods`], `direct` | the methods by name, and calls without HTTP/2 for the simulation |
 //! | [`limits`] | how large each request and its lists may be |
 //! | [`access`] | whether a client may do what it asks for |
@@ -32,9 +32,9 @@ mod clients;
 mod consume;
 #[cfg(any(madsim, test))]
 mod direct;
-#[cfg(not(madsim))]
-mod intake;
 pub mod limits;
+#[cfg(not(madsim))]
+mod memory_budget;
 mod message;
 mod methods;
 mod produce;
@@ -115,7 +115,7 @@ pub struct Front {
     producers: produce::Producers,
     renewals: consume::Renewals,
     #[cfg(not(madsim))]
-    intake: Arc<intake::MemoryBudget>,
+    intake: Arc<memory_budget::MemoryBudget>,
     consents: access::ApprovalCache,
     #[cfg(not(madsim))]
     limit_per_address: Arc<AddressLimit>,

@@ -24,8 +24,8 @@ use tonic::{Code, Status as Failure, Streaming};
 
 use super::Front;
 use super::call::Call;
-use super::intake::Reservation;
 use super::limits::Method;
+use super::memory_budget::Reservation;
 use super::wire::{self, ReceiveMessageResponse, SERVICE, TelemetryCommand};
 use super::{methods, telemetry};
 

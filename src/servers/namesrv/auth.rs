@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_access::guard::GuardOptions;
+use raftmq_access::authorizer::GuardOptions;
 use raftmq_access::{Accounts, Guard};
 use raftmq_config::NamesrvConfig;
 use raftmq_net::access_question::{self, Questions};

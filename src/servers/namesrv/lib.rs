@@ -23,7 +23,7 @@ extern crate raftmq_base;
 mod aliases;
 mod auth;
 mod controller;
-mod ended;
+mod exited_brokers;
 mod gateways;
 mod group_address;
 mod histories;

@@ -20,7 +20,7 @@ use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::route::MASTER_ID;
 use tracing::{info, warn};
 
-use super::ended::ExitedBrokers;
+use super::exited_brokers::ExitedBrokers;
 use super::histories::{Histories, HistoryClaim};
 use super::kv::{KvConfig, ORDER_TOPIC_CONFIG};
 use super::readiness::Readiness;

@@ -12,9 +12,9 @@ use raftmq_protocol::record::{self, RecordView};
 use smallvec::SmallVec;
 
 use super::carried::MessageLocation;
+use super::filter_cache::Selection;
 use super::light_queues::is_at;
 use super::select::FilterMatches;
-use super::verdicts::Selection;
 use super::view::{GroupView, QueueBounds};
 use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit};

@@ -27,6 +27,7 @@ mod delivery;
 mod effects;
 mod encryption;
 mod fetch;
+mod filter_cache;
 mod former_lives;
 mod founding;
 mod gateways;
@@ -63,7 +64,6 @@ mod timeline;
 mod timers;
 pub mod traffic;
 mod transactions;
-mod verdicts;
 mod view;
 mod write;
 

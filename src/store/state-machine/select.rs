@@ -1,7 +1,7 @@
 //! Fetches messages of a queue by their properties.
 //!
 //! The index has no properties, so the records are examined in place in the log. SQL92 filter results are cached
-//! ([`FilterCache`](super::verdicts::FilterCache)).
+//! ([`FilterCache`](super::filter_cache::FilterCache)).
 //!
 //! Invariant: the bytes that one fetch examines are bounded, whether or not it finds messages. The next fetch resumes
 //! where it stopped.
@@ -13,8 +13,8 @@ use raftmq_protocol::outline::Outline;
 use smallvec::SmallVec;
 
 use super::fetch::{FetchLimits, FetchResult, FetchStatus, IndexScan, empty};
+use super::filter_cache::{Selected, Selection};
 use super::light_queues::is_at;
-use super::verdicts::{Selected, Selection};
 use super::view::{GroupView, QueueBounds};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;

@@ -15,10 +15,10 @@ use raftmq_encryption::{Keys, Seal};
 use raftmq_protocol::topic::TopicConfig;
 
 use super::dedup::Dedup;
+use super::filter_cache::FilterCache;
 use super::lease_clock::LeaseClock;
 use super::marks::DigestHistory;
 use super::new_timers::NewTimers;
-use super::verdicts::FilterCache;
 use crate::lookup_cache::LookupCache;
 use crate::state::{State, TopicRules};
 use crate::store::extent::Extents;

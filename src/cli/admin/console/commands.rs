@@ -11,7 +11,7 @@ use raftmq_client::Admin;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::refusal::ApiError;
+use super::api_error::ApiError;
 use crate::AdminArgs;
 
 /// Maximum size of a flag value, except for a message body.

@@ -9,7 +9,7 @@ use http::header::{self, HeaderName};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue};
 
-use super::refusal::ApiError;
+use super::api_error::ApiError;
 
 /// Only the console's own files are loaded. With trusted types, a browser refuses to turn any text into markup.
 const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \

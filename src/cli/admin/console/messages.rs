@@ -13,8 +13,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 
+use super::api_error::ApiError;
 use super::queries::one_broker_per_group;
-use super::refusal::ApiError;
 use crate::message_json;
 use crate::search::{self, Span, plain_body};
 

@@ -12,11 +12,11 @@
 //! Invariant: the console has no permissions of its own. It calls brokers as the signed-in user, and connects only to
 //! its name servers and to addresses that the cluster reports.
 
+mod api_error;
 mod commands;
 mod guard;
 mod messages;
 mod queries;
-mod refusal;
 pub mod requests;
 mod server;
 mod sessions;

@@ -14,7 +14,7 @@ use raftmq_protocol::queue::MessageQueue;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::refusal::ApiError;
+use super::api_error::ApiError;
 
 /// Maximum number of a group's consumers that are queried for their queue assignments.
 const READERS_MAX: usize = 64;

@@ -6,10 +6,10 @@ use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::json_limits;
 use serde::de::DeserializeOwned;
 
+use super::api_error::ApiError;
 use super::commands::{self, CommandRequest};
 use super::messages::{MessageLocation, Search};
 use super::queries::Table;
-use super::refusal::ApiError;
 
 /// A call that needs a session.
 pub(super) enum Call {

@@ -23,8 +23,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
+use super::api_error::ApiError;
 use super::commands::CommandRequest;
-use super::refusal::ApiError;
 use super::requests::{self, Call};
 use super::sessions::{Session, Sessions};
 use super::{guard, messages, queries};

@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tokio_rustls::rustls::crypto::ring;
 
-use super::refusal::ApiError;
+use super::api_error::ApiError;
 
 /// Maximum number of sessions. Beyond it, the least recently used one is evicted.
 const SESSIONS_MAX: usize = 256;

@@ -2,7 +2,7 @@
 
 use super::svg::{Anchor, Svg};
 use crate::RunRecord;
-use crate::chronicle::{LEADS, STEP, Span};
+use crate::run_record::{LEADS, STEP, Span};
 
 const WIDTH: f64 = 920.0;
 const LEFT: f64 = 92.0;

@@ -12,7 +12,7 @@ use tokio_rustls::{TlsConnector, TlsStream};
 
 use super::authority::SignedBy;
 use super::certificate::{self, CertificateError, TlsError};
-use super::renewed::Reloadable;
+use super::reloadable::Reloadable;
 use super::stream::{Stream, buffered};
 use crate::tls_settings::{CertificateFiles, DialSettings, KeyPasswords, TlsRules};
 

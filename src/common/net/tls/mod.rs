@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`certificate`], [`private_key`] | certificates and keys from files |
 //! | [`authority`] | whether the certificates of others are valid |
-//! | [`renewed`] | reads them again when their files change |
+//! | [`reloadable`] | reads them again when their files change |
 //! | [`port`] | tells plain text and TLS apart on a new connection, and completes the handshake |
 //! | [`dialer`] | opens connections with TLS |
 //! | [`members`] | connections between the members of a group |
@@ -21,7 +21,7 @@ mod dialer;
 mod members;
 mod port;
 mod private_key;
-mod renewed;
+mod reloadable;
 #[cfg(test)]
 mod sample_keys;
 mod stream;

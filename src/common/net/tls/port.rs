@@ -18,7 +18,7 @@ use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsStream};
 
 use super::certificate::{self, CertificateError, TlsError};
-use super::renewed::Reloadable;
+use super::reloadable::Reloadable;
 use super::stream::{Stream, buffered};
 use crate::tls_settings::{
     CertificateFiles, ClientAuth, KeyPasswords, TlsMode, TlsProtocols, TlsRules,

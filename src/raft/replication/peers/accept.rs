@@ -23,7 +23,7 @@ use super::dial::{HANDSHAKE_BYTES_MAX, WRITE_TIMEOUT};
 use super::frame::{FrameReader, write_all};
 use super::identity::Identity;
 use super::peer::{Inbound, Peer, PeerBounds, PeerEvent};
-use super::strangers::{PendingHandshake, PendingHandshakes};
+use super::pending_handshakes::{PendingHandshake, PendingHandshakes};
 use super::tasks::Tasks;
 use crate::MemberName;
 use crate::repair::{self, EntrySource};

@@ -24,7 +24,7 @@ use super::identity::Identity;
 use super::peer::{Peer, PeerEvent};
 use crate::MemberName;
 use crate::alarm::Alarm;
-use crate::clock_reading::ClockSample;
+use crate::clock_sample::ClockSample;
 use crate::versions::{SUPPORTED, Versions};
 use crate::wire::{self, Envelope, FrameBuffer, MAGIC, Purpose, Welcome};
 

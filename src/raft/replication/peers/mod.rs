@@ -14,9 +14,9 @@ pub(super) mod dial;
 pub(super) mod frame;
 pub(super) mod identity;
 pub(super) mod peer;
+mod pending_handshakes;
 mod roster;
 mod snapshot;
-mod strangers;
 mod tasks;
 
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant};
 
 use super::tasks::Tasks;
-use crate::clock_reading::ClockSample;
+use crate::clock_sample::ClockSample;
 use crate::wire::Envelope;
 
 /// An event that a connection reports to the Raft task.

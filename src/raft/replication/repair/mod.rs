@@ -15,12 +15,12 @@
 //! still serves repair requests, so that members corrupted in different places can repair each other.
 
 mod ask;
-mod mend;
+mod repairer;
 mod source;
 mod stage;
 mod wire;
 
 pub use stage::{MendedLog, mend_log, open_log};
 
-pub(super) use mend::{Repairer, scrub};
+pub(super) use repairer::{Repairer, scrub};
 pub(super) use source::{EntrySource, LiveLog, serve};

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::ask::{RepairError, fetch_snapshot, fill};
-use super::mend::{Repairer, check_unapplied};
+use super::repairer::{Repairer, check_unapplied};
 use super::source::{EntrySource, LiveLog};
 use crate::handle::ReplicaStatus;
 use crate::options::{Listen, ReplicaOptions, StartError};

@@ -22,7 +22,7 @@ use raftmq_protocol::heartbeat::{
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
 
-use super::turn::NotifyPass;
+use super::notify_pass::NotifyPass;
 use crate::consume::filter::{Filter, NoFilter};
 
 /// A client without a heartbeat for this long counts as dead.

@@ -5,10 +5,10 @@ pub mod front_ends;
 pub mod heartbeat;
 pub mod ids;
 pub mod kept_subscriptions;
-pub mod known_lists;
+pub mod list_cache;
 pub mod lost_pulls;
 pub mod manager;
 #[cfg(test)]
 mod manager_tests;
 pub mod notify;
-mod turn;
+mod notify_pass;

@@ -21,7 +21,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::manager::{ClientChannel, ClientManager, ConsumerGroup, Tables};
-use super::turn::NotifyPass;
+use super::notify_pass::NotifyPass;
 use crate::core::Core;
 
 /// Interval between notification rounds. Rounds are short, so that sends can interleave.

@@ -1,5 +1,5 @@
 //! Leadership transfer, used to avoid an election timeout on planned shutdown, and when this member's disk is slow
-//! ([`super::pace`]).
+//! ([`super::slow_disk_detector`]).
 //!
 //! Invariant: a transfer ends, one way or the other, within [`handover_limit`].
 
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::RaftTask;
 use super::duties::Transfer;
-use super::memory::ReportKind;
+use super::recovery_state::ReportKind;
 use crate::machine::{Refusal, Sequencer};
 use crate::options::FlushMode;
 use crate::{MemberName, handover_limit};

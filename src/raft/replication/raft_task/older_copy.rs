@@ -8,7 +8,7 @@ use tokio::time::{Duration, Instant};
 
 use super::RaftTask;
 use super::claims::RollbackCheck;
-use super::memory::ReportKind;
+use super::recovery_state::ReportKind;
 use crate::MemberName;
 use crate::fatal::MemberError;
 use crate::machine::Sequencer;

@@ -15,7 +15,7 @@ use raft::eraftpb::{Entry, Message};
 use raft_log::{Disk, LogError};
 use tokio::time::{Duration, sleep};
 
-use super::memory::ReportKind;
+use super::recovery_state::ReportKind;
 use super::{RaftTask, SPACE_POLL};
 use crate::MemberName;
 use crate::disks::GroupDisks;

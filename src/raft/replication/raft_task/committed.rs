@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::RaftTask;
 use crate::applier::Work;
+use crate::figures::microseconds;
 use crate::machine::{Refusal, Sequencer};
-use crate::stats::microseconds;
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Hands committed entries to the applier. Raft may return them without their payloads.

@@ -13,8 +13,8 @@ use raft_log::{Disk, LogError, Past, Standing, Term};
 use tokio::time::{Duration, Instant};
 
 use super::RaftTask;
-use super::hint::EarlyElection;
-use super::memory::{
+use super::early_election::EarlyElection;
+use super::recovery_state::{
     BOOTSTRAP_TIMEOUT, NEXT_WARNING, REPORT_REQUEST_INTERVAL, REPORT_TIMEOUT, ReportKind,
 };
 use crate::MemberName;

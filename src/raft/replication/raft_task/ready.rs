@@ -16,9 +16,9 @@ use super::RaftTask;
 use super::persist::Durability;
 use crate::applier::Work;
 use crate::fatal::MemberError;
+use crate::figures::microseconds;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
-use crate::stats::microseconds;
 use crate::wire::Envelope;
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {

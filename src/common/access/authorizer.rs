@@ -17,8 +17,8 @@ use raftmq_protocol::credentials::Credentials;
 
 use super::account::{Account, subject};
 use super::accounts::Accounts;
-use super::asker::Principal;
 use super::needs::{self, Need, to_change_cluster};
+use super::principal::Principal;
 
 /// The access control settings.
 #[derive(Debug, Clone, Default)]

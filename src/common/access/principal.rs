@@ -16,8 +16,8 @@ use raftmq_protocol::properties::{self, CONSUMED_FROM, ORIGIN_GROUP, REAL_TOPIC,
 use raftmq_protocol::{gateway, light_queue, names};
 
 use super::account::{Account, subject};
+use super::authorizer::Denied;
 use super::gateway_rules::AccessQuery;
-use super::guard::Denied;
 use super::needs::{DELETE, Need, PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
 use super::policy::{Action, Decision, Resource, ResourceKind, Rule};
 
