@@ -48,10 +48,10 @@ fn an_entry_encodes_to_the_documented_bytes() {
 
 #[test]
 fn a_sync_marker_encodes_to_the_documented_bytes() {
-    let witness = SyncMarker { position: 4096, index: 7 };
-    let encoded = encode_sync_marker(5, witness);
+    let sync_marker = SyncMarker { position: 4096, index: 7 };
+    let encoded = encode_sync_marker(5, sync_marker);
     same(&encoded, "Sequence 5, position 4096, index 7:");
-    assert_eq!(decode_sync_marker(&encoded), Some((5, witness)));
+    assert_eq!(decode_sync_marker(&encoded), Some((5, sync_marker)));
 }
 
 #[test]

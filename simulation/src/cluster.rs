@@ -216,7 +216,7 @@ pub struct Cluster {
     /// The object store that holds the groups' archives.
     pub object_store: Arc<SimStore>,
     /// The timeline of the first group's leaders and of the faults, for the HTML report.
-    pub chronicle: parking_lot::Mutex<RunRecord>,
+    pub run_record: parking_lot::Mutex<RunRecord>,
     /// Coverage counters of the features.
     pub work: Work,
     /// The run's parameters.
@@ -262,7 +262,7 @@ impl Cluster {
             flips: Flips::default(),
             damaged_pages: DamagedPages::default(),
             object_store: SimStore::attach(parameters.seed),
-            chronicle: RunRecord::new(parameters.members).into(),
+            run_record: RunRecord::new(parameters.members).into(),
             work: Work::default(),
             parameters,
             name_server_up,
@@ -596,8 +596,8 @@ async fn watch_processes(cluster: Arc<Cluster>) {
 /// Records the current leader in the timeline. A scenario file's faults are recorded by name, other faults as process
 /// states.
 fn keep_chronicle(cluster: &Cluster) {
-    let (mut chronicle, at) = (cluster.chronicle.lock(), cluster.trace.elapsed());
-    chronicle.set_leader(
+    let (mut run_record, at) = (cluster.run_record.lock(), cluster.trace.elapsed());
+    run_record.set_leader(
         at,
         cluster.leader(0).filter(|it| cluster.members[*it].running() == Running::Up),
     );
@@ -605,11 +605,11 @@ fn keep_chronicle(cluster: &Cluster) {
         return;
     }
     for (number, member) in cluster.members.iter().enumerate() {
-        chronicle.set(number, "down", at, member.running() == Running::Down);
-        chronicle.set(number, "freeze", at, member.running() == Running::Paused);
-        chronicle.set(number, "network", at, cluster.network.reachable_for(member.node).is_zero());
+        run_record.set(number, "down", at, member.running() == Running::Down);
+        run_record.set(number, "freeze", at, member.running() == Running::Paused);
+        run_record.set(number, "network", at, cluster.network.reachable_for(member.node).is_zero());
     }
-    chronicle.set(cluster.members.len(), "down", at, !cluster.has_name_server());
+    run_record.set(cluster.members.len(), "down", at, !cluster.has_name_server());
 }
 
 fn revive(cluster: &Arc<Cluster>, number: usize) {

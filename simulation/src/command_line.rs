@@ -203,15 +203,15 @@ fn from_file(scenario: Scenario, named: String, seed: u64) -> Result<SelectedRun
 }
 
 fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io::Result<()> {
-    let Report { mut chronicle, record, findings, .. } = report;
-    chronicle.story = record.story();
+    let Report { mut run_record, record, findings, .. } = report;
+    run_record.story = record.story();
     let (findings, mut figures) =
-        (&Vec::from_iter(findings.iter().map(ToString::to_string)), chronicle.figures());
+        (&Vec::from_iter(findings.iter().map(ToString::to_string)), run_record.figures());
     // A failed check may have aborted the run before lost messages were counted.
     figures.extend(findings.is_empty().then(|| ("lost", "0".to_owned())));
     let again = &record::again(again);
     let page =
-        Page { title, chronicle: &chronicle, figures: &figures, findings, groups: "", again };
+        Page { title, run_record: &run_record, figures: &figures, findings, groups: "", again };
     #[allow(clippy::disallowed_methods, reason = "it belongs to no run")]
     std::fs::write(path, page.html())
 }
@@ -248,7 +248,7 @@ fn finish(report: &Report, again: &str, with_record: bool) -> ExitCode {
         print::line(record::END);
     }
     let [acknowledged, failed, unknown] = report.sends;
-    let pause = report.chronicle.longest_pause();
+    let pause = report.run_record.longest_pause();
     print::line(format_args!(
         "{acknowledged} sends acknowledged, {failed} refused, {unknown} unknown; {} deliveries; {} \
          terms with a leader; states compared at {} indexes; longest pause {} ms",

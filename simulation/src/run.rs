@@ -87,7 +87,7 @@ pub struct Report {
     /// The timeline of main events, and the last events in full.
     pub record: Record,
     /// Leaders, faults and sends over time.
-    pub chronicle: RunRecord,
+    pub run_record: RunRecord,
 }
 
 /// What happens in the first phase.
@@ -243,7 +243,7 @@ async fn whole(
     let simulated = world.trace.elapsed();
     let mut report = Report { took, record, ..world.report(simulated, &inspector) };
     if let Plan::File(scenario) = &plan {
-        let missed = scenario.missed_by(&report.chronicle);
+        let missed = scenario.missed_by(&report.run_record);
         report
             .findings
             .extend(missed.map(|what| Finding { invariant: "the file's longest pause", what }));
@@ -587,11 +587,11 @@ impl World {
     }
 
     fn report(&self, simulated: Duration, inspector: &Inspector) -> Report {
-        let (mut sends, mut chronicle) =
-            (self.history.sends(simulated), self.cluster.chronicle.lock().clone());
+        let (mut sends, mut run_record) =
+            (self.history.sends(simulated), self.cluster.run_record.lock().clone());
         sends.sort_by_key(|send| send.returned);
         for send in sends.iter().filter(|send| send.outcome != Outcome::Failed) {
-            chronicle.count_send(send.returned, send.acknowledged().is_some());
+            run_record.count_send(send.returned, send.acknowledged().is_some());
         }
         let count = |matches: fn(&Outcome) -> bool| {
             sends.iter().filter(|send| matches(&send.outcome)).count()
@@ -618,7 +618,7 @@ impl World {
             took: RecoveryTimes::default(),
             findings: self.findings.all(),
             record: Record::default(),
-            chronicle,
+            run_record,
         }
     }
 }

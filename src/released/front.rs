@@ -4,8 +4,8 @@ pub use raftmq_grpc::{Proxy, ProxyError};
 
 pub mod grpc {
     pub use raftmq_grpc::{
-        CertificateError, CertificateFiles, Front, Options, Security, Server, Signatures, serve,
-        serve_with,
+        CertificateError, CertificateFiles, FrontEnd as Front, Options, Security, Server,
+        Signatures, serve, serve_with,
     };
 
     pub mod wire {

@@ -6,8 +6,8 @@
 
 pub mod access {
     pub use raftmq_access::{
-        Account, Accounts, Action, Caller, Decision, Denied, Guard, Need, Needs, Resource,
-        ResourceKind, Rule,
+        Account, Accounts, Action, Authorizer as Guard, Caller, Decision, Denied, Need, Needs,
+        Resource, ResourceKind, Rule,
     };
 
     pub mod account {
@@ -26,7 +26,9 @@ pub mod access {
     }
 
     pub mod guard {
-        pub use raftmq_access::authorizer::{Caller, Denied, Guard, GuardOptions};
+        pub use raftmq_access::authorizer::{
+            Authorizer as Guard, AuthorizerOptions as GuardOptions, Caller, Denied,
+        };
     }
 
     pub mod needs {

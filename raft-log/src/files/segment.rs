@@ -43,11 +43,14 @@ pub(crate) struct SyncMarker {
     pub(crate) index: u64,
 }
 
-pub(crate) fn encode_sync_marker(sequence: u64, witness: SyncMarker) -> [u8; SYNC_MARKER_BYTES] {
+pub(crate) fn encode_sync_marker(
+    sequence: u64,
+    sync_marker: SyncMarker,
+) -> [u8; SYNC_MARKER_BYTES] {
     let mut out = [0; SYNC_MARKER_BYTES];
     out[8..16].copy_from_slice(&sequence.to_be_bytes());
-    out[16..24].copy_from_slice(&witness.position.to_be_bytes());
-    out[24..32].copy_from_slice(&witness.index.to_be_bytes());
+    out[16..24].copy_from_slice(&sync_marker.position.to_be_bytes());
+    out[24..32].copy_from_slice(&sync_marker.index.to_be_bytes());
     FORMAT.seal(&mut out);
     out
 }
@@ -178,7 +181,7 @@ impl<D: Disk> Segment<D> {
         disk: &D,
         dir: &Path,
         keep: u64,
-        witness: SyncMarker,
+        sync_marker: SyncMarker,
     ) -> Result<Self, LogError> {
         let sequence = self.witness_sequence.load(Ordering::Relaxed) + 1;
         let mut buffer = vec![0; STEP_BYTES as usize];
@@ -192,9 +195,9 @@ impl<D: Disk> Segment<D> {
                 at += step.len() as u64;
             }
             let slot = SYNC_MARKER_OFFSETS[(sequence % 2) as usize];
-            file.write_at(&encode_sync_marker(sequence, witness), self.bytes + slot)
+            file.write_at(&encode_sync_marker(sequence, sync_marker), self.bytes + slot)
         })?;
-        let slots = Slots { newest: Some((sequence, witness)), lost: false };
+        let slots = Slots { newest: Some((sequence, sync_marker)), lost: false };
         Self::around(file, self.path.clone(), self.start, self.bytes, keep, slots)
     }
 
@@ -362,9 +365,9 @@ impl<D: Disk> Segment<D> {
     }
 
     /// Returns the newest sync marker in the trailer.
-    pub(crate) fn witness(&self) -> Result<Option<SyncMarker>, LogError> {
+    pub(crate) fn sync_marker(&self) -> Result<Option<SyncMarker>, LogError> {
         let slots = read_slots(&self.file, self.bytes).during("read", &self.path)?;
-        Ok(slots.newest.map(|(_, witness)| witness))
+        Ok(slots.newest.map(|(_, sync_marker)| sync_marker))
     }
 
     /// Zeroes the trailer if it is unreadable, so that sync markers can be written again.
@@ -378,18 +381,18 @@ impl<D: Disk> Segment<D> {
     }
 
     /// Writes a sync marker to the older slot. The next fsync makes it durable.
-    pub(crate) fn write_sync_marker(&self, witness: SyncMarker) -> Result<(), LogError> {
+    pub(crate) fn write_sync_marker(&self, sync_marker: SyncMarker) -> Result<(), LogError> {
         let sequence = self.witness_sequence.fetch_add(1, Ordering::Relaxed) + 1;
         let offset = self.bytes + SYNC_MARKER_OFFSETS[(sequence % 2) as usize];
         self.file
-            .write_at(&encode_sync_marker(sequence, witness), offset)
+            .write_at(&encode_sync_marker(sequence, sync_marker), offset)
             .during("write the trailer of", &self.path)
     }
 
     /// Overwrites both sync marker slots, before the log is truncated below what they record.
-    pub(crate) fn lower_sync_marker(&self, witness: SyncMarker) -> Result<(), LogError> {
-        self.write_sync_marker(witness)?;
-        self.write_sync_marker(witness)?;
+    pub(crate) fn lower_sync_marker(&self, sync_marker: SyncMarker) -> Result<(), LogError> {
+        self.write_sync_marker(sync_marker)?;
+        self.write_sync_marker(sync_marker)?;
         self.sync()
     }
 }
@@ -407,10 +410,10 @@ fn read_slots<F: DiskFile>(file: &F, bytes: u64) -> std::io::Result<Slots> {
     for offset in SYNC_MARKER_OFFSETS {
         let mut slot = [0; SYNC_MARKER_BYTES];
         lost |= !read_or_lost(file, &mut slot, bytes + offset)?;
-        if let Some((sequence, witness)) = decode_sync_marker(&slot)
+        if let Some((sequence, sync_marker)) = decode_sync_marker(&slot)
             && newest.is_none_or(|(other, _)| sequence > other)
         {
-            newest = Some((sequence, witness));
+            newest = Some((sequence, sync_marker));
         }
     }
     Ok(Slots { newest, lost })

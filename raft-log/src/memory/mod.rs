@@ -87,7 +87,7 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) preparing: AtomicBool,
     pub(crate) next: Mutex<NextSegment<D>>,
     pub(crate) spares: Spares<D>,
-    pub(crate) at_rest: IdleDetector,
+    pub(crate) idle_detector: IdleDetector,
     pub(crate) group_size: GroupSize,
     /// Space reserved for essential writes on a full disk. Zero makes a full disk fatal.
     pub(crate) reserve_bytes: AtomicU64,
@@ -153,7 +153,7 @@ impl<D: Disk> Shared<D> {
             preparing: AtomicBool::new(false),
             next: Mutex::new(next),
             spares: Spares::none(),
-            at_rest: IdleDetector::default(),
+            idle_detector: IdleDetector::default(),
             group_size: GroupSize::default(),
             reserve_bytes: AtomicU64::new(0),
             reserved: AtomicBool::new(false),

@@ -51,7 +51,7 @@ pub(super) struct Recovery<'a, D: Disk> {
     /// Segments whose index file must be written again.
     pub(super) rebuilt: Vec<u64>,
     /// The highest durable position proven by any trailer or index file.
-    pub(super) witness: SyncMarker,
+    pub(super) sync_marker: SyncMarker,
 }
 
 /// Where the log begins.
@@ -115,7 +115,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             conf_state: ConfState { voters, ..ConfState::default() },
             scanned: Vec::new(),
             rebuilt: Vec::new(),
-            witness: SyncMarker::default(),
+            sync_marker: SyncMarker::default(),
         }
     }
 
@@ -238,7 +238,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             return Err(LogError::corrupt(&path, start, reason));
         }
         let segment = Segment::open(self.disk, self.dir, start, self.segment_bytes)?;
-        self.witness = self.witness.max(segment.witness()?.unwrap_or_default());
+        self.sync_marker = self.sync_marker.max(segment.sync_marker()?.unwrap_or_default());
         Ok(Some(segment))
     }
 
@@ -257,7 +257,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             tracing::warn!(segment = start, "index file damaged, rebuilding it from its segment");
             return Ok(None);
         };
-        self.witness = self.witness.max(self.durable_end_of(&sealed.header));
+        self.sync_marker = self.sync_marker.max(self.durable_end_of(&sealed.header));
         let inside = start..start + self.segment_bytes;
         if self.doubted.is_some_and(|doubted| inside.contains(&doubted.0)) {
             return Ok(None);
@@ -325,11 +325,11 @@ impl<'a, D: Disk> Recovery<'a, D> {
         let indexes: Vec<u64> = self.inventory.indexes.range(last + 1..).copied().collect();
         for start in indexes {
             if let Some(sealed) = SealedIndex::open(self.disk, self.dir, start)? {
-                self.witness = self.witness.max(self.durable_end_of(&sealed.header));
+                self.sync_marker = self.sync_marker.max(self.durable_end_of(&sealed.header));
             }
         }
-        let claim = if self.witness.position > end.position.0 {
-            format!("position {} (index {})", self.witness.position, self.witness.index)
+        let claim = if self.sync_marker.position > end.position.0 {
+            format!("position {} (index {})", self.sync_marker.position, self.sync_marker.index)
         } else if self.commit > end.index.0 {
             format!("index {}", self.commit)
         } else if chain_end.unreadable {
@@ -342,7 +342,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             end.index, chain_end.reason
         );
         // A durable position beyond the end implies at least one more entry.
-        let durable_to = self.witness.index.max(self.commit).max(end.index.0 + 1);
+        let durable_to = self.sync_marker.index.max(self.commit).max(end.index.0 + 1);
         let durable_to = LogIndex(durable_to);
         Ok(TailStatus::Missing(Missing { path: chain_end.path, reason, durable_to }))
     }

@@ -47,7 +47,7 @@ impl<D: Disk> Recovery<'_, D> {
         for scanned in &self.scanned {
             // Data beyond the proven durable position may never have reached the disk, even if the page cache marks it
             // clean.
-            let witnessed = self.witness.position.clamp(scanned.start, scanned.end());
+            let witnessed = self.sync_marker.position.clamp(scanned.start, scanned.end());
             let found = table.end.position.0.clamp(witnessed, scanned.end());
             scanned.rewrite(witnessed - scanned.start..found - scanned.start)?;
             scanned.sync()?;

@@ -154,7 +154,7 @@ pub struct StoppedLog<D: Disk> {
     /// The position at which the log begins.
     first: u64,
     /// The highest durable position proven by a trailer or an index file.
-    witness: SyncMarker,
+    sync_marker: SyncMarker,
     trailer_flaws: Vec<Flaw>,
 }
 
@@ -199,10 +199,10 @@ impl<D: Disk> StoppedLog<D> {
             segments: segments.split_off(&first),
             snapshots,
             first,
-            witness: SyncMarker::default(),
+            sync_marker: SyncMarker::default(),
             trailer_flaws: Vec::new(),
         };
-        (log.witness, log.trailer_flaws) = log.witnesses()?;
+        (log.sync_marker, log.trailer_flaws) = log.witnesses()?;
         Ok(log)
     }
 

@@ -117,7 +117,7 @@ impl<'a, D: Disk> Walk<'a, D> {
             let continues = header.base_index == self.passed.index.0 + 1
                 && header.previous_crc == self.passed.chain_crc;
             let is_complete = self.window(start)?.is_some_and(|window| window.end == next);
-            if !(continues && is_complete && log.witness.position > next && may(end)) {
+            if !(continues && is_complete && log.sync_marker.position > next && may(end)) {
                 break;
             }
             self.passed =
@@ -243,7 +243,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         let log = self.log;
         let commit = log.small.hard_state.map_or(0, |hard_state| hard_state.commit.0);
         let was_durable =
-            log.witness.position > self.passed.position.0 || commit > self.passed.index.0;
+            log.sync_marker.position > self.passed.position.0 || commit > self.passed.index.0;
         let is_installing = log.small.installed.is_some();
         let has_start = log.segments.contains(&log.first);
         if is_installing || (has_start && !was_durable && damage != EntryDamage::Unreadable) {
@@ -262,7 +262,7 @@ impl<'a, D: Disk> Walk<'a, D> {
             self.is_chained = false;
             let next = self.search(at + ENTRY_ALIGNMENT)?;
             self.at = next.map(|header| header.position);
-            let last = next.map_or(log.witness.index.max(commit), |header| header.index - 1);
+            let last = next.map_or(log.sync_marker.index.max(commit), |header| header.index - 1);
             match next {
                 Some(_) if last < first => format!("before entry {first}: {what}"),
                 Some(_) if last == first => format!("entry {first}: {what}"),

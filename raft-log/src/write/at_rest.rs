@@ -21,7 +21,7 @@ const PORTION_BYTES: u64 = 4 << 20;
 impl<D: Disk> LogReader<D> {
     /// Sets how far ahead of the tail an idle log is zero-filled. Zero, the default, means no further than under load.
     pub fn set_ahead_at_rest_bytes(&self, bytes: u64) {
-        self.shared.at_rest.ahead_bytes.store(bytes, Ordering::Relaxed);
+        self.shared.idle_detector.ahead_bytes.store(bytes, Ordering::Relaxed);
     }
 }
 
@@ -29,7 +29,7 @@ impl<D: Disk> Log<D> {
     /// Zero-fills the next chunk ahead of the tail in the background, if the log is idle. Call this a few times a
     /// second.
     pub fn fill_at_rest(&self) {
-        let (at_rest, tail) = (&self.shared.at_rest, self.tail().0);
+        let (at_rest, tail) = (&self.shared.idle_detector, self.tail().0);
         if !at_rest.look(tail) {
             return;
         }
@@ -50,7 +50,7 @@ impl<D: Disk> Shared<D> {
         }
         match self.prepare_ahead(Preparation::Fill, ahead_bytes) {
             // The space needed under load is already allocated, so just back off.
-            Err(LogError::NoSpace { .. }) => self.at_rest.reset_idle_polls(),
+            Err(LogError::NoSpace { .. }) => self.idle_detector.reset_idle_polls(),
             filled => drop(self.latch(filled)),
         }
     }

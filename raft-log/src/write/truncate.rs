@@ -29,7 +29,7 @@ pub(crate) struct PendingTruncation<D: Disk> {
     /// End position of the truncated entries (exclusive).
     to: u64,
     /// The sync marker to write to the segment's trailer.
-    witness: SyncMarker,
+    sync_marker: SyncMarker,
 }
 
 /// The suffix that a truncation removed from the segment table.
@@ -53,10 +53,10 @@ impl<D: Disk> Log<D> {
         let _background = shared.pause_background();
         let mut persist = shared.persist();
         let keep = shared.table().boundary_at(from_index - 1)?;
-        let witness = SyncMarker { position: keep.position.0, index: keep.index.0 };
+        let sync_marker = SyncMarker { position: keep.position.0, index: keep.index.0 };
         persist.epoch += 1;
         self.epoch = persist.epoch;
-        persist.durable = persist.durable.min(witness);
+        persist.durable = persist.durable.min(sync_marker);
         persist.witnessed = persist.durable;
         let durable = persist.durable;
         shared.durable_position.store(durable.position, Ordering::Release);
@@ -85,7 +85,7 @@ impl<D: Disk> Log<D> {
             target: removed.target,
             from: keep.position.0,
             to: removed.end,
-            witness: durable,
+            sync_marker: durable,
         });
         tracing::info!(dir = %shared.dir.display(), index = from_index, "log truncated");
         self.erase_truncated()
@@ -160,7 +160,7 @@ impl<D: Disk> Log<D> {
         let target = &cut.target;
         let offset = cut.from - target.start;
         if !target.is_being_read() {
-            target.lower_sync_marker(cut.witness)?;
+            target.lower_sync_marker(cut.sync_marker)?;
             // Nothing was written after the page in which the log ended.
             let end = (cut.to - target.start).next_multiple_of(PAGE_BYTES);
             target.clear(offset..end.min(target.bytes))?;
@@ -169,7 +169,7 @@ impl<D: Disk> Log<D> {
             return Ok(());
         }
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
-        let copy = Arc::new(target.replace_by_prefix(disk, dir, offset, cut.witness)?);
+        let copy = Arc::new(target.replace_by_prefix(disk, dir, offset, cut.sync_marker)?);
         let mut table = self.shared.table_mut();
         let last = table.segments.last_mut().expect("the target stays");
         last.segment = copy.clone();

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use raftmq_base::clock;
-use raftmq_grpc::{Front, Options};
+use raftmq_grpc::{FrontEnd, Options};
 use raftmq_model::{Frame, GrpcCall};
 use raftmq_net::remoting::{ClientOptions, Language, RemotingClient, RemotingCommand};
 use tokio::time::{sleep, timeout};
@@ -37,7 +37,7 @@ impl Disturbance {
 
 pub struct Link {
     client: RemotingClient,
-    fronts: Vec<(&'static str, Arc<Front>)>,
+    fronts: Vec<(&'static str, Arc<FrontEnd>)>,
     disturbance: Disturbance,
     trace: Trace,
 }
@@ -54,7 +54,7 @@ impl Link {
             let (name_servers, instance) = (vec![NAME_SERVER.to_owned()], name.to_owned());
             let options =
                 Options { name_servers, instance, body_bytes_max: 4 << 10, connections_max: 1 };
-            fronts.push((name, Front::start(options).await.expect("it has a name server")));
+            fronts.push((name, FrontEnd::start(options).await.expect("it has a name server")));
         }
         Link {
             client: RemotingClient::new(ClientOptions::default(), None),

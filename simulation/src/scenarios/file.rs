@@ -160,9 +160,9 @@ pub async fn play(stage: Stage, scenario: &Scenario) {
         for &change in &changes {
             let line = match !change.begins || stage.strike(change, &mut dice) {
                 true => {
-                    playback.record(change, cluster.trace.elapsed(), &mut cluster.chronicle.lock())
+                    playback.record(change, cluster.trace.elapsed(), &mut cluster.run_record.lock())
                 }
-                false => Some(change.left_out(&mut cluster.chronicle.lock())),
+                false => Some(change.left_out(&mut cluster.run_record.lock())),
             };
             line.inspect(|line| stage.tell(line));
             if change.begins && change.machine == leader {

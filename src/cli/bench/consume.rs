@@ -145,11 +145,11 @@ pub(super) async fn run(
         pop::delete_group(&directory, &options.group).await?;
     }
     timeline.lock().end_at(ended);
-    let mut picture = ReportData::of(&timeline.lock());
-    picture.title = format!("Catch-up read of {queues} queues");
-    picture.set("topic", &options.topic);
-    picture.set("connections", connections);
-    picture.set("messages asked for in one pull", options.max_messages);
+    let mut report_data = ReportData::of(&timeline.lock());
+    report_data.title = format!("Catch-up read of {queues} queues");
+    report_data.set("topic", &options.topic);
+    report_data.set("connections", connections);
+    report_data.set("messages asked for in one pull", options.max_messages);
     let report = ConsumeReport {
         topic: options.topic,
         pop: arguments.pop,
@@ -162,7 +162,7 @@ pub(super) async fn run(
         messages_per_second: total.messages as f64 / seconds,
         mib_per_second: total.bytes as f64 / (1024.0 * 1024.0) / seconds,
     };
-    Ok((report, picture))
+    Ok((report, report_data))
 }
 
 /// Returns the current offset range of every queue of the topic.

@@ -134,20 +134,20 @@ pub(super) async fn run(
     let reading = || "bench: reading everything back".to_owned();
     let read = read_back(&directory, &before, run, &finished, &mut report);
     progress::during(read, reading).await?;
-    let picture = picture(arguments, &brokers, &timeline.lock());
-    Ok((report, picture))
+    let report_data = report_data(arguments, &brokers, &timeline.lock());
+    Ok((report, report_data))
 }
 
-fn picture(arguments: &FailoverArgs, brokers: &[Broker], timeline: &Timeline) -> ReportData {
+fn report_data(arguments: &FailoverArgs, brokers: &[Broker], timeline: &Timeline) -> ReportData {
     let (rate, size) = (grouped(arguments.rate), grouped(arguments.size as u64));
-    let mut picture = ReportData::of(timeline);
-    picture.title = format!("{rate} sends a second of {size} B across a leader's death");
-    picture.set("topic", &arguments.target.topic);
-    picture.set_brokers(brokers);
-    picture
+    let mut report_data = ReportData::of(timeline);
+    report_data.title = format!("{rate} sends a second of {size} B across a leader's death");
+    report_data.set("topic", &arguments.target.topic);
+    report_data.set_brokers(brokers);
+    report_data
         .set("latency", "from a send's begin to its acknowledgement, however often it was written");
-    picture.set("failed sends", "attempts without an acknowledgement; each was written again");
-    picture
+    report_data.set("failed sends", "attempts without an acknowledgement; each was written again");
+    report_data
 }
 
 /// Runs the kill command when it is due. Returns the time at which it ran.

@@ -108,31 +108,31 @@ async fn dispatch(arguments: BenchArgs) -> Result<ExitCode, BenchError> {
     match &arguments.command {
         BenchCommand::Produce(a) => {
             let wanted = OutputOptions::new(&a.target, &a.report)?;
-            let (report, picture) = produce::run(a).await?;
-            wanted.put_out(&report, picture)?;
+            let (report, report_data) = produce::run(a).await?;
+            wanted.put_out(&report, report_data)?;
             return Ok(report.exit_code());
         }
         BenchCommand::Latency(a) => {
             let wanted = OutputOptions::new(&a.target, &a.report)?;
-            let (report, picture) = produce::run_latency(a).await?;
-            wanted.put_out(&report, picture)?;
+            let (report, report_data) = produce::run_latency(a).await?;
+            wanted.put_out(&report, report_data)?;
             return Ok(report.exit_code());
         }
         BenchCommand::Push(a) => {
             let wanted = OutputOptions::new(&a.target, &a.report)?;
-            let (report, picture) = push::run(a).await?;
-            wanted.put_out(&report, picture)?;
+            let (report, report_data) = push::run(a).await?;
+            wanted.put_out(&report, report_data)?;
             return Ok(report.exit_code());
         }
         BenchCommand::Consume(a) => {
             let wanted = OutputOptions::new(&a.target, &a.report)?;
-            let (report, picture) = consume::run(a).await?;
-            wanted.put_out(&report, picture)?;
+            let (report, report_data) = consume::run(a).await?;
+            wanted.put_out(&report, report_data)?;
         }
         BenchCommand::Failover(a) => {
             let wanted = OutputOptions::new(&a.target, &a.report)?;
-            let (report, picture) = failover::run(a).await?;
-            wanted.put_out(&report, picture)?;
+            let (report, report_data) = failover::run(a).await?;
+            wanted.put_out(&report, report_data)?;
             if report.lost > 0 {
                 return Ok(ExitCode::FAILURE);
             }
@@ -160,17 +160,17 @@ impl<'a> OutputOptions<'a> {
     fn put_out<R: serde::Serialize + std::fmt::Display>(
         self,
         report: &R,
-        mut picture: ReportData,
+        mut report_data: ReportData,
     ) -> Result<(), BenchError> {
         let printed = match self.json {
             true => output::line(serde_json::to_string(report)?),
             false => output::line(report),
         };
         if let Some(file) = &self.report.file {
-            picture.printed = report.to_string();
-            picture.beside = self.beside;
-            picture.set("command", command_line());
-            report::write(file, &mut picture)?;
+            report_data.printed = report.to_string();
+            report_data.beside = self.beside;
+            report_data.set("command", command_line());
+            report::write(file, &mut report_data)?;
         }
         match printed {
             // The exit code depends on the measurement, not on whether the output was read.

@@ -282,7 +282,7 @@ pub(super) async fn drive(
     drop(crowd);
     tally.timeline.end_at(plan.stop);
     let report = report(target, load, how, &tally);
-    Ok((report, picture(target, load, how, &brokers, &tally)))
+    Ok((report, report_data(target, load, how, &brokers, &tally)))
 }
 
 type Senders = Vec<JoinHandle<Result<(), BenchError>>>;
@@ -374,27 +374,27 @@ fn report(target: &TargetArgs, load: &LoadArgs, how: &LoadOptions, tally: &Tally
     }
 }
 
-fn picture(
+fn report_data(
     target: &TargetArgs,
     load: &LoadArgs,
     how: &LoadOptions,
     brokers: &[Broker],
     tally: &Tally,
 ) -> ReportData {
-    let mut picture = ReportData::of(&tally.timeline);
+    let mut report_data = ReportData::of(&tally.timeline);
     let size = grouped(load.size as u64);
-    picture.title = match how.rate {
+    report_data.title = match how.rate {
         Some(rate) => format!("{} sends a second of {size} B", grouped(rate)),
         None => format!("{} sends of {size} B in flight", grouped(how.window as u64)),
     };
-    picture.set("topic", &target.topic);
-    picture.set_brokers(brokers);
-    picture.set("connections", how.connections);
+    report_data.set("topic", &target.topic);
+    report_data.set_brokers(brokers);
+    report_data.set("connections", how.connections);
     if how.clients > 0 {
-        picture.set("further clients, connected", how.clients);
+        report_data.set("further clients, connected", how.clients);
     }
-    picture.set("warm-up before", format!("{} s", load.warmup.as_secs_f64()));
-    picture
+    report_data.set("warm-up before", format!("{} s", load.warmup.as_secs_f64()));
+    report_data
 }
 
 /// One request for each queue with the first tag, then for each with the second, and so on.

@@ -128,12 +128,13 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, ReportData)
     let group = arguments.group.clone();
     let report =
         PushReport { send, group, received: total.count(), missing, push: total.summary() };
-    let mut picture = ReportData::of(&received.timeline);
-    picture.title = format!("{} messages a second, from send to listener", grouped(arguments.rate));
-    picture.set("topic", &arguments.target.topic);
-    picture.set_brokers(&brokers);
-    picture.set("latency", "from a send's begin to the listener");
-    Ok((report, picture))
+    let mut report_data = ReportData::of(&received.timeline);
+    report_data.title =
+        format!("{} messages a second, from send to listener", grouped(arguments.rate));
+    report_data.set("topic", &arguments.target.topic);
+    report_data.set_brokers(&brokers);
+    report_data.set("latency", "from a send's begin to the listener");
+    Ok((report, report_data))
 }
 
 /// The consumer that receives the messages.

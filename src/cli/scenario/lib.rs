@@ -154,8 +154,8 @@ impl Scenario {
     }
 
     /// Returns a failure message if the run's longest gap between acknowledged sends exceeds the expected limit.
-    pub fn missed_by(&self, chronicle: &RunRecord) -> Option<String> {
-        let pause = chronicle.longest_pause();
+    pub fn missed_by(&self, run_record: &RunRecord) -> Option<String> {
+        let pause = run_record.longest_pause();
         let length = pause.end - pause.start;
         let expected = self.longest_pause.filter(|expected| length > *expected)?;
         Some(format!(

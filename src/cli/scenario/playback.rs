@@ -23,8 +23,8 @@ pub struct Change {
 impl Change {
     /// Counts a fault that was skipped because it cannot be injected, or could destroy the last copy of a message.
     /// Returns its event log line.
-    pub fn left_out(self, chronicle: &mut RunRecord) -> String {
-        chronicle.faults_left_out += 1;
+    pub fn left_out(self, run_record: &mut RunRecord) -> String {
+        run_record.faults_left_out += 1;
         let reason = match self.action {
             Action::Restart => "the member does not run",
             _ => "the log is too short or a member lacks a part",
@@ -116,11 +116,12 @@ impl Playback {
         &self,
         change: Change,
         at: Duration,
-        chronicle: &mut RunRecord,
+        run_record: &mut RunRecord,
     ) -> Option<String> {
         let Change { action, machine, begins } = change;
-        let was_on = chronicle.set(machine, action.name(), at, begins || self.has(machine, action));
-        let (name, fault) = (chronicle.name_of(machine), action.name());
+        let was_on =
+            run_record.set(machine, action.name(), at, begins || self.has(machine, action));
+        let (name, fault) = (run_record.name_of(machine), action.name());
         // These faults get no end event, because the member recovers at its own pace.
         let has_end = !matches!(action, Action::Restart | Action::LoseDisk | Action::FlipBit);
         match begins {

@@ -93,21 +93,21 @@ fn scenarios_ignore_paths_and_addresses_in_a_users_broker_config() {
 #[test]
 fn a_send_outage_lasting_to_the_end_of_a_run_counts_against_the_pause_limit() {
     let scenario = Scenario { longest_pause: Some(seconds(2)), ..Scenario::default() };
-    let mut chronicle = RunRecord::new(3);
-    [5, 7].into_iter().for_each(|at_s| chronicle.count_send(seconds(at_s), true));
-    assert_eq!(scenario.missed_by(&chronicle), None);
-    chronicle.count_send(seconds(10), false);
-    assert!(scenario.missed_by(&chronicle).unwrap().contains("for 3000 ms from 7.000 s"));
+    let mut run_record = RunRecord::new(3);
+    [5, 7].into_iter().for_each(|at_s| run_record.count_send(seconds(at_s), true));
+    assert_eq!(scenario.missed_by(&run_record), None);
+    run_record.count_send(seconds(10), false);
+    assert!(scenario.missed_by(&run_record).unwrap().contains("for 3000 ms from 7.000 s"));
 }
 
 #[test]
 fn user_text_is_html_escaped_and_shell_quoted() {
-    let (text, mut chronicle) = ("<script>", RunRecord::new(3));
-    chronicle.story.push((seconds(1), text.to_owned()));
+    let (text, mut run_record) = ("<script>", RunRecord::new(3));
+    run_record.story.push((seconds(1), text.to_owned()));
     let findings = &[text.to_owned()];
     let html = Page {
         title: text,
-        chronicle: &chronicle,
+        run_record: &run_record,
         figures: &[],
         findings,
         groups: text,
@@ -130,7 +130,7 @@ fn a_mistyped_broker_config_key_produces_one_warning() {
 
 #[test]
 fn the_scenario_summary_counts_skipped_faults() {
-    let mut chronicle = RunRecord::new(3);
-    Change { action: Action::FlipBit, machine: 1, begins: true }.left_out(&mut chronicle);
-    assert_eq!(chronicle.figures().pop(), Some(("left out", "1 of the faults".to_owned())));
+    let mut run_record = RunRecord::new(3);
+    Change { action: Action::FlipBit, machine: 1, begins: true }.left_out(&mut run_record);
+    assert_eq!(run_record.figures().pop(), Some(("left out", "1 of the faults".to_owned())));
 }

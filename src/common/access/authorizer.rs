@@ -22,7 +22,7 @@ use super::principal::Principal;
 
 /// The access control settings.
 #[derive(Debug, Clone, Default)]
-pub struct GuardOptions {
+pub struct AuthorizerOptions {
     /// The cluster, if it is known.
     pub cluster: String,
     /// Whether clients must sign their requests.
@@ -41,8 +41,8 @@ pub struct GuardOptions {
 
 /// Authenticates and authorizes requests.
 #[derive(Debug, Clone, Default)]
-pub struct Guard {
-    options: GuardOptions,
+pub struct Authorizer {
+    options: AuthorizerOptions,
     first_user: Option<Arc<Account>>,
     own: Option<Arc<Account>>,
 }
@@ -104,18 +104,18 @@ impl Caller {
     }
 }
 
-impl Guard {
+impl Authorizer {
     /// Returns a guard for these settings.
-    pub fn new(options: GuardOptions) -> Guard {
+    pub fn new(options: AuthorizerOptions) -> Authorizer {
         let account = |credentials: &Option<Credentials>| {
             let secret = credentials.as_ref()?.secret_key.clone();
             Some(Arc::new(Account::new(secret, true)))
         };
-        Guard { first_user: account(&options.first_user), own: account(&options.own), options }
+        Authorizer { first_user: account(&options.first_user), own: account(&options.own), options }
     }
 
     /// Returns the settings.
-    pub fn options(&self) -> &GuardOptions {
+    pub fn options(&self) -> &AuthorizerOptions {
         &self.options
     }
 
@@ -200,7 +200,7 @@ impl Guard {
     }
 
     /// Returns the principal used for per-message authorization of a request with this code.
-    pub fn asker(&self, caller: &Caller, code: i32, from: IpAddr) -> Principal {
+    pub fn principal(&self, caller: &Caller, code: i32, from: IpAddr) -> Principal {
         match (&caller.name, &caller.account) {
             (Some(name), Some(account)) if !caller.is_super && self.needs_rights(code) => {
                 Principal::user(Arc::clone(name), Arc::clone(account), from)
@@ -284,8 +284,8 @@ mod tests {
     use super::*;
     use crate::policy::Rule;
 
-    fn guard() -> Guard {
-        Guard::new(GuardOptions {
+    fn authorizer() -> Authorizer {
+        Authorizer::new(AuthorizerOptions {
             cluster: "c".into(),
             authenticates: true,
             authorizes: true,
@@ -319,7 +319,7 @@ mod tests {
             signature::sign(&mut command, &Credentials::new(name, secret));
         }
         let from = "10.0.0.1".parse().unwrap();
-        guard().admit(&accounts(), &command, from).map_err(|denied| denied.remark)
+        authorizer().admit(&accounts(), &command, from).map_err(|denied| denied.remark)
     }
 
     #[test]
@@ -356,7 +356,7 @@ mod tests {
         let reader = Caller::user("reader", &Arc::new(reader));
         let may = |code| {
             let command = RemotingCommand::request(code).with_ext("topic", "t");
-            guard().check_request(&reader, &command, [0; 4].into()).is_ok()
+            authorizer().check_request(&reader, &command, [0; 4].into()).is_ok()
         };
         assert!(may(request::GET_ROUTEINFO_BY_TOPIC) && may(request::PULL_MESSAGE));
         assert!(!may(request::SEND_MESSAGE));
@@ -364,7 +364,7 @@ mod tests {
 
     #[test]
     fn a_user_authenticated_by_another_server_is_checked_against_local_accounts() {
-        let vouched = |name, was_super| guard().vouched(&accounts(), name, was_super);
+        let vouched = |name, was_super| authorizer().vouched(&accounts(), name, was_super);
         assert!(!vouched("ann", true).unwrap().is_super);
         assert!(vouched("broker", true).unwrap().is_super);
         for refused in [("gone", false), ("bob", true), ("broker", false)] {
@@ -379,7 +379,7 @@ mod tests {
         }
         let mut changed = accounts();
         changed.set("first", Some(Account::new(Secret::new("new"), true)));
-        assert!(guard().first_user(&changed).is_none(), "an account takes its place");
+        assert!(authorizer().first_user(&changed).is_none(), "an account takes its place");
     }
 
     #[test]
@@ -388,7 +388,7 @@ mod tests {
         assert!(ask(request::GET_BROKER_CONFIG, "", Some(("ann", "a"))).is_ok());
         assert!(ask(request::GET_BROKER_CONFIG, "", None).is_err());
         assert!(
-            Guard::default()
+            Authorizer::default()
                 .admit(&accounts(), &RemotingCommand::request(25), [0; 4].into())
                 .unwrap()
                 .is_super

@@ -265,7 +265,7 @@ mod tests {
     use raftmq_protocol::gateway::{AMQP_TOPIC, MQTT_TOPIC};
 
     use super::super::Reading;
-    use super::super::principal::tests::{account, asker, reads};
+    use super::super::principal::tests::{account, principal, reads};
     use super::*;
 
     #[test]
@@ -301,14 +301,14 @@ mod tests {
             ),
             (&["Topic:locks Pub Allow"], "7", MQTT_TOPIC, "locks/front", false),
         ] {
-            let allowed = asker(rules).may_publish(&Target::of_mqtt(topic, name), client_id);
+            let allowed = principal(rules).may_publish(&Target::of_mqtt(topic, name), client_id);
             assert_eq!(allowed.is_ok(), is_allowed, "{rules:?} {client_id} {name}");
         }
     }
 
     #[test]
     fn a_virtual_host_grant_gives_no_access_to_other_hosts_or_topics() {
-        let tenant = asker(&[
+        let tenant = principal(&[
             "Topic:amqp:* All Deny",
             "Topic:amqp:shop:* All Allow",
             "Group:audit Sub Deny",
@@ -347,13 +347,13 @@ mod tests {
             ),
             ("amqp:bank:*", AMQP_TOPIC, "amqpExchange=events;", false),
         ] {
-            let asker = asker(&["* All Allow", &format!("Topic:{denied} Sub Deny")]);
+            let principal = principal(&["* All Allow", &format!("Topic:{denied} Sub Deny")]);
             assert_eq!(
-                reads(&asker, Reading::Consumes, topic, properties),
+                reads(&principal, Reading::Consumes, topic, properties),
                 is_read,
                 "{denied} {properties}"
             );
-            assert!(is_read || asker.checks_each_message_of(topic), "{denied}");
+            assert!(is_read || principal.checks_each_message_of(topic), "{denied}");
         }
     }
 

@@ -31,10 +31,11 @@ pub mod needs;
 pub mod policy;
 pub mod principal;
 pub mod quota;
+mod released;
 
 pub use account::Account;
 pub use accounts::Accounts;
-pub use authorizer::{Caller, Denied, Guard};
+pub use authorizer::{Authorizer, Caller, Denied};
 pub use needs::{Need, Needs};
 pub use policy::{Action, Decision, Resource, ResourceKind, Rule};
 pub use principal::{Principal, Reading};

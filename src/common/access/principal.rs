@@ -300,19 +300,19 @@ pub(super) mod tests {
         Account { custom, ..Account::new(Secret::new("s"), false) }
     }
 
-    pub fn asker(rules: &[&str]) -> Principal {
+    pub fn principal(rules: &[&str]) -> Principal {
         Principal::user("ann".into(), Arc::new(account(rules)), [0; 4].into())
     }
 
-    pub fn reads(asker: &Principal, reading: Reading, topic: &str, properties: &str) -> bool {
+    pub fn reads(principal: &Principal, reading: Reading, topic: &str, properties: &str) -> bool {
         let properties = properties.replace('=', "\u{1}").replace(';', "\u{2}");
-        asker.may_read((topic, properties.as_bytes()), reading, Cow::Borrowed).is_ok()
+        principal.may_read((topic, properties.as_bytes()), reading, Cow::Borrowed).is_ok()
     }
 
     #[test]
     fn retry_dlq_and_delayed_messages_are_authorized_by_their_original_topic() {
-        let all_but_pay = asker(&["* All Allow", "Topic:Pay Sub Deny"]);
-        let only_pay = asker(&["Topic:Pay Sub Allow"]);
+        let all_but_pay = principal(&["* All Allow", "Topic:Pay Sub Deny"]);
+        let only_pay = principal(&["Topic:Pay Sub Allow"]);
         for (topic, properties) in [
             ("Pay", "RETRY_TOPIC=News;REAL_TOPIC=News;"),
             ("%RETRY%g", "RETRY_TOPIC=Pay;"),
@@ -346,7 +346,7 @@ pub(super) mod tests {
             ("Group:g_t Sub Allow", "%RETRY%g_t", "ORIGIN_GROUP=g;", false),
         ] {
             assert_eq!(
-                reads(&asker(&[rule]), Reading::Consumes, topic, properties),
+                reads(&principal(&[rule]), Reading::Consumes, topic, properties),
                 is_read,
                 "{rule}"
             );

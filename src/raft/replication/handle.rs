@@ -133,7 +133,7 @@ struct Inner<P> {
     figures: Arc<ReplicaFigures>,
     clock: Arc<GroupClock>,
     disks: Arc<Disks>,
-    owning: AbortHandle,
+    raft_task: AbortHandle,
     applying: AbortHandle,
 }
 
@@ -154,7 +154,7 @@ pub(super) struct HandleParts<P> {
     pub figures: Arc<ReplicaFigures>,
     pub clock: Arc<GroupClock>,
     pub disks: Arc<Disks>,
-    pub owning: AbortHandle,
+    pub raft_task: AbortHandle,
     pub applying: AbortHandle,
 }
 
@@ -170,7 +170,7 @@ impl<P> ReplicaHandle<P> {
             figures: parts.figures,
             clock: parts.clock,
             disks: parts.disks,
-            owning: parts.owning,
+            raft_task: parts.raft_task,
             applying: parts.applying,
         };
         ReplicaHandle { inner: Arc::new(inner) }
@@ -352,7 +352,7 @@ impl<P> ReplicaHandle<P> {
     /// Aborts the member as if it were killed: it writes, syncs and sends nothing more. For tests, and for a process
     /// that is about to exit.
     pub fn abort(&self) {
-        self.inner.owning.abort();
+        self.inner.raft_task.abort();
         self.inner.applying.abort();
     }
 }

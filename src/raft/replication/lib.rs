@@ -213,7 +213,7 @@ impl Replica {
         let client_addr = options.client_addr.clone();
         let disks = Arc::new(Disks::new());
         let figures = Arc::new(ReplicaFigures::default());
-        let owner = RaftTask::new(RaftTaskParts {
+        let raft_task = RaftTask::new(RaftTaskParts {
             options,
             raft,
             peers,
@@ -229,7 +229,7 @@ impl Replica {
             clock: Arc::clone(&clock),
             disks: Arc::clone(&disks),
         });
-        let owning = tokio::spawn(owner.run());
+        let raft_task = tokio::spawn(raft_task.run());
         Ok(ReplicaHandle::new(HandleParts {
             queue,
             weight: S::weight,
@@ -240,7 +240,7 @@ impl Replica {
             figures,
             clock,
             disks,
-            owning: owning.abort_handle(),
+            raft_task: raft_task.abort_handle(),
             applying: applying_abort,
         }))
     }
@@ -308,12 +308,12 @@ fn spawn_repair_tasks<D: Disk>(
     reader.on_damage(move || tell.notify_one());
     // Corruption may have been detected before the callback was registered.
     hurt.notify_one();
-    let mender = Repairer {
+    let repairer = Repairer {
         identity: Arc::clone(peers.identity()),
         reader: reader.clone(),
         progress: Some(progress),
     };
-    peers.spawn(mender.run(hurt));
+    peers.spawn(repairer.run(hurt));
     if let Some(pace) = options.scrub {
         peers.spawn(repair::scrub(reader.clone(), pace));
     }

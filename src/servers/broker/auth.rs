@@ -9,9 +9,9 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use raftmq_access::authorizer::GuardOptions;
+use raftmq_access::authorizer::AuthorizerOptions;
 use raftmq_access::quota::{ASKED_BY, Allowance, Quotas};
-use raftmq_access::{Accounts, Caller, Denied, Guard, Principal};
+use raftmq_access::{Accounts, Authorizer, Caller, Denied, Principal};
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::request_limits::{self, OverLimit};
@@ -61,8 +61,8 @@ impl Admitted {
     }
 
     /// Returns the principal used to authorize access to the messages that the request refers to.
-    pub fn asker(&self, core: &Core, code: i32) -> Principal {
-        core.guard.asker(&self.caller, code, self.from)
+    pub fn principal(&self, core: &Core, code: i32) -> Principal {
+        core.authorizer.principal(&self.caller, code, self.from)
     }
 }
 
@@ -82,8 +82,8 @@ impl From<Denied> for Failure {
 }
 
 /// Builds the access guard from the configuration.
-pub fn guard(config: &BrokerConfig) -> Guard {
-    Guard::new(GuardOptions {
+pub fn authorizer(config: &BrokerConfig) -> Authorizer {
+    Authorizer::new(AuthorizerOptions {
         cluster: config.broker_cluster_name.clone(),
         authenticates: config.authentication_enabled,
         authorizes: config.authorization_enabled,
@@ -102,7 +102,7 @@ pub fn quotas(config: &BrokerConfig) -> Quotas {
 
 /// Logs at startup if this broker accepts remote clients without authentication.
 pub fn log_if_unauthenticated(core: &Core) {
-    if !core.guard.authenticates() && !core.config.bind_address.is_loopback() {
+    if !core.authorizer.authenticates() && !core.config.bind_address.is_loopback() {
         tracing::info!(
             bind_address = %core.config.bind_address,
             "clients need no account: whoever reaches this broker may read and change everything; see \
@@ -117,24 +117,25 @@ pub fn authorize(
     command: &RemotingCommand,
     peer: IpAddr,
 ) -> Result<Admitted, Refused> {
-    let (guard, mut admitted) = (&core.guard, Admitted::signed_by(Caller::anybody(), peer));
-    if !guard.authenticates() {
+    let (authorizer, mut admitted) =
+        (&core.authorizer, Admitted::signed_by(Caller::anybody(), peer));
+    if !authorizer.authenticates() {
         request_limits::check(command)?;
         return Ok(admitted);
     }
     let accounts = core.accounts();
     let refuse = |from| move |denied| core.note_refusal(from, command.code, denied);
-    admitted.caller = guard.signer(&accounts, command).map_err(refuse(peer))?;
+    admitted.caller = authorizer.signer(&accounts, command).map_err(refuse(peer))?;
     request_limits::check(command)?;
     if admitted.caller.is_super
         && let Some((user, from)) = vouched_for(command, peer)
     {
-        let caller = guard.vouched(&accounts, user, sender(command).is_super);
+        let caller = authorizer.vouched(&accounts, user, sender(command).is_super);
         admitted = Admitted { caller: caller.map_err(refuse(from))?, from, is_vouched_for: true };
     }
-    if guard.needs_rights(command.code) {
+    if authorizer.needs_rights(command.code) {
         let Admitted { caller, from, .. } = &admitted;
-        guard.check_request(caller, command, *from).map_err(refuse(*from))?;
+        authorizer.check_request(caller, command, *from).map_err(refuse(*from))?;
     }
     core.seen_users.note(&admitted.caller);
     Ok(admitted)

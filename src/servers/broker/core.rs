@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_log::Term;
-use raftmq_access::Guard;
+use raftmq_access::Authorizer;
 use raftmq_access::quota::Quotas;
 use raftmq_base::read_lock::Watched;
 use raftmq_config::BrokerConfig;
@@ -62,7 +62,7 @@ pub struct Core {
     /// See [`Core::settings`].
     pub live: LiveSettings,
     /// Authenticates and authorizes requests.
-    pub guard: Guard,
+    pub authorizer: Authorizer,
     /// Tracks whether this member's accounts are fresh enough for access checks.
     pub current_accounts: CurrentAccounts,
     /// Per-client rate limits.
@@ -88,7 +88,7 @@ pub struct Core {
     /// The gateways for MQTT and AMQP.
     pub gateways: Arc<Gateways>,
     /// Cached client lists of large consumer groups, used while other members must be queried too.
-    pub known_lists: ClientListCache,
+    pub list_cache: ClientListCache,
     /// Tracks consumers that may be waiting on pulls lost with a previous connection.
     pub lost_pulls: LostPulls,
     /// Counts the clients that were refused because of a limit on connections or open files.

@@ -71,9 +71,10 @@ pub async fn confirm(core: Arc<Core>) {
 
 /// Returns whether this member can authorize a request without the leader.
 pub fn can_authorize_locally(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
-    let is_of_cluster =
-        || auth::vouched_for(command, peer).is_none() && core.guard.own_signer(command).is_some();
-    !core.guard.needs_signature(command.code)
+    let is_of_cluster = || {
+        auth::vouched_for(command, peer).is_none() && core.authorizer.own_signer(command).is_some()
+    };
+    !core.authorizer.needs_signature(command.code)
         || core.has_current_accounts()
         || !signature::is_signed(command)
         || is_of_cluster()
@@ -136,7 +137,7 @@ fn admitted_by(
         let own = auth::authorize(core, command, peer).ok().filter(|_| core.is_member());
         own.unwrap_or_else(|| {
             let vouched = auth::vouched_for(command, peer)
-                .filter(|_| core.guard.own_signer(command).is_some());
+                .filter(|_| core.authorizer.own_signer(command).is_some());
             let signer = command.ext_fields.get(signature::ACCESS_KEY).unwrap_or_default();
             let (user, from) = vouched.unwrap_or((signer, peer));
             let caller = Caller::user(user, &Arc::new(Account::new(Secret::default(), false)));
@@ -147,7 +148,7 @@ fn admitted_by(
 
 /// Authorizes a request for another server, against up-to-date accounts (9005).
 pub async fn answer(core: &Core, question: &RemotingCommand) -> Outcome {
-    if !core.guard.authenticates() {
+    if !core.authorizer.authenticates() {
         return Ok(check(core, question)?.with_ext(IS_OPEN, true));
     }
     let is_for_operators =
@@ -214,9 +215,9 @@ fn authorize_grpc_call(
         signature::is_text_signed_with(text.as_bytes(), signature, &account.secret)
     };
     let refuse = |denied| core.note_refusal(from, checked.code, denied);
-    let caller = core.guard.identify(&core.accounts(), user, signed).map_err(refuse)?;
+    let caller = core.authorizer.identify(&core.accounts(), user, signed).map_err(refuse)?;
     raftmq_net::request_limits::check(checked)?;
-    core.guard.check_request(&caller, checked, from).map_err(refuse)?;
+    core.authorizer.check_request(&caller, checked, from).map_err(refuse)?;
     core.seen_users.note(&caller);
     Ok(Admitted::signed_by(caller, from))
 }

@@ -96,7 +96,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
             produce::send::handle(core, request, &admitted);
         }
         (request::PULL_MESSAGE | request::LITE_PULL_MESSAGE, _) => {
-            consume::pull::handle(core, request, admitted.asker(core, code));
+            consume::pull::handle(core, request, admitted.principal(core, code));
         }
         (request::UPDATE_CONSUMER_OFFSET, _) => consume::offsets::commit(core, request),
         (request::HEART_BEAT, _) => clients::heartbeat::heartbeat(core, request, &admitted.caller),
@@ -105,7 +105,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         (request::RELAY_CONNECTION, _) => {
             gateways::relay::handle(core, request, admitted.caller.is_super)
         }
-        (_, Some(duty)) => spawn(core, request, duty, admitted.asker(core, code)),
+        (_, Some(duty)) => spawn(core, request, duty, admitted.principal(core, code)),
         (_, None) => {
             let remark = format!(" request type {code} not supported");
             refuse(request.responder, &Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark));
@@ -124,7 +124,7 @@ fn forget(core: &Arc<Core>, connection: &Connection) {
     core.consuming.long_polling.connection_closed(connection.id());
 }
 
-fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, asker: Principal) {
+fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, principal: Principal) {
     let (core, began) = (core.clone(), Instant::now());
     let Request { mut command, connection, responder } = request;
     if command.code == request::END_TRANSACTION {
@@ -141,14 +141,14 @@ fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, asker: Principal) 
             return respond(responder, nothing);
         }
         let outcome = match duty {
-            HandledBy::Anyone => process(&core, &command, &connection, &asker).await,
+            HandledBy::Anyone => process(&core, &command, &connection, &principal).await,
             HandledBy::AnyoneCurrent => {
-                follower_read::carry_out(&core, || process(&core, &command, &connection, &asker))
+                follower_read::serve(&core, || process(&core, &command, &connection, &principal))
                     .await
             }
             HandledBy::Leader => {
                 let peer = connection.peer_addr();
-                let run = || process(&core, &command, &connection, &asker);
+                let run = || process(&core, &command, &connection, &principal);
                 lead_or_forward(&core, &command, peer, began, run).await
             }
         };
@@ -160,25 +160,25 @@ async fn process(
     core: &Arc<Core>,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Outcome {
     let operator = Operator::of(command, connection.peer_addr());
-    let carried_out = repair_wait::carry_out(|| carry_out(core, command, connection, asker));
-    audit_record::on_behalf(operator, carried_out).await
+    let handled = repair_wait::retry(|| call_handler(core, command, connection, principal));
+    audit_record::on_behalf(operator, handled).await
 }
 
-async fn carry_out(
+async fn call_handler(
     core: &Arc<Core>,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Outcome {
     use consume::{assignment, offsets, pop, queue_locks};
     use operate::{access, broker, group, message, offset, replication, settings, topic, upkeep};
     let may_be_renewed = || command.ext_fields.get(MAY_BE_RENEWED).is_some();
     match command.code {
         request::CONSUMER_SEND_MSG_BACK => {
-            produce::send_back::take(core, &header(command)?, command.version, asker).await?;
+            produce::send_back::take(core, &header(command)?, command.version, principal).await?;
             Ok(success())
         }
         request::SEND_REPLY_MESSAGE | request::SEND_REPLY_MESSAGE_V2 => {
@@ -187,7 +187,7 @@ async fn carry_out(
         request::END_TRANSACTION => {
             let decision = header(command)?;
             let may_be_repeated = command.ext_fields.get(MAY_BE_REPEATED).is_some();
-            match produce::transactions::end(core, &decision, asker).await {
+            match produce::transactions::end(core, &decision, principal).await {
                 Err(ended) if may_be_repeated && ended.code == response::ILLEGAL_OPERATION => {
                     produce::ended_transaction::confirm(core, &decision, command)?;
                 }
@@ -196,7 +196,7 @@ async fn carry_out(
             Ok(success())
         }
         request::RESUME_CHECK_HALF_MESSAGE => {
-            produce::transactions::resume(core, &header(command)?, asker).await?;
+            produce::transactions::resume(core, &header(command)?, principal).await?;
             Ok(success())
         }
         request::RECALL_MESSAGE => {
@@ -233,7 +233,7 @@ async fn carry_out(
         request::POP_MESSAGE => {
             let gone = connection.closing();
             Ok(pop::remoting::popped(
-                &pop::receive::pop(core, &header(command)?, asker, gone).await?,
+                &pop::receive::pop(core, &header(command)?, principal, gone).await?,
             ))
         }
         request::POP_LITE_MESSAGE => {
@@ -253,7 +253,7 @@ async fn carry_out(
             ))
         }
         request::PEEK_MESSAGE => Ok(pop::remoting::peeked(
-            &pop::notification::peek(core, &header(command)?, asker).await?,
+            &pop::notification::peek(core, &header(command)?, principal).await?,
         )),
         request::POLLING_INFO => {
             let count = pop::notification::polling(core, &header(command)?).await?;
@@ -269,12 +269,12 @@ async fn carry_out(
                 pop::invisible_time::change(core, &header(command)?, may_be_renewed()).await?;
             Ok(pop::remoting::changed(&changed))
         }
-        request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?, asker).await,
+        request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?, principal).await,
         request::UPDATE_AND_CREATE_TOPIC_LIST => {
-            topic::update_all(core, body(command)?, asker).await
+            topic::update_all(core, body(command)?, principal).await
         }
         request::UPDATE_AND_CREATE_STATIC_TOPIC => {
-            static_topics::update(core, header(command)?, body(command)?, asker).await
+            static_topics::update(core, header(command)?, body(command)?, principal).await
         }
         request::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
         request::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
@@ -304,7 +304,7 @@ async fn carry_out(
             clients::asked::consumer_status(core, &header(command)?).await
         }
         request::CONSUME_MESSAGE_DIRECTLY => {
-            clients::asked::consume_directly(core, command, asker).await
+            clients::asked::consume_directly(core, command, principal).await
         }
         request::UNREGISTER_CLIENT => {
             clients::heartbeat::unregister(core, &header(command)?, connection)
@@ -344,7 +344,7 @@ async fn carry_out(
         request::GET_REMAINS => operate::retirement::remains(core).await,
         request::GET_BROKER_CONFIG => broker::config(core),
         request::UPDATE_BROKER_CONFIG => {
-            settings::update(core, command, connection.peer_addr(), asker).await
+            settings::update(core, command, connection.peer_addr(), principal).await
         }
         request::AUTH_CREATE_USER
         | request::AUTH_UPDATE_USER
@@ -367,8 +367,8 @@ async fn carry_out(
         request::CLEAN_UNUSED_TOPIC => upkeep::clean_unused_topics(),
         request::DELETE_EXPIRED_COMMITLOG => upkeep::delete_expired(core),
         request::QUERY_CONSUME_QUEUE => upkeep::queue_units(core, &header(command)?),
-        request::QUERY_MESSAGE => message::by_key(core, &header(command)?, asker),
-        request::VIEW_MESSAGE_BY_ID => message::by_id(core, &header(command)?, asker),
+        request::QUERY_MESSAGE => message::by_key(core, &header(command)?, principal),
+        request::VIEW_MESSAGE_BY_ID => message::by_id(core, &header(command)?, principal),
         code => Err(Failure::new(
             response::REQUEST_CODE_NOT_SUPPORTED,
             format!(" request type {code} not supported"),

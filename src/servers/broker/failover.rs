@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raftmq_grpc::Front;
+use raftmq_grpc::FrontEnd;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
@@ -53,11 +53,11 @@ impl Core {
     }
 }
 
-/// Tracks changes of the group's leader and name servers while the broker runs. `front` is its gRPC front end.
-pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
+/// Tracks changes of the group's leader and name servers while the broker runs. `front_end` is its gRPC front end.
+pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
     let election_timeout = Duration::from_millis(core.config.raft_election_timeout_ms);
     let cut_off_after = (election_timeout * CUT_OFF_AFTER_ELECTIONS).max(CUT_OFF_AFTER_MIN);
-    let gateway = front.as_deref().map(Front::gateway);
+    let gateway = front_end.as_deref().map(FrontEnd::gateway);
     let (mut status, mut led_at) = (core.status.clone(), Instant::now());
     let (mut known, mut last_leader, mut shedding_since) = (None, None::<String>, None);
     while !matches!(timeout(POLL_PERIOD, status.changed()).await, Ok(Err(_))) {
@@ -112,7 +112,7 @@ fn shed(core: &Core, since: Option<Instant>) -> Instant {
 
 /// Closes the gRPC port to clients while this member is partitioned, unless the front end still serves another group. A
 /// gRPC client moves to its next endpoint only when it gets no connection.
-pub async fn shed_grpc_clients(core: Arc<Core>, front: Arc<Front>) {
+pub async fn shed_grpc_clients(core: Arc<Core>, front_end: Arc<FrontEnd>) {
     let is_cut_off = || core.failover.is_cut_off.load(Ordering::Relaxed);
     let back = async || {
         while is_cut_off() {
@@ -123,9 +123,9 @@ pub async fn shed_grpc_clients(core: Arc<Core>, front: Arc<Front>) {
         let is_useful = tokio::select! {
             biased;
             () = back() => true,
-            reaches = front.gateway().reaches_a_leader() => reaches,
+            reaches = front_end.gateway().reaches_a_leader() => reaches,
         };
-        front.set_shedding(!is_useful);
+        front_end.set_shedding(!is_useful);
         sleep(POLL_PERIOD).await;
     }
 }

@@ -23,7 +23,7 @@ const INDEX: &str = "index";
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
 /// Executes a request on this member. `run` must be safe to repeat after a failure.
-pub async fn carry_out<R: Future<Output = Outcome>>(core: &Core, run: impl Fn() -> R) -> Outcome {
+pub async fn serve<R: Future<Output = Outcome>>(core: &Core, run: impl Fn() -> R) -> Outcome {
     let may_lag = !core.serving() && core.is_member();
     match run().await {
         Err(_) if may_lag => {

@@ -203,7 +203,7 @@ pub async fn start<H: Host>(
     let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
     let security = Security { credentials, tls: secured.servers };
     let core = Arc::new(Core {
-        guard: auth::guard(&config),
+        authorizer: auth::authorizer(&config),
         current_accounts: CurrentAccounts::default(),
         quotas: auth::quotas(&config),
         seen_users: SeenUsers::default(),
@@ -218,7 +218,7 @@ pub async fn start<H: Host>(
         clients: ClientManager::new(true),
         front_ends: FrontEnds::default(),
         gateways: effects.gateways,
-        known_lists: ClientListCache::default(),
+        list_cache: ClientListCache::default(),
         lost_pulls: LostPulls::default(),
         admission: server.admission(),
         producing: Producing::new(address),
@@ -269,14 +269,14 @@ pub async fn start<H: Host>(
         )),
     ]);
     #[cfg(not(madsim))]
-    let front = grpc.as_ref().map(raftmq_grpc::Server::front);
+    let front_end = grpc.as_ref().map(raftmq_grpc::Server::front);
     #[cfg(madsim)]
-    let front = None;
-    tasks.push(tokio::spawn(failover::follow_leader(core.clone(), front.clone())));
-    tasks.extend(front.map(|it| tokio::spawn(failover::shed_grpc_clients(core.clone(), it))));
+    let front_end = None;
+    tasks.push(tokio::spawn(failover::follow_leader(core.clone(), front_end.clone())));
+    tasks.extend(front_end.map(|it| tokio::spawn(failover::shed_grpc_clients(core.clone(), it))));
     tasks.extend(storage::start(&core, archived, key_file));
     tasks.extend(gateway_ports.serve(&core));
-    if core.guard.authenticates() {
+    if core.authorizer.authenticates() {
         tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
     }
     if core.config.route_alias_enable {

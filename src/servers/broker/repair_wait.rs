@@ -20,7 +20,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Runs a request, retrying while it needs an entry that is being repaired.
-pub async fn carry_out<T, R: Future<Output = Result<T, Failure>>>(
+pub async fn retry<T, R: Future<Output = Result<T, Failure>>>(
     mut run: impl FnMut() -> R,
 ) -> Result<T, Failure> {
     let (mut deadline, mut pause) = (None, PAUSE_MIN);

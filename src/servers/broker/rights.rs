@@ -11,16 +11,16 @@ impl Core {
     /// Checks that a principal may read all of these stored messages.
     pub fn check_reads(
         &self,
-        asker: &Principal,
+        principal: &Principal,
         stored: &[u8],
         reading: Reading,
     ) -> Result<(), Failure> {
-        if !asker.is_restricted() {
+        if !principal.is_restricted() {
             return Ok(());
         }
         records(stored).map_while(Result::ok).try_for_each(|record| {
             let whole = |kept| self.whole_topic(kept);
-            let read = asker.may_read((record.topic, record.properties), reading, whole);
+            let read = principal.may_read((record.topic, record.properties), reading, whole);
             read.inspect_err(|_| self.stats.denied.count(1, 0)).map_err(Failure::from)
         })
     }
@@ -28,12 +28,12 @@ impl Core {
     /// Checks per-message read permission, where needed, for messages from a topic that the consumer may read.
     pub fn check_copies(
         &self,
-        asker: &Principal,
+        principal: &Principal,
         topic: &str,
         stored: &[u8],
     ) -> Result<(), Failure> {
-        match asker.checks_each_message_of(topic) {
-            true => self.check_reads(asker, stored, Reading::Consumes),
+        match principal.checks_each_message_of(topic) {
+            true => self.check_reads(principal, stored, Reading::Consumes),
             false => Ok(()),
         }
     }
@@ -41,13 +41,13 @@ impl Core {
     /// Returns the current principal of a connection's client, to authorize a broker-initiated push. `code` is the
     /// request that needs the same permissions. Returns `None` if the user is gone, or this member's accounts are
     /// stale.
-    pub fn asker_on(&self, connection: &Connection, code: i32) -> Option<Principal> {
+    pub fn principal_on(&self, connection: &Connection, code: i32) -> Option<Principal> {
         let known = self.clients.user_of(connection.id());
         let Some((name, was_super)) = known else { return Some(Principal::UNRESTRICTED) };
         if !self.serving() && !self.has_current_accounts() {
             return None;
         }
-        let caller = self.guard.vouched(&self.accounts(), &name, was_super).ok()?;
-        Some(self.guard.asker(&caller, code, connection.peer_addr().ip()))
+        let caller = self.authorizer.vouched(&self.accounts(), &name, was_super).ok()?;
+        Some(self.authorizer.principal(&caller, code, connection.peer_addr().ip()))
     }
 }

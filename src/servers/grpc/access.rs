@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::call::Call;
 use super::wire::{Code, Status};
-use super::{Front, Signatures};
+use super::{FrontEnd, Signatures};
 
 /// How long a broker's approval stays cached.
 const APPROVAL_TTL: Duration = Duration::from_secs(5);
@@ -133,18 +133,18 @@ impl ApprovalCache {
     }
 
     fn add(&self, key: ApprovalKey) {
-        let mut consents = self.0.lock();
-        if consents.len() >= APPROVALS_MAX {
-            consents.retain(|_, at| at.elapsed() < APPROVAL_TTL);
-            if consents.len() >= APPROVALS_MAX {
-                consents.clear();
+        let mut approvals = self.0.lock();
+        if approvals.len() >= APPROVALS_MAX {
+            approvals.retain(|_, at| at.elapsed() < APPROVAL_TTL);
+            if approvals.len() >= APPROVALS_MAX {
+                approvals.clear();
             }
         }
-        consents.insert(key, Instant::now());
+        approvals.insert(key, Instant::now());
     }
 }
 
-impl Front {
+impl FrontEnd {
     /// Authenticates a client, before its request body is read.
     pub(super) async fn identify(&self, call: &Call) -> Result<(), Status> {
         let (id, CallSignature { user, text, signature }) = (&call.client_id, &call.signed);
@@ -212,7 +212,7 @@ impl Front {
             return Err(Status::new(Code::Unauthorized, remark));
         }
         let key = ApprovalKey { signed: call.signed.clone(), from: call.peer.ip(), about: about() };
-        if self.consents.has(&key) {
+        if self.approvals.has(&key) {
             return Ok(());
         }
         // Boxed, so that the rare cache miss does not enlarge the future of every call.
@@ -230,7 +230,7 @@ impl Front {
         let answer = self.request_access_check(&ask).await?;
         match answer.code() {
             response::SUCCESS => {
-                self.consents.add(key);
+                self.approvals.add(key);
                 Ok(())
             }
             response::NO_PERMISSION => {
@@ -293,15 +293,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_cached_authorization_expires_after_its_ttl() {
-        let consents = ApprovalCache::default();
+        let approvals = ApprovalCache::default();
         let key = |topic: &str| {
             let about = AccessAction::Send(topic.to_owned());
             ApprovalKey { signed: CallSignature::default(), from: [10, 0, 0, 1].into(), about }
         };
-        consents.add(key("a"));
-        assert!(consents.has(&key("a")) && !consents.has(&key("b")));
-        assert!(!consents.has(&ApprovalKey { from: [10, 0, 0, 2].into(), ..key("a") }));
+        approvals.add(key("a"));
+        assert!(approvals.has(&key("a")) && !approvals.has(&key("b")));
+        assert!(!approvals.has(&ApprovalKey { from: [10, 0, 0, 2].into(), ..key("a") }));
         tokio::time::advance(APPROVAL_TTL).await;
-        assert!(!consents.has(&key("a")));
+        assert!(!approvals.has(&key("a")));
     }
 }

@@ -10,7 +10,7 @@ use futures_util::stream::{self, BoxStream, StreamExt as _};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use prost::Message as _;
 
-use super::Front;
+use super::FrontEnd;
 use super::call::Call;
 use super::limits::Method;
 use super::methods;
@@ -19,14 +19,14 @@ use super::wire::{ReceiveMessageRequest, TelemetryCommand};
 /// The encoded responses of a call. An error represents a non-OK gRPC status.
 pub type Answers = BoxStream<'static, io::Result<Bytes>>;
 
-impl Front {
+impl FrontEnd {
     /// Calls a method, such as `SendMessage`, with one request. The stream of `Telemetry` stays open until it is
     /// dropped.
     ///
     /// # Errors
     /// When there is no such method, or the metadata or the request cannot be decoded.
     pub async fn call(
-        self: Arc<Front>,
+        self: Arc<FrontEnd>,
         method: &str,
         metadata: &[(&str, &str)],
         peer: SocketAddr,

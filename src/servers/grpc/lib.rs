@@ -107,7 +107,7 @@ pub struct Signatures {
 }
 
 /// The gRPC front end's state, shared by all calls.
-pub struct Front {
+pub struct FrontEnd {
     options: Options,
     signatures: Signatures,
     gateway: Gateway,
@@ -115,8 +115,8 @@ pub struct Front {
     producers: produce::Producers,
     renewals: consume::Renewals,
     #[cfg(not(madsim))]
-    intake: Arc<memory_budget::MemoryBudget>,
-    consents: access::ApprovalCache,
+    memory_budget: Arc<memory_budget::MemoryBudget>,
+    approvals: access::ApprovalCache,
     #[cfg(not(madsim))]
     limit_per_address: Arc<AddressLimit>,
     #[cfg(not(madsim))]
@@ -129,19 +129,19 @@ pub struct Front {
     shedding: watch::Sender<bool>,
 }
 
-impl Front {
+impl FrontEnd {
     /// Starts without opening a port or a connection.
     ///
     /// # Errors
     /// When no name server is given.
-    pub async fn start(options: Options) -> Result<Arc<Front>, ClientError> {
+    pub async fn start(options: Options) -> Result<Arc<FrontEnd>, ClientError> {
         Self::start_with(options, None, Signatures::default(), 0).await
     }
 
-    /// As [`Front::start`], with TLS to the brokers and with signatures.
+    /// As [`FrontEnd::start`], with TLS to the brokers and with signatures.
     ///
     /// # Errors
-    /// As [`Front::start`].
+    /// As [`FrontEnd::start`].
     #[doc(hidden)]
     pub async fn start_with(
         options: Options,
@@ -149,12 +149,12 @@ impl Front {
         signatures: Signatures,
         #[cfg_attr(madsim, expect(unused_variables, reason = "the simulation opens no port"))]
         connections_per_address_max: usize,
-    ) -> Result<Arc<Front>, ClientError> {
+    ) -> Result<Arc<FrontEnd>, ClientError> {
         let credentials = signatures.own.clone();
         let gateway =
             Gateway::start(&options.name_servers, &options.instance, credentials, tls).await?;
         let losses = gateway.lite_losses();
-        let front = Arc::new(Front {
+        let front_end = Arc::new(FrontEnd {
             options,
             signatures,
             gateway,
@@ -162,8 +162,8 @@ impl Front {
             producers: produce::Producers::default(),
             renewals: consume::Renewals::default(),
             #[cfg(not(madsim))]
-            intake: Arc::default(),
-            consents: access::ApprovalCache::default(),
+            memory_budget: Arc::default(),
+            approvals: access::ApprovalCache::default(),
             #[cfg(not(madsim))]
             limit_per_address: AddressLimit::new(connections_per_address_max),
             #[cfg(not(madsim))]
@@ -172,11 +172,11 @@ impl Front {
             unfinished: watch::Sender::new(()),
             shedding: watch::Sender::new(false),
         });
-        tokio::spawn(evict_idle_clients(Arc::downgrade(&front)));
-        tokio::spawn(registration::report_clients(Arc::downgrade(&front)));
-        tokio::spawn(consume::renew_leases(Arc::downgrade(&front)));
-        tokio::spawn(consume::notify_lost_subscriptions(Arc::downgrade(&front), losses));
-        Ok(front)
+        tokio::spawn(evict_idle_clients(Arc::downgrade(&front_end)));
+        tokio::spawn(registration::report_clients(Arc::downgrade(&front_end)));
+        tokio::spawn(consume::renew_leases(Arc::downgrade(&front_end)));
+        tokio::spawn(consume::notify_lost_subscriptions(Arc::downgrade(&front_end), losses));
+        Ok(front_end)
     }
 
     /// Returns the client that this front end uses to reach the cluster.
@@ -207,10 +207,10 @@ impl Front {
     }
 }
 
-async fn evict_idle_clients(front: Weak<Front>) {
+async fn evict_idle_clients(front_end: Weak<FrontEnd>) {
     loop {
         sleep(SWEEP_INTERVAL).await;
-        let Some(front) = front.upgrade() else { return };
-        front.clients.evict_idle();
+        let Some(front_end) = front_end.upgrade() else { return };
+        front_end.clients.evict_idle();
     }
 }

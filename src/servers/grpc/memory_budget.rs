@@ -21,7 +21,7 @@ pub struct MemoryBudget(AtomicUsize);
 
 /// One request's reservation in the memory budget, released on drop.
 pub struct Reservation {
-    intake: Arc<MemoryBudget>,
+    memory_budget: Arc<MemoryBudget>,
     bytes: AtomicUsize,
 }
 
@@ -33,8 +33,11 @@ pub struct Counted<B = Incoming> {
 
 impl Reservation {
     /// Creates an empty reservation for a new request.
-    pub fn of(intake: &Arc<MemoryBudget>) -> Arc<Reservation> {
-        Arc::new(Reservation { intake: Arc::clone(intake), bytes: AtomicUsize::new(0) })
+    pub fn of(memory_budget: &Arc<MemoryBudget>) -> Arc<Reservation> {
+        Arc::new(Reservation {
+            memory_budget: Arc::clone(memory_budget),
+            bytes: AtomicUsize::new(0),
+        })
     }
 
     /// Wraps a body so that its bytes are charged to this reservation.
@@ -45,13 +48,13 @@ impl Reservation {
     /// Charges more bytes. Returns false if the budget is exceeded.
     fn add(&self, bytes: usize) -> bool {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.intake.0.fetch_add(bytes, Ordering::Relaxed) + bytes <= BYTES_MAX
+        self.memory_budget.0.fetch_add(bytes, Ordering::Relaxed) + bytes <= BYTES_MAX
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.intake.0.fetch_sub(*self.bytes.get_mut(), Ordering::Relaxed);
+        self.memory_budget.0.fetch_sub(*self.bytes.get_mut(), Ordering::Relaxed);
     }
 }
 
@@ -96,13 +99,13 @@ mod tests {
 
     #[test]
     fn a_request_frees_its_memory_reservation_when_it_ends() {
-        let intake = Arc::new(MemoryBudget::default());
-        let (first, second) = (Reservation::of(&intake), Reservation::of(&intake));
+        let memory_budget = Arc::new(MemoryBudget::default());
+        let (first, second) = (Reservation::of(&memory_budget), Reservation::of(&memory_budget));
         assert!(first.add(BYTES_MAX - 1) && second.add(1));
         assert!(!second.add(1), "there is no room left");
         drop(first);
         assert!(second.add(1));
         drop(second);
-        assert_eq!(intake.0.load(Ordering::Relaxed), 0);
+        assert_eq!(memory_budget.0.load(Ordering::Relaxed), 0);
     }
 }

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use prost::{DecodeError, Message};
 
-use super::Front;
+use super::FrontEnd;
 use super::call::Call;
 use super::limits::Method;
 use super::wire::{
@@ -50,12 +50,12 @@ pub fn refusal(status: Status) -> Bytes {
     HeartbeatResponse { status: Some(status) }.encode_to_vec().into()
 }
 
-/// Handles a unary call from an authenticated client ([`Front::identify`]).
+/// Handles a unary call from an authenticated client ([`FrontEnd::identify`]).
 ///
 /// # Errors
 /// When the request cannot be decoded.
 pub async fn unary(
-    front: &Front,
+    front_end: &FrontEnd,
     call: &Call,
     method: &Method,
     encoded: Bytes,
@@ -72,53 +72,53 @@ pub async fn unary(
     }
     Ok(match method.name {
         "QueryRoute" => method!(|request| {
-            let queues = front.query_route(call, request).await;
+            let queues = front_end.query_route(call, request).await;
             answered(queues.map(|message_queues| QueryRouteResponse {
                 status: Some(Status::ok()),
                 message_queues,
             }))
         }),
         "Heartbeat" => method!(|_request: HeartbeatRequest| {
-            front.clients.heard(&call.client_id);
+            front_end.clients.heard(&call.client_id);
             HeartbeatResponse { status: Some(Status::ok()) }
         }),
         "SendMessage" => {
-            method!(|request| answered(front.send_message(call, request).await))
+            method!(|request| answered(front_end.send_message(call, request).await))
         }
         "EndTransaction" => method!(|request| {
-            let ended = front.end_transaction(call, request).await;
+            let ended = front_end.end_transaction(call, request).await;
             answered(ended.map(|()| EndTransactionResponse { status: Some(Status::ok()) }))
         }),
         "RecallMessage" => {
-            method!(|request| answered(front.recall_message(call, request).await))
+            method!(|request| answered(front_end.recall_message(call, request).await))
         }
         "QueryAssignment" => method!(|request| {
-            let assignments = front.query_assignment(call, request).await;
+            let assignments = front_end.query_assignment(call, request).await;
             answered(assignments.map(|assignments| QueryAssignmentResponse {
                 status: Some(Status::ok()),
                 assignments,
             }))
         }),
-        "AckMessage" => method!(|request| front.ack_message(call, request).await),
+        "AckMessage" => method!(|request| front_end.ack_message(call, request).await),
         "ChangeInvisibleDuration" => {
-            method!(|request| front.change_invisible_duration(call, request).await)
+            method!(|request| front_end.change_invisible_duration(call, request).await)
         }
         "ForwardMessageToDeadLetterQueue" => {
             method!(|request| {
-                let forwarded = front.forward_to_dead_letters(call, request).await;
+                let forwarded = front_end.forward_to_dead_letters(call, request).await;
                 answered(forwarded.map(|()| ForwardMessageToDeadLetterQueueResponse {
                     status: Some(Status::ok()),
                 }))
             })
         }
         "SyncLiteSubscription" => method!(|request| {
-            let synced = front.sync_lite_subscription(call, request).await;
+            let synced = front_end.sync_lite_subscription(call, request).await;
             answered(synced.map(|()| SyncLiteSubscriptionResponse { status: Some(Status::ok()) }))
         }),
         "NotifyClientTermination" => {
             method!(|_request: NotifyClientTerminationRequest| {
-                let topics = front.clients.remove(&call.client_id);
-                front.leave(topics);
+                let topics = front_end.clients.remove(&call.client_id);
+                front_end.leave(topics);
                 NotifyClientTerminationResponse { status: Some(Status::ok()) }
             })
         }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use raftmq_protocol::body::FrontEndClients;
 use tokio::time::{Duration, sleep};
 
-use super::Front;
+use super::FrontEnd;
 
 /// Interval for resending an unchanged client list. Brokers expire a front end after two minutes without a report.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -15,9 +15,10 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Reports changes of the client list to the brokers, until the front end shuts down.
-pub async fn report_clients(front: Weak<Front>) {
-    let Some((clients, mut routes)) =
-        front.upgrade().map(|front| (Arc::clone(&front.clients), front.gateway.route_changes()))
+pub async fn report_clients(front_end: Weak<FrontEnd>) {
+    let Some((clients, mut routes)) = front_end
+        .upgrade()
+        .map(|front_end| (Arc::clone(&front_end.clients), front_end.gateway.route_changes()))
     else {
         return;
     };
@@ -31,14 +32,14 @@ pub async fn report_clients(front: Weak<Front>) {
             _ = routes.changed() => {}
             () = sleep(wait) => {}
         }
-        let Some(front) = front.upgrade() else { return };
+        let Some(front_end) = front_end.upgrade() else { return };
         let by_group = clients.by_group();
         // Send no reports until this front end has had a client.
         has_told |= by_group != FrontEndClients::default();
         if has_told {
-            wait = if front.gateway.tell_clients(&by_group).await { INTERVAL } else { PAUSE };
+            wait = if front_end.gateway.tell_clients(&by_group).await { INTERVAL } else { PAUSE };
         }
-        drop(front);
+        drop(front_end);
         sleep(PAUSE).await;
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use raftmq_client::{ClientError, TopicRoute};
 use raftmq_protocol::topic::{MESSAGE_TYPE, TopicConfig, permission};
 
-use super::Front;
+use super::FrontEnd;
 use super::call::Call;
 use super::wire::{
     Assignment, Broker, Code, Endpoints, MessageQueue, MessageType, Permission,
@@ -20,7 +20,7 @@ use super::wire::{
 /// The queue id that means any queue of a broker.
 const ANY_QUEUE: i32 = -1;
 
-impl Front {
+impl FrontEnd {
     /// The queues of a topic.
     pub(super) async fn query_route(
         &self,

@@ -6,7 +6,7 @@ use raftmq_config::{CertificateFiles, TlsRules, TlsSettings};
 use raftmq_net::tls::{Dialer, Port, TlsError};
 use tokio::net::TcpListener;
 
-use super::{Front, Options, Server, Signatures};
+use super::{FrontEnd, Options, Server, Signatures};
 
 /// A front end's access control, and its TLS settings towards clients and the cluster.
 #[derive(Debug, Clone)]
@@ -75,7 +75,8 @@ pub async fn serve_with<T: Send + 'static>(
     unwanted: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<Server> {
     let Security { port, servers, signatures, connections_per_address_max } = security;
-    let front = Front::start_with(options, servers, signatures, connections_per_address_max).await;
-    let front = front.map_err(io::Error::other)?;
-    Server::start(listener, front, port, unwanted)
+    let front_end =
+        FrontEnd::start_with(options, servers, signatures, connections_per_address_max).await;
+    let front_end = front_end.map_err(io::Error::other)?;
+    Server::start(listener, front_end, port, unwanted)
 }

@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Duration, sleep, timeout};
 
-use super::{Front, service};
+use super::{FrontEnd, service};
 
 /// Maximum number of concurrent calls per connection. Further calls wait.
 const CALLS_MAX: u32 = 1_024;
@@ -48,7 +48,7 @@ const HEADER_BYTES_MAX: u32 = 16 << 10;
 /// A running gRPC server. Dropping it closes the port.
 pub struct Server {
     address: SocketAddr,
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     serving: JoinHandle<()>,
 }
 
@@ -60,13 +60,13 @@ impl Server {
     /// When the listener has no address.
     pub fn start<T: Send + 'static>(
         listener: TcpListener,
-        front: Arc<Front>,
+        front_end: Arc<FrontEnd>,
         tls: impl Into<Port>,
         unwanted: impl Future<Output = T> + Send + 'static,
     ) -> io::Result<Server> {
         let address = listener.local_addr()?;
-        let serving = tokio::spawn(serve(listener, Arc::clone(&front), tls.into(), unwanted));
-        Ok(Server { address, front, serving })
+        let serving = tokio::spawn(serve(listener, Arc::clone(&front_end), tls.into(), unwanted));
+        Ok(Server { address, front_end, serving })
     }
 
     /// The address of the port.
@@ -77,46 +77,46 @@ impl Server {
     /// Sets the load balancers that are trusted to report their connections' real client addresses.
     #[doc(hidden)]
     pub fn trust(&self, balancers: Balancers) {
-        *self.front.balancers.lock() = balancers;
+        *self.front_end.balancers.lock() = balancers;
     }
 
     /// The front end behind the port.
     #[doc(hidden)]
-    pub fn front(&self) -> Arc<Front> {
-        Arc::clone(&self.front)
+    pub fn front(&self) -> Arc<FrontEnd> {
+        Arc::clone(&self.front_end)
     }
 
     /// Sends requests for this process's own broker in-process from now on, bypassing TCP.
     pub fn take_shortcut(&self, shortcut: Shortcut) {
-        self.front.gateway.take_shortcut(shortcut);
+        self.front_end.gateway.take_shortcut(shortcut);
     }
 
     /// Ends long polls, lets other calls finish, and closes the port.
     pub async fn shutdown(mut self) {
-        self.front.stopping.send_replace(true);
+        self.front_end.stopping.send_replace(true);
         // This fails only if the runtime is shutting down.
         let _ = (&mut self.serving).await;
-        self.front.change_due_leases();
+        self.front_end.change_due_leases();
         // Pops that are still long-polling after the timeout end when the broker connections close.
-        let _ = timeout(RELEASE_MAX, self.front.unfinished.closed()).await;
-        self.front.gateway.connections().shutdown();
+        let _ = timeout(RELEASE_MAX, self.front_end.unfinished.closed()).await;
+        self.front_end.gateway.connections().shutdown();
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.front.stopping.send_replace(true);
+        self.front_end.stopping.send_replace(true);
         self.serving.abort();
     }
 }
 
 async fn serve<T>(
     listener: TcpListener,
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     tls: Port,
     unwanted: impl Future<Output = T>,
 ) {
-    let permits = Arc::new(Semaphore::new(front.options.connections_max));
+    let permits = Arc::new(Semaphore::new(front_end.options.connections_max));
     let mut connections = JoinSet::new();
     tokio::pin!(unwanted);
     let caller = loop {
@@ -126,13 +126,13 @@ async fn serve<T>(
         };
         tokio::select! {
             biased;
-            () = front.stopped() => break None,
+            () = front_end.stopped() => break None,
             caller = &mut unwanted => break Some(caller),
             // Reap finished connection tasks.
             Some(_) = connections.join_next() => {}
             (permit, accepted) = accepted => match accepted {
                 Ok((stream, peer)) => {
-                    let served = serve_connection(stream, peer, Arc::clone(&front), tls.clone());
+                    let served = serve_connection(stream, peer, Arc::clone(&front_end), tls.clone());
                     connections.spawn(async move {
                         if let Err(reason) = served.await {
                             tracing::debug!(%peer, reason, "a gRPC connection has ended");
@@ -156,15 +156,15 @@ async fn serve<T>(
 async fn serve_connection(
     mut stream: TcpStream,
     from: SocketAddr,
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     tls: Port,
 ) -> Result<(), String> {
-    let balancers = front.balancers.lock().clone();
+    let balancers = front_end.balancers.lock().clone();
     let peer = balancers.client_of(&mut stream).await.map_err(|error| error.to_string())?;
     let silence_max = if peer == from { SILENCE_MAX } else { BALANCER_SILENCE_MAX };
-    let _place = front.limit_per_address.take(peer.ip()).ok_or("per-address limit hit")?;
+    let _place = front_end.limit_per_address.take(peer.ip()).ok_or("per-address limit hit")?;
     keepalive::limit_silence(&stream, silence_max);
-    let mut shedding = front.shedding.subscribe();
+    let mut shedding = front_end.shedding.subscribe();
     let shed = async {
         if peer != from && *shedding.borrow() {
             sleep(LAST_RESORT_TIME).await;
@@ -174,30 +174,30 @@ async fn serve_connection(
     let ended = tokio::select! {
         biased;
         () = shed => Err("no leader is known".to_owned()),
-        ended = handshake_and_serve(stream, peer, Arc::clone(&front), tls) => ended,
+        ended = handshake_and_serve(stream, peer, Arc::clone(&front_end), tls) => ended,
     };
-    front.renewals.connection_ended(peer, 2 * silence_max);
+    front_end.renewals.connection_ended(peer, 2 * silence_max);
     ended
 }
 
 async fn handshake_and_serve(
     stream: TcpStream,
     peer: SocketAddr,
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     tls: Port,
 ) -> Result<(), String> {
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
     let opened = timeout(HANDSHAKE_MAX, tls.open(stream)).await;
     let opened = opened.map_err(|_| "the handshake took too long".to_owned())?;
-    serve_calls(opened.map_err(|error| error.to_string())?, peer, front).await
+    serve_calls(opened.map_err(|error| error.to_string())?, peer, front_end).await
 }
 
 async fn serve_calls(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     peer: SocketAddr,
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
 ) -> Result<(), String> {
-    let answering = Arc::clone(&front);
+    let answering = Arc::clone(&front_end);
     // Boxed, because hyper and tokio move a call's future several times.
     let service =
         service_fn(move |request| Box::pin(service::answer(Arc::clone(&answering), request, peer)));
@@ -212,7 +212,7 @@ async fn serve_calls(
     tokio::pin!(connection);
     tokio::select! {
         ended = &mut connection => return ended.map_err(|error| error.to_string()),
-        () = front.stopped() => {}
+        () = front_end.stopped() => {}
     }
     connection.as_mut().graceful_shutdown();
     match timeout(DRAIN_MAX, connection).await {

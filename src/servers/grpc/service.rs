@@ -22,7 +22,7 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 use tonic::server::{Grpc, ServerStreamingService, StreamingService};
 use tonic::{Code, Status as Failure, Streaming};
 
-use super::Front;
+use super::FrontEnd;
 use super::call::Call;
 use super::limits::Method;
 use super::memory_budget::Reservation;
@@ -95,7 +95,7 @@ fn of_messages<A: Message + 'static>(method: &Method) -> Grpc<Undecoded<A>> {
 /// An authenticated call.
 #[derive(Clone)]
 struct Admitted {
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     call: Call,
     method: &'static Method,
 }
@@ -107,11 +107,11 @@ impl StreamingService<Bytes> for Admitted {
     type Future = Outcome<Self::ResponseStream>;
 
     fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> Self::Future {
-        let Admitted { front, call, .. } = self.clone();
+        let Admitted { front_end, call, .. } = self.clone();
         // The stream ends at a command that cannot be read.
         let commands = request.into_inner().scan((), |(), command| ready(command.ok())).boxed();
         Box::pin(async move {
-            let answers = front.telemetry(call, commands).map_err(failure)?;
+            let answers = front_end.telemetry(call, commands).map_err(failure)?;
             Ok(tonic::Response::new(answers.map_err(failure).boxed()))
         })
     }
@@ -124,14 +124,14 @@ impl ServerStreamingService<Bytes> for Admitted {
     type Future = Outcome<Self::ResponseStream>;
 
     fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
-        let Admitted { front, call, method } = self.clone();
+        let Admitted { front_end, call, method } = self.clone();
         let encoded = request.into_inner();
         Box::pin(async move {
             let request = match method.check(&encoded) {
                 Ok(()) => Ok(Message::decode(encoded).map_err(malformed)?),
                 Err(status) => Err(status),
             };
-            let messages = front.receive_message(call, request).await;
+            let messages = front_end.receive_message(call, request).await;
             Ok(tonic::Response::new(messages.map(Ok).boxed()))
         })
     }
@@ -190,7 +190,7 @@ fn failure(reason: telemetry::Failure) -> Failure {
 
 /// Handles a call from `peer`.
 pub async fn answer(
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     request: Request<Incoming>,
     peer: SocketAddr,
 ) -> Result<Response<Body>, Infallible> {
@@ -202,19 +202,20 @@ pub async fn answer(
     if request.headers().get(&ENCODING).is_some_and(|encoding| encoding != "identity") {
         return Ok(compression_unsupported());
     }
-    let identified = front.identify(&call).await;
+    let identified = front_end.identify(&call).await;
     // The memory reservation is held until the response is ready.
-    let share = Reservation::of(&front.intake);
+    let share = Reservation::of(&front_end.memory_budget);
     // The futures of streaming calls are boxed, so that they do not enlarge that of a unary call.
     Ok(match (method.name, identified) {
         ("Telemetry", Ok(())) => {
-            Box::pin(of_messages(method).streaming(Admitted { front, call, method }, request)).await
+            Box::pin(of_messages(method).streaming(Admitted { front_end, call, method }, request))
+                .await
         }
         ("Telemetry", Err(status)) => failure(status.into()).into_http(),
         ("ReceiveMessage", Ok(())) => {
             let request = request.map(|body| share.count(body));
             Box::pin(
-                of_messages(method).server_streaming(Admitted { front, call, method }, request),
+                of_messages(method).server_streaming(Admitted { front_end, call, method }, request),
             )
             .await
         }
@@ -222,7 +223,7 @@ pub async fn answer(
             let body = share.count(request.into_body());
             let answer = match unary_request(body, method.request_bytes_max).await {
                 Ok(request) => {
-                    methods::unary(&front, &call, method, request).await.map_err(malformed)
+                    methods::unary(&front_end, &call, method, request).await.map_err(malformed)
                 }
                 Err(failure) => Err(failure),
             };

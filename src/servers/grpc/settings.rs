@@ -8,7 +8,7 @@ use raftmq_protocol::heartbeat::ConsumeType;
 use raftmq_protocol::lite_topic;
 use serde_json::Value;
 
-use super::Front;
+use super::FrontEnd;
 use super::call::Call;
 use super::clients::{Consumer, TOPICS_MAX};
 use super::message;
@@ -39,7 +39,7 @@ const fn span(ms: i64) -> Duration {
     Duration { seconds: ms / 1_000, nanos: (ms % 1_000 * 1_000_000) as i32 }
 }
 
-impl Front {
+impl FrontEnd {
     /// Records a client's settings, and returns the effective settings.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use futures_util::stream::{self, BoxStream, StreamExt as _};
 use prost::Message as _;
 use tokio::time::Duration;
 
-use super::Front;
+use super::FrontEnd;
 use super::call::Call;
 use super::clients::OpenStream;
 use super::limits::Method;
@@ -39,7 +39,7 @@ pub type Commands = BoxStream<'static, Result<TelemetryCommand, Failure>>;
 
 /// An open stream. It ends when this is dropped.
 struct Session {
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     call: Call,
     /// The client's encoded commands.
     commands: BoxStream<'static, Bytes>,
@@ -51,25 +51,26 @@ struct Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        let topics = self.front.clients.disconnect(&self.stream);
-        self.front.leave(topics);
+        let topics = self.front_end.clients.disconnect(&self.stream);
+        self.front_end.leave(topics);
     }
 }
 
-impl Front {
+impl FrontEnd {
     /// Opens a stream.
     ///
     /// # Errors
     /// When the client has no id, or there are too many clients.
     pub(super) fn telemetry(
-        self: Arc<Front>,
+        self: Arc<FrontEnd>,
         call: Call,
         commands: BoxStream<'static, Bytes>,
     ) -> Result<Commands, Failure> {
         let id = call.client_id()?;
         let stream = self.clients.connect(id).ok_or(Failure::TooManyClients)?;
         let repeats = stream::empty().boxed();
-        let session = Session { front: self, call, commands, stream, repeats, has_ended: false };
+        let session =
+            Session { front_end: self, call, commands, stream, repeats, has_ended: false };
         Ok(Box::pin(stream::unfold(session, |mut session| async move {
             let next = session.next().await?;
             session.has_ended = next.is_err();
@@ -87,7 +88,7 @@ impl Session {
         loop {
             tokio::select! {
                 biased;
-                () = self.front.stopped() => return None,
+                () = self.front_end.stopped() => return None,
                 question = self.stream.questions.recv() => {
                     if let Some(permitted) = self.permitted(question?).await {
                         return Some(permitted);
@@ -122,7 +123,7 @@ impl Session {
             return Some(Ok(question));
         };
         let topic = route::full_name(asked.message.as_ref()?.topic.as_ref()?);
-        match self.front.may_send(&self.call, &topic).await {
+        match self.front_end.may_send(&self.call, &topic).await {
             Ok(()) => Some(Ok(question)),
             Err(status) if matches!(status.code(), Code::Unauthorized | Code::Forbidden) => {
                 Some(Err(status.into()))
@@ -137,12 +138,12 @@ impl Session {
         &mut self,
         command: TelemetryCommand,
     ) -> Option<Result<TelemetryCommand, Failure>> {
-        self.front.clients.heard(&self.call.client_id);
+        self.front_end.clients.heard(&self.call.client_id);
         // Ignore other commands: they are replies to requests that this front end never sends.
         let Some(Command::Settings(settings)) = command.command else { return None };
         // The call itself has no deadline, because the stream stays open.
         let settled =
-            tokio::time::timeout(NEGOTIATION_TIMEOUT, self.front.settle(&self.call, settings));
+            tokio::time::timeout(NEGOTIATION_TIMEOUT, self.front_end.settle(&self.call, settings));
         Some(match settled.await {
             Ok(Ok(settings)) => Ok(TelemetryCommand {
                 status: Some(Status::ok()),

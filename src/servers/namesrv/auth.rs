@@ -10,8 +10,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_access::authorizer::GuardOptions;
-use raftmq_access::{Accounts, Guard};
+use raftmq_access::authorizer::AuthorizerOptions;
+use raftmq_access::{Accounts, Authorizer};
 use raftmq_config::NamesrvConfig;
 use raftmq_net::access_question::{self, Questions};
 use raftmq_net::remoting::{Connection, RemotingClient, RemotingCommand, Request, RequestHandler};
@@ -35,27 +35,31 @@ pub(super) trait Brokers: Send + Sync + 'static {
 }
 
 /// A request handler that forwards only authorized requests to the inner handler.
-pub(super) struct Authorizer<H> {
-    guard: Guard,
+pub(super) struct AuthorizingHandler<H> {
+    authorizer: Authorizer,
     inner: Arc<H>,
     client: RemotingClient,
     questions: Questions,
 }
 
 /// Builds the access guard from the configuration.
-pub(super) fn guard(config: &NamesrvConfig) -> Guard {
-    Guard::new(GuardOptions {
+pub(super) fn authorizer(config: &NamesrvConfig) -> Authorizer {
+    Authorizer::new(AuthorizerOptions {
         authenticates: config.authentication_enabled,
         own: config.inner_client_authentication_credentials.clone(),
         open: config.authentication_whitelist.clone(),
-        ..GuardOptions::default()
+        ..AuthorizerOptions::default()
     })
 }
 
-impl<H: RequestHandler + Brokers> Authorizer<H> {
+impl<H: RequestHandler + Brokers> AuthorizingHandler<H> {
     /// Wraps `inner` with access checks. `client` sends the delegated checks to brokers.
-    pub(super) fn new(guard: Guard, inner: Arc<H>, client: RemotingClient) -> Authorizer<H> {
-        Authorizer { guard, inner, client, questions: Questions::default() }
+    pub(super) fn new(
+        authorizer: Authorizer,
+        inner: Arc<H>,
+        client: RemotingClient,
+    ) -> AuthorizingHandler<H> {
+        AuthorizingHandler { authorizer, inner, client, questions: Questions::default() }
     }
 
     fn ask_brokers(&self, request: Request) {
@@ -80,10 +84,10 @@ impl<H: RequestHandler + Brokers> Authorizer<H> {
     }
 }
 
-impl<H: RequestHandler + Brokers> RequestHandler for Authorizer<H> {
+impl<H: RequestHandler + Brokers> RequestHandler for AuthorizingHandler<H> {
     fn handle(&self, request: Request) {
         let from = request.connection.peer_addr().ip();
-        match self.guard.admit(&Accounts::default(), &request.command, from) {
+        match self.authorizer.admit(&Accounts::default(), &request.command, from) {
             Ok(_) => self.inner.handle(request),
             // An unsigned request can be rejected without consulting a broker.
             Err(denied) if !raftmq_net::remoting::signature::is_signed(&request.command) => {

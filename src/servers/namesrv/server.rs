@@ -25,7 +25,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{error, info};
 
-use super::auth::{self, Authorizer, Brokers};
+use super::auth::{self, AuthorizingHandler, Brokers};
 use super::controller;
 use super::kv::{KvConfig, KvError, replace_file};
 use super::record;
@@ -89,7 +89,7 @@ impl NameServer {
             connections_per_address_max: config.client_connections_max,
         };
         let period = Duration::from_millis(config.scan_not_active_broker_interval_ms);
-        let guard = auth::guard(&config);
+        let authorizer = auth::authorizer(&config);
         let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
         let security = Security { credentials, tls: Dialer::of_settings(tls)? };
         let brokers = RemotingClient::secured(ClientOptions::default(), security, None);
@@ -102,8 +102,8 @@ impl NameServer {
             brokers: brokers.clone(),
         });
         let scan = tokio::spawn(scan(Arc::downgrade(&shared), period)).abort_handle();
-        let handler: Arc<dyn RequestHandler> = match guard.authenticates() {
-            true => Arc::new(Authorizer::new(guard, shared, brokers)),
+        let handler: Arc<dyn RequestHandler> = match authorizer.authenticates() {
+            true => Arc::new(AuthorizingHandler::new(authorizer, shared, brokers)),
             false => shared,
         };
         let server =

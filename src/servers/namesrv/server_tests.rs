@@ -123,19 +123,21 @@ async fn a_new_leader_takes_id_zero_and_the_old_one_cannot_take_it_back() {
 #[tokio::test]
 async fn a_broker_whose_connection_closes_is_gone_at_once() {
     let ns = start("").await;
-    let (leader, follower, asker) = (client(), client(), client());
+    let (leader, follower, principal) = (client(), client(), client());
     ask(&leader, &ns.addr, registration("10.0.0.1:1", 0, 3, &["T"])).await;
     ask(&follower, &ns.addr, registration("10.0.0.2:1", 2, 3, &["T"])).await;
     leader.close_addr(&ns.addr);
-    eventually(&asker, &ns.addr, route_of("T"), |found| {
+    eventually(&principal, &ns.addr, route_of("T"), |found| {
         let route = TopicRouteData::decode(&found.body).unwrap();
         let addresses = &route.broker_datas[0].broker_addrs;
         addresses.len() == 1 && addresses.contains_key(&2)
     })
     .await;
     follower.close_addr(&ns.addr);
-    eventually(&asker, &ns.addr, route_of("T"), |found| found.code == response::TOPIC_NOT_EXIST)
-        .await;
+    eventually(&principal, &ns.addr, route_of("T"), |found| {
+        found.code == response::TOPIC_NOT_EXIST
+    })
+    .await;
 }
 
 #[tokio::test]

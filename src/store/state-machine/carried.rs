@@ -12,7 +12,7 @@ use raftmq_protocol::record::{RecordView, records};
 
 use super::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted, empty};
 use super::view::{GroupView, QueueBounds};
-use crate::state::{KeptQueue, RewrittenRange, State};
+use crate::state::{CarriedRange, KeptQueue, State};
 use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit};
 use crate::store::log::CommittedLog as _;
@@ -37,7 +37,7 @@ impl KeptBounds {
 /// The location of the first message at or after an offset.
 pub(super) enum MessageLocation {
     /// In this range of rewritten messages.
-    Carried(RewrittenRange),
+    Carried(CarriedRange),
     /// At its original log position, starting at this offset.
     InPlace(i64),
 }
@@ -84,10 +84,10 @@ impl GroupView {
     }
 
     /// Reads the records of a rewritten range.
-    pub(super) fn read_rewritten_range(
+    pub(super) fn read_carried_range(
         &self,
         queue: QueueKey<'_>,
-        stretch: RewrittenRange,
+        stretch: CarriedRange,
     ) -> Result<Bytes, StoreError> {
         let position = Position(stretch.position);
         let stored = self.shared.log.read(position, stretch.bytes as usize)?;
@@ -103,9 +103,9 @@ impl GroupView {
     }
 
     /// Fetches the matching messages of a rewritten range, starting at an offset.
-    pub(super) fn fetch_rewritten(
+    pub(super) fn fetch_carried(
         &self,
-        (queue, stretch): (QueueKey<'_>, RewrittenRange),
+        (queue, stretch): (QueueKey<'_>, CarriedRange),
         offset: i64,
         bounds: QueueBounds,
         limits: FetchLimits,
@@ -116,7 +116,7 @@ impl GroupView {
         if self.shared.log.will_read(Position(stretch.position), bytes) && !may_read(bytes) {
             return Ok(Some(empty(FetchStatus::NotYet, offset, bounds)));
         }
-        let stored = match self.read_rewritten_range(queue, stretch) {
+        let stored = match self.read_carried_range(queue, stretch) {
             Ok(stored) => stored,
             Err(error @ StoreError::Damaged { .. }) => return Err(error),
             Err(_) => return self.removed(queue, offset, bounds),
@@ -144,10 +144,10 @@ impl GroupView {
     }
 
     /// Returns up to `count` index entries for a rewritten range, starting at `from`.
-    pub(super) fn rewritten_units(
+    pub(super) fn carried_units(
         &self,
         queue: QueueKey<'_>,
-        stretch: RewrittenRange,
+        stretch: CarriedRange,
         (from, count): (i64, i64),
     ) -> Result<Vec<Unit>, StoreError> {
         let unit = |(_, record): (i64, RecordView<'_>)| Unit {
@@ -155,7 +155,7 @@ impl GroupView {
             size: record.bytes.len() as u32,
             tag_hash: record.indexed().tags_code() as i32,
         };
-        let stored = self.read_rewritten_range(queue, stretch)?;
+        let stored = self.read_carried_range(queue, stretch)?;
         Ok(from_offset(&stored, queue, from)
             .take(usize::try_from(count).unwrap_or(0))
             .map(unit)

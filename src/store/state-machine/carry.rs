@@ -19,18 +19,18 @@ use super::fetch::{FetchLimits, Wanted};
 use super::former_lives::origin_marker;
 use super::sequencer::GroupSequencer;
 use super::view::{GroupView, QueueBounds};
-use super::write::{RewritePart, WriteError};
-use crate::state::{Carry, Command, LIGHT_QUEUE_ID, RewrittenRange};
+use super::write::{CarryPart, WriteError};
+use crate::state::{CarriedRange, Carry, Command, LIGHT_QUEUE_ID};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 
 /// Maximum size of a rewritten range of several messages. A pull reads a whole range, and each range takes one state
 /// item.
-const REWRITTEN_RANGE_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
+const CARRIED_RANGE_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
 /// A rewritten range below this size is merged into the previous range, even if its own segment is not being deleted.
-const MERGE_THRESHOLD_BYTES: usize = REWRITTEN_RANGE_BYTES_MAX / 4;
+const MERGE_THRESHOLD_BYTES: usize = CARRIED_RANGE_BYTES_MAX / 4;
 /// Maximum bytes read for one entry, because the read competes with sends for CPU.
-const READ_BYTES_MAX: usize = 2 * REWRITTEN_RANGE_BYTES_MAX;
+const READ_BYTES_MAX: usize = 2 * CARRIED_RANGE_BYTES_MAX;
 
 /// Selects which messages of a topic survive a rewrite.
 #[derive(Clone, Copy)]
@@ -51,7 +51,7 @@ pub enum Keeps<'a> {
 /// The next rewrite entry to propose for a queue.
 pub struct Carried {
     /// What to propose.
-    pub part: RewritePart,
+    pub part: CarryPart,
     /// The offset at which rewriting continues.
     pub until: i64,
     /// The bytes that were read.
@@ -91,7 +91,7 @@ impl RecordCollector<'_> {
                 self.offsets.push(offset);
             }
         }
-        let fits = before.0 == 0 || self.records.len() <= REWRITTEN_RANGE_BYTES_MAX.max(before.0);
+        let fits = before.0 == 0 || self.records.len() <= CARRIED_RANGE_BYTES_MAX.max(before.0);
         if !fits {
             self.records.truncate(before.0);
             self.offsets.truncate(before.1);
@@ -136,8 +136,8 @@ impl GroupView {
     ) -> Result<Option<Carried>, StoreError> {
         let read_at = self.applied();
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(None) };
-        let from = self.first_offset_to_rewrite(queue, offset.max(bounds.min), below);
-        let mut gatherer = RecordCollector {
+        let from = self.first_offset_to_carry(queue, offset.max(bounds.min), below);
+        let mut collector = RecordCollector {
             keeps,
             records: Vec::new(),
             offsets: Vec::new(),
@@ -151,14 +151,14 @@ impl GroupView {
                     if !is_due && stretch.bytes as usize >= MERGE_THRESHOLD_BYTES {
                         break;
                     }
-                    let stored = self.read_rewritten_range(queue, stretch)?;
-                    let fits = gatherer.add(from_offset(&stored, queue, bounds.min), is_due);
+                    let stored = self.read_carried_range(queue, stretch)?;
+                    let fits = collector.add(from_offset(&stored, queue, bounds.min), is_due);
                     (if fits { stretch.last_offset + 1 } else { until }, stored.len())
                 }
                 MessageLocation::InPlace(next) if next >= bounds.max => break,
                 MessageLocation::InPlace(next) => {
                     let (behind, bytes) =
-                        self.gather_in_place((queue, bounds), next, below, &mut gatherer)?;
+                        self.gather_in_place((queue, bounds), next, below, &mut collector)?;
                     (behind.unwrap_or(until), bytes)
                 }
             };
@@ -167,8 +167,8 @@ impl GroupView {
                 break;
             }
         }
-        let RecordCollector { records, offsets, deleted, .. } = gatherer;
-        let stretch = offsets.first().zip(offsets.last()).map(|(first, last)| RewrittenRange {
+        let RecordCollector { records, offsets, deleted, .. } = collector;
+        let stretch = offsets.first().zip(offsets.last()).map(|(first, last)| CarriedRange {
             first_offset: *first,
             last_offset: *last,
             position: 0,
@@ -177,7 +177,7 @@ impl GroupView {
         let carry = Carry { topic: topic.to_owned(), queue_id, from, until, stretch };
         let (bytes, record_count) = (records.len(), offsets.len());
         let part =
-            RewritePart { carry, records, record_count, created_position: queue.created, read_at };
+            CarryPart { carry, records, record_count, created_position: queue.created, read_at };
         Ok((until > from).then_some(Carried { part, until, read_bytes, bytes, deleted }))
     }
 
@@ -186,7 +186,7 @@ impl GroupView {
     ///
     /// # Errors
     /// When an index is corrupt and cannot be rebuilt.
-    pub fn bytes_to_rewrite(
+    pub fn bytes_to_carry(
         &self,
         (topic, queue_id): (&str, i32),
         offset: i64,
@@ -195,7 +195,7 @@ impl GroupView {
     ) -> Result<u64, StoreError> {
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(0) };
         let (from, mut bytes) =
-            (self.first_offset_to_rewrite(queue, offset.max(bounds.min), Position(0)), 0);
+            (self.first_offset_to_carry(queue, offset.max(bounds.min), Position(0)), 0);
         if from < bounds.max {
             self.shared.extents.scan(queue, from, bounds.max, &mut |at, unit| {
                 if unit.position < below && accepts(at) {
@@ -220,7 +220,7 @@ impl GroupView {
 
     /// Returns the first offset of the first rewritten range before `below`, or else the first offset not yet
     /// rewritten.
-    fn first_offset_to_rewrite(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
+    fn first_offset_to_carry(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
         let state = self.shared.state.read();
         let Some(kept) = state.kept_queues().get(queue.topic, queue.queue_id) else {
             return offset;
@@ -235,7 +235,7 @@ impl GroupView {
         (queue, bounds): (QueueKey<'_>, QueueBounds),
         offset: i64,
         below: Position,
-        gatherer: &mut RecordCollector<'_>,
+        collector: &mut RecordCollector<'_>,
     ) -> Result<(Option<i64>, usize), StoreError> {
         if self.shared.extents.unit(queue, offset)?.is_some_and(|unit| unit.position >= below) {
             return Ok((None, 0));
@@ -246,7 +246,7 @@ impl GroupView {
         let mut behind = None;
         for (offset, record) in from_offset(&stored, queue, offset) {
             let position = record.physical_offset.cast_unsigned();
-            if position >= below.0 || !gatherer.add(std::iter::once((offset, record)), false) {
+            if position >= below.0 || !collector.add(std::iter::once((offset, record)), false) {
                 break;
             }
             behind = Some(offset + 1);
@@ -257,7 +257,7 @@ impl GroupView {
 
 impl GroupSequencer {
     /// Returns whether the topic has not been deleted since it was read. A gateway never reuses a queue name.
-    fn is_same_incarnation(&mut self, part: &RewritePart) -> bool {
+    fn is_same_incarnation(&mut self, part: &CarryPart) -> bool {
         if part.carry.queue_id == LIGHT_QUEUE_ID {
             return true;
         }
@@ -267,7 +267,7 @@ impl GroupSequencer {
         self.overlay.deleted_by(topic) <= part.read_at && created == Some(part.created_position)
     }
 
-    pub(super) fn guard_rewrite(&mut self, part: &RewritePart) -> Result<Vec<Command>, WriteError> {
+    pub(super) fn guard_carry(&mut self, part: &CarryPart) -> Result<Vec<Command>, WriteError> {
         if self.carried_by > part.read_at || !self.is_same_incarnation(part) {
             return Err(WriteError::Stale);
         }

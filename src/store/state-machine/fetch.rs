@@ -195,7 +195,7 @@ impl GroupView {
         for _ in 0..2 {
             let found = match self.locate(queue, offset) {
                 MessageLocation::Carried(stretch) => {
-                    self.fetch_rewritten((queue, stretch), offset, bounds, limits, wanted, may_read)
+                    self.fetch_carried((queue, stretch), offset, bounds, limits, wanted, may_read)
                 }
                 MessageLocation::InPlace(next) if next >= max => {
                     Ok(Some(empty(FetchStatus::NoMatchedMessage, max, bounds)))

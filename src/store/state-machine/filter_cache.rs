@@ -207,15 +207,15 @@ mod tests {
         ) {
             let filter = PropertyFilter::parse("a = 1").unwrap();
             let selection = Selection::new(&filter, QUEUE);
-            let verdicts = FilterCache::default();
+            let filter_cache = FilterCache::default();
             for (from, count) in &stretches {
-                verdicts.note(&selection, *from, &thirds(*from..from + count));
+                filter_cache.note(&selection, *from, &thirds(*from..from + count));
             }
             let (last, count) = stretches[stretches.len() - 1];
-            let known = verdicts.known(&selection, last..last + count, usize::MAX);
+            let known = filter_cache.known(&selection, last..last + count, usize::MAX);
             prop_assert_eq!(known, thirds(last..last + count), "the newest are remembered");
             for (from, count, max) in asked {
-                let known = verdicts.known(&selection, from..from + count, max);
+                let known = filter_cache.known(&selection, from..from + count, max);
                 prop_assert!(known.until <= from + count && known.offsets.len() <= max);
                 prop_assert_eq!(&known, &thirds(from..known.until));
             }
@@ -225,10 +225,10 @@ mod tests {
     #[test]
     fn the_filter_cache_is_keyed_by_expression_and_queue() {
         let [one, other] = ["a = 1", "a = 2"].map(|text| PropertyFilter::parse(text).unwrap());
-        let verdicts = FilterCache::default();
+        let filter_cache = FilterCache::default();
         let knows =
-            |filter, queue| verdicts.known(&Selection::new(filter, queue), 0..9, 9).until > 0;
-        verdicts.note(&Selection::new(&one, QUEUE), 0, &thirds(0..9));
+            |filter, queue| filter_cache.known(&Selection::new(filter, queue), 0..9, 9).until > 0;
+        filter_cache.note(&Selection::new(&one, QUEUE), 0, &thirds(0..9));
         let same = PropertyFilter::parse("a = 1").unwrap();
         assert!(knows(&one, QUEUE) && knows(&same, QUEUE) && !knows(&other, QUEUE));
         assert!(!knows(&one, QueueKey { topic: "u", ..QUEUE }));
@@ -240,17 +240,17 @@ mod tests {
     fn the_filter_cache_evicts_least_recently_used_results() {
         let filter = PropertyFilter::parse("a = 1").unwrap();
         let selection = Selection::new(&filter, QUEUE);
-        let verdicts = FilterCache::default();
+        let filter_cache = FilterCache::default();
         let knows = |block: i64| {
             let begin = block * BLOCK_MESSAGES;
-            verdicts.known(&selection, begin..begin + 1, 1).until > begin
+            filter_cache.known(&selection, begin..begin + 1, 1).until > begin
         };
         for block in 0..2 * BLOCKS_MAX as i64 {
             let begin = block * BLOCK_MESSAGES;
-            verdicts.note(&selection, begin, &thirds(begin..begin + 1));
+            filter_cache.note(&selection, begin, &thirds(begin..begin + 1));
             assert!(knows(0), "it is in use");
         }
-        let known = verdicts.known.lock();
+        let known = filter_cache.known.lock();
         assert!(known.new.len() + known.old.len() <= BLOCKS_MAX);
         drop(known);
         assert!(!knows(1) && knows(2 * BLOCKS_MAX as i64 - 1));

@@ -133,7 +133,7 @@ impl GroupView {
         let from = from.max(bounds.min);
         let from = match self.locate(queue, from) {
             MessageLocation::Carried(stretch) => {
-                return Ok((bounds, self.rewritten_units(queue, stretch, (from, count))?));
+                return Ok((bounds, self.carried_units(queue, stretch, (from, count))?));
             }
             MessageLocation::InPlace(next) => next,
         };
@@ -286,7 +286,7 @@ impl GroupView {
     fn read_store_time(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<i64>, StoreError> {
         let offset = match self.locate(queue, offset) {
             MessageLocation::Carried(stretch) => {
-                let stored = self.read_rewritten_range(queue, stretch)?;
+                let stored = self.read_carried_range(queue, stretch)?;
                 return Ok(from_offset(&stored, queue, offset)
                     .next()
                     .map(|(_, record)| record.store_timestamp_ms));

@@ -348,7 +348,7 @@ impl Machine for GroupMachine {
         *self.shared.state.write() = state;
         self.shared.publish_all_topics();
         self.shared.dedup.update(KeyWindow::clear);
-        self.shared.verdicts.clear();
+        self.shared.filter_cache.clear();
         self.keys = KeyCollector::new(&self.shared);
         self.runs.forget_all_gone(&self.shared);
         self.shared.applied_end.store(log_start.0, Ordering::Release);

@@ -229,7 +229,7 @@ pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<G
         next_seal: Mutex::default(),
         traffic: Arc::default(),
         dedup: Dedup::new(options.dedup),
-        verdicts: FilterCache::default(),
+        filter_cache: FilterCache::default(),
         new_timers: Mutex::default(),
         lease_clock: LeaseClock::default(),
         marks: DigestHistory::default(),

@@ -47,7 +47,7 @@ impl GroupView {
         limits: FetchLimits,
         selection: &Selection<'_>,
     ) -> Result<IndexScan, StoreError> {
-        let selected = self.shared.verdicts.known(selection, offset..max, limits.messages);
+        let selected = self.shared.filter_cache.known(selection, offset..max, limits.messages);
         let mut taken = IndexScan { next_offset: offset, ..IndexScan::default() };
         let mut offsets = selected.offsets.iter().copied().peekable();
         while let Some(next) = offsets.peek().copied() {
@@ -83,7 +83,7 @@ impl GroupView {
         let accepts = |properties: &[u8]| selection.filter.selects(properties);
         let mut chosen = FilterMatches::from(offset);
         let found = self.select(queue, bounds, limits, &accepts, may_read, &mut chosen);
-        self.shared.verdicts.note(selection, offset, &chosen.selected);
+        self.shared.filter_cache.note(selection, offset, &chosen.selected);
         found
     }
 

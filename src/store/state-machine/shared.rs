@@ -63,7 +63,7 @@ pub(super) struct Shared {
     /// The keys of messages in topics that deduplicate.
     pub(super) dedup: Dedup,
     /// Cached results of SQL92 filters.
-    pub(super) verdicts: FilterCache,
+    pub(super) filter_cache: FilterCache,
     /// Due times of the timers that this leader stored. `None` until the first timer of its term.
     pub(super) new_timers: Mutex<Option<NewTimers>>,
     pub(super) lease_clock: LeaseClock,

@@ -71,7 +71,7 @@ impl GroupSequencer {
                 self.guard_transaction(change, &mut write.records, now_ms)
             }
             Guard::Mirror { origin, span } => self.guard_mirror(origin, span, &write.records[0]),
-            Guard::Carry(part) => self.guard_rewrite(part),
+            Guard::Carry(part) => self.guard_carry(part),
             Guard::Gateway(step) => self.guard_step(step, &mut write.records),
         }
     }

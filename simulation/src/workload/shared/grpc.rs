@@ -9,7 +9,7 @@ use raftmq_grpc::wire::{
     MessageQueue, MessageType, ReceiveMessageRequest, ReceiveMessageResponse, Received, Resource,
     SendMessageRequest, SendMessageResponse, SystemProperties,
 };
-use raftmq_grpc::{Front, Options, Signatures};
+use raftmq_grpc::{FrontEnd, Options, Signatures};
 use raftmq_net::remoting::signature;
 use raftmq_protocol::credentials::Credentials;
 use tokio::time::timeout;
@@ -28,7 +28,7 @@ const POLL_MS: i64 = 5_000;
 
 /// The responses of a call; none if it fails.
 async fn call<T: prost::Message + Default>(
-    front: &Arc<Front>,
+    front: &Arc<FrontEnd>,
     method: &str,
     request: impl prost::Message,
 ) -> Vec<T> {
@@ -56,16 +56,16 @@ async fn call<T: prost::Message + Default>(
 
 impl Clients {
     /// Starts the proxy.
-    pub(super) async fn start_front(&self) -> Arc<Front> {
+    pub(super) async fn start_front(&self) -> Arc<FrontEnd> {
         let (name_servers, instance) = (vec![NAME_SERVER.to_owned()], "proxy".to_owned());
         let options =
             Options { name_servers, instance, body_bytes_max: 1 << 20, connections_max: 1 };
         let own = self.has(Feature::Accounts).then(|| Credentials::new(INNER_USER, SECRET));
         let signatures = Signatures { are_required: own.is_some(), checked_by: None, own };
-        Front::start_with(options, None, signatures, 0).await.expect("it has a name server")
+        FrontEnd::start_with(options, None, signatures, 0).await.expect("it has a name server")
     }
 
-    pub(super) async fn send_by_grpc(&self, front: &Arc<Front>) {
+    pub(super) async fn send_by_grpc(&self, front: &Arc<FrontEnd>) {
         while self.goes_on(200).await {
             let topic = self.any_topic();
             let copies = if self.has(Feature::DedupKeys) {
@@ -98,7 +98,7 @@ impl Clients {
     /// Consumes a topic from a broker group forever, starting at its first message.
     pub(super) async fn receive_by_grpc(
         &self,
-        front: &Arc<Front>,
+        front: &Arc<FrontEnd>,
         group: usize,
         topic: &'static str,
     ) {
@@ -111,7 +111,7 @@ impl Clients {
         }
     }
 
-    async fn receive(&self, front: &Arc<Front>, broker: &str, topic: &str, may_forget: bool) {
+    async fn receive(&self, front: &Arc<FrontEnd>, broker: &str, topic: &str, may_forget: bool) {
         let (group, topic) = (Some(Resource::named(GROUP)), Some(Resource::named(topic)));
         let broker = Some(Broker { name: broker.to_owned(), ..Broker::default() });
         let request = ReceiveMessageRequest {

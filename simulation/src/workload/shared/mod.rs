@@ -23,7 +23,7 @@ use futures_util::future::join_all;
 use madsim::runtime::NodeHandle;
 use madsim::task::spawn_local;
 use parking_lot::Mutex;
-use raftmq_grpc::Front;
+use raftmq_grpc::FrontEnd;
 use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -176,7 +176,7 @@ impl Clients {
     }
 
     /// Consumes each topic forever, from every broker group that appears in its route.
-    async fn follow_routes(&self, front: &Arc<Front>) {
+    async fn follow_routes(&self, front: &Arc<FrontEnd>) {
         let consume = async |(group, topic): (usize, &'static str)| {
             let is_named = |route: TopicRouteData| {
                 route.queue_datas.iter().any(|queues| queues.broker_name == group_name(group))

@@ -26,7 +26,7 @@ pub(crate) async fn change(
 ) -> Result<(), AdminError> {
     let begin =
         |leader: String| async move { admin.change_group_members(&leader, add, remove).await };
-    carry_out(admin, arguments, begin).await
+    run_change(admin, arguments, begin).await
 }
 
 pub(crate) async fn add_standbys(
@@ -35,7 +35,7 @@ pub(crate) async fn add_standbys(
 ) -> Result<(), AdminError> {
     let begin =
         |leader: String| async move { admin.add_standbys(&leader, &arguments.member).await };
-    carry_out(admin, &arguments.change, begin).await
+    run_change(admin, &arguments.change, begin).await
 }
 
 pub(crate) async fn switch_site(
@@ -43,10 +43,10 @@ pub(crate) async fn switch_site(
     arguments: &SwitchSiteArgs,
 ) -> Result<(), AdminError> {
     let begin = |leader: String| async move { admin.switch_site(&leader, &arguments.to).await };
-    carry_out(admin, &arguments.change, begin).await
+    run_change(admin, &arguments.change, begin).await
 }
 
-async fn carry_out<F: Future<Output = Result<GroupMembers, ClientError>>>(
+async fn run_change<F: Future<Output = Result<GroupMembers, ClientError>>>(
     admin: &Admin,
     arguments: &ChangeArgs,
     begin: impl Fn(String) -> F,

@@ -23,80 +23,80 @@ struct Frame {
 }
 
 /// Draws the charts over time. Returns the coordinate of their lower end.
-pub(super) fn over_time(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
-    let time = Axis::until(picture.length_s, LEFT, RIGHT);
-    let mut bottom = throughput(svg, picture, time, top);
-    if picture.latency.is_some() {
-        bottom = latency(svg, picture, time, bottom + 30.0);
-        bottom = failures(svg, picture, time, bottom + 30.0);
+pub(super) fn over_time(svg: &mut Svg, report_data: &ReportData, top: f64) -> f64 {
+    let time = Axis::until(report_data.length_s, LEFT, RIGHT);
+    let mut bottom = throughput(svg, report_data, time, top);
+    if report_data.latency.is_some() {
+        bottom = latency(svg, report_data, time, bottom + 30.0);
+        bottom = failures(svg, report_data, time, bottom + 30.0);
     }
     for tick in time.ticks() {
         let at = (time.at(tick), bottom + 16.0);
         svg.text("tick", Anchor::Middle, at, &format!("{} s", number(tick)));
     }
-    event_list(svg, &picture.events, bottom + 40.0)
+    event_list(svg, &report_data.events, bottom + 40.0)
 }
 
-fn throughput(svg: &mut Svg, picture: &ReportData, time: Axis, top: f64) -> f64 {
-    let unit = if picture.latency.is_some() { "sends acknowledged" } else { "messages" };
+fn throughput(svg: &mut Svg, report_data: &ReportData, time: Axis, top: f64) -> f64 {
+    let unit = if report_data.latency.is_some() { "sends acknowledged" } else { "messages" };
     svg.text("heading", Anchor::Start, (LEFT, top), &format!("Throughput, {unit} a second"));
-    let rows = number_rows(&picture.events, time);
+    let rows = number_rows(&report_data.events, time);
     let plot_top =
         top + 14.0 + 2.2 * NUMBER_RADIUS * rows.iter().max().map_or(0.0, |r| *r as f64 + 1.0);
     let plot_bottom = plot_top + 170.0;
-    let rate = |point: &Point, count: u64| point.per_second(count, picture.interval_s);
-    let largest = picture.points.iter().filter_map(|point| rate(point, point.answered));
+    let rate = |point: &Point, count: u64| point.per_second(count, report_data.interval_s);
+    let largest = report_data.points.iter().filter_map(|point| rate(point, point.answered));
     let value = Axis::linear(largest.fold(0.0, f64::max), plot_bottom, plot_top);
     let frame = Frame { top: plot_top, bottom: plot_bottom, time, value };
     frame.grid(svg);
-    frame.events(svg, &picture.events);
-    let several = (2..=BROKERS_MAX).contains(&picture.brokers.len());
+    frame.events(svg, &report_data.events);
+    let several = (2..=BROKERS_MAX).contains(&report_data.brokers.len());
     if several {
-        for index in 0..picture.brokers.len() {
+        for index in 0..report_data.brokers.len() {
             let of_broker = |point: &Point| rate(point, point.answered_by_broker[index]);
-            frame.path(svg, &format!("b{index}"), picture, of_broker);
+            frame.path(svg, &format!("b{index}"), report_data, of_broker);
         }
     }
-    frame.path(svg, "total", picture, |point| rate(point, point.answered));
+    frame.path(svg, "total", report_data, |point| rate(point, point.answered));
     let mut legend = vec![("total".to_owned(), "all".to_owned())];
     let named = |(index, name): (usize, &String)| (format!("b{index}"), name.clone());
-    legend.extend(picture.brokers.iter().enumerate().map(named));
+    legend.extend(report_data.brokers.iter().enumerate().map(named));
     if several {
         draw_legend(svg, &legend, top);
     }
-    frame.numbers(svg, &picture.events, &rows);
-    frame.touch(svg, picture);
+    frame.numbers(svg, &report_data.events, &rows);
+    frame.touch(svg, report_data);
     plot_bottom
 }
 
-fn latency(svg: &mut Svg, picture: &ReportData, time: Axis, top: f64) -> f64 {
+fn latency(svg: &mut Svg, report_data: &ReportData, time: Axis, top: f64) -> f64 {
     svg.text("heading", Anchor::Start, (LEFT, top), "Latency in milliseconds, log scale");
     let names = ["p50", "p99", "max"].map(|name| (name.to_owned(), name.to_owned()));
     draw_legend(svg, &names, top);
     let (plot_top, plot_bottom) = (top + 14.0, top + 184.0);
-    let measured = || picture.points.iter().filter_map(|point| point.latency);
+    let measured = || report_data.points.iter().filter_map(|point| point.latency);
     let smallest = measured().map(|latency| latency.p50_ms).fold(f64::INFINITY, f64::min);
     let largest = measured().map(|latency| latency.max_ms).fold(0.0, f64::max);
     let value = Axis::decades(smallest, largest, plot_bottom, plot_top);
     let frame = Frame { top: plot_top, bottom: plot_bottom, time, value };
     frame.grid(svg);
-    frame.events(svg, &picture.events);
-    frame.path(svg, "max", picture, |point| Some(point.latency?.max_ms));
-    frame.path(svg, "p99", picture, |point| Some(point.latency?.p99_ms));
-    frame.path(svg, "p50", picture, |point| Some(point.latency?.p50_ms));
-    frame.touch(svg, picture);
+    frame.events(svg, &report_data.events);
+    frame.path(svg, "max", report_data, |point| Some(point.latency?.max_ms));
+    frame.path(svg, "p99", report_data, |point| Some(point.latency?.p99_ms));
+    frame.path(svg, "p50", report_data, |point| Some(point.latency?.p50_ms));
+    frame.touch(svg, report_data);
     plot_bottom
 }
 
-fn failures(svg: &mut Svg, picture: &ReportData, time: Axis, top: f64) -> f64 {
-    let heading = format!("Failed sends, every {} s", number(picture.interval_s));
+fn failures(svg: &mut Svg, report_data: &ReportData, time: Axis, top: f64) -> f64 {
+    let heading = format!("Failed sends, every {} s", number(report_data.interval_s));
     svg.text("heading", Anchor::Start, (LEFT, top), &heading);
     let (plot_top, plot_bottom) = (top + 14.0, top + 64.0);
-    let largest = picture.points.iter().map(|point| point.failed).max().unwrap_or(0);
+    let largest = report_data.points.iter().map(|point| point.failed).max().unwrap_or(0);
     let value = Axis::linear(largest as f64, plot_bottom, plot_top);
     let frame = Frame { top: plot_top, bottom: plot_bottom, time, value };
     frame.outline(svg);
-    frame.events(svg, &picture.events);
+    frame.events(svg, &report_data.events);
     if largest == 0 {
         let middle = (f64::midpoint(LEFT, RIGHT), f64::midpoint(plot_top, plot_bottom) + 4.0);
         svg.text("soft", Anchor::Middle, middle, "none");
@@ -105,7 +105,7 @@ fn failures(svg: &mut Svg, picture: &ReportData, time: Axis, top: f64) -> f64 {
     let top_tick = value.ticks().last().copied().unwrap_or(0.0);
     svg.text("tick", Anchor::End, (LEFT - 8.0, plot_top + 4.0), &number(top_tick));
     svg.text("tick", Anchor::End, (LEFT - 8.0, plot_bottom + 4.0), "0");
-    for point in picture.points.iter().filter(|point| point.failed > 0) {
+    for point in report_data.points.iter().filter(|point| point.failed > 0) {
         let from = time.at(point.begin_s);
         let to = time.at(point.begin_s + point.covered_s).max(from + 2.0);
         let title = format!("{}: {} failed", seconds(point.begin_s), point.failed);
@@ -139,10 +139,10 @@ impl Frame {
         &self,
         svg: &mut Svg,
         class: &str,
-        picture: &ReportData,
+        report_data: &ReportData,
         of: impl Fn(&Point) -> Option<f64>,
     ) {
-        let places = picture.points.iter().map(|point| {
+        let places = report_data.points.iter().map(|point| {
             let middle = point.begin_s + point.covered_s / 2.0;
             Some((self.time.at(middle), self.value.at(of(point)?)))
         });
@@ -170,11 +170,11 @@ impl Frame {
     }
 
     /// Adds a hover tooltip with each point's values.
-    fn touch(&self, svg: &mut Svg, picture: &ReportData) {
-        for point in &picture.points {
+    fn touch(&self, svg: &mut Svg, report_data: &ReportData) {
+        for point in &report_data.points {
             let from = (self.time.at(point.begin_s), self.top);
             let to = (self.time.at(point.begin_s + point.covered_s), self.bottom);
-            svg.rect("touch", from, to, Some(&point_title(point, picture.interval_s)));
+            svg.rect("touch", from, to, Some(&point_title(point, report_data.interval_s)));
         }
     }
 }

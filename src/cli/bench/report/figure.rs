@@ -12,43 +12,48 @@ const WIDTH: f64 = 860.0;
 const LINE_CHARACTERS_MAX: usize = 125;
 
 /// Renders the SVG for embedding in the page, which supplies the style.
-pub(super) fn within(picture: &ReportData) -> String {
+pub(super) fn within(report_data: &ReportData) -> String {
     let mut svg = Svg::default();
-    let height = charts(&mut svg, picture, 24.0);
-    wrap(picture, &svg.into_text(), height, "")
+    let height = charts(&mut svg, report_data, 24.0);
+    wrap(report_data, &svg.into_text(), height, "")
 }
 
 /// Renders a standalone SVG file.
-pub(super) fn alone(picture: &ReportData) -> String {
+pub(super) fn alone(report_data: &ReportData) -> String {
     let mut svg = Svg::default();
-    svg.text("title", Anchor::Start, (LEFT, 32.0), &picture.title);
-    let mut bottom = charts(&mut svg, picture, 64.0) + 8.0;
+    svg.text("title", Anchor::Start, (LEFT, 32.0), &report_data.title);
+    let mut bottom = charts(&mut svg, report_data, 64.0) + 8.0;
     svg.line("grid", (LEFT, bottom - 14.0), (RIGHT, bottom - 14.0));
     let pair = |(label, value): &(String, String)| format!("{label}: {value}");
-    let machine = picture.machine.iter().map(pair).collect::<Vec<_>>().join(", ");
-    for text in picture.settings.iter().map(pair).chain([machine]) {
+    let machine = report_data.machine.iter().map(pair).collect::<Vec<_>>().join(", ");
+    for text in report_data.settings.iter().map(pair).chain([machine]) {
         for line in lines(&text) {
             svg.text("tick", Anchor::Start, (LEFT, bottom + 4.0), &line);
             bottom += 15.0;
         }
     }
     let paper = r#"<rect class="paper" width="100%" height="100%"/>"#;
-    wrap(picture, &svg.into_text(), bottom + 8.0, &format!("<style>\n{STYLE}</style>\n{paper}\n"))
+    wrap(
+        report_data,
+        &svg.into_text(),
+        bottom + 8.0,
+        &format!("<style>\n{STYLE}</style>\n{paper}\n"),
+    )
 }
 
-fn charts(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
-    let mut bottom = over_time(svg, picture, top);
-    if picture.latency.is_some() {
-        bottom = histogram::draw(svg, picture, bottom + 22.0);
+fn charts(svg: &mut Svg, report_data: &ReportData, top: f64) -> f64 {
+    let mut bottom = over_time(svg, report_data, top);
+    if report_data.latency.is_some() {
+        bottom = histogram::draw(svg, report_data, bottom + 22.0);
     }
-    if picture.beside.is_some() {
-        bottom = side::draw(svg, picture, bottom + 22.0);
+    if report_data.beside.is_some() {
+        bottom = side::draw(svg, report_data, bottom + 22.0);
     }
     bottom + 6.0
 }
 
-fn wrap(picture: &ReportData, elements: &str, height: f64, before: &str) -> String {
-    let title = escape(&picture.title);
+fn wrap(report_data: &ReportData, elements: &str, height: f64, before: &str) -> String {
+    let title = escape(&report_data.title);
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH:.0} {height:.0}\" \
          role=\"img\">\n<title>{title}</title>\n{before}{elements}</svg>\n"

@@ -30,9 +30,9 @@ pub(super) fn bars(recorder: &Recorder) -> Vec<Bar> {
 }
 
 /// Draws the histogram. Returns the coordinate of its lower end.
-pub(super) fn draw(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
+pub(super) fn draw(svg: &mut Svg, report_data: &ReportData, top: f64) -> f64 {
     let (Some(latency), Some(first), Some(last)) =
-        (&picture.latency, picture.bars.first(), picture.bars.last())
+        (&report_data.latency, report_data.bars.first(), report_data.bars.last())
     else {
         return top;
     };
@@ -40,7 +40,7 @@ pub(super) fn draw(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
         "Latencies of the whole run: how many sends took how many milliseconds, log scales";
     svg.text("heading", Anchor::Start, (LEFT, top), heading);
     let (plot_top, bottom) = (top + 52.0, top + 212.0);
-    let largest = picture.bars.iter().map(|bar| bar.count).max().unwrap_or(1);
+    let largest = report_data.bars.iter().map(|bar| bar.count).max().unwrap_or(1);
     let x = Axis::decades(first.from_ms, last.to_ms, LEFT, RIGHT);
     // The axis begins a decade below one, so that the bar of a single latency is visible.
     let y = Axis::decades(0.5, largest.max(1) as f64, bottom, plot_top);
@@ -48,7 +48,7 @@ pub(super) fn draw(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
         svg.line("grid", (LEFT, y.at(tick)), (RIGHT, y.at(tick)));
         svg.text("tick", Anchor::End, (LEFT - 8.0, y.at(tick) + 4.0), &number(tick));
     }
-    for bar in picture.bars.iter().filter(|bar| bar.count > 0) {
+    for bar in report_data.bars.iter().filter(|bar| bar.count > 0) {
         let (from, to) = (x.at(bar.from_ms) + 0.5, x.at(bar.to_ms) - 0.5);
         let title = format!("{} to {} ms: {}", number(bar.from_ms), number(bar.to_ms), bar.count);
         svg.rect("bar", (from, y.at(bar.count as f64)), (to, bottom), Some(&title));

@@ -219,10 +219,10 @@ pub(super) fn check_name(file: &Path) -> Result<(), ReportError> {
 }
 
 /// Writes the page, or only the picture if the file name ends with `.svg`.
-pub(super) fn write(file: &Path, picture: &mut ReportData) -> Result<(), ReportError> {
-    picture.machine = machine::describe();
+pub(super) fn write(file: &Path, report_data: &mut ReportData) -> Result<(), ReportError> {
+    report_data.machine = machine::describe();
     let alone = file.extension().is_some_and(|extension| extension == "svg");
-    let text = if alone { figure::alone(picture) } else { page::render(picture) };
+    let text = if alone { figure::alone(report_data) } else { page::render(report_data) };
     // The report of a tool needs neither durability nor simulation, so it is written directly.
     #[allow(clippy::disallowed_methods)]
     let written = std::fs::write(file, text);

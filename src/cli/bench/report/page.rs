@@ -12,8 +12,8 @@ use super::svg::escape;
 use super::{Latency, ReportData, figure};
 
 /// The whole page.
-pub(super) fn render(picture: &ReportData) -> String {
-    let title = escape(&picture.title);
+pub(super) fn render(report_data: &ReportData) -> String {
+    let title = escape(&report_data.title);
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\">\n\
@@ -21,27 +21,27 @@ pub(super) fn render(picture: &ReportData) -> String {
          <title>{title}</title>\n<style>\n{STYLE}{PAGE_STYLE}</style>\n</head>\n<body>\n<main>\n\
          <h1>{title}</h1>\n"
     );
-    page += &head(picture);
-    page += &format!("<div class=\"wide\">{}</div>\n", figure::within(picture));
-    page += &events(picture);
-    page += &beside(picture);
-    page += &pairs("Settings", &picture.settings);
-    page += &pairs("Machine", &picture.machine);
-    page += &format!("<h2>As printed</h2>\n<pre>{}</pre>\n", escape(&picture.printed));
-    page += &points(picture);
+    page += &head(report_data);
+    page += &format!("<div class=\"wide\">{}</div>\n", figure::within(report_data));
+    page += &events(report_data);
+    page += &beside(report_data);
+    page += &pairs("Settings", &report_data.settings);
+    page += &pairs("Machine", &report_data.machine);
+    page += &format!("<h2>As printed</h2>\n<pre>{}</pre>\n", escape(&report_data.printed));
+    page += &points(report_data);
     page += "</main>\n</body>\n</html>\n";
     page
 }
 
 /// The main figures.
-fn head(picture: &ReportData) -> String {
-    let mut figures = vec![("a second, mean", number(picture.mean_per_second()))];
-    if let Some(latency) = &picture.latency {
+fn head(report_data: &ReportData) -> String {
+    let mut figures = vec![("a second, mean", number(report_data.mean_per_second()))];
+    if let Some(latency) = &report_data.latency {
         figures.push(("p50", format!("{} ms", number(latency.p50_ms))));
         figures.push(("p99", format!("{} ms", number(latency.p99_ms))));
         figures.push(("max", format!("{} ms", number(latency.max_ms))));
-        figures.push(("failed sends", grouped(picture.failed as i64)));
-        let silence = picture.longest_silence_s().map(|s| format!("{} ms", number(s * 1000.0)));
+        figures.push(("failed sends", grouped(report_data.failed as i64)));
+        let silence = report_data.longest_silence_s().map(|s| format!("{} ms", number(s * 1000.0)));
         figures.push(("longest silence", silence.unwrap_or("none".to_owned())));
     }
     let mut text = "<dl class=\"head\">\n".to_owned();
@@ -51,19 +51,19 @@ fn head(picture: &ReportData) -> String {
     text + "</dl>\n"
 }
 
-fn events(picture: &ReportData) -> String {
-    if picture.events.is_empty() {
+fn events(report_data: &ReportData) -> String {
+    if report_data.events.is_empty() {
         return String::new();
     }
-    let rows = picture.events.iter().enumerate().map(|(index, event)| {
+    let rows = report_data.events.iter().enumerate().map(|(index, event)| {
         let to = event.to_s.map_or(String::new(), seconds);
         vec![(index + 1).to_string(), seconds(event.from_s), to, event.text.clone()]
     });
     table("What happened", &["", "from", "to", ""], rows)
 }
 
-fn beside(picture: &ReportData) -> String {
-    let Some(beside) = &picture.beside else { return String::new() };
+fn beside(report_data: &ReportData) -> String {
+    let Some(beside) = &report_data.beside else { return String::new() };
     let mut columns = vec![""];
     columns.extend(beside.systems.iter().map(String::as_str));
     let rows = beside.rows.iter().map(|row| {
@@ -90,14 +90,14 @@ fn pairs(heading: &str, pairs: &[(String, String)]) -> String {
 }
 
 /// A table of all intervals of the run.
-fn points(picture: &ReportData) -> String {
+fn points(report_data: &ReportData) -> String {
     let mut columns =
         vec!["from s", "length s", "answered", "failed", "p50 ms", "p99 ms", "max ms"];
-    let several = picture.brokers.len() > 1;
+    let several = report_data.brokers.len() > 1;
     if several {
-        columns.extend(picture.brokers.iter().map(String::as_str));
+        columns.extend(report_data.brokers.iter().map(String::as_str));
     }
-    let rows = picture.points.iter().map(|point| {
+    let rows = report_data.points.iter().map(|point| {
         let mut row = vec![
             format!("{:.3}", point.begin_s),
             format!("{:.3}", point.covered_s),

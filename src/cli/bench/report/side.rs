@@ -14,8 +14,8 @@ const NAMES: f64 = 280.0;
 const NUMBERS: f64 = 110.0;
 
 /// Draws the bars. Returns the coordinate of their lower end.
-pub(super) fn draw(svg: &mut Svg, picture: &ReportData, top: f64) -> f64 {
-    let Some(beside) = &picture.beside else { return top };
+pub(super) fn draw(svg: &mut Svg, report_data: &ReportData, top: f64) -> f64 {
+    let Some(beside) = &report_data.beside else { return top };
     svg.text("heading", Anchor::Start, (LEFT, top), "Side by side");
     let when = format!("measured {} on {}", beside.measured_at, beside.machine);
     svg.text("soft", Anchor::End, (RIGHT, top), &when);

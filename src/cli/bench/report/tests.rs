@@ -39,11 +39,11 @@ async fn measured() -> ReportData {
     timeline.mark(start + 299 * MS, "kill command");
     timeline.failed(start + 301 * MS, 17);
     timeline.end_at(start + 1000 * MS);
-    let mut picture = ReportData::of(&timeline);
-    picture.title = "A run".to_owned();
-    picture.set("topic", "BenchTopic");
-    picture.printed = "acknowledged   1680".to_owned();
-    picture
+    let mut report_data = ReportData::of(&timeline);
+    report_data.title = "A run".to_owned();
+    report_data.set("topic", "BenchTopic");
+    report_data.printed = "acknowledged   1680".to_owned();
+    report_data
 }
 
 /// The cells of the table under a heading, without the header row.
@@ -60,15 +60,15 @@ fn table(page: &str, heading: &str) -> Vec<Vec<String>> {
 
 #[tokio::test]
 async fn the_html_report_lists_every_measured_interval() {
-    let picture = measured().await;
-    assert_eq!((picture.answered, picture.failed), (1680, 17));
-    let page = page::render(&picture);
+    let report_data = measured().await;
+    assert_eq!((report_data.answered, report_data.failed), (1680, 17));
+    let page = page::render(&report_data);
     let rows = table(&page, "Every interval");
     assert_eq!(rows.len(), 10);
     assert_eq!(rows[0], ["0.000", "0.100", "200", "0", "1.000", "2.000", "2.000", "100", "100"]);
     assert_eq!(rows[3], ["0.300", "0.100", "100", "17", "1.000", "1.000", "1.000", "0", "100"]);
     let answered: u64 = rows.iter().map(|row| row[2].parse::<u64>().unwrap()).sum();
-    assert_eq!(answered, picture.answered);
+    assert_eq!(answered, report_data.answered);
     let longest: Vec<&String> =
         rows.iter().map(|row| &row[6]).filter(|max| max.len() > 6).collect();
     assert_eq!(longest, ["320.255"], "a histogram has three digits");
@@ -79,13 +79,13 @@ async fn the_html_report_lists_every_measured_interval() {
 
 #[tokio::test]
 async fn a_failover_is_detected_and_marked_in_the_report_charts() {
-    let picture = measured().await;
-    let [kill, silence] = &picture.events[..] else { panic!("{:?}", picture.events) };
+    let report_data = measured().await;
+    let [kill, silence] = &report_data.events[..] else { panic!("{:?}", report_data.events) };
     assert_eq!((kill.text.as_str(), kill.to_s), ("kill command", None));
     let length_s = silence.to_s.unwrap() - silence.from_s;
     assert!((length_s - 0.321).abs() < 1e-6, "{length_s}");
     assert!(silence.text.contains("broker-a") && silence.text.contains("h:2 led instead of h:1"));
-    let picture_alone = figure::alone(&picture);
+    let picture_alone = figure::alone(&report_data);
     let time = Axis::until(1.0, LEFT, RIGHT);
     let band = format!("class=\"band\" x=\"{:.1}\"", time.at(silence.from_s));
     // The charts of throughput, latency and failed sends share one time axis.
@@ -95,8 +95,8 @@ async fn a_failover_is_detected_and_marked_in_the_report_charts() {
 
 #[tokio::test]
 async fn throughput_chart_coordinates_match_the_measured_values() {
-    let picture = measured().await;
-    let drawing = figure::alone(&picture);
+    let report_data = measured().await;
+    let drawing = figure::alone(&report_data);
     let path = drawing.split("class=\"total\" d=\"").nth(1).unwrap().split('"').next().unwrap();
     let places: Vec<(f64, f64)> = path
         .split(['M', 'L'])
@@ -119,14 +119,14 @@ async fn throughput_chart_coordinates_match_the_measured_values() {
 
 #[tokio::test]
 async fn user_text_in_reports_is_html_escaped() {
-    let mut picture = measured().await;
+    let mut report_data = measured().await;
     let evil = "</svg></td><script>alert(\"1\" & 'x')</script>";
-    picture.title = evil.to_owned();
-    picture.printed = evil.to_owned();
-    picture.brokers[0] = evil.to_owned();
-    picture.set(evil, evil);
-    picture.events[0].text = evil.to_owned();
-    picture.beside = Some(Beside {
+    report_data.title = evil.to_owned();
+    report_data.printed = evil.to_owned();
+    report_data.brokers[0] = evil.to_owned();
+    report_data.set(evil, evil);
+    report_data.events[0].text = evil.to_owned();
+    report_data.beside = Some(Beside {
         measured_at: evil.to_owned(),
         machine: evil.to_owned(),
         systems: vec![evil.to_owned()],
@@ -137,7 +137,7 @@ async fn user_text_in_reports_is_html_escaped() {
             values: vec![Some(1.0)],
         }],
     });
-    for text in [page::render(&picture), figure::alone(&picture)] {
+    for text in [page::render(&report_data), figure::alone(&report_data)] {
         assert!(!text.contains("<script"), "{text}");
         assert!(text.contains("&lt;script&gt;alert(&quot;1&quot; &amp; &#39;x&#39;)"));
         assert_well_formed(&text);
@@ -146,8 +146,8 @@ async fn user_text_in_reports_is_html_escaped() {
 
 #[tokio::test]
 async fn html_and_svg_reports_reference_no_external_resources() {
-    let picture = measured().await;
-    for text in [page::render(&picture), figure::alone(&picture)] {
+    let report_data = measured().await;
+    for text in [page::render(&report_data), figure::alone(&report_data)] {
         let without_namespace = text.replace("xmlns=\"http://www.w3.org/2000/svg\"", "");
         for elsewhere in ["http:", "https:", "//", "url(", "@import", "src=", "href=", "<script"] {
             assert!(!without_namespace.contains(elsewhere), "{elsewhere}");
@@ -162,8 +162,8 @@ async fn an_empty_run_renders_a_well_formed_report() {
     let start = Instant::now();
     let mut timeline = Timeline::new(start, Duration::ZERO, vec!["a".into()]);
     timeline.end_at(start);
-    let picture = ReportData::of(&timeline);
-    for text in [page::render(&picture), figure::alone(&picture)] {
+    let report_data = ReportData::of(&timeline);
+    for text in [page::render(&report_data), figure::alone(&report_data)] {
         assert_well_formed(&text);
         assert!(!text.contains("NaN") && !text.contains("inf"), "{text}");
     }
@@ -171,8 +171,8 @@ async fn an_empty_run_renders_a_well_formed_report() {
 
 #[tokio::test]
 async fn the_report_shows_compared_systems_side_by_side() {
-    let mut picture = measured().await;
-    picture.beside = Some(Beside {
+    let mut report_data = measured().await;
+    report_data.beside = Some(Beside {
         measured_at: "2026-01-31".into(),
         machine: "2 cores".into(),
         systems: vec!["raftmq".into(), "DLedger".into()],
@@ -183,10 +183,10 @@ async fn the_report_shows_compared_systems_side_by_side() {
             values: vec![Some(70_000.0), None],
         }],
     });
-    let page = page::render(&picture);
+    let page = page::render(&report_data);
     let rows = table(&page, "Side by side, measured 2026-01-31 on 2 cores");
     assert_eq!(rows, [["64 in flight", "70,000 sends/s", "not measured"]]);
-    let side = figure::alone(&picture);
+    let side = figure::alone(&report_data);
     for expected in [">70,000<", ">not measured<", ">DLedger<", "more is better"] {
         assert!(side.contains(expected), "no {expected}");
     }

@@ -36,7 +36,7 @@ const RECENT_MAX: usize = 100;
 /// Records shared by the tasks of a run.
 pub(super) struct RunRecords {
     pub began: Instant,
-    pub chronicle: RunRecord,
+    pub run_record: RunRecord,
     pub ledger: Ledger,
     /// The positions of the last acknowledged messages.
     pub recent: VecDeque<u64>,
@@ -47,7 +47,7 @@ pub(super) struct RunRecords {
 
 /// The senders and consumers of the workload.
 pub(super) struct Load {
-    books: Arc<Mutex<RunRecords>>,
+    records: Arc<Mutex<RunRecords>>,
     client: Client,
     queues: Vec<MessageQueue>,
     body_bytes: usize,
@@ -60,7 +60,7 @@ impl RunRecords {
         let (ledger, recent, refusal, is_closing) = Default::default();
         RunRecords {
             began: Instant::now(),
-            chronicle: RunRecord::new(members),
+            run_record: RunRecord::new(members),
             ledger,
             recent,
             refusal,
@@ -100,12 +100,12 @@ impl Load {
         client: &Client,
         queues: Vec<MessageQueue>,
         scenario: &Scenario,
-        books: &Arc<Mutex<RunRecords>>,
+        records: &Arc<Mutex<RunRecords>>,
     ) -> Result<Load, ClientError> {
-        let (books, client, body_bytes) =
-            (Arc::clone(books), client.clone(), scenario.body_bytes as usize);
+        let (records, client, body_bytes) =
+            (Arc::clone(records), client.clone(), scenario.body_bytes as usize);
         let mut load = Load {
-            books,
+            records,
             client,
             queues,
             body_bytes,
@@ -116,15 +116,15 @@ impl Load {
         let producer = Producer::start(&load.client, ProducerOptions::new("raftmq_chaos"))?;
         let spacing = Duration::from_secs(1) / scenario.sends_per_second as u32;
         for (turn, queue) in (0..).zip(load.queues.clone()) {
-            let (books, producer) = (Arc::clone(&load.books), producer.clone());
+            let (records, producer) = (Arc::clone(&load.records), producer.clone());
             let mut turns = interval_at(Instant::now() + spacing * turn, spacing * QUEUES);
             turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
             load.senders.spawn(async move {
                 // The final send verifies that the queue has not been truncated.
                 loop {
                     turns.tick().await;
-                    let is_last = books.lock().is_closing;
-                    if send(&producer, &queue, body_bytes, &books).await && is_last {
+                    let is_last = records.lock().is_closing;
+                    if send(&producer, &queue, body_bytes, &records).await && is_last {
                         return;
                     }
                 }
@@ -137,11 +137,11 @@ impl Load {
         let mut options = ConsumerOptions::new(GROUPS[reader as usize]).subscribe(TOPIC, "*");
         options.consume_from = ConsumeFrom::First;
         options.consume_batch_max = 32;
-        let (books, body_bytes) = (Arc::clone(&self.books), self.body_bytes);
+        let (records, body_bytes) = (Arc::clone(&self.records), self.body_bytes);
         let consumer = PushConsumer::start(&self.client, options, move |messages| {
             messages
                 .iter()
-                .for_each(|it| books.lock().ledger.read(id_of(&it.body, body_bytes), reader));
+                .for_each(|it| records.lock().ledger.read(id_of(&it.body, body_bytes), reader));
             async { ConsumeResult::Success }
         });
         self.consumers.push(consumer.await?);
@@ -150,7 +150,7 @@ impl Load {
 
     /// Stops the senders. Returns false if a queue does not acknowledge its final send in time.
     pub(super) async fn stop_sending(&mut self) -> bool {
-        self.books.lock().is_closing = true;
+        self.records.lock().is_closing = true;
         timeout(PROGRESS_TIMEOUT, std::mem::take(&mut self.senders).join_all()).await.is_ok()
     }
 
@@ -166,7 +166,7 @@ impl Load {
                 first_offsets = bounds.into_iter().map(|(first, _)| first).collect();
             }
             let (unread, overwritten) =
-                self.books.lock().ledger.unread_and_overwritten(&first_offsets);
+                self.records.lock().ledger.unread_and_overwritten(&first_offsets);
             if unread < least_unread {
                 (least_unread, moved_at) = (unread, Instant::now());
             }
@@ -183,12 +183,12 @@ async fn send(
     producer: &Producer,
     queue: &MessageQueue,
     body_bytes: usize,
-    books: &Mutex<RunRecords>,
+    records: &Mutex<RunRecords>,
 ) -> bool {
-    let id = books.lock().ledger.enter(queue.queue_id as usize);
+    let id = records.lock().ledger.enter(queue.queue_id as usize);
     let outcome = producer.send_to(&Message::new(TOPIC, body_of(id, body_bytes)), queue).await;
-    let RunRecords { began, chronicle, ledger, recent, refusal, .. } = &mut *books.lock();
-    chronicle.count_send(began.elapsed(), outcome.is_ok());
+    let RunRecords { began, run_record, ledger, recent, refusal, .. } = &mut *records.lock();
+    run_record.count_send(began.elapsed(), outcome.is_ok());
     match &outcome {
         Ok(sent) => {
             ledger.acknowledged(id, sent.queue_offset);

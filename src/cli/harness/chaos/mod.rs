@@ -179,9 +179,10 @@ impl ChaosArgs {
         let verdict = if findings.is_empty() { "passed" } else { "failed" };
         output::announce(format_args!("{:<14}{verdict}\n{again}", "verdict"));
         if let Some(path) = &self.report {
-            let chronicle = &run.books.lock().chronicle;
+            let run_record = &run.records.lock().run_record;
             let html =
-                Page { title: &scenario.title, chronicle, figures, findings, groups, again }.html();
+                Page { title: &scenario.title, run_record, figures, findings, groups, again }
+                    .html();
             let written = File::create(path).and_then(|mut file| file.write_all(html.as_bytes()));
             written.map_err(|error| format!("--report {}: {error}", path.display()))?;
         }

@@ -28,7 +28,7 @@ const EXIT_TERMINATED: i32 = 143;
 pub(super) struct Run {
     pub cluster: Cluster,
     pub application: Option<Application>,
-    pub books: Arc<Mutex<RunRecords>>,
+    pub records: Arc<Mutex<RunRecords>>,
     /// Why the run fails.
     pub findings: Vec<String>,
     playback: Playback,
@@ -44,11 +44,18 @@ pub(super) struct Measured {
 
 impl Run {
     pub(super) fn new(cluster: Cluster, scenario: &Scenario) -> Run {
-        let (books, playback) = (
+        let (records, playback) = (
             Arc::new(Mutex::new(RunRecords::new(scenario.machines.len()))),
             Playback::new(scenario),
         );
-        Run { cluster, application: None, books, findings: Vec::new(), playback, told_leader: None }
+        Run {
+            cluster,
+            application: None,
+            records,
+            findings: Vec::new(),
+            playback,
+            told_leader: None,
+        }
     }
 
     /// Runs the scenario alongside the application that `command` starts.
@@ -58,8 +65,8 @@ impl Run {
         command: &[OsString],
     ) -> Result<Measured, Failure> {
         let queues = self.start().await?;
-        self.books.lock().began = Instant::now();
-        let mut load = Load::start(&self.cluster.client, queues, scenario, &self.books).await?;
+        self.records.lock().began = Instant::now();
+        let mut load = Load::start(&self.cluster.client, queues, scenario, &self.records).await?;
         self.application = Application::start(command, self.cluster.site.environment())?;
         self.play_faults(scenario).await?;
         self.tell("the faults are over");
@@ -73,7 +80,7 @@ impl Run {
             ));
         }
         if !self.beside(load.stop_sending()).await? {
-            let refusal = self.books.lock().refusal.clone();
+            let refusal = self.records.lock().refusal.clone();
             self.find(format!("sends still fail after the last fault: {refusal}"));
         }
         self.tell("reading everything back");
@@ -98,7 +105,7 @@ impl Run {
             if let Some((machine, how)) = self.cluster.supervise(&self.playback)?.pop() {
                 return Err(format!(
                     "{} does not start {how}",
-                    self.books.lock().chronicle.name_of(machine)
+                    self.records.lock().run_record.name_of(machine)
                 )
                 .into());
             }
@@ -123,24 +130,24 @@ impl Run {
     }
 
     async fn play_faults(&mut self, scenario: &Scenario) -> Result<(), Failure> {
-        let (began, mut progress_at) = (self.books.lock().began, PROGRESS_PERIOD);
+        let (began, mut progress_at) = (self.records.lock().began, PROGRESS_PERIOD);
         while began.elapsed() < scenario.duration || !self.playback.is_over() {
             for change in self.playback.advance(began.elapsed(), self.cluster.last_leader) {
-                let position = self.books.lock().recent.front().copied().unwrap_or(u64::MAX);
+                let position = self.records.lock().recent.front().copied().unwrap_or(u64::MAX);
                 let line =
                     match !change.begins || self.cluster.inject_fault(change, position).await? {
                         true => self.playback.record(
                             change,
                             began.elapsed(),
-                            &mut self.books.lock().chronicle,
+                            &mut self.records.lock().run_record,
                         ),
-                        false => Some(change.left_out(&mut self.books.lock().chronicle)),
+                        false => Some(change.left_out(&mut self.records.lock().run_record)),
                     };
                 line.inspect(|line| self.tell(line));
             }
             self.tick().await?;
             if began.elapsed() >= progress_at {
-                let figures = self.books.lock().chronicle.figures();
+                let figures = self.records.lock().run_record.figures();
                 let figures =
                     Vec::from_iter(figures.iter().map(|(name, value)| format!("{name} {value}")))
                         .join(", ");
@@ -158,11 +165,11 @@ impl Run {
     /// Runs one supervision step, then sleeps.
     async fn tick(&mut self) -> Result<(), Failure> {
         for (machine, how) in self.cluster.supervise(&self.playback)? {
-            let name = self.books.lock().chronicle.name_of(machine);
+            let name = self.records.lock().run_record.name_of(machine);
             self.find(format!("{name} exited unexpectedly {how}"));
         }
-        let (leader, at) = (self.cluster.leader(), self.books.lock().began.elapsed());
-        self.books.lock().chronicle.set_leader(at, leader);
+        let (leader, at) = (self.cluster.leader(), self.records.lock().began.elapsed());
+        self.records.lock().run_record.set_leader(at, leader);
         if std::mem::replace(&mut self.told_leader, leader) != leader {
             leader.inspect(|leader| self.tell(&format!("n{leader} leads")));
         }
@@ -194,24 +201,24 @@ impl Run {
     }
 
     fn judge(&mut self, scenario: &Scenario, lost: usize) -> Vec<(&'static str, String)> {
-        let RunRecords { chronicle, ledger, .. } = &*self.books.lock();
+        let RunRecords { run_record, ledger, .. } = &*self.records.lock();
         self.findings.extend((lost > 0).then(|| format!("{lost} acknowledged messages are lost")));
         self.findings.extend(
             (ledger.damaged > 0)
                 .then(|| format!("{} received bodies were never sent", ledger.damaged)),
         );
-        self.findings.extend(scenario.missed_by(chronicle));
+        self.findings.extend(scenario.missed_by(run_record));
         [
-            chronicle.figures(),
+            run_record.figures(),
             vec![("lost", lost.to_string()), ("duplicated", ledger.duplicated().to_string())],
         ]
         .concat()
     }
 
     fn tell(&self, line: &str) {
-        let RunRecords { began, chronicle, .. } = &mut *self.books.lock();
+        let RunRecords { began, run_record, .. } = &mut *self.records.lock();
         output::remark(format_args!("{:>9.3} s  {line}", began.elapsed().as_secs_f64()));
-        chronicle.story.push((began.elapsed(), line.to_owned()));
+        run_record.story.push((began.elapsed(), line.to_owned()));
     }
 
     fn find(&mut self, finding: String) {

@@ -56,17 +56,17 @@ pub(super) async fn run(layout: Layout, messages: u32) -> Result<ExitCode, Quick
 
 async fn exchange(group: &mut Group, messages: u32) -> Result<Summary, QuickstartError> {
     create_topic(group).await?;
-    let board = Arc::new(DemoState { ledger: Mutex::default(), progress: Notify::new() });
-    let consumer = consume(group, &board).await?;
+    let demo_state = Arc::new(DemoState { ledger: Mutex::default(), progress: Notify::new() });
+    let consumer = consume(group, &demo_state).await?;
     let options = ProducerOptions::new("quickstart_producer");
     let producer = Producer::start(&group.client, options)?;
-    let sending = tokio::spawn(send_all(producer.clone(), board.clone(), messages));
-    watch(group, &board, messages).await?;
+    let sending = tokio::spawn(send_all(producer.clone(), demo_state.clone(), messages));
+    watch(group, &demo_state, messages).await?;
     if let Err(error) = sending.await {
         tracing::warn!(%error, "the sending task ended abnormally");
     }
-    await_consumer(&board, messages).await;
-    let summary = board.ledger.lock().summary(u64::from(messages));
+    await_consumer(&demo_state, messages).await;
+    let summary = demo_state.ledger.lock().summary(u64::from(messages));
     let leave = async {
         consumer.shutdown().await;
         producer.shutdown().await;
@@ -102,18 +102,21 @@ async fn leader(group: &Group) -> Option<u16> {
     group.roles().await.ok()?.leader()
 }
 
-async fn consume(group: &Group, board: &Arc<DemoState>) -> Result<PushConsumer, QuickstartError> {
+async fn consume(
+    group: &Group,
+    demo_state: &Arc<DemoState>,
+) -> Result<PushConsumer, QuickstartError> {
     let mut options = ConsumerOptions::new("quickstart_consumer").subscribe(TOPIC, "*");
     options.consume_from = ConsumeFrom::First;
     options.consume_batch_max = 32;
-    let board = board.clone();
+    let demo_state = demo_state.clone();
     let consumer = PushConsumer::start(&group.client, options, move |messages| {
-        let board = board.clone();
+        let demo_state = demo_state.clone();
         async move {
-            let mut ledger = board.ledger.lock();
+            let mut ledger = demo_state.ledger.lock();
             messages.iter().for_each(|message| ledger.consumed(&message.message_id()));
             drop(ledger);
-            board.progress.notify_waiters();
+            demo_state.progress.notify_waiters();
             ConsumeResult::Success
         }
     });
@@ -121,18 +124,18 @@ async fn consume(group: &Group, board: &Arc<DemoState>) -> Result<PushConsumer, 
 }
 
 /// Sends at a steady pace. Returns when every send has its outcome.
-async fn send_all(producer: Producer, board: Arc<DemoState>, messages: u32) {
+async fn send_all(producer: Producer, demo_state: Arc<DemoState>, messages: u32) {
     let start = Instant::now();
     let body = vec![b'x'; BODY_BYTES];
     let (done, mut all_done) = tokio::sync::mpsc::channel::<()>(1);
     for number in 0..messages {
         sleep_until(start + Duration::from_secs(1) * number / SENDS_PER_SECOND).await;
         let message = Message::new(TOPIC, body.clone()).with_key(&number.to_string());
-        let (board, done) = (board.clone(), done.clone());
+        let (demo_state, done) = (demo_state.clone(), done.clone());
         producer
             .send_async(message, move |outcome| {
                 {
-                    let mut ledger = board.ledger.lock();
+                    let mut ledger = demo_state.ledger.lock();
                     match outcome {
                         Ok(result) => ledger.acknowledged(&result.message_id, Instant::now()),
                         Err(error) => {
@@ -141,7 +144,7 @@ async fn send_all(producer: Producer, board: Arc<DemoState>, messages: u32) {
                         }
                     }
                 }
-                board.progress.notify_waiters();
+                demo_state.progress.notify_waiters();
                 drop(done);
             })
             .await;
@@ -152,14 +155,18 @@ async fn send_all(producer: Producer, board: Arc<DemoState>, messages: u32) {
 }
 
 /// Shows the progress, and kills the leader after half of the messages.
-async fn watch(group: &mut Group, board: &DemoState, messages: u32) -> Result<(), QuickstartError> {
+async fn watch(
+    group: &mut Group,
+    demo_state: &DemoState,
+    messages: u32,
+) -> Result<(), QuickstartError> {
     let mut killed = false;
     let mut line = ProgressLine::new();
     let messages = u64::from(messages);
     loop {
-        let progress = board.progress.notified();
+        let progress = demo_state.progress.notified();
         let (summary, failed) = {
-            let ledger = board.ledger.lock();
+            let ledger = demo_state.ledger.lock();
             (ledger.summary(messages), ledger.failed)
         };
         line.show(&summary, killed);
@@ -172,7 +179,7 @@ async fn watch(group: &mut Group, board: &DemoState, messages: u32) -> Result<()
             && let Some(leader) = leader(group).await
         {
             group.kill_broker(leader)?;
-            board.ledger.lock().killed(Instant::now());
+            demo_state.ledger.lock().killed(Instant::now());
             killed = true;
             line.interrupt(&format!("kill -9 of the leader, broker n{leader}"));
         }
@@ -183,13 +190,13 @@ async fn watch(group: &mut Group, board: &DemoState, messages: u32) -> Result<()
 }
 
 /// Waits until every acknowledged message was consumed, or the consumer receives nothing any more.
-async fn await_consumer(board: &DemoState, messages: u32) {
+async fn await_consumer(demo_state: &DemoState, messages: u32) {
     let mut line = ProgressLine::new();
     loop {
-        let progress = board.progress.notified();
+        let progress = demo_state.progress.notified();
         tokio::pin!(progress);
         progress.as_mut().enable();
-        let summary = board.ledger.lock().summary(u64::from(messages));
+        let summary = demo_state.ledger.lock().summary(u64::from(messages));
         line.show(&summary, true);
         if summary.lost == 0 || timeout(CONSUMER_IDLE_TIMEOUT, progress).await.is_err() {
             line.end(&summary, true);

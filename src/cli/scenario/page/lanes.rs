@@ -16,18 +16,18 @@ const TICKS_S: [u64; 11] = [1, 2, 5, 10, 30, 60, 120, 300, 600, 3_600, 10_800];
 const TICKS_MAX: u64 = 12;
 
 struct Picture<'a> {
-    chronicle: &'a RunRecord,
+    run_record: &'a RunRecord,
     svg: Svg,
     length_s: f64,
 }
 
-pub(super) fn draw(chronicle: &RunRecord) -> String {
-    let told = chronicle.story.last().map(|(at, _)| *at).unwrap_or_default();
-    let length_s = told.max(STEP * chronicle.sends.len().max(1) as u32).as_secs_f64();
-    let mut picture = Picture { chronicle, svg: Svg::default(), length_s };
-    let bottom = LANE * (chronicle.members + 1) as f64 + SENDS_HEIGHT + BAR;
+pub(super) fn draw(run_record: &RunRecord) -> String {
+    let told = run_record.story.last().map(|(at, _)| *at).unwrap_or_default();
+    let length_s = told.max(STEP * run_record.sends.len().max(1) as u32).as_secs_f64();
+    let mut picture = Picture { run_record, svg: Svg::default(), length_s };
+    let bottom = LANE * (run_record.members + 1) as f64 + SENDS_HEIGHT + BAR;
     picture.axis(bottom);
-    (0..=chronicle.members).for_each(|machine| picture.lane(machine));
+    (0..=run_record.members).for_each(|machine| picture.lane(machine));
     picture.sends(bottom);
     let (height, content) = (bottom + 2.0 * BAR + 6.0, picture.svg.into_text());
     let label = "Leaders, faults and sends over time";
@@ -52,14 +52,14 @@ impl Picture<'_> {
     }
 
     fn lane(&mut self, machine: usize) {
-        let (chronicle, top) = (self.chronicle, LANE * machine as f64);
-        let name = chronicle.name_of(machine);
+        let (run_record, top) = (self.run_record, LANE * machine as f64);
+        let name = run_record.name_of(machine);
         self.svg.text("", Anchor::End, (LEFT - 8.0, top + LANE / 2.0 + 4.0), &name);
         self.svg.line("base", (LEFT, top + LANE), (RIGHT, top + LANE));
         // A fault's label may extend past its bar, up to the next fault.
         let mut free_to = WIDTH;
         for Span { label, from, until, .. } in
-            chronicle.spans.iter().rev().filter(|it| it.machine == machine)
+            run_record.spans.iter().rev().filter(|it| it.machine == machine)
         {
             let (from_s, until_s) =
                 (from.as_secs_f64(), until.map_or(self.length_s, |it| it.as_secs_f64()));
@@ -80,10 +80,10 @@ impl Picture<'_> {
 
     /// Draws acknowledged sends as bars above the axis, and marks failed sends below it.
     fn sends(&mut self, bottom: f64) {
-        let steps = self.chronicle.sends.len().div_ceil(COLUMNS_MAX).max(1);
+        let steps = self.run_record.sends.len().div_ceil(COLUMNS_MAX).max(1);
         let sums =
             |column: &[[u32; 2]]| [0, 1].map(|kind| column.iter().map(|it| it[kind]).sum::<u32>());
-        let columns = Vec::from_iter(self.chronicle.sends.chunks(steps).map(sums));
+        let columns = Vec::from_iter(self.run_record.sends.chunks(steps).map(sums));
         let most = f64::from(columns.iter().map(|column| column[0]).max().unwrap_or(0).max(1));
         let column_s = STEP.as_secs_f64() * steps as f64;
         for (at, [acknowledged, failed]) in columns.into_iter().enumerate() {

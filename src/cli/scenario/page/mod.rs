@@ -16,7 +16,7 @@ pub struct Page<'a> {
     /// The scenario's title.
     pub title: &'a str,
     /// The recorded events of the run.
-    pub chronicle: &'a RunRecord,
+    pub run_record: &'a RunRecord,
     /// Summary statistics as name-value pairs.
     pub figures: &'a [(&'static str, String)],
     /// Why the run has failed; empty if it has passed.
@@ -43,7 +43,7 @@ impl Page<'_> {
                 Vec::from_iter(text.lines().map(escape)).join("\n")
             ),
         };
-        let story = self.chronicle.story.iter();
+        let story = self.run_record.story.iter();
         let story: String =
             story.map(|(at, line)| format!("{:>9.3} s  {line}\n", at.as_secs_f64())).collect();
         let title = escape(self.title);
@@ -53,7 +53,7 @@ impl Page<'_> {
              <style>{STYLE}{PAGE_STYLE}</style><main><h1>{title}</h1><dl class=\"head\">{figures}</dl>\
              {}<div class=\"wide\">{}</div>{}{}{}</main></html>\n",
             block("What failed", &self.findings.join("\n")),
-            lanes::draw(self.chronicle),
+            lanes::draw(self.run_record),
             block("The application's groups", self.groups),
             block("To repeat it", self.again),
             block("The story", &story),

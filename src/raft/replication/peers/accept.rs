@@ -61,8 +61,8 @@ pub(super) async fn run(acceptor: Arc<Acceptor>, listener: &TcpListener, tasks: 
                     acceptor.log_refusal(from, "too many files are open");
                     continue;
                 }
-                let (acceptor, stranger) = (Arc::clone(&acceptor), strangers.let_in());
-                tasks.spawn(async move { acceptor.serve(stream, from, stranger).await });
+                let (acceptor, pending) = (Arc::clone(&acceptor), strangers.let_in());
+                tasks.spawn(async move { acceptor.serve(stream, from, pending).await });
             }
             Err(error) => {
                 tracing::warn!(reason = %error, "cannot accept a peer's connection");
@@ -73,17 +73,17 @@ pub(super) async fn run(acceptor: Arc<Acceptor>, listener: &TcpListener, tasks: 
 }
 
 impl Acceptor {
-    async fn serve(&self, stream: TcpStream, from: SocketAddr, stranger: PendingHandshake) {
+    async fn serve(&self, stream: TcpStream, from: SocketAddr, pending: PendingHandshake) {
         // Without `TCP_NODELAY`, responses on this socket would wait for the peer's delayed ACK.
         let _ = stream.set_nodelay(true);
         let introduced = tokio::select! {
             biased;
             introduced = self.read_hello(stream) => introduced,
-            () = stranger.evicted() => return,
+            () = pending.evicted() => return,
         };
         // No handshake arrived: a port scan, or a peer that disconnected.
         let Some((mut reader, hello)) = introduced else { return };
-        drop(stranger);
+        drop(pending);
         let of_group = self.check_group(hello.as_ref());
         let admitted = of_group.clone().and_then(|hello| self.admit(hello));
         let refusal = admitted.as_ref().err().cloned();

@@ -24,7 +24,7 @@ pub(super) struct PendingHandshake(Arc<Notify>);
 impl PendingHandshakes {
     /// Adds a connection, and closes the oldest one if there are too many.
     pub fn let_in(&mut self) -> PendingHandshake {
-        self.0.retain(|stranger| stranger.strong_count() > 0);
+        self.0.retain(|pending| pending.strong_count() > 0);
         if self.0.len() >= PENDING_HANDSHAKES_MAX
             && let Some(oldest) = self.0.pop_front().and_then(|oldest| oldest.upgrade())
         {
@@ -55,7 +55,7 @@ mod tests {
         let mut silent: Vec<_> = (0..PENDING_HANDSHAKES_MAX).map(|_| strangers.let_in()).collect();
         drop(silent.remove(3));
         silent.push(strangers.let_in());
-        let evicted = |stranger: &PendingHandshake| stranger.evicted().now_or_never().is_some();
+        let evicted = |pending: &PendingHandshake| pending.evicted().now_or_never().is_some();
         assert!(!silent.iter().any(evicted), "one of them has said who it is");
         silent.push(strangers.let_in());
         let gone: Vec<_> = silent.iter().map(evicted).collect();

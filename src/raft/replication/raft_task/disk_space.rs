@@ -59,7 +59,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if !matches!(failure, LogError::NoSpace { .. }) {
             return Err(failure);
         }
-        self.memory.told_disk = (DiskSpace::Least, self.disks.own_used_percent());
+        self.recovery.told_disk = (DiskSpace::Least, self.disks.own_used_percent());
         self.report_to_all(ReportKind::Update);
         sleep(SPACE_POLL).await;
         self.take_commands();
@@ -82,7 +82,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Tells the peers how full the disk is whenever that changes.
     pub(super) fn report_space(&mut self) {
         let disk = (self.own_space(), self.disks.own_used_percent());
-        if std::mem::replace(&mut self.memory.told_disk, disk) != disk {
+        if std::mem::replace(&mut self.recovery.told_disk, disk) != disk {
             self.report_to_all(ReportKind::Update);
         }
     }
@@ -90,7 +90,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Logs when a peer's disk fills up or has free space again. Call it before storing the peer's new report.
     pub(super) fn observe_space_of(&self, peer: u64, space: DiskSpace) {
         let is_full = space != DiskSpace::Ample;
-        if is_full == (self.memory.space_of(peer) != DiskSpace::Ample) {
+        if is_full == (self.recovery.space_of(peer) != DiskSpace::Ample) {
             return;
         }
         let (group, peer) = (&self.options.group, MemberName(peer));
@@ -110,9 +110,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let voters = &self.members.current.voters;
         let peers = self.peers.table().values().filter(|peer| voters.contains(&peer.id));
         let others =
-            peers.clone().map(|peer| peer.connected().then(|| self.memory.space_of(peer.id)));
+            peers.clone().map(|peer| peer.connected().then(|| self.recovery.space_of(peer.id)));
         let (own, others) = (self.own_space(), space_of_majority(others.collect()));
-        let used = peers.map(|peer| self.memory.disk_used_percent_of(peer.id)).collect();
+        let used = peers.map(|peer| self.recovery.disk_used_percent_of(peer.id)).collect();
         self.disks.publish(GroupDisks {
             lacks_own_room: own != DiskSpace::Ample,
             lacks_majority: others != DiskSpace::Ample,

@@ -106,12 +106,12 @@ mod tests {
 
     #[test]
     fn early_elections_stop_after_the_attempt_limit() {
-        let mut hint = EarlyElection::group_assembled(Instant::now(), 1);
+        let mut early = EarlyElection::group_assembled(Instant::now(), 1);
         for _ in 0..ATTEMPTS_MAX {
-            assert!(!hint.exhausted());
-            let at = hint.at();
-            assert!(hint.due(at));
+            assert!(!early.exhausted());
+            let at = early.at();
+            assert!(early.due(at));
         }
-        assert!(hint.exhausted());
+        assert!(early.exhausted());
     }
 }

@@ -70,7 +70,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Sends heartbeats before the first entry. At bootstrap the members campaign in quick succession, and the next one
     /// would otherwise start an election while this leader fsyncs the history id.
     async fn announce(&mut self, term: u64) {
-        if term > self.promises.durable_term() {
+        if term > self.hard_state.durable_term() {
             return;
         }
         self.raft.ping();

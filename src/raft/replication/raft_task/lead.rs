@@ -36,7 +36,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             self.peers.roster().set_leads(leads_in.is_some());
             if let Some(term) = leads_in {
                 tracing::info!(group = %self.options.group, term, "elected leader");
-                self.election.hint = None;
+                self.election.early = None;
                 self.leading = Some(Leading { term, first_index, serving: false });
             }
         }
@@ -72,7 +72,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// is unknown.
     pub(super) fn end_leading(&mut self) {
         let Some(ended) = self.leading.take() else { return };
-        self.pace.left();
+        self.slow_disk.left();
         self.disks.publish(GroupDisks::default());
         tracing::warn!(
             group = %self.options.group, term = ended.term, in_flight = self.proposals.in_flight(),

@@ -36,7 +36,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 
     /// Whether leadership may be handed to a peer.
     pub(super) fn may_lead(&self, peer: u64) -> bool {
-        self.members.current.voters.contains(&peer) && self.memory.may_lead(peer)
+        self.members.current.voters.contains(&peer) && self.recovery.may_lead(peer)
     }
 
     /// Returns whether this member is the only voter and has unsynced entries. It must not campaign then: it would win
@@ -69,7 +69,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             raft.become_follower(raft.term, INVALID_ID);
         }
         conf_change::configure(raft, &current).expect("a membership has voters");
-        self.memory.keep_members(&current);
+        self.recovery.keep_members(&current);
         self.members.current = current;
         self.members.committed_before = None;
         self.peers.follow_roster();
@@ -110,7 +110,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         }
         match message.get_msg_type() {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
-                let is_informed = self.memory.members_version_of(message.from) >= current.version;
+                let is_informed = self.recovery.members_version_of(message.from) >= current.version;
                 if !is_informed {
                     self.report_to(message.from, ReportKind::Question);
                 }
@@ -196,7 +196,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             return false;
         }
         let is_adopted = current.is_quorum(|id| {
-            id == self.options.member || self.memory.has_adopted(id, leading.term, current.version)
+            id == self.options.member
+                || self.recovery.has_adopted(id, leading.term, current.version)
         });
         if !is_adopted {
             self.report_to_all(ReportKind::Question);
@@ -210,8 +211,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let (raft, current) = (&self.raft.raft, &self.members.current);
         let holds = |id: u64| {
             let takes_part = self.is_connected(id)
-                && self.memory.has_adopted(id, raft.term, current.version)
-                && self.memory.is_full_member(id);
+                && self.recovery.has_adopted(id, raft.term, current.version)
+                && self.recovery.is_full_member(id);
             let matched = raft.prs().get(id).map_or(0, |progress| progress.matched);
             id == raft.id || (takes_part && matched >= index)
         };

@@ -100,7 +100,7 @@ struct Applying<P> {
 /// State for campaigning before the election timeout.
 #[derive(Default)]
 struct Election {
-    hint: Option<EarlyElection>,
+    early: Option<EarlyElection>,
     /// A majority was connected when a connection last changed.
     assembled: bool,
 }
@@ -126,7 +126,7 @@ pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     proposals: Proposals<S>,
     leading: Option<Leading>,
     persist: Persist,
-    promises: HardStateTracker,
+    hard_state: HardStateTracker,
     applying: Applying<S::Pending>,
     fetches: Fetches,
     reads: Reads,
@@ -137,10 +137,10 @@ pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     status: StatusPublisher,
     stopping: Option<Stopping>,
     commit_notices: CommitNotices,
-    memory: RecoveryState,
+    recovery: RecoveryState,
     /// The leader's log contradicts an entry that is committed here.
     contradicted: Option<MemberError>,
-    pace: SlowDiskDetector,
+    slow_disk: SlowDiskDetector,
     figures: Arc<ReplicaFigures>,
     clock: Arc<GroupClock>,
     disks: Arc<Disks>,
@@ -179,11 +179,11 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             lineage: Arc::clone(&parts.peers.roster().lineage),
             naming: None,
             status: StatusPublisher::new(parts.status, parts.options.member),
-            pace: SlowDiskDetector::new(parts.options.slow_sync_ms),
+            slow_disk: SlowDiskDetector::new(parts.options.slow_sync_ms),
             options: parts.options,
-            memory: RecoveryState::new(parts.raft.store(), now),
+            recovery: RecoveryState::new(parts.raft.store(), now),
             reader: parts.raft.store().reader(),
-            promises: HardStateTracker::new(parts.raft.raft.hard_state()),
+            hard_state: HardStateTracker::new(parts.raft.raft.hard_state()),
             raft: parts.raft,
             peers: parts.peers,
             inbox: Inbox { events: parts.events, commands: parts.commands, wake: parts.wake },
@@ -241,7 +241,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     async fn work(&mut self) -> Result<(), MemberError> {
         self.log_members();
         self.resume_recovery().await?;
-        if self.peers.table().is_empty() && self.memory.is_whole() {
+        if self.peers.table().is_empty() && self.recovery.is_whole() {
             // A group of one member need not wait for others. Before an election raft reads the
             // entries that it believes unapplied, and `ready` reports the applied ones.
             self.ready().await?;
@@ -280,7 +280,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.advance_stop();
         self.announce_commit();
         self.wake_for_applied();
-        if self.status.is_due(&self.raft, self.leading, &self.peers, self.memory.is_lost()) {
+        if self.status.is_due(&self.raft, self.leading, &self.peers, self.recovery.is_lost()) {
             self.publish_status();
         }
         Ok(full || more || self.raft.has_ready())
@@ -289,8 +289,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Waits for the next event, or only yields when `more` work is ready.
     async fn wait(&mut self, more: bool) -> Result<(), MemberError> {
         let mut timer = self.timers.next_tick;
-        if let Some(hint) = &self.election.hint {
-            timer = timer.min(hint.at());
+        if let Some(early) = &self.election.early {
+            timer = timer.min(early.at());
         }
         if let Some(due) = self.commit_notices.due() {
             timer = timer.min(due);
@@ -324,7 +324,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 
     fn take_events(&mut self) -> bool {
         for _ in 0..EVENTS_PER_TURN {
-            if self.memory.has_changed() {
+            if self.recovery.has_changed() {
                 return true;
             }
             match self.inbox.events.try_recv() {
@@ -362,7 +362,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if !self.fits_members(&mut message) {
             return;
         }
-        if !self.memory.is_whole() && !self.admit(&mut message) {
+        if !self.recovery.is_whole() && !self.admit(&mut message) {
             return;
         }
         if kind == MessageType::MsgHeartbeat && self.misses_entries(&message) {
@@ -393,8 +393,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                 .msgs
                 .get(sent_before..)
                 .is_some_and(|sent| sent.iter().any(|answer| !answer.reject));
-        if granted && let Some(hint) = &mut self.election.hint {
-            hint.postpone(Instant::now());
+        if granted && let Some(early) = &mut self.election.early {
+            early.postpone(Instant::now());
         }
     }
 
@@ -427,11 +427,11 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         #[cfg(madsim)]
         let tick_ms = raftmq_base::hooks::buggify::tick_ms(tick_ms);
         self.timers.next_tick = now + Duration::from_millis(tick_ms);
-        if self.memory.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced() {
+        if self.recovery.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced() {
             let leader = self.raft.raft.leader_id;
             self.raft.tick();
             if leader != raft::INVALID_ID && self.raft.raft.state == StateRole::PreCandidate {
-                self.election.hint =
+                self.election.early =
                     Some(EarlyElection::leader_silent(now, self.rank_without(leader), leader));
             }
         }
@@ -488,14 +488,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         // Without a leader there is no lease, so this member grants the pre-votes of the others.
         let term = raft.term;
         raft.become_follower(term, raft::INVALID_ID);
-        self.election.hint =
+        self.election.early =
             Some(EarlyElection::leader_gone(Instant::now(), self.rank_without(peer)));
     }
 
     fn reachable(&mut self, peer: u64) {
         let assembled = self.members.current.is_quorum(|id| self.is_connected(id));
         if assembled && !self.election.assembled && self.raft.raft.leader_id == raft::INVALID_ID {
-            self.election.hint =
+            self.election.early =
                 Some(EarlyElection::group_assembled(Instant::now(), self.rank_without(0)));
         }
         self.election.assembled = assembled;
@@ -503,8 +503,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             self.unreachable.insert(peer);
         } else {
             self.hear_claim(peer);
-            let saying = if self.memory.asks() { ReportKind::Question } else { ReportKind::Update };
-            self.report_to(peer, saying);
+            let report_kind =
+                if self.recovery.asks() { ReportKind::Question } else { ReportKind::Update };
+            self.report_to(peer, report_kind);
         }
     }
 
@@ -517,23 +518,23 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     }
 
     fn campaign_if_due(&mut self) {
-        let Some(hint) = &mut self.election.hint else { return };
+        let Some(early) = &mut self.election.early else { return };
         let raft = &self.raft.raft;
         if raft.leader_id != raft::INVALID_ID || raft.state == StateRole::Leader {
-            self.election.hint = None;
+            self.election.early = None;
             return;
         }
         let now = Instant::now();
-        if !self.memory.is_whole() {
-            hint.postpone(now);
+        if !self.recovery.is_whole() {
+            early.postpone(now);
             return;
         }
-        if !hint.due(now) {
+        if !early.due(now) {
             return;
         }
-        let (breaks_tie, silent) = (hint.breaks_tie(), hint.silent);
-        if hint.exhausted() {
-            self.election.hint = None;
+        let (breaks_tie, silent) = (early.breaks_tie(), early.silent);
+        if early.exhausted() {
+            self.election.early = None;
         }
         // A new election would invalidate outstanding vote requests. If none is outstanding, the vote was split.
         let awaits_vote = self.peers.table().iter().any(|(id, peer)| {

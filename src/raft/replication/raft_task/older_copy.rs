@@ -21,7 +21,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             return;
         };
         mistake!(BelievesOlderCopies => let heard = Claim::default());
-        self.memory.claims.remembered.insert(peer, heard);
+        self.recovery.claims.remembered.insert(peer, heard);
     }
 
     /// Whether the leader relies on entries that this member acknowledged and no longer holds. The heartbeat may arrive
@@ -33,20 +33,20 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         }
         mistake!(BelievesOlderCopies => return false);
         let acknowledged = Claim { term: heartbeat.term, index: heartbeat.commit };
-        self.memory.claims.missed = Some((heartbeat.from, acknowledged));
+        self.recovery.claims.missed = Some((heartbeat.from, acknowledged));
         true
     }
 
     /// Evaluates the peers' reports: either accepts the data directory as up to date, or enters the `Lost` recovery
     /// stage.
     pub(super) async fn check_rollback(&mut self) -> Result<(), MemberError> {
-        let standing = self.memory.standing();
+        let standing = self.recovery.standing();
         if matches!(standing, Standing::New | Standing::Lost) {
             return Ok(());
         }
         let electorate = Electorate { member: self.options.member, group: &self.members.current };
         let patience = Duration::from_millis(self.options.election_timeout_ms);
-        let claims = &mut self.memory.claims;
+        let claims = &mut self.recovery.claims;
         match claims.judge(electorate, patience, Instant::now()) {
             RollbackCheck::Older { peer, heard } => self.handle_rollback(peer, heard).await,
             RollbackCheck::Newest if !claims.settled => {
@@ -65,7 +65,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Handles a rolled-back data directory. The member stops voting and acknowledging based on that directory until it
     /// has recovered the missing state.
     async fn handle_rollback(&mut self, peer: u64, heard: Claim) -> Result<(), MemberError> {
-        let held = self.memory.claims.floor;
+        let held = self.recovery.claims.floor;
         tracing::error!(
             group = %self.options.group, member = %MemberName(self.options.member), peer = %MemberName(peer),
             held_term = held.term, held_index = held.index,
@@ -80,7 +80,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Steps down and enters the `Lost` stage, in which the member neither votes nor acknowledges until its peers have
     /// reported.
     pub(super) async fn become_lost(&mut self) -> Result<(), MemberError> {
-        self.memory.claims.settled = true;
+        self.recovery.claims.settled = true;
         self.step_down();
         self.change_standing(Standing::Lost).await
     }
@@ -99,7 +99,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// interval.
     pub(super) fn announce_claim(&mut self, now: Instant) {
         let interval = Duration::from_millis(self.options.heartbeat_interval_ms);
-        if self.memory.claims.is_due(now, interval) {
+        if self.recovery.claims.is_due(now, interval) {
             self.report_to_all(ReportKind::Update);
         }
     }
@@ -111,8 +111,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         ready: &Ready,
     ) -> Result<(), LogError> {
         // The hard state may come from an earlier `Ready` whose fsync is still running.
-        let hard_state = ready.hs().unwrap_or(self.promises.given());
-        if hard_state.term <= self.promises.durable_term() {
+        let hard_state = ready.hs().unwrap_or(self.hard_state.given());
+        if hard_state.term <= self.hard_state.durable_term() {
             return Ok(());
         }
         let log = self.raft.mut_store();
@@ -122,7 +122,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             log.set_hard_state(hard_state.clone());
             // Sync only the hard state: on a full disk the entries may still be waiting for space.
             log.begin_hard_state_sync().await?;
-            self.promises.stored(hard_state.term);
+            self.hard_state.stored(hard_state.term);
         }
         Ok(())
     }

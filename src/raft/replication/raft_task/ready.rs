@@ -41,7 +41,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     async fn handle_ready(&mut self) -> Result<(), MemberError> {
         let mut ready = self.raft.ready();
         // The only voter of a group leads before its term is durable. Its learners must not hear of that term yet.
-        let is_term_durable = self.raft.raft.term <= self.promises.durable_term();
+        let is_term_durable = self.raft.raft.term <= self.hard_state.durable_term();
         let messages = if is_term_durable { ready.take_messages() } else { Vec::new() };
         let carries_entries = messages.iter().any(|message| !message.entries.is_empty());
         self.send(messages);
@@ -93,9 +93,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             mistake!(ReportsBeforeSync => need = Durability::Nothing);
         }
         if let Some(hard_state) = ready.hs()
-            && self.promises.are_changed_by(hard_state)
+            && self.hard_state.are_changed_by(hard_state)
         {
-            self.promises.give(hard_state.clone());
+            self.hard_state.give(hard_state.clone());
             self.raft.mut_store().set_hard_state(hard_state.clone());
             self.persist.mark_dirty();
             need = Durability::Durable;
@@ -116,7 +116,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Sends heartbeat responses immediately if their term is durable, because they acknowledge nothing else. Otherwise
     /// a slow disk would make the leader think it had lost its quorum.
     fn send_ahead(&mut self, messages: &mut Vec<Message>) {
-        let durable_term = self.promises.durable_term();
+        let durable_term = self.hard_state.durable_term();
         let may_leave = |message: &mut Message| {
             message.get_msg_type() == MessageType::MsgHeartbeatResponse
                 && message.term == durable_term
@@ -135,29 +135,29 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             Durability::Nothing => {}
             Durability::Written => {
                 let written = self.raft.mut_store().begin_write();
-                self.persist.begin(Box::pin(written), wanted, self.promises.durable_term());
+                self.persist.begin(Box::pin(written), wanted, self.hard_state.durable_term());
             }
             Durability::Durable => {
                 if !self.persist.lacks_space() {
                     // A retried fsync is still timed from its first attempt.
                     self.pace_sync(now);
                 }
-                self.memory.claims.sync_began(self.raft.store().claim());
+                self.recovery.claims.sync_began(self.raft.store().claim());
                 let synced = self.raft.mut_store().begin_sync();
-                self.persist.begin(Box::pin(synced), wanted, self.promises.given().term);
+                self.persist.begin(Box::pin(synced), wanted, self.hard_state.given().term);
             }
         }
     }
 
     /// Handles the end of a sync.
     pub(super) fn synced(&mut self, released: super::persist::Released) {
-        self.promises.stored(released.term);
+        self.hard_state.stored(released.term);
         if let Some(began) = released.began {
             let now = Instant::now();
-            self.memory.claims.synced();
+            self.recovery.claims.synced();
             self.figures.sync_us.observe(microseconds(now - began));
-            if self.pace.measures() {
-                self.pace.ended(now);
+            if self.slow_disk.measures() {
+                self.slow_disk.ended(now);
             }
         }
         // Report a full disk to the leader before acknowledging the entries.
@@ -210,7 +210,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         );
         self.sync_term_before_truncation(&ready).await?;
         if let Some(hard_state) = ready.hs() {
-            self.promises.give(hard_state.clone());
+            self.hard_state.give(hard_state.clone());
             self.raft.mut_store().set_hard_state(hard_state.clone());
         }
         let state = BoundarySnapshot::from_raft(&snapshot)?.state;
@@ -224,7 +224,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         while let Err(error) = self.raft.mut_store().begin_sync().await {
             self.wait_for_space(error).await?;
         }
-        self.promises.stored(self.promises.given().term);
+        self.hard_state.stored(self.hard_state.given().term);
         let log = self.raft.store();
         assert_eq!(log.first_index(), Ok(index.0 + 1), "the log begins after the snapshot");
         let log_start = log.first_position();

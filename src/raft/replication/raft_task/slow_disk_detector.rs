@@ -174,7 +174,7 @@ mod tests {
     /// Simulates fsyncs of duration `took`, with follower latency `followed`. Returns the time until leadership is
     /// transferred.
     fn run(
-        pace: &mut SlowDiskDetector,
+        slow_disk: &mut SlowDiskDetector,
         took: Duration,
         followed: Duration,
         lasts: Duration,
@@ -182,15 +182,15 @@ mod tests {
         let start = Instant::now();
         let mut now = start;
         while now - start < lasts {
-            pace.began(now, 7);
-            pace.followed(now + followed / 2, 6);
-            pace.followed(now + followed, 7);
-            if pace.should_transfer(now + took / 2) {
+            slow_disk.began(now, 7);
+            slow_disk.followed(now + followed / 2, 6);
+            slow_disk.followed(now + followed, 7);
+            if slow_disk.should_transfer(now + took / 2) {
                 return Some(now + took / 2 - start);
             }
             now += took;
-            pace.ended(now);
-            if pace.should_transfer(now) {
+            slow_disk.ended(now);
+            if slow_disk.should_transfer(now) {
                 return Some(now - start);
             }
         }
@@ -199,8 +199,8 @@ mod tests {
 
     #[test]
     fn a_slow_leader_disk_triggers_a_leadership_transfer_within_three_seconds() {
-        let mut pace = SlowDiskDetector::new(100);
-        let gave_up = run(&mut pace, 200 * MS, 5 * MS, Duration::from_secs(20));
+        let mut slow_disk = SlowDiskDetector::new(100);
+        let gave_up = run(&mut slow_disk, 200 * MS, 5 * MS, Duration::from_secs(20));
         let after = gave_up.expect("it is slow");
         assert!((WINDOW..Duration::from_secs(3)).contains(&after), "{after:?}");
     }
@@ -223,40 +223,44 @@ mod tests {
             None,
             "switched off"
         );
-        let mut pace = SlowDiskDetector::new(100);
+        let mut slow_disk = SlowDiskDetector::new(100);
         for _ in 0..10 {
-            assert_eq!(run(&mut pace, 300 * MS, 5 * MS, Duration::from_secs(1)), None, "a spell");
-            assert_eq!(run(&mut pace, MS, MS, 50 * MS), None);
+            assert_eq!(
+                run(&mut slow_disk, 300 * MS, 5 * MS, Duration::from_secs(1)),
+                None,
+                "a spell"
+            );
+            assert_eq!(run(&mut slow_disk, MS, MS, 50 * MS), None);
         }
     }
 
     #[test]
     fn a_hung_fsync_triggers_a_leadership_transfer() {
-        let (mut pace, start) = (SlowDiskDetector::new(100), Instant::now());
-        pace.began(start, 7);
-        pace.followed(start + 20 * MS, 7);
-        assert!(!pace.should_transfer(start + 1_900 * MS));
-        assert!(pace.should_transfer(start + WINDOW));
+        let (mut slow_disk, start) = (SlowDiskDetector::new(100), Instant::now());
+        slow_disk.began(start, 7);
+        slow_disk.followed(start + 20 * MS, 7);
+        assert!(!slow_disk.should_transfer(start + 1_900 * MS));
+        assert!(slow_disk.should_transfer(start + WINDOW));
     }
 
     #[test]
     fn a_slow_disk_triggers_no_leadership_transfer_while_idle_or_in_cooldown() {
-        let (mut pace, start) = (SlowDiskDetector::new(100), Instant::now());
+        let (mut slow_disk, start) = (SlowDiskDetector::new(100), Instant::now());
         for at in 0..4 {
-            pace.began(start + at * 300 * MS, 7);
-            pace.followed(start + at * 300 * MS + MS, 7);
-            pace.ended(start + (at + 1) * 300 * MS);
-            assert!(!pace.should_transfer(start + (at + 1) * 300 * MS));
+            slow_disk.began(start + at * 300 * MS, 7);
+            slow_disk.followed(start + at * 300 * MS + MS, 7);
+            slow_disk.ended(start + (at + 1) * 300 * MS);
+            assert!(!slow_disk.should_transfer(start + (at + 1) * 300 * MS));
         }
         assert!(
-            !pace.should_transfer(start + Duration::from_secs(60)),
+            !slow_disk.should_transfer(start + Duration::from_secs(60)),
             "nothing has happened since"
         );
-        pace.gave(start);
-        pace.left();
-        assert!(!pace.may_lead_again(start + TRANSFER_COOLDOWN / 2));
-        assert!(pace.may_lead_again(start + TRANSFER_COOLDOWN));
-        let again = run(&mut pace, 300 * MS, 5 * MS, Duration::from_secs(20));
+        slow_disk.gave(start);
+        slow_disk.left();
+        assert!(!slow_disk.may_lead_again(start + TRANSFER_COOLDOWN / 2));
+        assert!(slow_disk.may_lead_again(start + TRANSFER_COOLDOWN));
+        let again = run(&mut slow_disk, 300 * MS, 5 * MS, Duration::from_secs(20));
         assert_eq!(again, None, "not within the interval");
     }
 }

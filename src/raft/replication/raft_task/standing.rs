@@ -32,12 +32,12 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if message.get_msg_type() == MessageType::MsgHeartbeat {
             message.commit = message.commit.min(self.raft.raft.raft_log.last_index());
         }
-        self.memory.admits(message)
+        self.recovery.admits(message)
     }
 
     /// Resumes from the persisted recovery stage. Runs before the member does anything else.
     pub(super) async fn resume_recovery(&mut self) -> Result<(), MemberError> {
-        if let Standing::Recovering(past) = self.memory.standing {
+        if let Standing::Recovering(past) = self.recovery.standing {
             self.bind(past);
         }
         let unsynced = self.options.flush_mode == FlushMode::Async;
@@ -51,9 +51,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     }
 
     pub(super) fn log_report_request(&self) {
-        if self.memory.asks() && self.is_member() {
+        if self.recovery.asks() && self.is_member() {
             tracing::info!(
-                group = %self.options.group, standing = ?self.memory.standing,
+                group = %self.options.group, standing = ?self.recovery.standing,
                 "asking the other members whether this member has lost votes or entries"
             );
         }
@@ -62,37 +62,37 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Advances the recovery stage when the peers' reports or the log's progress allow it.
     pub(super) async fn advance_recovery(&mut self) -> Result<(), MemberError> {
         self.check_rollback().await?;
-        if self.memory.is_whole() {
+        if self.recovery.is_whole() {
             return Ok(());
         }
-        while self.memory.claims.are_settled()
+        while self.recovery.claims.are_settled()
             && self.is_member()
             && let Some(next) = self.next_standing().await?
         {
             self.change_standing(next).await?;
         }
-        self.memory.has_new_report = false;
+        self.recovery.has_new_report = false;
         Ok(())
     }
 
     async fn next_standing(&mut self) -> Result<Option<Standing>, MemberError> {
-        let standing = self.memory.standing;
+        let standing = self.recovery.standing;
         if let Standing::Recovering(past) = standing {
             return Ok(self.holds_durably(past).await?.then_some(Standing::Voter));
         }
         mistake!(LostDiskVotesAtOnce => if standing == Standing::Lost { return Ok(Some(Standing::Voter)) });
         let now = Instant::now();
         let electorate = Electorate { member: self.options.member, group: &self.members.current };
-        let reports = self.memory.heard(electorate.group);
+        let reports = self.recovery.heard(electorate.group);
         let has_reported = |id| reports.contains_key(&id);
         let since = match electorate.has_quorum(has_reported) {
-            true => self.memory.since.or(Some(now)),
+            true => self.recovery.since.or(Some(now)),
             false => None,
         };
         let patience = self.patience(since.map_or(Duration::ZERO, |since| now - since));
         let own = LocalState {
             term: self.raft.raft.term,
-            claimed: self.memory.claims.remembered(),
+            claimed: self.recovery.claims.remembered(),
             founding: self.founding(),
             is_empty: self.raft.raft.raft_log.last_index() == 0,
         };
@@ -107,13 +107,13 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                  before the power failed, and that only the missing members have, are lost"
             );
         }
-        self.memory.since = since;
+        self.recovery.since = since;
         Ok(next)
     }
 
     /// Classifies the time since a majority reported against the timeouts of the current recovery stage.
     fn patience(&self, heard_for: Duration) -> WaitStage {
-        let enough = match self.memory.standing {
+        let enough = match self.recovery.standing {
             Standing::Founding => BOOTSTRAP_TIMEOUT,
             _ => REPORT_TIMEOUT,
         };
@@ -130,7 +130,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Returns whether the log is durable up to the recovery target `past`, and this member can no longer vote in any
     /// term up to the target's term.
     async fn holds_durably(&mut self, past: Past) -> Result<bool, MemberError> {
-        let promised = self.promises.given();
+        let promised = self.hard_state.given();
         let bound = promised.term > past.term
             || (promised.term == past.term && promised.vote != raft::INVALID_ID);
         let log = self.raft.mut_store();
@@ -149,19 +149,19 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     pub(super) async fn change_standing(&mut self, next: Standing) -> Result<(), MemberError> {
         debug_assert!(next != Standing::New, "only an empty directory makes a member new");
         debug_assert!(
-            next != Standing::Founding || self.memory.standing == Standing::New,
+            next != Standing::Founding || self.recovery.standing == Standing::New,
             "only a new member founds a group"
         );
         while let Err(error) = self.raft.mut_store().set_standing(next) {
             self.wait_for_space(error).await?;
         }
-        let former = std::mem::replace(&mut self.memory.standing, next);
-        self.memory.since = None;
+        let former = std::mem::replace(&mut self.recovery.standing, next);
+        self.recovery.since = None;
         match next {
             Standing::Lost if former != Standing::New => {
                 // Discard earlier responses: the peers sent them before they knew that this member had lost state.
-                self.memory.answers.clear();
-                self.memory.ask_at = Instant::now();
+                self.recovery.answers.clear();
+                self.recovery.ask_at = Instant::now();
             }
             Standing::Lost if !self.members.current.votes(self.options.member) => {
                 tracing::info!(group = %self.options.group, "joining the group as a learner");
@@ -179,7 +179,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                     "the other members have answered; this member stands for no election until its \
                      log reaches theirs"
                 );
-                self.memory.claims.raise_floor(past.into());
+                self.recovery.claims.raise_floor(past.into());
                 self.bind(past);
             }
             Standing::Voter => {
@@ -188,7 +188,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                     "this member is a full member again"
                 );
                 if matches!(former, Standing::New | Standing::Founding) {
-                    self.election.hint =
+                    self.election.early =
                         Some(EarlyElection::leader_gone(Instant::now(), self.rank_without(0)));
                 }
             }
@@ -219,14 +219,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         }
         let asks = report.asks;
         if report.answers {
-            self.memory.answers.insert(from, report.clone());
+            self.recovery.answers.insert(from, report.clone());
         }
         self.observe_space_of(from, report.space());
-        self.memory.reports.insert(from, report);
+        self.recovery.reports.insert(from, report);
         if asks {
             self.report_to(from, ReportKind::Answer);
         }
-        self.memory.has_new_report = true;
+        self.recovery.has_new_report = true;
     }
 
     /// Resets the progress of a peer that lost entries which it had acknowledged.
@@ -249,47 +249,47 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// While this member may have lost state, requests reports from its peers and warns about those that have not
     /// responded.
     pub(super) fn request_reports(&mut self) {
-        if !self.memory.asks() || !self.is_member() {
+        if !self.recovery.asks() || !self.is_member() {
             return;
         }
-        if let Standing::Recovering(_) = self.memory.standing {
+        if let Standing::Recovering(_) = self.recovery.standing {
             // Raft's own tick would start an election. Only the time without a leader has to
             // advance.
             self.raft.raft.election_elapsed += 1;
             return;
         }
-        self.memory.has_new_report = true;
+        self.recovery.has_new_report = true;
         let now = Instant::now();
-        if now >= self.memory.ask_at {
-            self.memory.ask_at = now + REPORT_REQUEST_INTERVAL;
+        if now >= self.recovery.ask_at {
+            self.recovery.ask_at = now + REPORT_REQUEST_INTERVAL;
             self.report_to_all(ReportKind::Question);
         }
-        if now >= self.memory.warn_at {
-            self.memory.warn_at = now + NEXT_WARNING;
+        if now >= self.recovery.warn_at {
+            self.recovery.warn_at = now + NEXT_WARNING;
             self.warn_of_waiting();
         }
     }
 
     /// Logs why recovery is blocked and what the operator can do about it.
     fn warn_of_waiting(&self) {
-        let heard = self.memory.heard(&self.members.current);
+        let heard = self.recovery.heard(&self.members.current);
         let silent = self
             .peers
             .table()
             .keys()
             .filter(|id| !heard.contains_key(id) && !self.members.current.is_standby(**id));
         let missing: Vec<String> = silent.map(|id| MemberName(*id).to_string()).collect();
-        let mut reports = self.memory.reports.values();
+        let mut reports = self.recovery.reports.values();
         let what = if reports.any(|report| report.has_other_first_voters(&self.members.current)) {
             "its dLegerPeers names other members than a peer's; correct the wrong file, and start \
              that member again"
-        } else if self.memory.standing == Standing::New && self.founding() == Founding::Waits {
+        } else if self.recovery.standing == Standing::New && self.founding() == Founding::Waits {
             "it bootstraps no group while a peer refuses it; correct dLegerPeers and dLegerGroup, or \
              run raftmq init if the group is new"
         } else if self.peers.table().is_empty() {
             "its group exists, and dLegerPeers names no other member; list the group's members \
              there, or run raftmq init on an empty directory if the group is new"
-        } else if self.memory.standing == Standing::Doubtful {
+        } else if self.recovery.standing == Standing::Doubtful {
             "its machine lost power, and the missing members may have entries that it acknowledged \
              last; start them (it waits for them as long as raftDoubtWaitMs says)"
         } else if missing.is_empty() {
@@ -300,37 +300,37 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         };
         tracing::warn!(
             group = %self.options.group, member = %MemberName(self.options.member), ?missing,
-            standing = ?self.memory.standing,
+            standing = ?self.recovery.standing,
             "this member may have lost votes or entries and takes no part: {what}"
         );
     }
 
     /// Sends this member's status report, including its recovery stage, to a peer.
-    pub(super) fn report_to(&mut self, peer: u64, saying: ReportKind) {
+    pub(super) fn report_to(&mut self, peer: u64, report_kind: ReportKind) {
         let members_version = self.members.current.version;
         if members_version == 0 && !self.is_member() {
             // A member that is waiting to be added must not help bootstrap a group.
             return;
         }
-        let is_behind = self.memory.members_version_of(peer) < members_version;
+        let is_behind = self.recovery.members_version_of(peer) < members_version;
         let raft = &self.raft.raft;
         let mut end = (raft.raft_log.last_term(), raft.raft_log.last_index());
-        if let Standing::Recovering(past) = self.memory.standing {
+        if let Standing::Recovering(past) = self.recovery.standing {
             end = end.max((past.last_term, past.last_index));
         }
-        let claim = self.memory.claims.own();
+        let claim = self.recovery.claims.own();
         let report = StandingReport {
-            standing: standing::kind(self.memory.standing) as i32,
+            standing: standing::kind(self.recovery.standing) as i32,
             term: raft.term,
             last_term: end.0,
             last_index: end.1,
-            yields: self.memory.yields,
-            asks: saying == ReportKind::Question,
-            answers: saying == ReportKind::Answer,
+            yields: self.recovery.yields,
+            asks: report_kind == ReportKind::Question,
+            answers: report_kind == ReportKind::Answer,
             claim_term: claim.term,
             claim_index: claim.index,
-            space: self.memory.told_disk.0 as i32,
-            disk_used_percent: self.memory.told_disk.1.into(),
+            space: self.recovery.told_disk.0 as i32,
+            disk_used_percent: self.recovery.told_disk.1.into(),
             members_version,
             first_voters: match members_version {
                 0 => self.members.current.voters.iter().copied().collect(),
@@ -345,10 +345,10 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         }
     }
 
-    pub(super) fn report_to_all(&mut self, saying: ReportKind) {
+    pub(super) fn report_to_all(&mut self, report_kind: ReportKind) {
         let peers: Vec<u64> = self.peers.table().keys().copied().collect();
         for peer in peers {
-            self.report_to(peer, saying);
+            self.report_to(peer, report_kind);
         }
     }
 }

@@ -39,7 +39,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let raft = &self.raft.raft;
         ReplicaStatus {
             member: self.status.member,
-            role: if self.memory.is_lost() { Role::Recovering } else { role(raft.state) },
+            role: if self.recovery.is_lost() { Role::Recovering } else { role(raft.state) },
             term: Term(raft.term),
             leader: if raft.state == StateRole::Leader {
                 Some(raft.id)

@@ -83,14 +83,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Starts timing an fsync for slow-disk detection.
     pub(super) fn pace_sync(&mut self, now: Instant) {
         if self.leading.is_some() && self.flush_mode() == FlushMode::Sync {
-            self.pace.began(now, self.raft.store().last_index().0);
+            self.slow_disk.began(now, self.raft.store().last_index().0);
         }
     }
 
     /// Called at every tick. Hands leadership over when this member's disk has been slow for a while.
     pub(super) fn check_slow_disk(&mut self, now: Instant) {
         if self.leading.is_some() {
-            if self.pace.needs_follower_sample() {
+            if self.slow_disk.needs_follower_sample() {
                 let own = self.options.member;
                 let others = self
                     .raft
@@ -99,39 +99,39 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                     .iter()
                     .filter(|(id, _)| **id != own && !self.members.current.is_standby(**id));
                 let matched = others.map(|(_, progress)| progress.matched).max().unwrap_or(0);
-                self.pace.followed(now, matched);
+                self.slow_disk.followed(now, matched);
             }
             let under_way = self.transfer.is_some() || self.stopping.is_some();
-            if !under_way && self.pace.kept(now) {
+            if !under_way && self.slow_disk.kept(now) {
                 self.set_yields(false);
             }
-            if !under_way && self.pace.should_transfer(now) {
+            if !under_way && self.slow_disk.should_transfer(now) {
                 self.transfer_for_slow_disk(now);
             }
-        } else if self.memory.yields && self.pace.may_lead_again(now) {
+        } else if self.recovery.yields && self.slow_disk.may_lead_again(now) {
             self.set_yields(false);
         }
     }
 
     fn transfer_for_slow_disk(&mut self, now: Instant) {
         tracing::warn!(
-            group = %self.options.group, sync_ms = self.pace.own_us / 1000,
-            follower_ms = self.pace.follower_us / 1000,
+            group = %self.options.group, sync_ms = self.slow_disk.own_us / 1000,
+            follower_ms = self.slow_disk.follower_us / 1000,
             "this leader's disk is slow and a follower's is not: letting another member lead"
         );
-        self.pace.gave(now);
+        self.slow_disk.gave(now);
         self.start_transfer(None, None);
         self.set_yields(self.transfer.is_some());
     }
 
     pub(super) fn give_up_leading(&mut self) {
-        self.memory.yields_for_good = true;
+        self.recovery.yields_for_good = true;
         self.set_yields(true);
     }
 
     fn set_yields(&mut self, yields: bool) {
-        let yields = yields || self.memory.yields_for_good;
-        if std::mem::replace(&mut self.memory.yields, yields) != yields {
+        let yields = yields || self.recovery.yields_for_good;
+        if std::mem::replace(&mut self.recovery.yields, yields) != yields {
             self.report_to_all(ReportKind::Update);
         }
     }

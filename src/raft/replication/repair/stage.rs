@@ -111,8 +111,8 @@ pub async fn mend_log<D: Disk>(
     let commit = LogIndex(log.initial_state()?.hard_state.commit);
     let (_status, status) = watch::channel(ReplicaStatus { commit, ..ReplicaStatus::default() });
     let source = LiveLog { reader: reader.clone(), status };
-    let mender = Repairer { identity: stage.identity.clone(), reader, progress: None };
-    let hopeless = stage.serving(&listener, Arc::new(source), mender.mend(true)).await?;
+    let repairer = Repairer { identity: stage.identity.clone(), reader, progress: None };
+    let hopeless = stage.serving(&listener, Arc::new(source), repairer.mend(true)).await?;
     options.listen = Listen::Bound(listener);
     match hopeless {
         None => Ok(MendedLog::Whole),

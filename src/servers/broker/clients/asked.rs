@@ -37,7 +37,7 @@ pub async fn running_info(core: &Core, command: &RemotingCommand) -> Outcome {
 pub async fn consume_directly(
     core: &Core,
     command: &RemotingCommand,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Outcome {
     let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
     let client_id = command.ext_fields.get("clientId").filter(|id| !id.is_empty());
@@ -48,8 +48,8 @@ pub async fn consume_directly(
         let id =
             OffsetMessageId::decode(id).map_err(|error| Failure::invalid(error.to_string()))?;
         ask.body = message::stored_at(core, id.offset)?;
-        core.check_reads(asker, &ask.body, Reading::Consumes)?;
-        let consumer = core.asker_on(&channel, request::PULL_MESSAGE).ok_or_else(|| {
+        core.check_reads(principal, &ask.body, Reading::Consumes)?;
+        let consumer = core.principal_on(&channel, request::PULL_MESSAGE).ok_or_else(|| {
             Failure::new(response::NO_PERMISSION, "the consumer's user is no longer authorized")
         })?;
         core.check_reads(&consumer, &ask.body, Reading::Consumes)?;

@@ -33,9 +33,9 @@ pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
     let knows_few =
         core.identity.started_at.elapsed() < ALL_HEARD_AFTER || core.has_own_consumers();
     let list = if knows_few && !is_forwarded(command) {
-        core.known_lists.of_all(&core.clients, group, async || made_now(core, group).await).await
+        core.list_cache.of_all(&core.clients, group, async || made_now(core, group).await).await
     } else {
-        core.known_lists.forget();
+        core.list_cache.forget();
         core.clients.id_list(group)
     };
     let none = || {

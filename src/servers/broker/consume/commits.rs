@@ -68,7 +68,7 @@ pub struct Flush {
 
 /// Collects commits until the next flush.
 pub struct OffsetCommits {
-    gathering: Mutex<CommitBuffer>,
+    buffer: Mutex<CommitBuffer>,
     wake: Notify,
     /// Number of the last flush whose outcome is known.
     flushed: watch::Sender<u64>,
@@ -79,9 +79,9 @@ pub struct OffsetCommits {
 impl OffsetCommits {
     /// Flushes by itself after `period`, and holds at most `commits_max` commits.
     pub fn new(period: Duration, commits_max: usize) -> Self {
-        let gathering = CommitBuffer { next_flush: 1, ..CommitBuffer::default() };
+        let buffer = CommitBuffer { next_flush: 1, ..CommitBuffer::default() };
         OffsetCommits {
-            gathering: Mutex::new(gathering),
+            buffer: Mutex::new(buffer),
             wake: Notify::new(),
             flushed: watch::channel(0).0,
             period,
@@ -92,7 +92,7 @@ impl OffsetCommits {
     /// Adds a commit. With `reply`, the flush happens at once, and `reply` is called after it.
     pub fn commit(&self, key: OffsetKey, offset: i64, reply: Option<CommitReply>) {
         mistake!(AnswersCommitEarly => let reply = reply.and_then(|reply| { reply(Ok(())); None }));
-        let refused = self.gather(&mut self.gathering.lock(), key, offset, reply);
+        let refused = self.gather(&mut self.buffer.lock(), key, offset, reply);
         if let Some(reply) = refused {
             reply(Err(Refusal::Overloaded));
         }
@@ -108,12 +108,12 @@ impl OffsetCommits {
         known: impl FnOnce() -> Option<i64>,
     ) -> Result<(), CommitReply> {
         let (reply, answer) = {
-            let mut gathering = self.gathering.lock();
-            if gathering.has(&key) {
+            let mut buffer = self.buffer.lock();
+            if buffer.has(&key) {
                 return Err(reply);
             }
             if known().is_none_or(|known| known < offset) {
-                (self.gather(&mut gathering, key, offset, Some(reply)), Err(Refusal::Overloaded))
+                (self.gather(&mut buffer, key, offset, Some(reply)), Err(Refusal::Overloaded))
             } else {
                 (Some(reply), Ok(()))
             }
@@ -133,31 +133,31 @@ impl OffsetCommits {
         offset: i64,
         known: impl FnOnce(&OffsetKey) -> Option<i64>,
     ) {
-        let mut gathering = self.gathering.lock();
-        let newest = gathering.newest(&key).or_else(|| known(&key));
+        let mut buffer = self.buffer.lock();
+        let newest = buffer.newest(&key).or_else(|| known(&key));
         if newest.is_none_or(|newest| newest < offset) {
-            self.gather(&mut gathering, key, offset, None);
+            self.gather(&mut buffer, key, offset, None);
         }
     }
 
     /// Buffers a commit. Hands `reply` back if the buffer is full.
     fn gather(
         &self,
-        gathering: &mut CommitBuffer,
+        buffer: &mut CommitBuffer,
         key: OffsetKey,
         offset: i64,
         reply: Option<CommitReply>,
     ) -> Option<CommitReply> {
-        let full = gathering.commits.len() >= self.commits_max;
-        if full && !gathering.commits.contains_key(&key) {
+        let full = buffer.commits.len() >= self.commits_max;
+        if full && !buffer.commits.contains_key(&key) {
             return reply;
         }
-        let first = gathering.first_at.is_none();
-        gathering.first_at.get_or_insert_with(Instant::now);
-        gathering.commits.insert(key, offset);
+        let first = buffer.first_at.is_none();
+        buffer.first_at.get_or_insert_with(Instant::now);
+        buffer.commits.insert(key, offset);
         let urgent = reply.is_some();
-        gathering.replies.extend(reply);
-        gathering.urgent |= urgent;
+        buffer.replies.extend(reply);
+        buffer.urgent |= urgent;
         if first || urgent {
             self.wake.notify_one();
         }
@@ -167,56 +167,54 @@ impl OffsetCommits {
     /// Records that a group has adopted an offset reset by pulling from the new offset. Buffered commits predate the
     /// reset and are dropped, like commits that arrive while a reset is pending.
     pub fn take_reset(&self, key: OffsetKey, offset: i64) {
-        let mut gathering = self.gathering.lock();
-        if gathering.taken(&key) == Some(offset) {
+        let mut buffer = self.buffer.lock();
+        if buffer.taken(&key) == Some(offset) {
             return;
         }
-        gathering.commits.remove(&key);
-        gathering.taken.insert(key, offset);
-        gathering.first_at.get_or_insert_with(Instant::now);
-        gathering.urgent = true;
+        buffer.commits.remove(&key);
+        buffer.taken.insert(key, offset);
+        buffer.first_at.get_or_insert_with(Instant::now);
+        buffer.urgent = true;
         self.wake.notify_one();
     }
 
     /// Returns the offset of an adopted reset, until the adoption is known to be applied.
     pub fn taken_reset(&self, key: &OffsetKey) -> Option<i64> {
-        self.gathering.lock().taken(key)
+        self.buffer.lock().taken(key)
     }
 
     /// Returns whether `key` has a commit or a reset adoption that is not applied yet.
     pub fn unsettled(&self, key: &OffsetKey) -> bool {
-        let gathering = self.gathering.lock();
-        gathering.has(key) || gathering.taken(key).is_some()
+        let buffer = self.buffer.lock();
+        buffer.has(key) || buffer.taken(key).is_some()
     }
 
     /// The last commit for `key` that is not known to be applied yet.
     pub fn newest(&self, key: &OffsetKey) -> Option<i64> {
-        self.gathering.lock().newest(key)
+        self.buffer.lock().newest(key)
     }
 
     /// Flushes the commits for `key` (or all if `None`) and waits for the outcome.
     pub fn settled(&self, key: Option<&OffsetKey>) -> impl Future<Output = ()> + Send + 'static {
         let mut flushed = self.flushed.subscribe();
         let number = {
-            let mut gathering = self.gathering.lock();
+            let mut buffer = self.buffer.lock();
             let gathered = match key {
-                Some(key) => {
-                    gathering.commits.contains_key(key) || gathering.taken.contains_key(key)
-                }
-                None => !gathering.commits.is_empty() || !gathering.taken.is_empty(),
+                Some(key) => buffer.commits.contains_key(key) || buffer.taken.contains_key(key),
+                None => !buffer.commits.is_empty() || !buffer.taken.is_empty(),
             };
             let flushing = match key {
                 Some(key) => {
-                    gathering.flushed(key).is_some() || gathering.flushing_taken.contains_key(key)
+                    buffer.flushed(key).is_some() || buffer.flushing_taken.contains_key(key)
                 }
-                None => !gathering.flushing.is_empty() || !gathering.flushing_taken.is_empty(),
+                None => !buffer.flushing.is_empty() || !buffer.flushing_taken.is_empty(),
             };
             if gathered {
-                gathering.urgent = true;
+                buffer.urgent = true;
                 self.wake.notify_one();
-                gathering.next_flush
+                buffer.next_flush
             } else if flushing {
-                gathering.next_flush - 1
+                buffer.next_flush - 1
             } else {
                 0
             }
@@ -232,14 +230,14 @@ impl OffsetCommits {
     pub async fn next_flush(&self) -> Flush {
         loop {
             let wait_until = {
-                let mut gathering = self.gathering.lock();
-                match gathering.first_at {
+                let mut buffer = self.buffer.lock();
+                match buffer.first_at {
                     Some(first_at) => {
                         let due = first_at + self.period;
-                        if gathering.urgent || due <= Instant::now() {
-                            let flush = gathering.take();
-                            gathering.flushing.clone_from(&flush.commits);
-                            gathering.flushing_taken.clone_from(&flush.taken);
+                        if buffer.urgent || due <= Instant::now() {
+                            let flush = buffer.take();
+                            buffer.flushing.clone_from(&flush.commits);
+                            buffer.flushing_taken.clone_from(&flush.taken);
                             return flush;
                         }
                         Some(due)
@@ -262,17 +260,17 @@ impl OffsetCommits {
     /// The next flush retries the adoption, which is idempotent.
     pub fn done(&self, flush: Flush, outcome: &Result<(), Refusal>) {
         {
-            let mut gathering = self.gathering.lock();
-            gathering.flushing.clear();
-            let mut taken = std::mem::take(&mut gathering.flushing_taken);
+            let mut buffer = self.buffer.lock();
+            buffer.flushing.clear();
+            let mut taken = std::mem::take(&mut buffer.flushing_taken);
             let again = match outcome {
                 Ok(()) | Err(Refusal::NotLeader { .. } | Refusal::ShuttingDown) => false,
                 Err(_) => !taken.is_empty(),
             };
             if again {
-                taken.append(&mut gathering.taken);
-                gathering.taken = taken;
-                gathering.first_at.get_or_insert_with(Instant::now);
+                taken.append(&mut buffer.taken);
+                buffer.taken = taken;
+                buffer.first_at.get_or_insert_with(Instant::now);
                 self.wake.notify_one();
             }
         }
@@ -284,7 +282,7 @@ impl OffsetCommits {
 
     /// Drops the buffered commits and fails those awaiting a reply. A flush in progress keeps its own outcome.
     pub fn abandon(&self, refusal: &Refusal) {
-        let given_up = self.gathering.lock().take();
+        let given_up = self.buffer.lock().take();
         self.flushed.send_modify(|flushed| *flushed = given_up.number.max(*flushed));
         for reply in given_up.replies {
             reply(Err(refusal.clone()));

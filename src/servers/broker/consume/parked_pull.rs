@@ -17,7 +17,7 @@ pub struct Pull {
     /// Only the responder is kept: the whole request would keep the read buffer in which it arrived.
     pub(super) responder: Responder,
     pub(super) connection_id: u64,
-    pub(super) asker: Principal,
+    pub(super) principal: Principal,
     pub(super) topic: String,
     pub(super) queue_id: i32,
     /// The offset at which the next scan starts, past the messages already filtered out.

@@ -64,7 +64,7 @@ enum PullAction {
 }
 
 /// Handles a pull request.
-pub fn handle(core: &Arc<Core>, request: Request, asker: Principal) {
+pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
     if let Err(failure) = static_topics::check_translated(core, &request.command) {
         return refuse(request.responder, &failure);
     }
@@ -72,13 +72,15 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Principal) {
     match header.and_then(|header| check(core, &header, request.command.language)) {
         // Only the leader can record that the group has seen its offset reset.
         Ok(CheckedPull { reset: Some(_), .. }) if !core.serving() => {
-            refused(core, request, asker, no_leader());
+            refused(core, request, principal, no_leader());
         }
         // A removed member gets no more messages, and clients may keep its address for half a minute.
-        Ok(_) if !core.serving() && !core.is_member() => refused(core, request, asker, no_leader()),
+        Ok(_) if !core.serving() && !core.is_member() => {
+            refused(core, request, principal, no_leader())
+        }
         // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
         Ok(checked) if !core.serving() && lacks_carried(core, &checked.topic) => {
-            refused(core, request, asker, no_leader());
+            refused(core, request, principal, no_leader());
         }
         Ok(mut checked) => {
             let connection_id = request.connection.id();
@@ -93,7 +95,7 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Principal) {
             if put.is_some() {
                 checked.commit = None;
             }
-            let pull = checked.into_pull(core, request, asker);
+            let pull = checked.into_pull(core, request, principal);
             match (put, reset) {
                 (None, _) => fetch_first(core, pull),
                 (Some(offset), Some((key, _))) if offset == pull.requested_offset => {
@@ -103,7 +105,7 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Principal) {
                 (Some(offset), _) => redirect_to_reset(core, pull, offset),
             }
         }
-        Err(failure) => refused(core, request, asker, failure),
+        Err(failure) => refused(core, request, principal, failure),
     }
 }
 
@@ -125,7 +127,7 @@ fn missed_reset(core: &Core, checked: &CheckedPull, connection_id: u64) -> Optio
 }
 
 /// Handles a refused pull. The leader may know the topic or group, or the group has to be created first.
-fn refused(core: &Arc<Core>, request: Request, asker: Principal, failure: Failure) {
+fn refused(core: &Arc<Core>, request: Request, principal: Principal, failure: Failure) {
     let unknown_here = matches!(
         failure.code,
         response::TOPIC_NOT_EXIST
@@ -147,7 +149,7 @@ fn refused(core: &Arc<Core>, request: Request, asker: Principal, failure: Failur
             let peer = request.connection.peer_addr();
             match forward_pull(&core, &request.command, peer).await {
                 Some(outcome) => respond(request.responder, outcome),
-                None => handle(&core, request, asker),
+                None => handle(&core, request, principal),
             }
         });
         return;
@@ -159,7 +161,7 @@ fn refused(core: &Arc<Core>, request: Request, asker: Principal, failure: Failur
         tokio::spawn(async move {
             let group = request.command.ext_fields.get("consumerGroup").unwrap_or_default();
             match core.group_or_create(group).await {
-                Ok(_) => handle(&core, request, asker),
+                Ok(_) => handle(&core, request, principal),
                 Err(failure) => refuse(request.responder, &failure),
             }
         });
@@ -185,7 +187,7 @@ struct CheckedPull {
 }
 
 impl CheckedPull {
-    fn into_pull(self, core: &Core, request: Request, asker: Principal) -> Pull {
+    fn into_pull(self, core: &Core, request: Request, principal: Principal) -> Pull {
         if let Some((key, offset)) = self.commit
             && core.serving()
         {
@@ -195,7 +197,7 @@ impl CheckedPull {
         Pull {
             responder: request.responder,
             connection_id: request.connection.id(),
-            asker,
+            principal,
             topic: self.topic,
             queue_id: self.queue_id,
             offset: self.offset,
@@ -295,7 +297,7 @@ fn try_fetch(core: &Core, pull: &Pull, bytes_max: usize) -> PullAction {
     match fetched.status {
         // Fail on an unauthorized retry message: skipping it would lose it for the group's consumers that have
         // permission.
-        FetchStatus::Found => match core.check_copies(&pull.asker, topic, &fetched.records) {
+        FetchStatus::Found => match core.check_copies(&pull.principal, topic, &fetched.records) {
             Ok(()) => PullAction::Answer(response::SUCCESS, fetched),
             Err(failure) => PullAction::Fail(failure),
         },
@@ -356,7 +358,7 @@ fn fetch_after_repair(core: &Arc<Core>, mut pull: Pull) {
             PullAction::Fail(failure) => ready(Err(failure)),
             _ => ready(Ok(())),
         };
-        match repair_wait::carry_out(probe).await {
+        match repair_wait::retry(probe).await {
             Err(failure) => fail(pull, &failure),
             Ok(()) if was_reset(&core, &pull) => ask_again(&core, pull),
             Ok(()) => fetch_first(&core, pull),

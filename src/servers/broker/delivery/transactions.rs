@@ -112,7 +112,7 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
 
 /// An open transaction with its half message, after a repair if that is needed.
 async fn read_half(core: &Core, transaction: i64) -> Result<Option<Half>, Failure> {
-    repair_wait::carry_out(|| ready(transactions::half(core, transaction))).await
+    repair_wait::retry(|| ready(transactions::half(core, transaction))).await
 }
 
 /// Abandons a transaction that has exhausted its checks. Returns whether it has ended.
@@ -201,8 +201,8 @@ fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -
     producers.retain(|Member { channel, .. }| match core.front_ends.has(channel.id()) {
         true => topic == group,
         false => core
-            .asker_on(channel, request::END_TRANSACTION)
-            .is_some_and(|asker| asker.may_send(&topic).is_ok()),
+            .principal_on(channel, request::END_TRANSACTION)
+            .is_some_and(|principal| principal.may_send(&topic).is_ok()),
     });
     let Some(producer) = producers.get(turn % producers.len().max(1)) else { return false };
     producer.channel.send_oneway(question.clone())

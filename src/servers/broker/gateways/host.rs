@@ -35,16 +35,16 @@ fn are_equal(one: &[u8], other: &[u8]) -> bool {
 }
 
 impl BrokerHost {
-    fn asker(&self, user: &User) -> Result<Principal, Denied> {
-        let (guard, accounts) = (&self.core.guard, self.core.accounts());
+    fn principal(&self, user: &User) -> Result<Principal, Denied> {
+        let (authorizer, accounts) = (&self.core.authorizer, self.core.accounts());
         let name = Some(&*user.name).filter(|name| !name.is_empty());
-        let caller = guard.identify(&accounts, name, |account| {
+        let caller = authorizer.identify(&accounts, name, |account| {
             user.password
                 .as_ref()
                 .is_none_or(|it| are_equal(it, account.secret.expose().as_bytes()))
         })?;
         // Use the relay request code, so that whitelisted remoting requests grant nothing here.
-        Ok(guard.asker(&caller, request::RELAY_CONNECTION, user.address.ip()))
+        Ok(authorizer.principal(&caller, request::RELAY_CONNECTION, user.address.ip()))
     }
 
     fn check_topic(&self, topic: &str) -> Result<(), Refusal> {
@@ -64,11 +64,11 @@ impl Host for BrokerHost {
     }
 
     fn has_accounts(&self) -> bool {
-        self.core.guard.authenticates()
+        self.core.authorizer.authenticates()
     }
 
     fn has_account(&self, name: &str) -> bool {
-        self.core.accounts().get(name).is_some() || self.asker(&User::trusted(name, "")).is_ok()
+        self.core.accounts().get(name).is_some() || self.principal(&User::trusted(name, "")).is_ok()
     }
 
     fn may_replace(&self, name: &str, former: &str) -> bool {
@@ -85,15 +85,15 @@ impl Host for BrokerHost {
         if !self.has_accounts() || user.is_operator {
             return Ok(());
         }
-        let checked = self.asker(user).and_then(|asker| match right {
+        let checked = self.principal(user).and_then(|principal| match right {
             Permission::SignIn => Ok(()),
-            Permission::Open(virtual_host) => asker.may_open(virtual_host),
-            Permission::Send(target) => asker.may_publish(target, &user.client_id),
-            Permission::Consume(target) => asker.may_subscribe(target, &user.client_id),
-            Permission::Join(group) => asker.may_consume_as(group),
-            Permission::Queue(virtual_host, name) => asker.may_use_queue(virtual_host, name),
+            Permission::Open(virtual_host) => principal.may_open(virtual_host),
+            Permission::Send(target) => principal.may_publish(target, &user.client_id),
+            Permission::Consume(target) => principal.may_subscribe(target, &user.client_id),
+            Permission::Join(group) => principal.may_consume_as(group),
+            Permission::Queue(virtual_host, name) => principal.may_use_queue(virtual_host, name),
             Permission::Read(message, queue) => {
-                asker.may_receive((&message.topic, &message.properties), &user.client_id, queue)
+                principal.may_receive((&message.topic, &message.properties), &user.client_id, queue)
             }
         });
         checked.map_err(|denied| denied.remark)

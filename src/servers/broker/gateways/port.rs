@@ -250,11 +250,11 @@ impl GatewayTransport {
         mut outlet: impl Outlet,
     ) -> io::Result<()> {
         {
-            let mut inward = pin!(self.carry_in(first, &mut inlet));
+            let mut inward = pin!(self.read_inbound(first, &mut inlet));
             tokio::select! {
                 biased;
                 () = &mut inward => {}
-                written = self.carry_out(&mut outlet) => if written.is_err() {
+                written = self.write_outbound(&mut outlet) => if written.is_err() {
                     // A client may send its last packets and close at once. They are still to be read.
                     let _ = timeout(LINGER, inward).await;
                     return written;
@@ -270,7 +270,7 @@ impl GatewayTransport {
         timeout(LINGER, lingering).await.map_err(|_| io::ErrorKind::TimedOut.into())
     }
 
-    async fn carry_in(&self, first: Bytes, inlet: &mut impl Inlet) {
+    async fn read_inbound(&self, first: Bytes, inlet: &mut impl Inlet) {
         let mut next = Some(first);
         while let Some(bytes) = next {
             match self {
@@ -286,7 +286,7 @@ impl GatewayTransport {
         }
     }
 
-    async fn carry_out(&self, outlet: &mut impl Outlet) -> io::Result<()> {
+    async fn write_outbound(&self, outlet: &mut impl Outlet) -> io::Result<()> {
         loop {
             let next = match self {
                 GatewayTransport::Own(link) => link.next().await,

@@ -63,12 +63,12 @@ pub fn handle(
     // A read is held for long, so it must not keep the connection's buffer.
     let (core, command) = (Arc::clone(core), command.detached());
     tokio::spawn(async move {
-        let outcome = carry_out(&core, command, &connection, &responder, is_super).await;
+        let outcome = handle_relayed(&core, command, &connection, &responder, is_super).await;
         respond(responder, outcome);
     });
 }
 
-async fn carry_out(
+async fn handle_relayed(
     core: &Core,
     command: RemotingCommand,
     connection: &Connection,

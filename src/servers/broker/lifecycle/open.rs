@@ -78,8 +78,8 @@ pub(super) async fn open<H: Host>(
     let key_file = Arc::new(KeyFile::open(host.disk(), config).map_err(unusable)?);
     let disk = config.log_disk(host).map_err(StartError::from)?;
     let storage = Storage::new(config, key_file.keys(), disk.writable());
-    let beside = GroupDependencies { effects, storage: storage.options(&key_file) };
-    let (log, group) = open_whole(host, &disk, config, &beside, options, distrust).await?;
+    let dependencies = GroupDependencies { effects, storage: storage.options(&key_file) };
+    let (log, group) = open_whole(host, &disk, config, &dependencies, options, distrust).await?;
     key_file.store().map_err(unusable)?;
     Ok(Store { log, group, storage, key_file })
 }
@@ -89,7 +89,7 @@ async fn open_whole<H: Host>(
     host: &H,
     disk: &SpreadDisk<H::Disk>,
     config: &BrokerConfig,
-    beside: &GroupDependencies<'_>,
+    dependencies: &GroupDependencies<'_>,
     options: &mut ReplicaOptions,
     mut distrust: Option<Distrust>,
 ) -> Result<(Log<SpreadDisk<H::Disk>>, Group), BrokerError> {
@@ -111,9 +111,11 @@ async fn open_whole<H: Host>(
             }
             opened => opened?,
         };
-        check_key(&log.reader(), &beside.storage.keys).map_err(|error| BrokerError::System {
-            action: format!("read the log in {}", directory.display()),
-            source: io::Error::other(error),
+        check_key(&log.reader(), &dependencies.storage.keys).map_err(|error| {
+            BrokerError::System {
+                action: format!("read the log in {}", directory.display()),
+                source: io::Error::other(error),
+            }
         })?;
         if let Some(distrust) = distrust.take() {
             forget_snapshots(&log, distrust).map_err(StartError::from)?;
@@ -123,7 +125,7 @@ async fn open_whole<H: Host>(
                 continue;
             }
         }
-        match derive(host, config, &log, beside, options).await? {
+        match derive(host, config, &log, dependencies, options).await? {
             Derived::Group(group) => return Ok((log, group)),
             Derived::Doubts(position) => log_options.doubted = Some(position),
         }
@@ -150,12 +152,12 @@ async fn derive<H: Host>(
     host: &H,
     config: &BrokerConfig,
     log: &Log<SpreadDisk<H::Disk>>,
-    beside: &GroupDependencies<'_>,
+    dependencies: &GroupDependencies<'_>,
     options: &mut ReplicaOptions,
 ) -> Result<Derived, BrokerError> {
     loop {
         // Opening the derived data may have to read damaged parts of the log.
-        let (opened, applied) = match open_group(host, config, log, beside) {
+        let (opened, applied) = match open_group(host, config, log, dependencies) {
             Err(error) if log.reader().damaged().is_empty() => {
                 // The log keeps a reserve for a full disk.
                 let is_full = host.disk_gauge()(&config.store_path_root_dir) >= FULL_PERCENT;
@@ -182,14 +184,14 @@ fn open_group<H: Host>(
     host: &H,
     config: &BrokerConfig,
     log: &Log<SpreadDisk<H::Disk>>,
-    beside: &GroupDependencies<'_>,
+    dependencies: &GroupDependencies<'_>,
 ) -> Result<Group, BrokerError> {
     let root = &config.store_path_root_dir;
-    let sink = Arc::new(beside.effects.clone());
+    let sink = Arc::new(dependencies.effects.clone());
     let mut options = GroupOptions::of_any_log(log, host, root, config.extent_bytes, sink)?;
     options.dedup =
         DedupLimits { window_ms: config.dedup_window_ms, keys_max: config.dedup_keys_max };
-    let group = engine::open_with(options, beside.storage.clone())?;
+    let group = engine::open_with(options, dependencies.storage.clone())?;
     if config.enable_lmq && config.enable_multi_dispatch {
         group.view.enable_light_queues();
     }

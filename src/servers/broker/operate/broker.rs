@@ -198,7 +198,7 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     put("costlyIgnoredKeys", core.config.costly_keys.join(","));
     put("ignoredTopicAttributes", ignored_attributes(core));
     put("certificatesEndMs", certificates);
-    let unseen = match core.guard.authenticates() {
+    let unseen = match core.authorizer.authenticates() {
         true => core.seen_users.missing(&core.accounts()).join(","),
         false => String::new(),
     };

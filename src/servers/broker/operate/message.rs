@@ -22,9 +22,9 @@ const MESSAGES_MAX: usize = 1_000;
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 
 /// The message stored at a position.
-pub fn by_id(core: &Core, asked: &ViewMessageHeader, asker: &Principal) -> Outcome {
+pub fn by_id(core: &Core, asked: &ViewMessageHeader, principal: &Principal) -> Outcome {
     let stored = stored_at(core, asked.offset)?;
-    core.check_reads(asker, &stored, Reading::LooksUp)?;
+    core.check_reads(principal, &stored, Reading::LooksUp)?;
     Ok(success_with(stored))
 }
 
@@ -39,7 +39,7 @@ pub fn stored_at(core: &Core, offset: i64) -> Result<Bytes, Failure> {
 }
 
 /// Returns a topic's messages with a given key and store time range, filtered by the caller's permissions.
-pub fn by_key(core: &Core, asked: &QueryMessageHeader, asker: &Principal) -> Outcome {
+pub fn by_key(core: &Core, asked: &QueryMessageHeader, principal: &Principal) -> Outcome {
     let (topic, key) = (named("topic", &asked.topic)?, named("key", &asked.key)?);
     let (begin_ms, end_ms) = (asked.begin_timestamp, asked.end_timestamp);
     let wanted = asked.max_num;
@@ -54,7 +54,9 @@ pub fn by_key(core: &Core, asked: &QueryMessageHeader, asker: &Principal) -> Out
     let mut found = core.view.query_keys(query)?;
     let mut denial = None;
     found.records.retain(|stored| {
-        core.check_reads(asker, stored, Reading::LooksUp).map_err(|it| denial = Some(it)).is_ok()
+        core.check_reads(principal, stored, Reading::LooksUp)
+            .map_err(|it| denial = Some(it))
+            .is_ok()
     });
     if found.records.is_empty() {
         if denial.is_none() {

@@ -99,6 +99,6 @@ pub async fn remains(core: &Core) -> Outcome {
 
 fn count(core: &Core) -> Result<Remains, Failure> {
     let mut remains = Remains::default();
-    LiveDataKind::ALL.iter().try_for_each(|holding| holding.count(core, &mut remains))?;
+    LiveDataKind::ALL.iter().try_for_each(|kind| kind.count(core, &mut remains))?;
     Ok(remains)
 }

@@ -35,12 +35,12 @@ pub async fn update(
     core: &Core,
     command: &RemotingCommand,
     peer: SocketAddr,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Outcome {
     let in_effect = core.settings();
     let change = changed(in_effect, &command.body)?;
     if change.settings.merge_max_retention(in_effect) != change.settings {
-        asker.may_delete_everywhere()?;
+        principal.may_delete_everywhere()?;
     }
     if core.view.level() >= level::GROUP_SETTINGS || change.name_servers.is_some() {
         return lead_or_forward(core, command, peer, Instant::now(), || store(core, &change)).await;

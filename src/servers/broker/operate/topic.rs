@@ -39,7 +39,7 @@ const PERMISSION_MAX: i32 =
     permission::PRIORITY | permission::READ | permission::WRITE | permission::INHERIT;
 
 /// Creates a topic or changes its settings.
-pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Principal) -> Outcome {
+pub async fn update(core: &Core, wanted: CreateTopicHeader, principal: &Principal) -> Outcome {
     let turn = lock_rules_for(
         core,
         [&*wanted.topic],
@@ -47,7 +47,7 @@ pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Principal) -
     )
     .await;
     let (config, rules) = changed(core, wanted)?;
-    check(core, &config, &rules, asker)?;
+    check(core, &config, &rules, principal)?;
     store(core, &config, rules).await?;
     drop(turn);
     core.registrar.register_topics_now(&[config.topic_name.as_str().into()]).await;
@@ -56,7 +56,7 @@ pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Principal) -
 
 /// Creates topics or changes their settings. If one of them is invalid, none is stored. If leadership is lost
 /// meanwhile, some may have been stored, and the request can be repeated safely.
-pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Principal) -> Outcome {
+pub async fn update_all(core: &Core, list: TopicConfigList, principal: &Principal) -> Outcome {
     let count = list.topic_config_list.len();
     if count > LIST_MAX {
         let remark = format!("the request has {count} topics, but at most {LIST_MAX} are allowed");
@@ -76,7 +76,7 @@ pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Principal) -
             &changes,
         )?;
         let rules = confirmed(&config, |key| changes.contains_key(&format!("+{key}")));
-        check(core, &config, &rules, asker)?;
+        check(core, &config, &rules, principal)?;
         configs.push((config, rules));
     }
     try_join_all(configs.iter().map(|(config, rules)| store(core, config, rules.clone()))).await?;
@@ -156,9 +156,9 @@ fn check(
     core: &Core,
     config: &TopicConfig,
     given: &EnabledRules,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Result<(), Failure> {
-    check_settings(core, config, given, asker)?;
+    check_settings(core, config, given, principal)?;
     match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
         Some(_) if config.has_priorities() => {
             Err(Failure::invalid("a static topic cannot have priorities"))
@@ -198,14 +198,14 @@ pub fn check_settings(
     core: &Core,
     config: &TopicConfig,
     given: &EnabledRules,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Result<(), Failure> {
     refuse_system_topic(&config.topic_name, names::is_system_topic)?;
     refuse_light_queue(core, &config.topic_name)?;
     check_dedup(core, config)?;
     check_retention(core, config, given)?;
     if keeps_less(core, config, given) {
-        asker.may_delete(&core.whole_topic(&config.topic_name))?;
+        principal.may_delete(&core.whole_topic(&config.topic_name))?;
     }
     let (read_queue_nums, write_queue_nums) = (config.read_queue_nums, config.write_queue_nums);
     for (name, queue_nums) in

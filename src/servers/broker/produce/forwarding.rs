@@ -37,7 +37,7 @@ struct Pending {
     /// Sequence number, in arrival order.
     number: u64,
     request: Request,
-    asker: Principal,
+    principal: Principal,
     began: Instant,
 }
 
@@ -48,12 +48,17 @@ impl Forwarding {
     }
 
     /// Requeues a send that this member proposed just as it lost leadership.
-    pub(super) fn retry(&self, request: Request, asker: Principal, began: Instant) {
-        self.requeue(self.numbered(request, asker, began));
+    pub(super) fn retry(&self, request: Request, principal: Principal, began: Instant) {
+        self.requeue(self.numbered(request, principal, began));
     }
 
-    fn numbered(&self, request: Request, asker: Principal, began: Instant) -> Pending {
-        Pending { number: self.last_number.fetch_add(1, Ordering::Relaxed), request, asker, began }
+    fn numbered(&self, request: Request, principal: Principal, began: Instant) -> Pending {
+        Pending {
+            number: self.last_number.fetch_add(1, Ordering::Relaxed),
+            request,
+            principal,
+            began,
+        }
     }
 
     fn requeue(&self, send: Pending) {
@@ -77,9 +82,9 @@ impl Forwarding {
 }
 
 /// Forwards a send to the leader, or queues it until there is one.
-pub(super) fn submit(core: &Arc<Core>, request: Request, asker: Principal) {
+pub(super) fn submit(core: &Arc<Core>, request: Request, principal: Principal) {
     let forwarding = &core.producing.forwarding;
-    let send = forwarding.numbered(request, asker, Instant::now());
+    let send = forwarding.numbered(request, principal, Instant::now());
     match core.leader_elsewhere().filter(|_| !forwarding.has_backlog()) {
         Some(leader) => forward_to(core, &leader, send),
         None => forwarding.enqueue(send),
@@ -118,9 +123,9 @@ pub async fn run(core: Arc<Core>) {
     }
 }
 
-fn store_here(core: &Arc<Core>, Pending { request, asker, began, .. }: Pending) {
+fn store_here(core: &Arc<Core>, Pending { request, principal, began, .. }: Pending) {
     match static_topics::check_translated(core, &request.command) {
-        Ok(()) => send::store_late(core, request, asker, began),
+        Ok(()) => send::store_late(core, request, principal, began),
         Err(failure) => refuse(request.responder, &failure),
     }
 }

@@ -13,7 +13,7 @@ use crate::gateways;
 /// Checks those of the messages sent to `topic` that carry an MQTT topic.
 pub fn check(
     core: &Core,
-    asker: &Principal,
+    principal: &Principal,
     topic: &str,
     messages: &[NewMessage],
 ) -> Result<(), Failure> {
@@ -22,7 +22,7 @@ pub fn check(
         if target.mqtt_topic.is_none() {
             continue;
         }
-        asker.may_publish(&target, "")?;
+        principal.may_publish(&target, "")?;
         // Apache's MQTT proxy names light queues and reads them from every broker group, so any group may store its
         // messages.
         if properties::get(&message.properties, INNER_MULTI_DISPATCH).is_none() {

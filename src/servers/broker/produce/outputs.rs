@@ -44,7 +44,7 @@ pub fn is_output(message: &NewMessage) -> bool {
 /// empty list if no message is an output.
 pub fn take(
     core: &Core,
-    asker: &Principal,
+    principal: &Principal,
     config: &TopicConfig,
     messages: &mut [NewMessage],
 ) -> Result<Vec<Option<Input>>, Failure> {
@@ -52,7 +52,7 @@ pub fn take(
     let holds_retries = names::is_retry_topic(topic) || names::is_dead_letter_topic(topic);
     let mut inputs = Vec::with_capacity(messages.len());
     for message in messages {
-        let input = input_of(core, asker, topic, &message.properties)?;
+        let input = input_of(core, principal, topic, &message.properties)?;
         if !holds_retries && properties::get(&message.properties, DEDUP_KEY).is_some() {
             check_dedup_key(core, config, input.is_some())?;
         }
@@ -94,7 +94,7 @@ fn check_dedup_key(core: &Core, config: &TopicConfig, is_output: bool) -> Result
 
 fn input_of(
     core: &Core,
-    asker: &Principal,
+    principal: &Principal,
     topic: &str,
     given: &[u8],
 ) -> Result<Option<Input>, Failure> {
@@ -116,23 +116,23 @@ fn input_of(
         core.stats.denied.count(1, 0);
         Failure::from(denied)
     };
-    asker.may_consume_as(name.group).map_err(denied)?;
+    principal.may_consume_as(name.group).map_err(denied)?;
     let stored = named_message(core, name)?;
-    core.check_reads(asker, &stored, Reading::Consumes)?;
+    core.check_reads(principal, &stored, Reading::Consumes)?;
     let stored = first_message(core, stored)?;
     let first = first_place(core, &stored)?;
-    asker.may_read((first.topic, b""), Reading::Consumes, |kept| core.whole_topic(kept)).or_else(
-        |lacked| {
+    principal
+        .may_read((first.topic, b""), Reading::Consumes, |kept| core.whole_topic(kept))
+        .or_else(|lacked| {
             // Permission on a light queue covers its messages, but a retry copy's claim to a light queue is not
             // trusted.
             let is_own = RecordView::parse(&stored).is_ok_and(|record| record.topic == first.topic);
             if is_own {
-                core.check_reads(asker, &stored, Reading::Consumes)
+                core.check_reads(principal, &stored, Reading::Consumes)
             } else {
                 Err(denied(lacked))
             }
-        },
-    )?;
+        })?;
     let pipeline = Pipeline {
         group: name.group.to_owned(),
         topic: first.topic.to_owned(),

@@ -159,35 +159,37 @@ pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
         return refuse(request.responder, &failure);
     }
     let code = request.command.code;
-    let asker = || admitted.asker(core, code);
+    let principal = || admitted.principal(core, code);
     if !core.serving() || core.producing.forwarding.has_backlog() {
         auth::sent_by(&mut request.command, admitted);
-        return forwarding::submit(core, request, asker());
+        return forwarding::submit(core, request, principal());
     }
-    let checked = read.and_then(|sending| check(core, &sending, asker));
+    let checked = read.and_then(|sending| check(core, &sending, principal));
     if checked.as_ref().is_err_and(|failure| failure.awaits_repair) {
         auth::sent_by(&mut request.command, admitted);
     }
-    store(core, request, checked, asker, None);
+    store(core, request, checked, principal, None);
 }
 
 /// Stores a send that has waited since `began` for this member to lead.
-pub(super) fn store_late(core: &Arc<Core>, request: Request, asker: Principal, began: Instant) {
+pub(super) fn store_late(core: &Arc<Core>, request: Request, principal: Principal, began: Instant) {
     let read = SendRequest::read(core, &request.command, request.connection.peer_addr());
-    let checked = read.and_then(|sending| check(core, &sending, || asker.clone()));
-    store(core, request, checked, || asker, Some(began));
+    let checked = read.and_then(|sending| check(core, &sending, || principal.clone()));
+    store(core, request, checked, || principal, Some(began));
 }
 
 fn store(
     core: &Arc<Core>,
     request: Request,
     checked: Result<CheckedSend, Failure>,
-    asker: impl FnOnce() -> Principal,
+    principal: impl FnOnce() -> Principal,
     began: Option<Instant>,
 ) {
     let CheckedSend { permit, mut write, told } = match checked {
         Ok(checked) => checked,
-        Err(failure) if failure.awaits_repair => return send_after_repair(core, request, asker()),
+        Err(failure) if failure.awaits_repair => {
+            return send_after_repair(core, request, principal());
+        }
         Err(failure) => {
             core.stats.put_failed.count(1, 0);
             return refuse(request.responder, &failure);
@@ -214,9 +216,9 @@ fn store(
 }
 
 /// Spawns a task that retries a send on the leader once the corrupt entry it needs is repaired.
-fn send_after_repair(core: &Arc<Core>, request: Request, asker: Principal) {
+fn send_after_repair(core: &Arc<Core>, request: Request, principal: Principal) {
     hand_over(core, request, Instant::now(), move |core, command, peer| {
-        send_and_wait(core, command, peer, asker.clone())
+        send_and_wait(core, command, peer, principal.clone())
     });
 }
 
@@ -224,11 +226,11 @@ async fn send_and_wait(
     core: Arc<Core>,
     command: RemotingCommand,
     peer: SocketAddr,
-    asker: Principal,
+    principal: Principal,
 ) -> Outcome {
     let sending = SendRequest::read(&core, &command, peer)?;
     let CheckedSend { permit, write, told } =
-        repair_wait::carry_out(|| ready(check(&core, &sending, || asker.clone()))).await?;
+        repair_wait::retry(|| ready(check(&core, &sending, || principal.clone()))).await?;
     let stored = stored(core.write(permit, write).await)
         .map_err(|error| failure_of(&core, error, &command))?;
     let mut answer = success();
@@ -306,11 +308,11 @@ fn stored_fields(
     fields.set(properties::TRACE_ON, true);
 }
 
-/// Validates a send and prepares its messages. `asker` is lazy, because few messages need the principal.
+/// Validates a send and prepares its messages. `principal` is lazy, because few messages need the principal.
 pub fn check(
     core: &Core,
     sending: &SendRequest<'_>,
-    asker: impl Fn() -> Principal,
+    principal: impl Fn() -> Principal,
 ) -> Result<CheckedSend, Failure> {
     let header = &sending.header;
     names::validate_topic(header.topic).map_err(|error| Failure::invalid(error.to_string()))?;
@@ -353,13 +355,16 @@ pub fn check(
         return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
     }
     if features.has_mqtt_topic {
-        gateway_messages::check(core, &asker(), &topic, &messages)?;
+        gateway_messages::check(core, &principal(), &topic, &messages)?;
     }
     if let Some(rules) = &rules {
         topic_rules::check(core, rules, (&topic, queue_id), &messages, features.waits())?;
     }
-    let inputs =
-        if has_own { outputs::take(core, &asker(), &config, &mut messages)? } else { Vec::new() };
+    let inputs = if has_own {
+        outputs::take(core, &principal(), &config, &mut messages)?
+    } else {
+        Vec::new()
+    };
     let (guard, dedup) = match inputs.is_empty() {
         true => (Guard::None, dedup_keys(&topic, &config, &messages, half)),
         // An exactly-once output is deduplicated by its input, because each attempt has a new unique key.

@@ -47,7 +47,7 @@ pub async fn take(
     core: &Core,
     header: &SendBackHeader,
     client_version: i32,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Result<(), Failure> {
     let group = core.group_or_create(&header.group).await?;
     let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;
@@ -67,7 +67,7 @@ pub async fn take(
         // commit.
         return Err(not_there(header.offset));
     }
-    core.check_reads(asker, &bytes, Reading::Consumes)?;
+    core.check_reads(principal, &bytes, Reading::Consumes)?;
     if core.view.topic(record.topic).is_none_or(|topic| position < topic.created_position.0) {
         // The message's topic was deleted, and perhaps recreated.
         return Err(not_there(header.offset));

@@ -104,7 +104,7 @@ pub fn park(
 pub async fn end(
     core: &Core,
     header: &EndTransactionHeader,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Result<(), Failure> {
     let commits = match header.commit_or_rollback {
         // The producer does not know the outcome yet.
@@ -128,7 +128,7 @@ pub async fn end(
         }
     };
     let record = half.parse()?;
-    asker.may_send(&destination(core, &record))?;
+    principal.may_send(&destination(core, &record))?;
     let message = if commits {
         Some((committed(core, &half, &record)?, core.admit(Origin::Commit, None)?))
     } else {
@@ -185,7 +185,7 @@ async fn until_ended(core: &Core, transaction: i64) -> Result<(), Failure> {
 pub async fn resume(
     core: &Core,
     header: &ResumeTransactionHeader,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Result<(), Failure> {
     let id = OffsetMessageId::decode(&header.msg_id)
         .map_err(|error| Failure::invalid(error.to_string()))?;
@@ -195,7 +195,7 @@ pub async fn resume(
         let remark = format!("message {id} is not one of {TRANSACTION_GIVEN_UP_TOPIC}");
         return Err(Failure::invalid(remark));
     }
-    asker.may_update(&destination(core, &record))?;
+    principal.may_update(&destination(core, &record))?;
     let change = TransactionChange::Open {
         producer_group: Arc::from(record.property(PGROUP).unwrap_or_default()),
         check_after_ms: 0,

@@ -19,7 +19,7 @@ use crate::delivery::transactions;
 const KEPT_PER_REMOVED: u64 = 4;
 
 /// Declares the `LiveDataKind` enum together with the list of its variants.
-macro_rules! holdings {
+macro_rules! live_data_kinds {
     ($($(#[$doc:meta])* $kind:ident,)*) => {
         /// A kind of live data that a group holds for clients.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,7 @@ macro_rules! holdings {
     };
 }
 
-holdings! {
+live_data_kinds! {
     /// Unacked messages in AMQP queues.
     AmqpQueues,
     /// Messages in delay levels.
@@ -99,10 +99,10 @@ impl LiveDataKind {
         guards: &mut Vec<MutexGuard<'a, ()>>,
     ) -> Option<Position> {
         match self {
-            Self::AmqpQueues => waiting_queues::rewrite_amqp_below(core, position).await,
-            Self::Delayed => waiting_queues::rewrite_delayed_below(core, position).await,
+            Self::AmqpQueues => waiting_queues::carry_amqp_below(core, position).await,
+            Self::Delayed => waiting_queues::carry_delayed_below(core, position).await,
             Self::KeptTopics => {
-                let (reached, turn) = kept_topics::rewrite_below(core, position).await?;
+                let (reached, turn) = kept_topics::carry_below(core, position).await?;
                 guards.push(turn);
                 Some(reached)
             }

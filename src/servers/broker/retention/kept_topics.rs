@@ -168,7 +168,7 @@ async fn read_keys(core: &Core, topic: &Arc<str>, term: Term) -> Result<(), Fail
         let until = core.view.max_offset(topic, queue_id);
         let read_on = |table: &mut KeyTable| table.read_on(&core.view, (topic, queue_id), until);
         let step = || Ok(core.kept_topics.with_table(core, (topic, term), read_on)??);
-        while let Some(bytes) = repair_wait::carry_out(|| ready(step())).await? {
+        while let Some(bytes) = repair_wait::retry(|| ready(step())).await? {
             pace(core, &core.consuming.catch_up, bytes).await;
         }
     }
@@ -243,7 +243,7 @@ pub(super) fn long_lived_topics(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRule
 
 /// Rewrites the live messages below `position`. Returns the position up to which the log may be deleted while the guard
 /// is held. Stops early after rewriting a segment's worth, because a full disk has no space for more.
-pub async fn rewrite_below(
+pub async fn carry_below(
     core: &Core,
     position: Position,
 ) -> Option<(Position, MutexGuard<'_, ()>)> {
@@ -251,15 +251,15 @@ pub async fn rewrite_below(
         mistake!(RetainsBeforeCarry => return Ok((position, core.kept_topics.turn.lock().await)));
         let (term, segment_bytes) =
             (core.status.borrow().term, core.config.mapped_file_size_commit_log);
-        check_rewrite_frees_space(core, 0)?;
+        check_carry_frees_space(core, 0)?;
         let (mut reached, mut bytes) = (core.view.min_position(), 0);
         while reached < position && bytes < segment_bytes {
             reached = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
-            bytes += rewrite_topics(core, reached, term).await?;
+            bytes += carry_topics(core, reached, term).await?;
         }
         let turn = core.kept_topics.turn.lock().await;
         // Second pass under the lock: a topic may have gained a retention rule meanwhile.
-        rewrite_topics(core, reached, term).await?;
+        carry_topics(core, reached, term).await?;
         Ok::<_, Failure>((reached.min(position), turn))
     };
     let tell = |failure: &Failure| {
@@ -272,7 +272,7 @@ pub async fn rewrite_below(
 
 /// Fails if rewriting would free almost no space, because the topics' rewritten messages plus `other_bytes` fill most
 /// of the log.
-pub(super) fn check_rewrite_frees_space(core: &Core, other_bytes: u64) -> Result<(), Failure> {
+pub(super) fn check_carry_frees_space(core: &Core, other_bytes: u64) -> Result<(), Failure> {
     let live = core.kept_topics.sizes();
     let kept_bytes = long_lived_topics(core).into_keys().map(|topic| {
         let carried = core.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
@@ -288,7 +288,7 @@ pub(super) fn check_rewrite_frees_space(core: &Core, other_bytes: u64) -> Result
 }
 
 /// Rewrites the live messages below `below` for all long-lived topics. Returns the bytes rewritten.
-async fn rewrite_topics(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
+async fn carry_topics(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
     let mut bytes = 0;
     for (topic, rules) in long_lived_topics(core) {
         if rules.is_compacted {
@@ -296,7 +296,7 @@ async fn rewrite_topics(core: &Core, below: Position, term: Term) -> Result<u64,
         }
         for queue_id in queue_ids(core, &topic) {
             bytes +=
-                rewrite_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
+                carry_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
                     .await?;
         }
     }
@@ -304,7 +304,7 @@ async fn rewrite_topics(core: &Core, below: Position, term: Term) -> Result<u64,
 }
 
 /// Rewrites one queue's live messages. `compacted_in` is the term of the key table, if the topic is compacted.
-async fn rewrite_queue(
+async fn carry_queue(
     core: &Core,
     (topic, queue_id): (&Arc<str>, i32),
     compacted_in: Option<Term>,
@@ -320,7 +320,7 @@ async fn rewrite_queue(
         Ok(core.kept_topics.with_table(core, (topic, term), newest)??)
     };
     let (mut offset, mut all_bytes) = (0, 0);
-    while let Some(mut carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
+    while let Some(mut carried) = repair_wait::retry(|| ready(read(offset))).await? {
         let deleted = std::mem::take(&mut carried.deleted);
         (offset, all_bytes) = (carried.until, all_bytes + carried.bytes as u64);
         store(core, carried).await?;

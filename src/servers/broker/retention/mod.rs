@@ -144,10 +144,10 @@ pub async fn run<D: Disk>(
         if has_removed {
             given_up = Some(Instant::now());
         }
-        if let Some(holding) = core.disk.held_by().filter(|it| throttle.is_due((*it).to_owned())) {
+        if let Some(held_by) = core.disk.held_by().filter(|it| throttle.is_due((*it).to_owned())) {
             tracing::warn!(
                 used_percent = fullest.used_percent,
-                "the oldest segment stays for {holding}"
+                "the oldest segment stays for {held_by}"
             );
         }
         let room_bytes = match core.config.tiered_store_local_bytes_max {

@@ -23,8 +23,8 @@ pub(super) enum Removal {
 }
 
 impl Removal {
-    fn threatens(&self, holding: LiveDataKind) -> bool {
-        match holding.needs() {
+    fn threatens(&self, kind: LiveDataKind) -> bool {
+        match kind.needs() {
             RequiredTier::LocalLog => !matches!(self, Removal::Expire),
             RequiredTier::AnyTier => !matches!(self, Removal::Offload { .. }),
             RequiredTier::Nothing => false,
@@ -41,9 +41,7 @@ impl Removal {
     ) -> Option<Position> {
         let threatened =
             Vec::from_iter(LiveDataKind::ALL.iter().copied().filter(|it| self.threatens(*it)));
-        let pin = |holding: &LiveDataKind| {
-            Some((log.segment_start(holding.pinned_from(core)?), *holding))
-        };
+        let pin = |kind: &LiveDataKind| Some((log.segment_start(kind.pinned_from(core)?), *kind));
         let mut pins =
             Vec::from_iter(threatened.iter().filter_map(pin).filter(|(at, _)| *at < wanted));
         pins.sort_by_key(|(at, _)| *at);
@@ -56,12 +54,12 @@ impl Removal {
         };
         core.disk.note_leaving_below(closed_below);
         let outcome = match pins.first() {
-            Some((at, holding)) if *at <= self.begin(core) => Err(*holding),
+            Some((at, kind)) if *at <= self.begin(core) => Err(*kind),
             first => self.remove(core, log, &threatened, first.map_or(wanted, |(at, _)| *at)).await,
         };
         let obstacle = outcome.err();
         // If something other than unacked POPs keeps the segments, let POPs read from them again.
-        let stays = obstacle.is_some_and(|holding| holding != LiveDataKind::Popped);
+        let stays = obstacle.is_some_and(|kind| kind != LiveDataKind::Popped);
         core.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
         if !matches!(self, Removal::Expire) {
             let waits = !pins.is_empty()
@@ -167,8 +165,8 @@ async fn release<'a>(
     mut position: Position,
 ) -> Result<(Position, Vec<MutexGuard<'a, ()>>), LiveDataKind> {
     let mut guards = Vec::new();
-    for holding in threatened {
-        let reached = holding.release_below(core, position, &mut guards).await.ok_or(*holding)?;
+    for kind in threatened {
+        let reached = kind.release_below(core, position, &mut guards).await.ok_or(*kind)?;
         assert!(reached <= position, "earlier kinds of data were released only this far");
         position = reached;
     }

@@ -13,7 +13,7 @@ use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_state_machine::Keeps;
 use raftmq_state_machine::state::{LIGHT_QUEUE_ID, State, level};
 
-use super::kept_topics::{check_rewrite_frees_space, queue_ids, store};
+use super::kept_topics::{check_carry_frees_space, queue_ids, store};
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::repair_wait;
@@ -64,15 +64,15 @@ impl Queue {
     }
 }
 
-/// Rewrites unacked AMQP messages below `position`; see [`rewrite_below`].
-pub async fn rewrite_amqp_below(core: &Core, position: Position) -> Option<Position> {
+/// Rewrites unacked AMQP messages below `position`; see [`carry_below`].
+pub async fn carry_amqp_below(core: &Core, position: Position) -> Option<Position> {
     mistake!(RemovesQueued => return Some(position));
     let queues = core.view.with_state(Queue::of_amqp);
-    rewrite_below(core, &queues, core.view.min_position()..position, u64::MAX).await
+    carry_below(core, &queues, core.view.min_position()..position, u64::MAX).await
 }
 
-/// Rewrites pending delayed messages below `position`; see [`rewrite_below`].
-pub async fn rewrite_delayed_below(core: &Core, position: Position) -> Option<Position> {
+/// Rewrites pending delayed messages below `position`; see [`carry_below`].
+pub async fn carry_delayed_below(core: &Core, position: Position) -> Option<Position> {
     let (view, first) = (&core.view, core.view.local_position());
     let level = |queue_id| {
         let first_offset = view.schedule_next(queue_id);
@@ -85,12 +85,12 @@ pub async fn rewrite_delayed_below(core: &Core, position: Position) -> Option<Po
     };
     let levels = Vec::from_iter(queue_ids(core, SCHEDULE_TOPIC).filter_map(level));
     let bytes_max = view.max_position().0.saturating_sub(first.0) / LOG_PER_DELAYED;
-    rewrite_below(core, &levels, first..position, bytes_max).await
+    carry_below(core, &levels, first..position, bytes_max).await
 }
 
 /// Rewrites the queues' pending messages in a log range, stopping after a segment's worth. Returns the position up to
 /// which the log may be deleted. `bytes_max` bounds all rewritten messages of these queues.
-async fn rewrite_below(
+async fn carry_below(
     core: &Core,
     queues: &[Queue],
     Range { start: first, end: position }: Range<Position>,
@@ -104,7 +104,7 @@ async fn rewrite_below(
     let (mut reached, mut bytes) = (first, 0);
     while reached < position && bytes < segment_bytes {
         let below = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
-        match rewrite_segment(core, queues, below, bytes_max).await {
+        match carry_segment(core, queues, below, bytes_max).await {
             Ok(more) => (reached, bytes) = (below, bytes + more),
             Err(failure) => {
                 tracing::debug!(%below, failure.remark, "pending messages not rewritten");
@@ -116,7 +116,7 @@ async fn rewrite_below(
 }
 
 /// Rewrites one segment's pending messages. Returns the bytes rewritten.
-async fn rewrite_segment(
+async fn carry_segment(
     core: &Core,
     queues: &[Queue],
     below: Position,
@@ -129,7 +129,7 @@ async fn rewrite_segment(
             Ok(core.view.next_carried((&queue.name, queue.queue_id), offset, below, keeps)?)
         };
         let mut offset = queue.first_offset;
-        while let Some(carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
+        while let Some(carried) = repair_wait::retry(|| ready(read(offset))).await? {
             // Check the space only at the first pending message: a segment without any can always be deleted.
             if !std::mem::replace(&mut has_room, true) {
                 check_room(core, queues, below, bytes_max)?;
@@ -153,15 +153,13 @@ fn check_room(
     let view = &core.view;
     let carried_bytes =
         view.with_state(|state| queues.iter().map(|queue| queue.carried_bytes(state)).sum());
-    check_rewrite_frees_space(core, carried_bytes)?;
+    check_carry_frees_space(core, carried_bytes)?;
     let mut bytes = 0;
     for queue in queues {
-        bytes += view.bytes_to_rewrite(
-            (&queue.name, queue.queue_id),
-            queue.first_offset,
-            below,
-            &|at| queue.is_unsettled(at),
-        )?;
+        bytes +=
+            view.bytes_to_carry((&queue.name, queue.queue_id), queue.first_offset, below, &|at| {
+                queue.is_unsettled(at)
+            })?;
     }
     let log_bytes = view.max_position().0.saturating_sub(view.local_position().0);
     // On a full disk, the copies must not take more space than the segment that they free.

@@ -37,7 +37,7 @@ pub async fn update(
     core: &Core,
     wanted: CreateTopicHeader,
     mut mapping: Mapping,
-    asker: &Principal,
+    principal: &Principal,
 ) -> Outcome {
     feature_level::require(core.view.level(), level::TOPIC_RULES, "a static topic")?;
     let (name, here, is_forced) = (&wanted.topic.clone(), &core.config.broker_name, wanted.force);
@@ -52,7 +52,7 @@ pub async fn update(
     let turn = core.kept_topics.turn.lock().await;
     let (mut config, mut rules) = topic::changed(core, wanted)?;
     arrival::keep_rules(&origins, core.view.topic(name).is_none(), &mut config, &mut rules)?;
-    topic::check_settings(core, &config, &rules, asker)?;
+    topic::check_settings(core, &config, &rules, principal)?;
     if names::is_retry_topic(name) || names::is_dead_letter_topic(name) || config.has_priorities() {
         return Err(Failure::invalid(
             "the broker chooses the queues of this topic, so it cannot be static",

@@ -143,7 +143,7 @@ async fn lead(core: &Core, mut command: RemotingCommand, logical: Logical) -> Ou
     let mapping = rules.as_ref().and_then(|rules| rules.mapping.as_ref());
     let mapping = mapping.ok_or_else(|| Failure::no_topic(&logical.topic))?;
     if let Some(items) = mapping.led_items(logical.queue_id) {
-        return moved::Queue { core, logical: &logical, items }.carry_out(command).await;
+        return moved::Queue { core, logical: &logical, items }.serve(command).await;
     }
     // Forward to the new owner: clients learn of a move only at their next route refresh, whatever the response.
     let passed_on = command.ext_fields.get_i32(PASSED_ON)?.unwrap_or(0).max(0);

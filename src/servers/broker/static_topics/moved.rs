@@ -49,7 +49,7 @@ fn make_logical(answer: &mut RemotingCommand, item: &Item) -> Result<(), Failure
 }
 
 impl Queue<'_> {
-    pub(super) async fn carry_out(&self, command: RemotingCommand) -> Outcome {
+    pub(super) async fn serve(&self, command: RemotingCommand) -> Outcome {
         let decided = self.decided();
         let (first, last) = (&decided[0], &decided[decided.len() - 1]);
         match command.code {

@@ -46,9 +46,9 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
 /// Lists each kind of live data, its size, and whether it blocks retention. Popped messages count as backlog.
 fn inventory(core: &Core) -> Outcome {
     let mut rows = Vec::new();
-    for holding in LiveDataKind::ALL {
-        let pins = core.disk.held_by() == Some(holding.remedy());
-        rows.push((format!("{holding:?}"), holding.size(core)?, pins));
+    for kind in LiveDataKind::ALL {
+        let pins = core.disk.held_by() == Some(kind.remedy());
+        rows.push((format!("{kind:?}"), kind.size(core)?, pins));
     }
     success_json(&rows)
 }

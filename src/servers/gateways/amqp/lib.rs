@@ -85,7 +85,7 @@ struct Amqp {
     consumers: BTreeMap<u64, Consumer>,
     last_consumer: u64,
     /// The run queue: queues that may have work, in scheduling order.
-    agenda: VecDeque<u64>,
+    run_queue: VecDeque<u64>,
     /// Wake-up time and id of each queue that waits for its head message's expiry, its own expiry, or a retry.
     timers: BTreeSet<(i64, u64)>,
     /// The queues whose delivery state changed in this step and must be saved.
@@ -137,12 +137,12 @@ impl Protocol for Amqp {
     }
 
     fn has_work(&self) -> bool {
-        !self.agenda.is_empty()
+        !self.run_queue.is_empty()
     }
 
     fn deliver(&mut self, context: &mut Context) {
         while !context.is_full()
-            && let Some(id) = self.agenda.pop_front()
+            && let Some(id) = self.run_queue.pop_front()
         {
             self.serve(context, id);
         }

@@ -22,7 +22,7 @@ const FAILOVER_GRACE_MS: i64 = 30_000;
 /// # Errors
 /// When a row is malformed or refers to a missing row.
 pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn Protocol>, BadRow> {
-    let (connections, hosts, queues, bindings, consumers, agenda, timers, changed) =
+    let (connections, hosts, queues, bindings, consumers, run_queue, timers, changed) =
         Default::default();
     let mut amqp = Amqp {
         settings,
@@ -33,7 +33,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         crossing: Routes::new(Gateway::Amqp),
         consumers,
         last_consumer: 0,
-        agenda,
+        run_queue,
         timers,
         changed,
         swept_ms: 0,

@@ -146,7 +146,7 @@ impl Amqp {
     pub(crate) fn wake(&mut self, id: u64) {
         if let Some(queue) = self.queues.get_mut(&id).filter(|queue| !queue.is_on_agenda) {
             queue.is_on_agenda = true;
-            self.agenda.push_back(id);
+            self.run_queue.push_back(id);
         }
     }
 

@@ -123,8 +123,8 @@ impl Mqtt {
             return false;
         };
         match left {
-            Remaining::Later => _ = self.agenda.later.insert(Work::Session(id)),
-            _ => self.agenda.add(Work::Session(id)),
+            Remaining::Later => _ = self.run_queue.later.insert(Work::Session(id)),
+            _ => self.run_queue.add(Work::Session(id)),
         }
         !matches!(left, Remaining::Later)
     }
@@ -338,7 +338,7 @@ impl Mqtt {
             self.dirty_share(context, id);
         }
         let Some(messages) = looked else {
-            self.agenda.later.insert(Work::Share(id));
+            self.run_queue.later.insert(Work::Share(id));
             return;
         };
         for stored in messages {
@@ -367,7 +367,7 @@ impl Mqtt {
                 && may(context, *session) == Some(true)
         });
         if turn.is_none() && share.members.iter().any(|it| may(context, it.0) != Some(false)) {
-            self.agenda.later.insert(Work::Share(id));
+            self.run_queue.later.insert(Work::Share(id));
             return false;
         }
         let flight =

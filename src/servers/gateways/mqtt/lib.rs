@@ -120,7 +120,7 @@ struct Mqtt {
     /// A deadline, and the feeds (topic filter queues) loaded from an earlier term. Those without a subscriber are
     /// deleted at the deadline.
     unconfirmed: (i64, Vec<u64>),
-    agenda: RunQueue,
+    run_queue: RunQueue,
     /// The sessions and shared subscriptions that changed in this step and must be saved.
     changed: BTreeSet<Work>,
     /// Session id and subscription id of each subscription created in this step.
@@ -309,15 +309,15 @@ impl Protocol for Mqtt {
         for (id, subscription) in &feed.subscribers {
             if let Some(session) = self.sessions.get_mut(id).filter(|it| it.connection.is_some()) {
                 session.backlog.add(*subscription);
-                self.agenda.add(Work::Session(*id));
+                self.run_queue.add(Work::Session(*id));
             }
         }
-        feed.shares.values().for_each(|share| self.agenda.add(Work::Share(*share)));
+        feed.shares.values().for_each(|share| self.run_queue.add(Work::Share(*share)));
     }
 
     fn tick(&mut self, context: &mut Context) {
-        for work in std::mem::take(&mut self.agenda.later) {
-            self.agenda.add(work);
+        for work in std::mem::take(&mut self.run_queue.later) {
+            self.run_queue.add(work);
         }
         if context.connections.elapsed_ms() - self.swept_ms >= SWEEP_PERIOD_MS {
             self.swept_ms = context.connections.elapsed_ms();
@@ -326,14 +326,14 @@ impl Protocol for Mqtt {
     }
 
     fn has_work(&self) -> bool {
-        !self.agenda.order.is_empty()
+        !self.run_queue.order.is_empty()
     }
 
     fn deliver(&mut self, context: &mut Context) {
         self.seek_new_subscriptions(context);
         self.expire(context);
         while !context.is_full()
-            && let Some(work) = self.agenda.take()
+            && let Some(work) = self.run_queue.take()
         {
             match work {
                 Work::Session(id) => _ = self.serve_session(context, id, ReadLimit::Announced),

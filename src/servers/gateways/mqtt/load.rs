@@ -32,7 +32,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         retained: Retained::default(),
         timers: BTreeSet::new(),
         unconfirmed: (now_ms + FAILOVER_GRACE_MS, Vec::new()),
-        agenda: RunQueue::default(),
+        run_queue: RunQueue::default(),
         changed: BTreeSet::new(),
         joined: Vec::new(),
         swept_ms: 0,

@@ -156,16 +156,16 @@ impl Mqtt {
         if self.changed.insert(Work::Share(id)) {
             context.charge(share.deliveries.weight() + share.group.len());
         }
-        self.agenda.add(Work::Share(id));
+        self.run_queue.add(Work::Share(id));
         Some(share)
     }
 
     /// Schedules delivery for a session and its shared subscriptions.
     pub(crate) fn wake(&mut self, id: u64) {
         let Some(session) = self.sessions.get(&id) else { return };
-        self.agenda.add(Work::Session(id));
+        self.run_queue.add(Work::Session(id));
         let shares = session.subscriptions.values().map(|it| it.share).filter(|share| *share > 0);
-        shares.for_each(|share| self.agenda.add(Work::Share(share)));
+        shares.for_each(|share| self.run_queue.add(Work::Share(share)));
     }
 
     /// Sets a session's timer to its next deadline. A will message is not scheduled before `earliest_ms`.
@@ -262,7 +262,7 @@ impl Mqtt {
         }
         if let Some(share) = self.shares.get_mut(&removed.share) {
             share.members.retain(|member| *member != (session, id));
-            self.agenda.add(Work::Share(removed.share));
+            self.run_queue.add(Work::Share(removed.share));
         }
         if let Some(feed) = self.feeds.get_mut(&removed.feed) {
             feed.subscribers.remove(&(session, id));

@@ -169,7 +169,7 @@ impl Mqtt {
         let share = row.share;
         owner.moved.insert(id);
         owner.backlog.add(id);
-        self.agenda.add(if share > 0 { Work::Share(share) } else { Work::Session(session) });
+        self.run_queue.add(if share > 0 { Work::Share(share) } else { Work::Session(session) });
     }
 
     /// Advances this step's new subscriptions past the messages of the previous step, which was still in flight when

@@ -11,14 +11,14 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::lite_topic;
 use tokio::sync::mpsc;
 
-use crate::Front;
+use crate::FrontEnd;
 use crate::call::Call;
 use crate::wire::{
     Code, Command, LiteAction, NotifyUnsubscribeLite, OffsetKind, OffsetOption, Status,
     SyncLiteSubscriptionRequest, TelemetryCommand,
 };
 
-impl Front {
+impl FrontEnd {
     /// Changes a client's subscriptions to lite topics.
     pub(crate) async fn sync_lite_subscription(
         &self,
@@ -65,12 +65,15 @@ fn offset_of(option: OffsetOption) -> Option<LiteOffset> {
 }
 
 /// Notifies clients when another client takes over one of their subscriptions. Runs until the front end shuts down.
-pub async fn notify_lost_subscriptions(front: Weak<Front>, mut losses: mpsc::Receiver<LiteLoss>) {
+pub async fn notify_lost_subscriptions(
+    front_end: Weak<FrontEnd>,
+    mut losses: mpsc::Receiver<LiteLoss>,
+) {
     while let Some(LiteLoss { client_id, lite_topic }) = losses.recv().await {
-        let Some(front): Option<Arc<Front>> = front.upgrade() else { return };
+        let Some(front_end): Option<Arc<FrontEnd>> = front_end.upgrade() else { return };
         let command = Some(Command::NotifyUnsubscribeLite(NotifyUnsubscribeLite { lite_topic }));
         let told = TelemetryCommand { status: Some(Status::ok()), command };
-        if !front.clients.tell(&client_id, told) {
+        if !front_end.clients.tell(&client_id, told) {
             tracing::debug!(client_id, "could not notify a client of a lost subscription yet");
         }
     }

@@ -21,7 +21,7 @@ use tokio::time::{Duration, Instant, sleep, sleep_until};
 
 use super::handle::{Handle, Popped};
 use super::renewal::{LEASE_MS, LeaseHolder};
-use crate::Front;
+use crate::FrontEnd;
 use crate::access::ClientIdentity;
 use crate::call::Call;
 use crate::message::{self, Delivery};
@@ -82,7 +82,7 @@ struct PoppedMessage {
 /// The response stream: a status, the messages, and the delivery timestamp. Messages not yet streamed when it is
 /// dropped become visible again.
 pub struct Messages {
-    front: Arc<Front>,
+    front_end: Arc<FrontEnd>,
     checked: Option<Arc<CheckedReceive>>,
     status: Option<Status>,
     parcels: VecDeque<PoppedMessage>,
@@ -113,7 +113,7 @@ impl Drop for Messages {
             return;
         };
         let handles = self.parcels.drain(..).map(|parcel| parcel.handle).collect();
-        self.front.finish_before_stop(release(Arc::clone(&self.front), checked, handles));
+        self.front_end.finish_before_stop(release(Arc::clone(&self.front_end), checked, handles));
     }
 }
 
@@ -146,10 +146,10 @@ impl PoppedMessage {
     }
 }
 
-impl Front {
+impl FrontEnd {
     /// Receives messages, with long polling. `request` is an error status if the request exceeded a limit.
     pub(crate) async fn receive_message(
-        self: Arc<Front>,
+        self: Arc<FrontEnd>,
         call: Call,
         request: Result<ReceiveMessageRequest, Status>,
     ) -> Messages {
@@ -174,24 +174,24 @@ impl Front {
             });
             parcels.iter().for_each(|parcel| self.renewals.add(&holder, parcel.handle.clone()));
         }
-        Messages { front: self, checked, status: Some(status), parcels, has_ended: false }
+        Messages { front_end: self, checked, status: Some(status), parcels, has_ended: false }
     }
 
     async fn try_receive(
-        self: &Arc<Front>,
+        self: &Arc<FrontEnd>,
         call: &Call,
         request: Result<ReceiveMessageRequest, Status>,
     ) -> Result<(Arc<CheckedReceive>, VecDeque<PoppedMessage>), Status> {
         let checked = Arc::new(self.check_receive(call, request?).await?);
         // Run the pop in its own task, so that its messages can be released even if the client cancels the call.
         let (tell, mut popped) = oneshot::channel();
-        let (front, asked) = (Arc::clone(self), Arc::clone(&checked));
+        let (front_end, asked) = (Arc::clone(self), Arc::clone(&checked));
         self.finish_before_stop(async move {
-            let outcome = front.pop(&asked).await;
+            let outcome = front_end.pop(&asked).await;
             if let Err(Ok(parcels)) = tell.send(outcome) {
                 let handles =
                     parcels.into_iter().map(|parcel: PoppedMessage| parcel.handle).collect();
-                release(front, asked, handles).await;
+                release(front_end, asked, handles).await;
             }
         });
         let outcome = tokio::select! {
@@ -409,11 +409,11 @@ fn parcels(checked: &CheckedReceive, answer: &Answer) -> Result<VecDeque<PoppedM
 }
 
 /// Makes messages visible again that were popped but never reached a client.
-async fn release(front: Arc<Front>, checked: Arc<CheckedReceive>, handles: Vec<Handle>) {
+async fn release(front_end: Arc<FrontEnd>, checked: Arc<CheckedReceive>, handles: Vec<Handle>) {
     let (CheckedReceive { group, topic, .. }, deadline) = (&*checked, Instant::now() + POLL_MIN);
     let released = handles.iter().map(async |handle| {
-        let newest = front.renewals.take(group, topic, &handle.to_string()).await?;
-        front.set_invisible(group, topic, &newest, 0, deadline).await
+        let newest = front_end.renewals.take(group, topic, &handle.to_string()).await?;
+        front_end.set_invisible(group, topic, &newest, 0, deadline).await
     });
     for status in futures_util::future::join_all(released).await.into_iter().filter_map(Result::err)
     {

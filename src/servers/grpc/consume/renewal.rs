@@ -17,7 +17,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::handle::Handle;
-use crate::Front;
+use crate::FrontEnd;
 use crate::wire::{Code, Status};
 
 /// Duration of the first lease of a message that is not consumed in order.
@@ -169,28 +169,28 @@ impl Renewals {
 }
 
 /// Periodically renews and releases leases, until the front end shuts down.
-pub async fn renew_leases(front: Weak<Front>) {
+pub async fn renew_leases(front_end: Weak<FrontEnd>) {
     loop {
         sleep(POLL_PERIOD).await;
-        let Some(front) = front.upgrade() else { return };
-        front.change_due_leases();
+        let Some(front_end) = front_end.upgrade() else { return };
+        front_end.change_due_leases();
     }
 }
 
-impl Front {
+impl FrontEnd {
     /// Spawns a task per renewal or release that is due, so that a leaderless broker group does not delay the others.
-    pub(crate) fn change_due_leases(self: &Arc<Front>) {
+    pub(crate) fn change_due_leases(self: &Arc<FrontEnd>) {
         for change in self.renewals.due(|client| self.clients.is_alive(client)) {
-            self.finish_before_stop(change.carry_out(Arc::clone(self)));
+            self.finish_before_stop(change.renew(Arc::clone(self)));
         }
     }
 }
 
 impl Change {
-    async fn carry_out(mut self, front: Arc<Front>) {
+    async fn renew(mut self, front_end: Arc<FrontEnd>) {
         let Some(Lease { handle, .. }) = &*self.lease else { return };
         let (LeaseHolder { group, topic, .. }, granted) = (&*self.holder, Instant::now());
-        match front
+        match front_end
             .set_invisible(group, topic, handle, self.invisible_ms, granted + CHANGE_TIMEOUT)
             .await
         {

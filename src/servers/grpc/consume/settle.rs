@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::handle::Handle;
 use super::renewal::FIRST_LEASE_MS;
-use crate::Front;
+use crate::FrontEnd;
 use crate::access::ClientIdentity;
 use crate::call::Call;
 use crate::produce::common_status;
@@ -28,7 +28,7 @@ const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
 /// The delay level that sends a message straight to the dead-letter queue.
 const TO_DEAD_LETTERS: i32 = -1;
 
-impl Front {
+impl FrontEnd {
     /// Acks messages, with a separate result for each.
     pub(crate) async fn ack_message(
         &self,

@@ -21,7 +21,7 @@ use tokio::time::{Duration, Instant, timeout};
 
 use crate::call::Call;
 use crate::wire::{self, Code, ReceiveMessageRequest, Received, Resource};
-use crate::{Front, Options};
+use crate::{FrontEnd, Options};
 
 const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const LIMIT: Duration = Duration::from_secs(30);
@@ -97,11 +97,12 @@ async fn a_message_that_is_popped_after_the_end_of_its_call_becomes_visible_agai
     let name_servers = vec![broker.local_addr().to_string()];
     let options =
         Options { name_servers, instance: "test".into(), body_bytes_max: 1, connections_max: 1 };
-    let front = Front::start(options).await.unwrap();
+    let front_end = FrontEnd::start(options).await.unwrap();
     let mut call = Call::read(&http::HeaderMap::new(), None, ANY_PORT);
     call.deadline = Instant::now() + 2 * LIMIT;
 
-    let mut messages = timeout(LIMIT, front.receive_message(call, Ok(receive()))).await.unwrap();
+    let mut messages =
+        timeout(LIMIT, front_end.receive_message(call, Ok(receive()))).await.unwrap();
     let first = messages.next().await.unwrap().content;
     let Some(Received::Status(status)) = first else { panic!("no status: {first:?}") };
     assert_eq!(status.code, i32::from(Code::MessageNotFound), "{status:?}");

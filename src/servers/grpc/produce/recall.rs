@@ -6,11 +6,11 @@ use raftmq_client::Ask;
 use raftmq_protocol::code::request;
 use raftmq_protocol::recall_handle::RecallHandle;
 
-use crate::Front;
+use crate::FrontEnd;
 use crate::call::Call;
 use crate::wire::{Code, RecallMessageRequest, RecallMessageResponse, Status};
 
-impl Front {
+impl FrontEnd {
     /// Recalls a scheduled message, and returns its id.
     pub(crate) async fn recall_message(
         &self,

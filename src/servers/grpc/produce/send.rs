@@ -18,7 +18,7 @@ use raftmq_protocol::topic::permission;
 
 use super::check::{self, Checked};
 use super::transactions::TransactionId;
-use crate::Front;
+use crate::FrontEnd;
 use crate::call::Call;
 use crate::wire::{
     Code, Message, MessageType, SendMessageRequest, SendMessageResponse, SendResultEntry, Status,
@@ -29,7 +29,7 @@ const CONCURRENCY_MAX: usize = 32;
 /// Decompression budget for a call with several messages, split equally among them.
 const INFLATED_BYTES_MAX: usize = 16 << 20;
 
-impl Front {
+impl FrontEnd {
     /// Sends messages to one topic, with a separate result for each.
     pub(crate) async fn send_message(
         &self,

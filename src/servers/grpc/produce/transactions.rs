@@ -22,7 +22,7 @@ use raftmq_protocol::sysflag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
 use tokio::task::AbortHandle;
 use tokio::time::Duration;
 
-use crate::Front;
+use crate::FrontEnd;
 use crate::call::Call;
 use crate::message::{self, Delivery};
 use crate::route;
@@ -85,7 +85,7 @@ impl Drop for Group {
     }
 }
 
-impl Front {
+impl FrontEnd {
     /// Ends a transaction with its producer's decision.
     pub(crate) async fn end_transaction(
         &self,

@@ -9,6 +9,7 @@
 mod command;
 mod outcomes;
 mod proposal;
+mod view;
 
 pub use self::command::{Command, CommandBatch, Kind, Payload, begin, parse};
 pub use self::outcomes::{

@@ -18,7 +18,7 @@ use super::{Command, Kind, LIGHT_QUEUE_ID, State};
 
 /// A range of rewritten records of one queue, contiguous in the log and in offset order.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct RewrittenRange {
+pub struct CarriedRange {
     /// The offset of the first record.
     #[prost(int64, tag = "1")]
     pub first_offset: i64,
@@ -50,7 +50,7 @@ pub struct Carry {
     pub until: i64,
     /// The rewritten records, or `None` if no message in the offset range survives.
     #[prost(message, optional, tag = "5")]
-    pub stretch: Option<RewrittenRange>,
+    pub stretch: Option<CarriedRange>,
 }
 
 impl Carry {
@@ -89,7 +89,7 @@ struct Bounds {
 pub struct KeptQueue {
     bounds: Bounds,
     /// The rewritten ranges, keyed by last offset.
-    stretches: BTreeMap<i64, RewrittenRange>,
+    stretches: BTreeMap<i64, CarriedRange>,
 }
 
 impl KeptQueue {
@@ -104,7 +104,7 @@ impl KeptQueue {
     }
 
     /// Iterates over the rewritten ranges that end at or after `offset`.
-    pub fn ranges_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = RewrittenRange> + '_ {
+    pub fn ranges_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = CarriedRange> + '_ {
         self.stretches.range(offset..).map(|(_, stretch)| *stretch)
     }
 
@@ -159,7 +159,7 @@ impl KeptQueues {
         let queue_id = parts.next().unwrap_or_default().parse().map_err(decode_error)?;
         let queue = self.queue_mut(&topic, queue_id);
         if parts.next().is_some() {
-            let stretch = RewrittenRange::decode(value).map_err(decode_error)?;
+            let stretch = CarriedRange::decode(value).map_err(decode_error)?;
             queue.stretches.insert(stretch.last_offset, stretch);
         } else {
             queue.bounds = Bounds::decode(value).map_err(decode_error)?;

@@ -26,7 +26,7 @@ pub enum Guard {
     /// dropped. The response then has no queue offset, and position 0 for that message.
     Outputs(Vec<Option<Input>>),
     /// Requires that the queue's rewritten ranges are unchanged since they were read.
-    Carry(Box<RewritePart>),
+    Carry(Box<CarryPart>),
     /// Requires that the term is still the one in which the gateway read its rows.
     Gateway(Box<GatewayStep>),
 }
@@ -74,7 +74,7 @@ pub struct Input {
 }
 
 /// The rewritten records that replace an offset range of a queue.
-pub struct RewritePart {
+pub struct CarryPart {
     /// The command. The rewritten range's position is not yet set.
     pub(crate) carry: Carry,
     /// The surviving records, as they were read.

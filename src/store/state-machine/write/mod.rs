@@ -17,7 +17,7 @@ use raftmq_replication::machine::{Refusal, Urgency};
 use smallvec::SmallVec;
 
 pub use self::advance::{Advance, Revival, TimersAdvance, TimersRead};
-pub use self::guard::{GatewayMessage, GatewayStep, Guard, Input, RewritePart, TransactionChange};
+pub use self::guard::{CarryPart, GatewayMessage, GatewayStep, Guard, Input, TransactionChange};
 use self::messages::OVERHEAD_BYTES;
 pub use self::messages::{NewMessage, Records, Stored};
 use crate::dedup::key::MessageKey;

@@ -60,7 +60,11 @@ pub struct Peeked {
 }
 
 /// Returns a group's next messages without consuming them.
-pub async fn peek(core: &Core, asked: &PeekHeader, asker: &Principal) -> Result<Peeked, Failure> {
+pub async fn peek(
+    core: &Core,
+    asked: &PeekHeader,
+    principal: &Principal,
+) -> Result<Peeked, Failure> {
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let target = Target { group, topic, queue_id, in_order: false };
     target.check(core).await?;
@@ -76,7 +80,7 @@ pub async fn peek(core: &Core, asked: &PeekHeader, asker: &Principal) -> Result<
         let fetched = core.view.fetch(topic, queue_id, begin, limits, None)?;
         left -= fetched.message_count;
         let own = own_copies((group, target.topic), kind, fetched.records);
-        core.check_copies(asker, target.topic, &own)?;
+        core.check_copies(principal, target.topic, &own)?;
         records.push(own);
     }
     Ok(Peeked { rest: target.rest(core), records })

@@ -57,7 +57,7 @@ pub struct Popped {
 /// A pop that has passed all checks.
 pub(super) struct CheckedPop<'a> {
     pub(super) asked: &'a PopHeader,
-    pub(super) asker: &'a Principal,
+    pub(super) principal: &'a Principal,
     pub(super) filter: &'a Filter,
     pub(super) pop_time_ms: i64,
     pub(super) reader: Reader,
@@ -87,7 +87,7 @@ struct ClaimedQueue<'a> {
 pub async fn pop(
     core: &Core,
     asked: &PopHeader,
-    asker: &Principal,
+    principal: &Principal,
     gone: impl Future<Output = ()>,
 ) -> Result<Popped, Failure> {
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
@@ -107,7 +107,7 @@ pub async fn pop(
         let waiting = waiting_pops.enter(target.interest());
         let checked = CheckedPop {
             asked,
-            asker,
+            principal,
             filter: &filter,
             pop_time_ms: core.replica.now_ms(),
             reader,
@@ -294,7 +294,7 @@ async fn take<'a>(
         FetchStatus::Found => {
             let named = (&*checked.asked.consumer_group, &*checked.asked.topic);
             let own = own_copies(named, kind, fetched.records);
-            core.check_copies(checked.asker, &checked.asked.topic, &own)?;
+            core.check_copies(checked.principal, &checked.asked.topic, &own)?;
             (with_named_tags(checked, own), fetched.next_begin_offset)
         }
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),

@@ -79,8 +79,9 @@ pub async fn pop(
         let pop_time_ms = core.replica.now_ms();
         let offer = offer(core, asked, pop_time_ms, count);
         // Lite topics hold only messages of their parent topic.
-        let asker = &Principal::UNRESTRICTED;
-        let checked = CheckedPop { asked: &header, asker, filter: &filter, pop_time_ms, reader };
+        let principal = &Principal::UNRESTRICTED;
+        let checked =
+            CheckedPop { asked: &header, principal, filter: &filter, pop_time_ms, reader };
         let queues = offer.queues.into_iter().map(|key| (PoppedTopic::Normal, key));
         let (handed_out, next) = take_from(core, &checked, queues, count).await?;
         let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
