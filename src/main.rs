@@ -78,7 +78,7 @@ enum Command {
     /// Measures throughput, latency and failover.
     Bench(Tool<bench::BenchArgs>),
     /// Starts a name server and a group of three brokers, each a child process of this one.
-    Quickstart(Tool<quickstart::QuickstartCommand>),
+    Quickstart(Tool<quickstart::QuickstartArgs>),
     /// Injects faults into a test cluster while your application runs, and reports pass or fail.
     Chaos(raftmq_harness::chaos::ChaosArgs),
     /// Copies the messages and offsets of a running cluster into another one.
@@ -220,7 +220,7 @@ fn main() -> ExitCode {
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => tool.run(raftmq_admin::console::run),
-        Command::Quickstart(tool) => tool.run(quickstart::run_command),
+        Command::Quickstart(tool) => tool.run(quickstart::run),
         Command::Chaos(arguments) => raftmq_harness::chaos::run(arguments),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))

@@ -2,8 +2,8 @@
 
 use super::budget::ENTRY_BYTES_MAX;
 use super::{
-    BrokerConfig, Configuration, Environment, Finding, KeySpec, KeyTrait, MetricsExporterType,
-    PeerAddress, Problem, Properties, Remark, Setting as _, access, alone, broker_rules, storage,
+    BrokerConfig, Configuration, Environment, KeySpec, KeyTrait, MetricsExporterType, PeerAddress,
+    Problem, Properties, Setting as _, Warning, access, alone, broker_rules, storage,
 };
 
 /// Read-only keys that a broker reports with its settings. Their values depend on its current role.
@@ -35,9 +35,8 @@ impl BrokerConfig {
         known: &'static [KeySpec],
         properties: &Properties,
         environment: &Environment,
-    ) -> Result<(BrokerConfig, Vec<Remark>), Problem> {
-        let findings = Finding::of_keys(properties, known, super::ignored::BROKER_KEYS);
-        let mut remarks: Vec<Remark> = findings.into_iter().map(Remark::from).collect();
+    ) -> Result<(BrokerConfig, Vec<Warning>), Problem> {
+        let mut warnings = Warning::of_keys(properties, known, super::ignored::BROKER_KEYS);
         let mut wanted = properties.clone();
         Self::KEYS
             .iter()
@@ -45,20 +44,20 @@ impl BrokerConfig {
             .for_each(|spec| wanted.set(spec.key, ""));
         let mut config = Self::read(&wanted)?;
         if alone::complete(&mut config, properties, &environment.host_name)? {
-            remarks.push(Remark::Alone);
+            warnings.push(Warning::Alone);
         }
         broker_rules::complete(&mut config, properties, environment);
-        broker_rules::one_log_directory(&mut config, &mut remarks);
-        super::ignored::flag_relevant_keys(&config, properties, &mut remarks);
+        broker_rules::one_log_directory(&mut config, &mut warnings);
+        super::ignored::flag_relevant_keys(&config, properties, &mut warnings);
         access::complete(
             config.authentication_enabled,
             &config.init_authentication_user,
             &mut config.inner_client_authentication_credentials,
         )?;
-        broker_rules::check(&config, properties, &mut remarks)?;
+        broker_rules::check(&config, properties, &mut warnings)?;
         // Cap batched entries at a size that members of every version accept.
         config.raft_entry_bytes_max = config.raft_entry_bytes_max.min(ENTRY_BYTES_MAX);
-        Ok((config, remarks))
+        Ok((config, warnings))
     }
 
     /// Returns the configured ports, by key.
@@ -118,41 +117,33 @@ impl Configuration for BrokerConfig {
         Self::KEYS
     }
 
-    fn from_properties(
+    fn with_warnings(
         properties: &Properties,
         environment: &Environment,
-    ) -> Result<(Self, Vec<Finding>), Problem> {
-        let (config, remarks) = Self::with_remarks(properties, environment)?;
-        Ok((config, remarks.into_iter().filter_map(Remark::into_finding).collect()))
-    }
-
-    fn with_remarks(
-        properties: &Properties,
-        environment: &Environment,
-    ) -> Result<(Self, Vec<Remark>), Problem> {
-        let (mut config, mut remarks) =
+    ) -> Result<(Self, Vec<Warning>), Problem> {
+        let (mut config, mut warnings) =
             BrokerConfig::read_among(Self::keys(), properties, environment)?;
         storage::check_separators(properties)?;
         if config.group_address_only && config.group_address.0.is_none() {
             let fix = "name the balancer's host:port, or remove groupAddressOnly".to_owned();
             return Err(Problem::Missing { key: "groupAddress", fix });
         }
-        config.segment_paths = storage::segment_paths(&config, properties, &mut remarks);
+        config.segment_paths = storage::segment_paths(&config, properties, &mut warnings);
         config.costly_keys =
-            remarks.iter().filter_map(dangerous_ignored_key).map(str::to_owned).collect();
-        Ok((config, remarks))
+            warnings.iter().filter_map(dangerous_ignored_key).map(str::to_owned).collect();
+        Ok((config, warnings))
     }
 }
 
-fn dangerous_ignored_key(remark: &Remark) -> Option<&str> {
-    match remark {
-        Remark::Finding(Finding::NoEffect { key, missed: true, .. }) => {
+fn dangerous_ignored_key(warning: &Warning) -> Option<&str> {
+    match warning {
+        Warning::NoEffect { key, missed: true, .. } => {
             (KeyTrait::Costly.applies_to(key) || key == "messageStorePlugIn").then_some(key)
         }
-        Remark::Finding(Finding::Unknown { key, similar: Some(similar) }) => {
+        Warning::Unknown { key, similar: Some(similar) } => {
             KeyTrait::Costly.applies_to(similar).then_some(key)
         }
-        Remark::OneDirectory { .. } => Some("storePathDLedgerCommitLog"),
+        Warning::OneDirectory { .. } => Some("storePathDLedgerCommitLog"),
         _ => None,
     }
 }
@@ -163,9 +154,9 @@ mod tests {
 
     use super::*;
 
-    fn read(lines: &str) -> (BrokerConfig, Vec<Remark>) {
+    fn read(lines: &str) -> (BrokerConfig, Vec<Warning>) {
         let properties = Properties::parse(&format!("storePathRootDir=/store\n{lines}")).unwrap();
-        BrokerConfig::with_remarks(&properties, &Environment::fixed()).unwrap()
+        BrokerConfig::with_warnings(&properties, &Environment::fixed()).unwrap()
     }
 
     #[test]
@@ -204,8 +195,7 @@ mod tests {
     #[test]
     fn a_switch_that_cannot_be_disabled_warns_when_set_to_false_in_the_config() {
         let warns = |line| {
-            let is_missed =
-                |it: &Remark| matches!(it, Remark::Finding(Finding::NoEffect { missed: true, .. }));
+            let is_missed = |it: &Warning| matches!(it, Warning::NoEffect { missed: true, .. });
             read(line).1.iter().any(is_missed)
         };
         assert!(warns("useServerSideResetOffset=false") && !warns("useServerSideResetOffset=true"));
@@ -222,14 +212,5 @@ mod tests {
         assert_eq!(log_of("/absent/a,/absent/b"), Path::new("/absent/a"));
         let stored = tempfile::Builder::new().prefix("a,b").tempdir().unwrap();
         assert_eq!(log_of(stored.path().to_str().unwrap()), stored.path());
-    }
-
-    #[test]
-    fn the_legacy_config_api_warns_about_keys_it_does_not_support() {
-        let properties = Properties::parse("cleanFileForciblyEnable=false").unwrap();
-        let (_, findings) =
-            crate::released::BrokerConfig::from_properties(&properties, &Environment::fixed())
-                .unwrap();
-        assert!(matches!(findings[..], [Finding::NoEffect { missed: true, .. }]), "{findings:?}");
     }
 }

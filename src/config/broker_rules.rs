@@ -10,7 +10,7 @@ use raftmq_protocol::names;
 use super::budget::{ENTRY_BYTES_MAX, OTHERS_PERCENT_MIN, WAITING_PERCENT};
 use super::setting::{MetricsExporterType, Setting};
 use super::tls::{check_authority, check_pair};
-use super::{BrokerConfig, Environment, Finding, Problem, Properties, Remark, access};
+use super::{BrokerConfig, Environment, Problem, Properties, Warning, access};
 
 /// Space that a segment needs in addition to the largest body, for properties, topic, entry headers and commands.
 const ENTRY_OVERHEAD_BYTES: u64 = 48 * 1024;
@@ -94,7 +94,7 @@ pub fn complete(config: &mut BrokerConfig, properties: &Properties, environment:
 
 /// Picks the main log directory from a RocketMQ-style list: the first, which holds all files except the segments stored
 /// in the others. Earlier releases treated the whole list as one path; a log that exists at that path stays in use.
-pub fn one_log_directory(config: &mut BrokerConfig, remarks: &mut Vec<Remark>) {
+pub fn one_log_directory(config: &mut BrokerConfig, warnings: &mut Vec<Warning>) {
     let directory = &mut config.store_path_dledger_commit_log;
     if directory.starts_with(&config.store_path_root_dir)
         && config.store_path_root_dir.to_string_lossy().contains(',')
@@ -105,7 +105,7 @@ pub fn one_log_directory(config: &mut BrokerConfig, remarks: &mut Vec<Remark>) {
     if !directory.exists() {
         *directory = first.trim().into();
     }
-    remarks.push(Remark::OneDirectory { used: directory.display().to_string() });
+    warnings.push(Warning::OneDirectory { used: directory.display().to_string() });
 }
 
 /// Adjusts the unset disk thresholds to fit the configured ones, first raising and then lowering. If the
@@ -133,7 +133,7 @@ fn complete_disk_ratios(config: &mut BrokerConfig, given: impl Fn(&str) -> bool)
 pub fn check(
     config: &BrokerConfig,
     properties: &Properties,
-    remarks: &mut Vec<Remark>,
+    warnings: &mut Vec<Warning>,
 ) -> Result<(), Problem> {
     check_mode(config, properties)?;
     check_members(config)?;
@@ -148,19 +148,19 @@ pub fn check(
         && u64::try_from(delay_hours).is_ok_and(|hours| hours >= config.file_reserved_time_hours)
     {
         let reserved_hours = config.file_reserved_time_hours;
-        remarks.push(Finding::DelayOutlivesMessage { delay_hours, reserved_hours }.into());
+        warnings.push(Warning::DelayOutlivesMessage { delay_hours, reserved_hours });
     }
     if !config.holds_largest_message() {
-        remarks.push(Remark::MessageExceedsFrame { max_message_size: config.max_message_size });
+        warnings.push(Warning::MessageExceedsFrame { max_message_size: config.max_message_size });
     }
     let exporter = config.metrics_exporter_type;
     if matches!(exporter, MetricsExporterType::OtlpGrpc | MetricsExporterType::Log) {
-        remarks.push(Finding::NotExported { exporter: exporter.render() }.into());
+        warnings.push(Warning::NotExported { exporter: exporter.render() });
     }
     if config.broker_name != config.dleger_group && given(properties, "dLegerGroup") {
         let broker_name = config.broker_name.clone();
         let group = config.dleger_group.clone();
-        remarks.push(Finding::NamesDiffer { broker_name, group }.into());
+        warnings.push(Warning::NamesDiffer { broker_name, group });
     }
     Ok(())
 }

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::{BrokerConfig, Finding, Properties, Remark};
+use super::{BrokerConfig, Properties, Warning};
 
 /// Keys that have no effect for the same reason.
 #[derive(Debug, Clone, Copy)]
@@ -50,10 +50,10 @@ const ALWAYS_ON: &[&str] = &[
 pub(super) fn flag_relevant_keys(
     config: &BrokerConfig,
     properties: &Properties,
-    remarks: &mut [Remark],
+    warnings: &mut [Warning],
 ) {
-    for remark in remarks {
-        let Remark::Finding(Finding::NoEffect { key, missed, .. }) = remark else { continue };
+    for warning in warnings {
+        let Warning::NoEffect { key, missed, .. } = warning else { continue };
         let value = properties.get(key).unwrap_or_default();
         let is_off = !value.eq_ignore_ascii_case("true");
         match &**key {

@@ -29,7 +29,6 @@ mod budget;
 mod delay_levels;
 mod environment;
 mod error;
-mod finding;
 pub mod group;
 mod ignored;
 mod namesrv;
@@ -37,12 +36,12 @@ mod properties;
 mod proxy;
 mod reference;
 pub mod released;
-mod remark;
 mod setting;
 mod storage;
 mod table;
 mod tls;
 mod tolerated;
+mod warning;
 
 pub use broker::BrokerConfig;
 pub use broker_file::ROLE_FACTS;
@@ -50,17 +49,16 @@ pub use budget::MemoryShares;
 pub use delay_levels::DelayLevels;
 pub use environment::Environment;
 pub use error::{ConfigError, Problem};
-pub use finding::Finding;
 pub use namesrv::{LOCKED_KEYS, NamesrvConfig, RESTART_KEYS};
 pub use properties::{Properties, PropertiesError, replace_line};
 pub use proxy::ProxyConfig;
 pub use reference::{effective, reference};
-pub use remark::Remark;
 pub use setting::{
     FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress, Setting, split_host_port,
 };
 pub use storage::{Paths, TieredStorageLevel};
 pub use table::{Allowed, KeySpec, KeyTrait};
+pub use warning::Warning;
 
 pub use raftmq_net::tls_settings::{
     CertificateFiles, ClientAuth, DialSettings, KeyPassword, KeyPasswords, MemberTls, TlsMode,
@@ -70,24 +68,13 @@ pub use raftmq_net::tls_settings::{
 /// A configuration read from properties.
 pub trait Configuration: Sized {
     /// All keys of the configuration.
-    fn keys() -> &'static [KeySpec] {
-        &[]
-    }
+    fn keys() -> &'static [KeySpec];
 
     /// Reads `properties` and checks the rules between keys.
-    fn from_properties(
+    fn with_warnings(
         properties: &Properties,
         environment: &Environment,
-    ) -> Result<(Self, Vec<Finding>), Problem>;
-
-    /// Like [`Configuration::from_properties`], but returns all warnings about the configuration.
-    fn with_remarks(
-        properties: &Properties,
-        environment: &Environment,
-    ) -> Result<(Self, Vec<Remark>), Problem> {
-        let (config, findings) = Self::from_properties(properties, environment)?;
-        Ok((config, findings.into_iter().map(Remark::from).collect()))
-    }
+    ) -> Result<(Self, Vec<Warning>), Problem>;
 
     /// Parses `text` without machine-dependent defaults. For tests and programs that embed the broker.
     fn from_text(text: &str) -> Result<Self, ConfigError> {
@@ -108,19 +95,6 @@ pub trait Configuration: Sized {
     }
 }
 
-impl Configuration for NamesrvConfig {
-    fn keys() -> &'static [KeySpec] {
-        Self::KEYS
-    }
-
-    fn from_properties(
-        properties: &Properties,
-        environment: &Environment,
-    ) -> Result<(Self, Vec<Finding>), Problem> {
-        NamesrvConfig::from_properties(properties, environment)
-    }
-}
-
 fn read<C: Configuration>(
     origin: &str,
     text: &str,
@@ -128,9 +102,9 @@ fn read<C: Configuration>(
     environment: &Environment,
 ) -> Result<C, ConfigError> {
     let in_origin = |problem| ConfigError { origin: origin.to_owned(), problem };
-    let (config, remarks) = interpret(text, overrides, environment).map_err(in_origin)?;
-    for remark in &remarks {
-        remark.log(origin);
+    let (config, warnings) = interpret(text, overrides, environment).map_err(in_origin)?;
+    for warning in &warnings {
+        warning.log(origin);
     }
     Ok(config)
 }
@@ -139,14 +113,14 @@ fn interpret<C: Configuration>(
     text: &str,
     overrides: &[(&str, &str)],
     environment: &Environment,
-) -> Result<(C, Vec<Remark>), Problem> {
+) -> Result<(C, Vec<Warning>), Problem> {
     let mut properties = Properties::parse(text).map_err(Problem::Syntax)?;
     for (key, value) in overrides {
         properties.set(key, value);
     }
-    let mut remarks = tolerated::coerce_like_rocketmq(&mut properties, C::keys());
-    let (config, others) = C::with_remarks(&properties, environment)?;
-    remarks.extend(others);
+    let mut warnings = tolerated::coerce_like_rocketmq(&mut properties, C::keys());
+    let (config, others) = C::with_warnings(&properties, environment)?;
+    warnings.extend(others);
     let is_secret = |key: &str| {
         C::keys().iter().any(|spec| spec.is_secret && spec.names().any(|name| name == key))
     };
@@ -154,8 +128,8 @@ fn interpret<C: Configuration>(
         .iter()
         .filter(|(key, value)| !error::quote_or_comment_hint(value).is_empty() && !is_secret(key));
     let taken = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
-    remarks.extend(whole.map(taken).map(|(key, value)| Remark::TakenWhole { key, value }));
-    Ok((config, remarks))
+    warnings.extend(whole.map(taken).map(|(key, value)| Warning::TakenWhole { key, value }));
+    Ok((config, warnings))
 }
 
 /// Checks brokers that are to run in one process: no two may share a port or a directory.

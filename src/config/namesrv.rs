@@ -8,7 +8,7 @@ use raftmq_protocol::credentials::Credentials;
 
 use super::table::Allowed::{Any, Between};
 use super::tls::settings_with_tls;
-use super::{Environment, Finding, Problem, Properties, access};
+use super::{Configuration, Environment, KeySpec, Problem, Properties, Warning, access};
 
 settings_with_tls! {
     /// A name server's settings.
@@ -133,13 +133,16 @@ pub const RESTART_KEYS: &[&str] = &[
     "tls.client.keyPassword",
 ];
 
-impl NamesrvConfig {
-    /// Reads `properties`.
-    pub fn from_properties(
+impl Configuration for NamesrvConfig {
+    fn keys() -> &'static [KeySpec] {
+        Self::KEYS
+    }
+
+    fn with_warnings(
         properties: &Properties,
         environment: &Environment,
-    ) -> Result<(NamesrvConfig, Vec<Finding>), Problem> {
-        let findings = Finding::of_keys(properties, Self::KEYS, super::ignored::NAMESRV_KEYS);
+    ) -> Result<(NamesrvConfig, Vec<Warning>), Problem> {
+        let warnings = Warning::of_keys(properties, Self::KEYS, super::ignored::NAMESRV_KEYS);
         let mut config = Self::read(properties)?;
         access::complete(
             config.authentication_enabled,
@@ -150,6 +153,6 @@ impl NamesrvConfig {
             config.kv_config_path = environment.home.join("namesrv").join("kvConfig.json");
         }
         config.check_tls()?;
-        Ok((config, findings))
+        Ok((config, warnings))
     }
 }

@@ -8,7 +8,7 @@ use raftmq_protocol::credentials::{Credentials, Secret};
 use super::table::Allowed::{Any, Between};
 use super::tls::{check_pair, settings_with_tls};
 use super::{
-    Configuration, Environment, Finding, KeySpec, Problem, Properties, Setting as _, access,
+    Configuration, Environment, KeySpec, Problem, Properties, Setting as _, Warning, access,
 };
 
 settings_with_tls! {
@@ -64,11 +64,11 @@ impl Configuration for ProxyConfig {
         Self::KEYS
     }
 
-    fn from_properties(
+    fn with_warnings(
         properties: &Properties,
         environment: &Environment,
-    ) -> Result<(ProxyConfig, Vec<Finding>), Problem> {
-        let findings = Finding::of_keys(properties, Self::KEYS, super::ignored::PROXY_KEYS);
+    ) -> Result<(ProxyConfig, Vec<Warning>), Problem> {
+        let warnings = Warning::of_keys(properties, Self::KEYS, super::ignored::PROXY_KEYS);
         let mut config = Self::read(properties)?;
         if config.namesrv_addr.is_empty() {
             config.namesrv_addr = Vec::parse(&environment.namesrv_addr).unwrap_or_default();
@@ -84,7 +84,7 @@ impl Configuration for ProxyConfig {
         )?;
         check_pair(("tlsCertPath", &config.tls_cert_path), ("tlsKeyPath", &config.tls_key_path))?;
         config.check_tls()?;
-        Ok((config, findings))
+        Ok((config, warnings))
     }
 }
 

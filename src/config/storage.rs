@@ -7,7 +7,7 @@ use raftmq_archive::{Archive, Bucket, Location};
 use raftmq_encryption::Cipher;
 
 use super::broker_rules::given;
-use super::{BrokerConfig, Finding, Problem, Properties, Remark, Setting};
+use super::{BrokerConfig, Problem, Properties, Setting, Warning};
 
 const DLEDGER_PATHS: &str = "storePathDLedgerCommitLog";
 const PATHS: &str = "storePathCommitLog";
@@ -84,7 +84,7 @@ pub(super) fn check_separators(properties: &Properties) -> Result<(), Problem> {
 pub(super) fn segment_paths(
     config: &BrokerConfig,
     properties: &Properties,
-    remarks: &mut Vec<Remark>,
+    warnings: &mut Vec<Warning>,
 ) -> Paths {
     let dledger =
         Paths::parse(properties.get(DLEDGER_PATHS).unwrap_or_default()).unwrap_or_default();
@@ -99,14 +99,14 @@ pub(super) fn segment_paths(
     }
     if !is_usual {
         let (key, reason) = (PATHS.to_owned(), "storePathDLedgerCommitLog names the directories");
-        remarks.push(Finding::NoEffect { key, reason, missed: true }.into());
+        warnings.push(Warning::NoEffect { key, reason, missed: true });
     }
     // If the first path is not the log directory, an earlier release created the log at the unsplit path, commas
     // included.
     if dledger.0.len() < 2 || dledger.0.first() != Some(&config.store_path_dledger_commit_log) {
         return Paths::default();
     }
-    remarks.retain(|remark| !matches!(remark, Remark::OneDirectory { .. }));
+    warnings.retain(|warning| !matches!(warning, Warning::OneDirectory { .. }));
     dledger
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::ignored::{BROKER_KEYS, NAMESRV_KEYS};
+use super::released::Finding;
 use super::*;
 
 /// The configuration file of a DLedger user, in RocketMQ's style.
@@ -22,13 +23,15 @@ fn with(lines: &str) -> String {
     format!("{}{lines}\n", dledger_file(0))
 }
 
-fn remarks(text: &str) -> Vec<Remark> {
-    interpret::<BrokerConfig>(text, &[], &Environment::fixed()).unwrap().1
-}
-
 fn findings(text: &str) -> Vec<Finding> {
     let properties = Properties::parse(text).unwrap();
-    BrokerConfig::from_properties(&properties, &Environment::fixed()).unwrap().1
+    <BrokerConfig as released::Configuration>::from_properties(&properties, &Environment::fixed())
+        .unwrap()
+        .1
+}
+
+fn warnings(text: &str) -> Vec<Warning> {
+    interpret::<BrokerConfig>(text, &[], &Environment::fixed()).unwrap().1
 }
 
 #[test]
@@ -185,7 +188,7 @@ fn out_of_range_config_values_are_coerced_as_in_rocketmq() {
         let (_, value) = effective.iter().find(|(spec, _)| spec.key == key).unwrap();
         assert_eq!(value, expected, "{line}");
         let told =
-            remarks(&with(line)).iter().any(|remark| matches!(remark, Remark::CountsAs { .. }));
+            warnings(&with(line)).iter().any(|warning| matches!(warning, Warning::CountsAs { .. }));
         assert_eq!(told, expected != "true", "{line}");
     }
     assert!(BrokerConfig::from_text(&with("fileReservedTime=0")).is_err());
@@ -320,13 +323,13 @@ fn a_config_without_dledger_keys_yields_a_single_node_group() {
     assert_eq!((&*config.broker_name, &*config.dleger_group), ("broker-a", "broker-a"));
     assert_eq!(config.dleger_peers.render(), "n0-127.0.0.1:10912");
     assert_eq!((config.member_id(), config.listen_port), ("n0", 10_911));
-    assert!(remarks(text).contains(&Remark::Alone));
+    assert!(warnings(text).contains(&Warning::Alone));
     let printed = effective(&config.effective(), false);
     assert_eq!(BrokerConfig::from_text(&printed).unwrap(), config);
 
     let nothing = BrokerConfig::from_text("enableDLegerCommitLog=false").unwrap();
     assert_eq!((&*nothing.broker_name, &*nothing.dleger_group), ("localhost", "DEFAULT_BROKER"));
-    assert_eq!(remarks("listenPort=0"), [Remark::Alone]);
+    assert_eq!(warnings("listenPort=0"), [Warning::Alone]);
     assert_eq!(findings("listenPort=0"), []);
 
     let refused = |line: &str| BrokerConfig::from_text(&format!("{text}{line}\n")).unwrap_err();
@@ -364,12 +367,12 @@ fn unknown_ignored_and_duplicate_keys_get_distinct_warnings() {
     assert!(found.contains(&Finding::Duplicate { key: "a".to_owned() }));
     assert!(matches!(findings(&with("brokerName=b"))[..], [.., Finding::NamesDiffer { .. }]));
     let path = "\"/data/store\"";
-    let whole = Remark::TakenWhole { key: "storePathRootDir".to_owned(), value: path.to_owned() };
-    assert!(remarks(&with(&format!("storePathRootDir={path}"))).contains(&whole));
-    let exceeds = Remark::MessageExceedsFrame { max_message_size: 64 << 20 };
+    let whole = Warning::TakenWhole { key: "storePathRootDir".to_owned(), value: path.to_owned() };
+    assert!(warnings(&with(&format!("storePathRootDir={path}"))).contains(&whole));
+    let exceeds = Warning::MessageExceedsFrame { max_message_size: 64 << 20 };
     let large = "maxMessageSize=67108864\nmemoryBudgetBytes";
-    assert!(remarks(&with(&format!("{large}=167772160"))).contains(&exceeds));
-    assert!(!remarks(&with(&format!("{large}=335544320"))).contains(&exceeds));
+    assert!(warnings(&with(&format!("{large}=167772160"))).contains(&exceeds));
+    assert!(!warnings(&with(&format!("{large}=335544320"))).contains(&exceeds));
 }
 
 #[test]
@@ -378,8 +381,8 @@ fn config_errors_and_warnings_do_not_leak_secrets() {
     let bad = BrokerConfig::from_text(&with(&format!("{key}=admin:hidden"))).unwrap_err();
     assert!(bad.to_string().contains(&format!("{key}=*** is not valid")), "{bad}");
     let text = with(&format!(r#"{key}={{"username":"u","password":"hidden #1"}}"#));
-    let told = remarks(&text);
-    assert!(!told.iter().any(|remark| matches!(remark, Remark::TakenWhole { .. })), "{told:?}");
+    let told = warnings(&text);
+    assert!(!told.iter().any(|warning| matches!(warning, Warning::TakenWhole { .. })), "{told:?}");
 }
 
 #[test]
@@ -392,7 +395,7 @@ fn unset_config_keys_take_their_defaults_from_the_environment() {
     };
     let text = "dLegerGroup=g\ndLegerPeers=n3-10.0.0.9:40911\ndLegerSelfId=n3\n";
     let properties = Properties::parse(text).unwrap();
-    let (config, _) = BrokerConfig::from_properties(&properties, &environment).unwrap();
+    let (config, _) = BrokerConfig::with_warnings(&properties, &environment).unwrap();
     assert_eq!(config.namesrv_addr, ["ns1:9876", "ns2:9876"]);
     assert_eq!(config.broker_ip1, "10.0.0.9");
     assert_eq!(config.store_path_root_dir, Path::new("/home/mq/store"));
@@ -437,7 +440,9 @@ fn keys_marked_group_wide_match_the_replicated_settings() {
 
 #[test]
 fn the_legacy_config_struct_converts_to_the_current_one_without_loss() {
-    let released = released::BrokerConfig::from_text(&with("mqttPort=unread")).unwrap();
+    let released =
+        <released::BrokerConfig as released::Configuration>::from_text(&with("mqttPort=unread"))
+            .unwrap();
     let current = BrokerConfig::from_text(&with("storePathCommitLog=")).unwrap();
     assert!(released.effective().iter().all(|row| current.effective().contains(row)));
     assert_eq!(BrokerConfig::from(released), current);
@@ -485,13 +490,13 @@ fn every_sample_config_loads_without_warnings() {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         let properties = Properties::parse(&std::fs::read_to_string(&path).unwrap()).unwrap();
         let found = if name.starts_with("namesrv") {
-            NamesrvConfig::from_properties(&properties, &Environment::fixed()).unwrap().1
+            NamesrvConfig::with_warnings(&properties, &Environment::fixed()).unwrap().1
         } else if ["broker-reference.conf", "proxy-reference.conf"].contains(&&*name) {
             assert_eq!(properties, Properties::default());
             continue;
         } else {
             brokers += 1;
-            BrokerConfig::from_properties(&properties, &Environment::fixed()).unwrap().1
+            BrokerConfig::with_warnings(&properties, &Environment::fixed()).unwrap().1
         };
         assert_eq!(found, [], "{}", path.display());
     }
@@ -541,22 +546,6 @@ fn the_generated_reference_configs_are_up_to_date() {
     }
 }
 
-/// This test compiles only while [`Finding`] has exactly the variants of the first release, which programs match on.
-#[test]
-fn the_public_finding_enum_keeps_its_released_variants() {
-    let kind = |finding| match finding {
-        Finding::Unknown { key: _, similar: _ } => "unknown",
-        Finding::NoEffect { key: _, reason: _, missed: _ } => "no effect",
-        Finding::Duplicate { key: _ } => "duplicate",
-        Finding::DelayOutlivesMessage { delay_hours: _, reserved_hours: _ } => "delay",
-        Finding::NotExported { exporter: _ } => "not exported",
-        Finding::NamesDiffer { broker_name: _, group: _ } => "names differ",
-    };
-    let found = findings(&with("frobnicate=1\nbrokerName=b\nmaxMessageSize=16777216"));
-    let kinds: BTreeSet<_> = found.into_iter().map(kind).collect();
-    assert_eq!(kinds, BTreeSet::from(["duplicate", "names differ", "no effect", "unknown"]));
-}
-
 #[test]
 fn every_port_key_is_a_per_member_setting() {
     for spec in BrokerConfig::keys().iter().filter(|spec| spec.key.ends_with("Port")) {
@@ -574,4 +563,28 @@ fn a_store_path_with_semicolons_is_rejected_unless_it_exists() {
     }
     std::fs::create_dir_all(&list).unwrap();
     read("storePathCommitLog").unwrap();
+}
+
+/// This test compiles only while [`Finding`] has exactly the variants of the first release, which programs match on.
+#[test]
+fn the_public_finding_enum_keeps_its_released_variants() {
+    let kind = |finding| match finding {
+        Finding::Unknown { key: _, similar: _ } => "unknown",
+        Finding::NoEffect { key: _, reason: _, missed: _ } => "no effect",
+        Finding::Duplicate { key: _ } => "duplicate",
+        Finding::DelayOutlivesMessage { delay_hours: _, reserved_hours: _ } => "delay",
+        Finding::NotExported { exporter: _ } => "not exported",
+        Finding::NamesDiffer { broker_name: _, group: _ } => "names differ",
+    };
+    let found = findings(&with("frobnicate=1\nbrokerName=b\nmaxMessageSize=16777216"));
+    let kinds: BTreeSet<_> = found.into_iter().map(kind).collect();
+    assert_eq!(kinds, BTreeSet::from(["duplicate", "names differ", "no effect", "unknown"]));
+}
+
+#[test]
+fn the_legacy_config_api_warns_about_keys_it_does_not_support() {
+    let properties = Properties::parse("cleanFileForciblyEnable=false").unwrap();
+    let (_, findings) =
+        crate::released::BrokerConfig::from_properties(&properties, &Environment::fixed()).unwrap();
+    assert!(matches!(findings[..], [Finding::NoEffect { missed: true, .. }]), "{findings:?}");
 }

@@ -4,7 +4,7 @@
 //! invalid change at run time is rejected.
 
 use super::table::Allowed;
-use super::{KeySpec, Properties, Remark};
+use super::{KeySpec, Properties, Warning};
 
 /// Keys whose out-of-range numbers are clamped.
 const CLAMPED_KEYS: &[&str] = &[
@@ -18,16 +18,16 @@ const CLAMPED_KEYS: &[&str] = &[
 pub(super) fn coerce_like_rocketmq(
     properties: &mut Properties,
     known: &'static [KeySpec],
-) -> Vec<Remark> {
-    let mut remarks = Vec::new();
+) -> Vec<Warning> {
+    let mut warnings = Vec::new();
     for (spec, key) in known.iter().flat_map(|spec| spec.names().map(move |key| (spec, key))) {
         let value = properties.get(key).unwrap_or_default().to_owned();
         if let Some(counts_as) = counts_as(spec, &value) {
             properties.set(key, &counts_as);
-            remarks.push(Remark::CountsAs { key: key.to_owned(), value, counts_as });
+            warnings.push(Warning::CountsAs { key: key.to_owned(), value, counts_as });
         }
     }
-    remarks
+    warnings
 }
 
 /// Returns the coerced value, or `None` if the value is used unchanged.

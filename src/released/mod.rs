@@ -70,14 +70,15 @@ pub mod clock {
 }
 
 pub mod config {
-    pub use raftmq_config::released::{BrokerConfig, IMPORTANT_KEYS, MEMBER_KEYS, check_together};
+    pub use raftmq_config::released::{
+        BrokerConfig, Configuration, Finding, IMPORTANT_KEYS, MEMBER_KEYS, Remark, check_together,
+    };
     pub use raftmq_config::{
-        Allowed, CertificateFiles, ClientAuth, ConfigError, Configuration, DelayLevels,
-        DialSettings, Environment, Finding, FlushDiskType, Hours, KeyPassword, KeyPasswords,
-        KeySpec, LOCKED_KEYS, MemberIds, MemberTls, MemoryShares, MetricsExporterType,
-        NamesrvConfig, PeerAddress, Problem, Properties, PropertiesError, ProxyConfig,
-        RESTART_KEYS, ROLE_FACTS, Remark, Setting, TlsMode, TlsProtocols, TlsRules, TlsSettings,
-        effective, reference, replace_line, split_host_port,
+        Allowed, CertificateFiles, ClientAuth, ConfigError, DelayLevels, DialSettings, Environment,
+        FlushDiskType, Hours, KeyPassword, KeyPasswords, KeySpec, LOCKED_KEYS, MemberIds,
+        MemberTls, MemoryShares, MetricsExporterType, NamesrvConfig, PeerAddress, Problem,
+        Properties, PropertiesError, ProxyConfig, RESTART_KEYS, ROLE_FACTS, Setting, TlsMode,
+        TlsProtocols, TlsRules, TlsSettings, effective, reference, replace_line, split_host_port,
     };
 }
 
@@ -93,17 +94,17 @@ pub mod contained {
 pub mod engine {
     pub use raftmq_state_machine::released::{
         CommandOutcome, CommandReply, DeliveryOutcome, DeliveryProposal, DeliveryReply,
-        DueMessages, Group, GroupSequencer, KeyedProposal, MessagesProposal, NotedProposal,
-        PlacedMessage, Proposal, SendOutcome, SendReply, TransactionOutcome, TransactionProposal,
-        TransactionReply, open,
+        DueMessages, Group, GroupOptions, GroupSequencer, KeyedProposal, MessagesProposal,
+        NotedProposal, PlacedMessage, Proposal, SendOutcome, SendReply, TransactionOutcome,
+        TransactionProposal, TransactionReply, open,
     };
     pub use raftmq_state_machine::{
         Advance, Arrival, Boundary, DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, DiskUse,
-        EffectsSink, FetchLimits, FetchResult, FetchStatus, GroupMachine, GroupOptions,
-        GroupPending, GroupView, KeyQuery, KeyQueryResult, Mark, MessageKey, NewMessage, OldTimers,
-        QueueBounds, RetentionSettings, Revival, SegmentAge, StateSnapshot, Stored, Timeline,
-        TimersAdvance, TimersRead, TopicRef, TransactionChange, Verdict, WaitingTimer, Wanted,
-        deduplicates, may_deduplicate, newest_snapshot, retain_position,
+        EffectsSink, FetchLimits, FetchResult, FetchStatus, GroupMachine, GroupPending, GroupView,
+        KeyQuery, KeyQueryResult, Mark, MessageKey, NewMessage, OldTimers, QueueBounds,
+        RetentionSettings, Revival, SegmentAge, StateSnapshot, Stored, Timeline, TimersAdvance,
+        TimersRead, TopicRef, TransactionChange, Verdict, WaitingTimer, Wanted, deduplicates,
+        may_deduplicate, newest_snapshot, retain_position,
     };
 }
 
@@ -179,7 +180,8 @@ pub mod protocol;
 
 #[cfg(not(madsim))]
 pub mod quickstart {
-    pub use raftmq_harness::quickstart::{OWNED_FLAG, QuickstartArgs, run};
+    pub use raftmq_harness::quickstart::OWNED_FLAG;
+    pub use raftmq_harness::quickstart::released::{QuickstartArgs, run};
 }
 
 pub mod remoting;

@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use raftmq_base::text_file;
-use raftmq_config::{
-    BrokerConfig, Configuration as _, Environment, Finding, KeyTrait, Properties, Remark,
-};
+use raftmq_config::{BrokerConfig, Configuration as _, Environment, KeyTrait, Properties, Warning};
 
 /// Prefixes of deployment-specific keys, which name other machines, open ports or start processes. Like per-member
 /// keys, they are not imported.
@@ -55,7 +53,7 @@ impl Settings {
 
     pub(crate) fn parse(text: &str) -> Result<Settings, String> {
         let file = Properties::parse(text).map_err(|error| error.to_string())?;
-        let (config, remarks) = BrokerConfig::with_remarks(&file, &Environment::fixed())
+        let (config, warnings) = BrokerConfig::with_warnings(&file, &Environment::fixed())
             .map_err(|error| error.to_string())?;
         let is_taken = |key: &str| {
             let is_of_site = DEPLOYMENT_KEY_PREFIXES.iter().any(|start| key.starts_with(start));
@@ -74,8 +72,8 @@ impl Settings {
             (Equipment::Balancer, file.get("groupAddress").is_some_and(|it| !it.is_empty())),
         ];
         let equipment = equipment.into_iter().filter_map(|(one, is_on)| is_on.then_some(one));
-        let warnings = Vec::from_iter(remarks.iter().filter_map(|remark| match remark {
-            Remark::Finding(Finding::Unknown { key, similar }) => Some(match similar {
+        let warnings = Vec::from_iter(warnings.iter().filter_map(|warning| match warning {
+            Warning::Unknown { key, similar } => Some(match similar {
                 Some(similar) => {
                     format!("the unknown key {key} is ignored; did you mean {similar}?")
                 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_log::{GroupMembers, LogIndex, Membership, Position, Term};
+use raft_log::{GroupMembers, LogIndex, Position, Term};
 use raftmq_base::clock;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
@@ -283,9 +283,8 @@ impl<P> ReplicaHandle<P> {
         self.inner.roster.watch()
     }
 
-    /// Like [`ReplicaHandle::group_members`], but with the type of the stable public API.
-    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
-        self.inner.roster.released.subscribe()
+    pub(super) fn roster(&self) -> &Roster {
+        &self.inner.roster
     }
 
     /// Returns the last log index that a peer reported, possibly before this member restarted.

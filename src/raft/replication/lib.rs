@@ -1,6 +1,6 @@
 //! Replication: one member of one raft group, whose log is the broker's CommitLog.
 //!
-//! [`Replica::start`] aligns the state machine with the log, spawns the Raft task (which owns the `RawNode`), the
+//! [`Replica::start_as`] aligns the state machine with the log, spawns the Raft task (owner of the `RawNode`), the
 //! applier and the peer connections, and returns a [`ReplicaHandle`]. Proposals are submitted with
 //! [`ReplicaHandle::propose`], batched into entries by the application's [`Sequencer`] on the leader, and applied by
 //! its [`Machine`] on every member once committed.
@@ -101,26 +101,12 @@ const FRAME_SLACK_BYTES: usize = 2 << 20;
 pub struct Replica;
 
 impl Replica {
-    /// Starts the member on the current tokio runtime.
+    /// Starts the member on the current tokio runtime. `founding` says whether a new member may bootstrap its group at
+    /// once, or waits for further checks by the caller.
     ///
     /// # Errors
     /// When the settings contradict each other, the address for peers cannot be bound, or log and state machine cannot
     /// be aligned.
-    pub async fn start<D, S, M>(
-        options: ReplicaOptions,
-        log: Log<D>,
-        sequencer: S,
-        machine: M,
-    ) -> Result<ReplicaHandle<S::Proposal>, StartError>
-    where
-        D: Disk,
-        S: Sequencer,
-        M: Machine<Pending = S::Pending>,
-    {
-        Self::start_as(Founding::Allowed, options, log, sequencer, machine).await
-    }
-
-    /// Like [`Replica::start`], for a caller that runs further checks before a new member may bootstrap its group.
     pub async fn start_as<D, S, M>(
         founding: Founding,
         mut options: ReplicaOptions,

@@ -1,13 +1,16 @@
-//! Backward-compatible public API for membership changes, without standbys.
+//! Backward-compatible public API for starting a member, and for memberships without standbys.
 //!
 //! Invariant: these types and signatures never change, and raftmq itself does not use them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raft_log::Membership;
+use raft_log::{Disk, GroupMembers, Log, Membership};
+use tokio::sync::watch;
 
-use crate::{ChangeError, Reconfiguration, ReplicaHandle};
+use crate::history::Founding;
+use crate::machine::{Machine, Sequencer};
+use crate::{ChangeError, Reconfiguration, Replica, ReplicaHandle, ReplicaOptions, StartError};
 
 /// The stable public form of [`Reconfiguration::Members`].
 #[derive(Debug, Clone, Default)]
@@ -19,6 +22,11 @@ pub struct MemberChange {
 }
 
 impl<P> ReplicaHandle<P> {
+    /// Like [`ReplicaHandle::group_members`], but with the type of the stable public API.
+    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
+        self.roster().released.0.subscribe()
+    }
+
     /// Calls [`ReplicaHandle::reconfigure`] with the types of the stable public API.
     ///
     /// # Errors
@@ -29,5 +37,40 @@ impl<P> ReplicaHandle<P> {
     ) -> Result<Arc<Membership>, ChangeError> {
         let members = self.reconfigure(Reconfiguration::Members { add, remove }).await?;
         Ok(Arc::new(Arc::unwrap_or_clone(members).into()))
+    }
+}
+
+impl Replica {
+    /// Like [`Replica::start_as`], for a member that may bootstrap its group at once.
+    ///
+    /// # Errors
+    /// When the settings contradict each other, the address for peers cannot be bound, or log and state machine cannot
+    /// be aligned.
+    pub async fn start<D, S, M>(
+        options: ReplicaOptions,
+        log: Log<D>,
+        sequencer: S,
+        machine: M,
+    ) -> Result<ReplicaHandle<S::Proposal>, StartError>
+    where
+        D: Disk,
+        S: Sequencer,
+        M: Machine<Pending = S::Pending>,
+    {
+        Self::start_as(Founding::Allowed, options, log, sequencer, machine).await
+    }
+}
+
+/// Publishes each adopted membership in its released form, for [`ReplicaHandle::members`]. The roster calls it
+/// directly, because a task that converts would lag behind [`ReplicaHandle::change_members`].
+pub(crate) struct MembersFeed(watch::Sender<Arc<Membership>>);
+
+impl MembersFeed {
+    pub fn new(members: &GroupMembers) -> MembersFeed {
+        MembersFeed(watch::Sender::new(Arc::new(members.clone().into())))
+    }
+
+    pub fn publish(&self, members: &GroupMembers) {
+        self.0.send_replace(Arc::new(members.clone().into()));
     }
 }

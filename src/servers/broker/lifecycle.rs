@@ -11,7 +11,7 @@ mod stop;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
-use raft_log::{GroupMembers, Membership};
+use raft_log::GroupMembers;
 use raftmq_config::BrokerConfig;
 use raftmq_config::group::GroupSettings;
 use raftmq_maintenance::MemberOptions as _;
@@ -73,7 +73,7 @@ use super::vip_port;
 
 /// A running member of a broker group.
 pub struct Broker {
-    core: Arc<Core>,
+    pub(super) core: Arc<Core>,
     server: RemotingServer,
     /// The name server registration task; `None` once the broker has unregistered.
     registering: Option<JoinHandle<()>>,
@@ -325,11 +325,6 @@ impl Broker {
     /// The group's members, now and after every change.
     pub fn group_members(&self) -> watch::Receiver<Arc<GroupMembers>> {
         self.core.replica.group_members()
-    }
-
-    /// [`Broker::group_members`] with the type that the released public API uses.
-    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
-        self.core.replica.members()
     }
 
     /// Returns whether this member is fenced, because another history of the group has superseded its own.

@@ -1,11 +1,20 @@
 //! The public API for starting and running brokers, as released. The binary itself does not use it.
 
+use std::sync::Arc;
+
+use raft_log::Membership;
 use raftmq_config::released::BrokerConfig;
 use raftmq_replication::Listen;
+use tokio::sync::watch;
 
 use super::{Broker, BrokerError, Distrust, Host, StartOptions, ThisMachine, start};
 
 impl Broker {
+    /// [`Broker::group_members`] with the type that the released public API uses.
+    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
+        self.core.replica.members()
+    }
+
     /// Starts a broker.
     ///
     /// # Errors

@@ -1,7 +1,10 @@
 //! Requests of operators' tools to a name server: lists, key-value settings, permissions, and its
 //! configuration.
 
-use raftmq_config::{Environment, LOCKED_KEYS, NamesrvConfig, Properties, RESTART_KEYS, effective};
+use raftmq_config::{
+    Configuration as _, Environment, LOCKED_KEYS, NamesrvConfig, Properties, RESTART_KEYS,
+    effective,
+};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::body::KvTable;
 use raftmq_protocol::code::{request, response};
@@ -203,7 +206,7 @@ impl Service {
             after.push(format!("{key}={value}"));
             lines.push((key.to_owned(), value.to_owned()));
         }
-        let checked = NamesrvConfig::from_properties(&merged, &Environment::fixed());
+        let checked = NamesrvConfig::with_warnings(&merged, &Environment::fixed());
         self.config = checked.map_err(|problem| refuse(problem.to_string()))?.0;
         let answer = Answer { keep: Some(PendingWrite::ConfigLines(lines)), ..success() };
         Ok(answer.with_change("settings".to_owned(), before.join(" "), after.join(" ")))

@@ -84,9 +84,7 @@ pub use self::losses::{Losses, Lost};
 pub use self::machine::GroupMachine;
 pub use self::marks::{Mark, Verdict};
 pub use self::old_timers::OldTimers;
-pub use self::open::{
-    Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open, open_with,
-};
+pub use self::open::{Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open};
 pub use self::replay::{EntryParser, ParsedEntry};
 pub use self::retention::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 pub use self::sequencer::GroupSequencer;

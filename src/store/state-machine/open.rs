@@ -66,6 +66,8 @@ pub struct GroupOptions {
     pub worker: Arc<Worker>,
     /// The listener for the effects of applied entries.
     pub sink: Arc<dyn EffectsSink>,
+    /// The keys and the archive.
+    pub storage: StorageOptions,
 }
 
 impl GroupOptions {
@@ -74,21 +76,7 @@ impl GroupOptions {
     ///
     /// # Errors
     /// When the derived files or the log's snapshots cannot be read.
-    pub fn of_log<H: Host>(
-        log: &Log<H::Disk>,
-        host: &H,
-        dir: &Path,
-        extent_bytes: u64,
-        sink: Arc<dyn EffectsSink>,
-    ) -> Result<GroupOptions, StoreError> {
-        GroupOptions::of_any_log(log, host, dir, extent_bytes, sink)
-    }
-
-    /// Like [`GroupOptions::of_log`], for a log on another kind of disk than the host's.
-    ///
-    /// # Errors
-    /// Same as [`GroupOptions::of_log`].
-    pub fn of_any_log(
+    pub fn of_log(
         log: &Log<impl Disk>,
         host: &impl Host,
         dir: &Path,
@@ -110,6 +98,7 @@ impl GroupOptions {
             dedup: DedupLimits::default(),
             worker: Arc::new(worker),
             sink,
+            storage: StorageOptions::default(),
         })
     }
 }
@@ -169,16 +158,9 @@ pub struct Group {
 ///
 /// # Errors
 /// When the log or the derived files cannot be read, or when the log begins after every snapshot and checkpoint.
-pub fn open(options: GroupOptions) -> Result<Group, StoreError> {
-    open_with(options, StorageOptions::default())
-}
-
-/// Like [`open`], with keys and an archive.
-///
-/// # Errors
-/// Same as [`open`], or when a key is missing.
-pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<Group, StoreError> {
-    let StorageOptions { keys, seal, former_keys, archive } = storage;
+/// Also when a key is missing.
+pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
+    let StorageOptions { keys, seal, former_keys, archive } = options.storage.clone();
     let tiered = Arc::new(TieredLog::new(options.log, archive));
     options.log = Arc::clone(&tiered) as Arc<dyn CommittedLog>;
     if let Some(seal) = seal {

@@ -125,6 +125,7 @@ fn options(disk: &Disk, heard: Arc<Heard>) -> GroupOptions {
         dedup: DedupLimits::default(),
         worker: Arc::new(Worker::inline()),
         sink: heard,
+        storage: StorageOptions::default(),
     }
 }
 

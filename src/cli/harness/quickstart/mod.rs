@@ -9,6 +9,7 @@
 mod demo;
 mod group;
 mod layout;
+pub mod released;
 mod report;
 
 use std::convert::Infallible;
@@ -28,29 +29,21 @@ use layout::Layout;
 
 pub use raftmq_daemon::stop::OWNED_FLAG;
 
-/// Arguments of `raftmq quickstart`.
+/// The command line of `raftmq quickstart`.
 #[derive(Debug, Clone, Args)]
 pub struct QuickstartArgs {
     /// Where configuration, logs and data are kept.
     #[arg(long, default_value = "raftmq-data", value_name = "DIR")]
-    pub dir: PathBuf,
+    dir: PathBuf,
     /// The NameServer's port; the brokers take the next few.
     #[arg(long, default_value_t = layout::BASE_PORT_DEFAULT, value_name = "PORT")]
-    pub base_port: u16,
+    base_port: u16,
     /// Send and consume messages while the leader is killed, report, and exit.
     #[arg(long)]
-    pub demo: bool,
+    demo: bool,
     /// How many messages the demo sends.
     #[arg(long, default_value_t = 10_000, value_name = "COUNT")]
-    pub messages: u32,
-}
-
-/// The command line of `raftmq quickstart`.
-#[derive(Debug, Clone, Args)]
-#[non_exhaustive]
-pub struct QuickstartCommand {
-    #[command(flatten)]
-    arguments: QuickstartArgs,
+    messages: u32,
     /// Listen on all interfaces, not only loopback. Anyone who can reach the ports has full access.
     #[arg(long)]
     all_addresses: bool,
@@ -90,18 +83,13 @@ enum QuickstartError {
 /// Runs the quickstart until it is interrupted, or runs the demo to its end. The demo's exit code is 0 only if no
 /// acknowledged message was lost.
 pub fn run(arguments: QuickstartArgs) -> ExitCode {
-    run_command(QuickstartCommand { arguments, all_addresses: false, mqtt: false, amqp: false })
-}
-
-/// As [`run`], with all flags.
-pub fn run_command(command: QuickstartCommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let run = |runtime: tokio::runtime::Runtime| {
         runtime.block_on(async {
             tokio::select! {
                 biased;
                 () = interrupted() => Ok(ExitCode::from(130)),
-                done = dispatch(&command) => done,
+                done = dispatch(&arguments) => done,
             }
         })
     };
@@ -114,11 +102,11 @@ pub fn run_command(command: QuickstartCommand) -> ExitCode {
     }
 }
 
-async fn dispatch(command: &QuickstartCommand) -> Result<ExitCode, QuickstartError> {
-    let QuickstartCommand { arguments, all_addresses, mqtt, amqp } = command;
+async fn dispatch(arguments: &QuickstartArgs) -> Result<ExitCode, QuickstartError> {
     let layout = |dir| {
-        let layout = Layout::new(dir, arguments.base_port)?.with_gateways(*mqtt, *amqp);
-        if *all_addresses { layout.map(Layout::on_all_addresses) } else { layout }
+        let layout =
+            Layout::new(dir, arguments.base_port)?.with_gateways(arguments.mqtt, arguments.amqp);
+        if arguments.all_addresses { layout.map(Layout::on_all_addresses) } else { layout }
     };
     if arguments.demo {
         // The demo has its own folder and empties it first, so that data of an earlier demo does not count.

@@ -61,7 +61,7 @@ impl Target {
             return Err(marker.of_other_import());
         }
         let options =
-            GroupOptions::of_any_log(&log, &ThisMachine, root, config.extent_bytes, Arc::new(()))?;
+            GroupOptions::of_log(&log, &ThisMachine, root, config.extent_bytes, Arc::new(()))?;
         let group = engine::open(options)?;
         Ok(Target { group, log, marker, index: LogIndex(entries), unsynced_bytes: 0 })
     }

@@ -11,12 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use raft_log::{Disk, GroupMembers, HistoryFile, LogError, MembersFile, Membership};
+use raft_log::{Disk, GroupMembers, HistoryFile, LogError, MembersFile};
 use tokio::sync::{Notify, watch};
 
 use super::peer::{Peer, PeerTable};
 use crate::history::Lineage;
 use crate::options::ReplicaOptions;
+use crate::released::MembersFeed;
 
 /// The current membership and the peer table.
 pub(crate) struct Roster {
@@ -25,8 +26,8 @@ pub(crate) struct Roster {
     configured: BTreeMap<u64, String>,
     queue_messages_max: usize,
     adopted: watch::Sender<Arc<GroupMembers>>,
-    /// The adopted membership, as the type of the stable public API.
-    pub released: watch::Sender<Arc<Membership>>,
+    /// Tells users of the released API about each adopted membership.
+    pub released: MembersFeed,
     table: Mutex<PeerTable>,
     /// The newest membership of which this member has heard.
     newest: Mutex<Arc<GroupMembers>>,
@@ -54,7 +55,7 @@ impl Roster {
             configured: options.peers.clone(),
             queue_messages_max: options.peer_queue_messages_max,
             adopted: watch::Sender::new(Arc::clone(&membership)),
-            released: watch::Sender::new(Arc::new(GroupMembers::clone(&membership).into())),
+            released: MembersFeed::new(&membership),
             table: Mutex::default(),
             newest: Mutex::new(Arc::clone(&membership)),
             wakeup,
@@ -118,7 +119,7 @@ impl Roster {
         mistake!(ForgetsMembers => let stored = &*self.membership());
         file.write(stored)?;
         self.rebuild_peer_table(&newest);
-        self.released.send_replace(Arc::new(GroupMembers::clone(&newest).into()));
+        self.released.publish(&newest);
         self.adopted.send_replace(newest);
         Ok(true)
     }

@@ -188,10 +188,11 @@ fn open_group<H: Host>(
 ) -> Result<Group, BrokerError> {
     let root = &config.store_path_root_dir;
     let sink = Arc::new(dependencies.effects.clone());
-    let mut options = GroupOptions::of_any_log(log, host, root, config.extent_bytes, sink)?;
+    let mut options = GroupOptions::of_log(log, host, root, config.extent_bytes, sink)?;
     options.dedup =
         DedupLimits { window_ms: config.dedup_window_ms, keys_max: config.dedup_keys_max };
-    let group = engine::open_with(options, dependencies.storage.clone())?;
+    options.storage = dependencies.storage.clone();
+    let group = engine::open(options)?;
     if config.enable_lmq && config.enable_multi_dispatch {
         group.view.enable_light_queues();
     }

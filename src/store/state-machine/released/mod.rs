@@ -7,11 +7,13 @@
 //! command without a kind.
 
 mod command;
+mod options;
 mod outcomes;
 mod proposal;
 mod view;
 
 pub use self::command::{Command, CommandBatch, Kind, Payload, begin, parse};
+pub use self::options::GroupOptions;
 pub use self::outcomes::{
     CommandOutcome, CommandReply, DeliveryOutcome, DeliveryReply, SendOutcome, SendReply,
     TransactionOutcome, TransactionReply,

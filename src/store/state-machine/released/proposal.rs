@@ -11,13 +11,13 @@ use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 use smallvec::{SmallVec, smallvec};
 
 use super::outcomes::{self, CommandReply, DeliveryReply, SendReply, TransactionReply};
-use super::{Command, DueMessages};
+use super::{Command, DueMessages, GroupOptions};
 use crate::state::audit::AuditRecord;
 use crate::state::{self, Kind};
 use crate::store::StoreError;
 use crate::{
-    Advance, DedupKeys, GroupMachine, GroupOptions, GroupPending, GroupView, Guard, MessageKey,
-    NewMessage, Records, TransactionChange, Write, WriteOutcome,
+    Advance, DedupKeys, GroupMachine, GroupPending, GroupView, Guard, MessageKey, NewMessage,
+    Records, TransactionChange, Write, WriteOutcome,
 };
 
 /// The frozen public API version of a [`Write`].
@@ -83,7 +83,7 @@ pub struct Group {
 
 /// See [`crate::open()`].
 pub fn open(options: GroupOptions) -> Result<Group, StoreError> {
-    let crate::Group { sequencer, machine, view } = crate::open(options)?;
+    let crate::Group { sequencer, machine, view } = crate::open(options.into_current())?;
     Ok(Group { sequencer: GroupSequencer(sequencer), machine, view })
 }
 

@@ -6,7 +6,8 @@ use crate::released;
 #[test]
 fn proposals_through_the_released_api_are_applied_in_order() {
     let disk = Disk::new();
-    let mut group = released::open(options(&disk, Arc::default())).unwrap();
+    let options = released::GroupOptions::of(options(&disk, Arc::default()));
+    let mut group = released::open(options).unwrap();
     group.sequencer.begin_term(Term(1));
     let commands = [
         released::Command::upsert_topic(&TopicConfig::new("gone", 1, 6)),

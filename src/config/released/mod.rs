@@ -3,16 +3,22 @@
 //!
 //! Invariant: these definitions never change, and the broker itself does not use them.
 
+mod configuration;
+mod remark;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use raftmq_protocol::credentials::{Credentials, Secret};
 
+pub use self::configuration::Configuration;
+pub use self::remark::{Finding, Remark};
+use self::remark::{findings, remarks};
 use crate::{
-    ClientAuth, ConfigError, Configuration, DelayLevels, Environment, Finding, FlushDiskType,
-    Hours, KeySpec, MemberIds, MemberTls, MemoryShares, MetricsExporterType, PeerAddress, Problem,
-    Properties, Remark, Setting, TlsMode, TlsProtocols, TlsRules, TlsSettings,
+    ClientAuth, ConfigError, DelayLevels, Environment, FlushDiskType, Hours, KeySpec, MemberIds,
+    MemberTls, MemoryShares, MetricsExporterType, PeerAddress, Problem, Properties, Setting,
+    TlsMode, TlsProtocols, TlsRules, TlsSettings,
 };
 
 macro_rules! released_fields {
@@ -118,7 +124,7 @@ impl BrokerConfig {
         environment: &Environment,
     ) -> Result<(BrokerConfig, Vec<Finding>), Problem> {
         let (config, remarks) = Self::with_remarks(properties, environment)?;
-        Ok((config, remarks.into_iter().filter_map(Remark::into_finding).collect()))
+        Ok((config, findings(remarks)))
     }
 
     pub fn member_id(&self) -> &str {
@@ -147,9 +153,9 @@ impl Configuration for BrokerConfig {
         properties: &Properties,
         environment: &Environment,
     ) -> Result<(Self, Vec<Remark>), Problem> {
-        let (config, remarks) =
+        let (config, warnings) =
             crate::BrokerConfig::read_among(Self::KEYS, properties, environment)?;
-        Ok((Self::of(config), remarks))
+        Ok((Self::of(config), remarks(warnings)))
     }
 }
 

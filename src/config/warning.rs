@@ -2,13 +2,13 @@
 
 use tracing::{info, warn};
 
+use super::error::quote_or_comment_hint;
 use super::ignored::IgnoredKeys;
 use super::{KeySpec, Properties};
 
-/// A configuration warning. Callers match on this enum exhaustively, so add new kinds to [`Remark`](super::Remark)
-/// instead.
+/// A configuration warning, logged at startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Finding {
+pub enum Warning {
     /// The key is unknown, most likely because of a typing error.
     Unknown {
         /// The key.
@@ -49,67 +49,123 @@ pub enum Finding {
         /// `dLegerGroup`.
         group: String,
     },
+    /// The broker runs as a single-member group, because no Raft group is configured.
+    Alone,
+    /// A value is coerced to a different one, as in RocketMQ.
+    CountsAs {
+        /// The key.
+        key: String,
+        /// Its value.
+        value: String,
+        /// The value that is used instead.
+        counts_as: String,
+    },
+    /// A string value contains quotes or a trailing comment, which are treated as part of the value.
+    TakenWhole {
+        /// The key.
+        key: String,
+        /// Its value.
+        value: String,
+    },
+    /// Messages of `maxMessageSize` are rejected, because `memoryBudgetBytes` is too small for them.
+    MessageExceedsFrame {
+        /// `maxMessageSize`.
+        max_message_size: usize,
+    },
+    /// `storePathDLedgerCommitLog` lists several directories.
+    OneDirectory {
+        /// The directory that holds the log.
+        used: String,
+    },
 }
 
-impl Finding {
-    /// The findings about the keys of `properties`.
+impl Warning {
+    /// The warnings about the keys of `properties`.
     pub fn of_keys(
         properties: &Properties,
         known: &'static [KeySpec],
         ignored: &'static [IgnoredKeys],
-    ) -> Vec<Finding> {
-        let mut findings = Vec::new();
+    ) -> Vec<Warning> {
+        let mut warnings = Vec::new();
         for (key, _) in properties.iter() {
             if known.iter().any(|spec| spec.names().any(|name| name == key)) {
                 continue;
             }
             let group = ignored.iter().find(|group| group.keys.contains(&key));
-            findings.push(match group {
+            warnings.push(match group {
                 Some(IgnoredKeys { reason, missed, .. }) => {
-                    Finding::NoEffect { key: key.to_owned(), reason, missed: *missed }
+                    Warning::NoEffect { key: key.to_owned(), reason, missed: *missed }
                 }
-                None => Finding::Unknown { key: key.to_owned(), similar: similar(key, known) },
+                None => Warning::Unknown { key: key.to_owned(), similar: similar(key, known) },
             });
         }
         let duplicates = properties.duplicates().iter();
-        findings.extend(duplicates.map(|key| Finding::Duplicate { key: key.clone() }));
-        findings
+        warnings.extend(duplicates.map(|key| Warning::Duplicate { key: key.clone() }));
+        warnings
     }
 
-    /// Writes the finding to the log.
+    /// Writes the warning to the log.
     pub fn log(&self, origin: &str) {
         match self {
-            Finding::Unknown { key, similar: Some(similar) } => {
+            Warning::Unknown { key, similar: Some(similar) } => {
                 warn!(origin, key, "unknown key; did you mean {similar}?");
             }
-            Finding::Unknown { key, similar: None } => warn!(origin, key, "unknown key"),
-            Finding::NoEffect { key, reason, missed: true } => {
+            Warning::Unknown { key, similar: None } => warn!(origin, key, "unknown key"),
+            Warning::NoEffect { key, reason, missed: true } => {
                 warn!(origin, key, reason, "key has no effect here");
             }
-            Finding::NoEffect { key, reason, missed: false } => {
+            Warning::NoEffect { key, reason, missed: false } => {
                 info!(origin, key, reason, "key has no effect here");
             }
-            Finding::Duplicate { key } => {
+            Warning::Duplicate { key } => {
                 warn!(origin, key, "key given twice, the last one counts")
             }
-            Finding::DelayOutlivesMessage { delay_hours, reserved_hours } => warn!(
+            Warning::DelayOutlivesMessage { delay_hours, reserved_hours } => warn!(
                 origin,
                 delay_hours,
                 reserved_hours,
                 "a delay of messageDelayLevel is not shorter than fileReservedTime: many such \
                  messages keep old segments on the disk until they are due"
             ),
-            Finding::NotExported { exporter } => warn!(
+            Warning::NotExported { exporter } => warn!(
                 origin,
                 exporter,
                 "this metricsExporterType is not supported: no metrics are exported; use PROM"
             ),
-            Finding::NamesDiffer { broker_name, group } => warn!(
+            Warning::NamesDiffer { broker_name, group } => warn!(
                 origin,
                 broker_name,
                 group,
                 "brokerName and dLegerGroup differ; clients see brokerName, the log carries \
                  dLegerGroup, and all members need the same pair"
+            ),
+            Warning::Alone => warn!(
+                origin,
+                "no Raft group is named: this broker is a group of one, and nothing is replicated. For a \
+                 group of three give each member a file with dLegerGroup, dLegerPeers and dLegerSelfId, \
+                 and an empty storePathRootDir"
+            ),
+            Warning::CountsAs { key, value, counts_as } => {
+                warn!(origin, key, value, counts_as, "invalid value replaced, as in RocketMQ");
+            }
+            Warning::TakenWhole { key, value } => {
+                let advice = quote_or_comment_hint(value).trim_start_matches("; ");
+                warn!(
+                    origin,
+                    key, value, advice, "quotes and comments are part of the value, as in RocketMQ"
+                );
+            }
+            Warning::MessageExceedsFrame { max_message_size } => warn!(
+                origin,
+                max_message_size,
+                "the largest messages are refused all the same, because memoryBudgetBytes has no room for them: \
+                 make it eight times maxMessageSize, or remove the key"
+            ),
+            Warning::OneDirectory { used } => warn!(
+                origin,
+                used,
+                "storePathDLedgerCommitLog lists several directories, but the whole log lies in one: see that \
+                 its disk is large enough, or messages are deleted early"
             ),
         }
     }
