@@ -20,11 +20,39 @@ use tokio::time::Instant;
 
 use super::answer::Failure;
 use super::core::Core;
+use super::current_accounts::CurrentAccounts;
 use super::forward;
 use super::requests::Purpose;
+use super::seen_callers::{DeniedLog, SeenUsers};
 
 /// Request field: whether the original sender of a forwarded request is a super user.
 const IS_SUPER: &str = "raftSuperUser";
+
+/// The state with which a broker admits or rejects requests.
+pub struct AccessControl {
+    /// Authenticates and authorizes requests.
+    pub authorizer: Authorizer,
+    /// Tracks whether this member's accounts are fresh enough for access checks.
+    pub current_accounts: CurrentAccounts,
+    /// Per-client rate limits.
+    pub quotas: Quotas,
+    /// The users who have signed a request.
+    pub seen_users: SeenUsers,
+    /// Rate-limits log lines about denied requests.
+    pub denied_log: DeniedLog,
+}
+
+impl AccessControl {
+    pub fn new(config: &BrokerConfig) -> AccessControl {
+        AccessControl {
+            authorizer: authorizer(config),
+            current_accounts: CurrentAccounts::default(),
+            quotas: quotas(config),
+            seen_users: SeenUsers::default(),
+            denied_log: DeniedLog::default(),
+        }
+    }
+}
 
 /// The user who sent a request, as seen by the request handler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +90,7 @@ impl Admitted {
 
     /// Returns the principal used to authorize access to the messages that the request refers to.
     pub fn principal(&self, core: &Core, code: i32) -> Principal {
-        core.authorizer.principal(&self.caller, code, self.from)
+        core.access.authorizer.principal(&self.caller, code, self.from)
     }
 }
 
@@ -82,7 +110,7 @@ impl From<Denied> for Failure {
 }
 
 /// Builds the access guard from the configuration.
-pub fn authorizer(config: &BrokerConfig) -> Authorizer {
+fn authorizer(config: &BrokerConfig) -> Authorizer {
     Authorizer::new(AuthorizerOptions {
         cluster: config.broker_cluster_name.clone(),
         authenticates: config.authentication_enabled,
@@ -95,14 +123,14 @@ pub fn authorizer(config: &BrokerConfig) -> Authorizer {
 }
 
 /// Builds the per-client quotas from the configuration.
-pub fn quotas(config: &BrokerConfig) -> Quotas {
+fn quotas(config: &BrokerConfig) -> Quotas {
     let (requests, bytes) = (config.client_requests_per_second, config.client_bytes_per_second);
     Quotas::new(Allowance { requests, bytes })
 }
 
 /// Logs at startup if this broker accepts remote clients without authentication.
 pub fn log_if_unauthenticated(core: &Core) {
-    if !core.authorizer.authenticates() && !core.config.bind_address.is_loopback() {
+    if !core.access.authorizer.authenticates() && !core.config.bind_address.is_loopback() {
         tracing::info!(
             bind_address = %core.config.bind_address,
             "clients need no account: whoever reaches this broker may read and change everything; see \
@@ -118,7 +146,7 @@ pub fn authorize(
     peer: IpAddr,
 ) -> Result<Admitted, Refused> {
     let (authorizer, mut admitted) =
-        (&core.authorizer, Admitted::signed_by(Caller::anybody(), peer));
+        (&core.access.authorizer, Admitted::signed_by(Caller::anybody(), peer));
     if !authorizer.authenticates() {
         request_limits::check(command)?;
         return Ok(admitted);
@@ -137,7 +165,7 @@ pub fn authorize(
         let Admitted { caller, from, .. } = &admitted;
         authorizer.check_request(caller, command, *from).map_err(refuse(*from))?;
     }
-    core.seen_users.note(&admitted.caller);
+    core.access.seen_users.note(&admitted.caller);
     Ok(admitted)
 }
 
@@ -151,9 +179,9 @@ pub fn admit(
         forward::unmark(command);
         forget_sender(command);
     }
-    if core.quotas.are_limited() && is_limited(command) {
+    if core.access.quotas.are_limited() && is_limited(command) {
         let client = client(command, &admitted.caller, admitted.from);
-        if !core.quotas.take(&client, command.body.len(), Instant::now()) {
+        if !core.access.quotas.take(&client, command.body.len(), Instant::now()) {
             core.stats.denied.count(1, 0);
             let remark = format!(
                 "{client} asks for more than it may in a second (clientRequestsPerSecond, clientBytesPerSecond); send \
@@ -219,7 +247,7 @@ impl Core {
     /// Counts and logs the refusal of a request with this code.
     pub fn note_refusal(&self, from: IpAddr, code: i32, denied: Denied) -> Denied {
         self.stats.denied.count(1, 0);
-        self.denied_log.note(from, code, &denied);
+        self.access.denied_log.note(from, code, &denied);
         denied
     }
 }

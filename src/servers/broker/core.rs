@@ -7,8 +7,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_log::Term;
-use raftmq_access::Authorizer;
-use raftmq_access::quota::Quotas;
 use raftmq_base::read_lock::Watched;
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{Admission, RemotingClient};
@@ -21,13 +19,10 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::answer::Failure;
-use super::clients::front_ends::FrontEnds;
-use super::clients::list_cache::ClientListCache;
-use super::clients::lost_pulls::LostPulls;
-use super::clients::manager::ClientManager;
+use super::auth::AccessControl;
+use super::clients::Clients;
 use super::consistency::agreement::Agreement;
 use super::consume::Consuming;
-use super::current_accounts::CurrentAccounts;
 use super::disk::LogDisk;
 use super::drain::Drain;
 use super::failover::Failover;
@@ -36,7 +31,6 @@ use super::group_settings::LiveSettings;
 use super::produce::Producing;
 use super::registration::registrar::Registrar;
 use super::retention::kept_topics::KeptTopics;
-use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::storage::Storage;
@@ -61,16 +55,8 @@ pub struct Core {
     pub config: BrokerConfig,
     /// See [`Core::settings`].
     pub live: LiveSettings,
-    /// Authenticates and authorizes requests.
-    pub authorizer: Authorizer,
-    /// Tracks whether this member's accounts are fresh enough for access checks.
-    pub current_accounts: CurrentAccounts,
-    /// Per-client rate limits.
-    pub quotas: Quotas,
-    /// The users who have signed a request.
-    pub seen_users: SeenUsers,
-    /// Rate-limits log lines about denied requests.
-    pub denied_log: DeniedLog,
+    /// Authentication, authorization and rate limits.
+    pub access: AccessControl,
     /// The addresses and the start time of this broker.
     pub identity: Identity,
     /// The applied state of the group.
@@ -81,16 +67,10 @@ pub struct Core {
     pub agreement: Agreement,
     /// This member's role. `serving` is true only after its state was confirmed.
     pub status: Watched<ReplicaStatus>,
-    /// Connected clients.
-    pub clients: ClientManager,
-    /// The clients of front ends for other protocols.
-    pub front_ends: FrontEnds,
+    /// The clients of this member.
+    pub clients: Clients,
     /// The gateways for MQTT and AMQP.
     pub gateways: Arc<Gateways>,
-    /// Cached client lists of large consumer groups, used while other members must be queried too.
-    pub list_cache: ClientListCache,
-    /// Tracks consumers that may be waiting on pulls lost with a previous connection.
-    pub lost_pulls: LostPulls,
     /// Counts the clients that were refused because of a limit on connections or open files.
     pub admission: Arc<Admission>,
     /// Shared state for storing messages.

@@ -48,7 +48,7 @@ pub struct CurrentAccounts {
 impl Core {
     /// Returns whether this member's accounts are fresh enough for access checks.
     pub fn has_current_accounts(&self) -> bool {
-        let confirmed_at = *self.current_accounts.confirmed_at.lock();
+        let confirmed_at = *self.access.current_accounts.confirmed_at.lock();
         confirmed_at.is_some_and(|at| at.elapsed() < TRUSTED_FOR)
             && (self.serving() || self.is_member())
     }
@@ -59,9 +59,9 @@ pub async fn confirm(core: Arc<Core>) {
     loop {
         let asked_at = Instant::now();
         if !core.is_member() {
-            *core.current_accounts.confirmed_at.lock() = None;
+            *core.access.current_accounts.confirmed_at.lock() = None;
         } else if let Ok(Some(())) = timeout(CONFIRM_PERIOD, follower_read::catch_up(&core)).await {
-            *core.current_accounts.confirmed_at.lock() = Some(asked_at);
+            *core.access.current_accounts.confirmed_at.lock() = Some(asked_at);
             sleep(CONFIRM_PERIOD).await;
             continue;
         }
@@ -72,9 +72,10 @@ pub async fn confirm(core: Arc<Core>) {
 /// Returns whether this member can authorize a request without the leader.
 pub fn can_authorize_locally(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
     let is_of_cluster = || {
-        auth::vouched_for(command, peer).is_none() && core.authorizer.own_signer(command).is_some()
+        auth::vouched_for(command, peer).is_none()
+            && core.access.authorizer.own_signer(command).is_some()
     };
-    !core.authorizer.needs_signature(command.code)
+    !core.access.authorizer.needs_signature(command.code)
         || core.has_current_accounts()
         || !signature::is_signed(command)
         || is_of_cluster()
@@ -87,7 +88,8 @@ pub async fn authorize_at_leader(
     command: &RemotingCommand,
     peer: IpAddr,
 ) -> Result<Admitted, Failure> {
-    let _room = core.current_accounts.questions.take(command).map_err(Failure::unavailable)?;
+    let _room =
+        core.access.current_accounts.questions.take(command).map_err(Failure::unavailable)?;
     let answer = match answer(core, &access_question::about(command, peer)).await {
         Ok(answer) => answer,
         Err(failure) => RemotingCommand::error(failure.code, failure.remark),
@@ -137,7 +139,7 @@ fn admitted_by(
         let own = auth::authorize(core, command, peer).ok().filter(|_| core.is_member());
         own.unwrap_or_else(|| {
             let vouched = auth::vouched_for(command, peer)
-                .filter(|_| core.authorizer.own_signer(command).is_some());
+                .filter(|_| core.access.authorizer.own_signer(command).is_some());
             let signer = command.ext_fields.get(signature::ACCESS_KEY).unwrap_or_default();
             let (user, from) = vouched.unwrap_or((signer, peer));
             let caller = Caller::user(user, &Arc::new(Account::new(Secret::default(), false)));
@@ -148,7 +150,7 @@ fn admitted_by(
 
 /// Authorizes a request for another server, against up-to-date accounts (9005).
 pub async fn answer(core: &Core, question: &RemotingCommand) -> Outcome {
-    if !core.authorizer.authenticates() {
+    if !core.access.authorizer.authenticates() {
         return Ok(check(core, question)?.with_ext(IS_OPEN, true));
     }
     let is_for_operators =
@@ -215,9 +217,9 @@ fn authorize_grpc_call(
         signature::is_text_signed_with(text.as_bytes(), signature, &account.secret)
     };
     let refuse = |denied| core.note_refusal(from, checked.code, denied);
-    let caller = core.authorizer.identify(&core.accounts(), user, signed).map_err(refuse)?;
+    let caller = core.access.authorizer.identify(&core.accounts(), user, signed).map_err(refuse)?;
     raftmq_net::request_limits::check(checked)?;
-    core.authorizer.check_request(&caller, checked, from).map_err(refuse)?;
-    core.seen_users.note(&caller);
+    core.access.authorizer.check_request(&caller, checked, from).map_err(refuse)?;
+    core.access.seen_users.note(&caller);
     Ok(Admitted::signed_by(caller, from))
 }

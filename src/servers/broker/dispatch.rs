@@ -115,10 +115,10 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
 
 /// Forgets the clients of a connection that has ended.
 fn forget(core: &Arc<Core>, connection: &Connection) {
-    let departures = core.clients.connection_closed(connection.id());
-    core.front_ends.connection_closed(connection.id());
+    let departures = core.clients.manager.connection_closed(connection.id());
+    core.clients.front_ends.connection_closed(connection.id());
     core.gateways.connection_closed(connection.id());
-    core.lost_pulls.connection_closed(connection.id());
+    core.clients.lost_pulls.connection_closed(connection.id());
     core.drain.connection_closed(connection.id());
     consume::queue_locks::left(core, departures, true);
     core.consuming.long_polling.connection_closed(connection.id());
@@ -313,13 +313,15 @@ async fn call_handler(
             consume::filter::check_client(&core.config, &body(command)?)
         }
         request::GET_CONSUMER_LIST_BY_GROUP => {
-            match core.lost_pulls.list_without(connection, command) {
+            match core.clients.lost_pulls.list_without(connection, command) {
                 Some(list) => Ok(list),
                 None => clients::ids::list(core, command).await,
             }
         }
         request::NOTE_CONSUMERS_CHANGED => {
-            core.clients.notify_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
+            core.clients
+                .manager
+                .notify_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
             Ok(success())
         }
         request::GET_CONSUMER_CONNECTION_LIST => {

@@ -54,7 +54,7 @@ impl Drain {
 /// The connections that keep this member from stopping. A front end finds the leader by itself.
 pub(super) fn connections(core: &Core) -> Vec<Arc<Connection>> {
     let all = core.drain.connections.lock().clone();
-    all.into_values().filter(|connection| !core.front_ends.has(connection.id())).collect()
+    all.into_values().filter(|connection| !core.clients.front_ends.has(connection.id())).collect()
 }
 
 /// Waits until this member, already removed from the routes, has drained its clients and may stop.

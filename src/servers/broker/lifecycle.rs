@@ -30,11 +30,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant};
 
 use super::answer::{Failure, refuse};
-use super::clients::front_ends::FrontEnds;
-use super::clients::list_cache::ClientListCache;
-use super::clients::lost_pulls::LostPulls;
-use super::clients::manager::ClientManager;
-use super::clients::notify;
+use super::auth::AccessControl;
+use super::clients::{Clients, notify};
 use super::consistency::agreement::{Agreement, Distrust};
 use super::consistency::comparison;
 use super::consume::long_polling::LongPolling;
@@ -42,7 +39,6 @@ use super::consume::pop::lite::subscriptions::LiteSubscriptions;
 use super::consume::pop::waiting::WaitingPops;
 use super::consume::{Consuming, flush, pull};
 use super::core::{Core, Identity};
-use super::current_accounts::{self, CurrentAccounts};
 use super::disk::LogDisk;
 use super::dispatch::Dispatcher;
 use super::drain::Drain;
@@ -52,15 +48,14 @@ use super::group_settings::LiveSettings;
 use super::produce::{Producing, forwarding};
 use super::registration::registrar::Registrar;
 use super::registration::{history, name_servers};
-use super::retention;
 use super::retention::kept_topics::KeptTopics;
 use super::role::duties::{self, Effects};
 use super::role::{feature_level, preferred_leader};
 use super::secured::Secured;
-use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::{aliases, auth, disk_reserve, gateways, storage};
+use super::{current_accounts, retention};
 
 #[cfg(not(madsim))]
 use super::grpc_port;
@@ -203,11 +198,7 @@ pub async fn start<H: Host>(
     let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
     let security = Security { credentials, tls: secured.servers };
     let core = Arc::new(Core {
-        authorizer: auth::authorizer(&config),
-        current_accounts: CurrentAccounts::default(),
-        quotas: auth::quotas(&config),
-        seen_users: SeenUsers::default(),
-        denied_log: DeniedLog::default(),
+        access: AccessControl::new(&config),
         live,
         disks: replica.disks(),
         identity,
@@ -215,11 +206,8 @@ pub async fn start<H: Host>(
         replica,
         agreement,
         status,
-        clients: ClientManager::new(true),
-        front_ends: FrontEnds::default(),
+        clients: Clients::new(),
         gateways: effects.gateways,
-        list_cache: ClientListCache::default(),
-        lost_pulls: LostPulls::default(),
         admission: server.admission(),
         producing: Producing::new(address),
         consuming: Consuming::new(&config, host, long_polling, waiting_pops, lite),
@@ -276,7 +264,7 @@ pub async fn start<H: Host>(
     tasks.extend(front_end.map(|it| tokio::spawn(failover::shed_grpc_clients(core.clone(), it))));
     tasks.extend(storage::start(&core, archived, key_file));
     tasks.extend(gateway_ports.serve(&core));
-    if core.authorizer.authenticates() {
+    if core.access.authorizer.authenticates() {
         tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
     }
     if core.config.route_alias_enable {

@@ -42,12 +42,12 @@ impl Core {
     /// request that needs the same permissions. Returns `None` if the user is gone, or this member's accounts are
     /// stale.
     pub fn principal_on(&self, connection: &Connection, code: i32) -> Option<Principal> {
-        let known = self.clients.user_of(connection.id());
+        let known = self.clients.manager.user_of(connection.id());
         let Some((name, was_super)) = known else { return Some(Principal::UNRESTRICTED) };
         if !self.serving() && !self.has_current_accounts() {
             return None;
         }
-        let caller = self.authorizer.vouched(&self.accounts(), &name, was_super).ok()?;
-        Some(self.authorizer.principal(&caller, code, connection.peer_addr().ip()))
+        let caller = self.access.authorizer.vouched(&self.accounts(), &name, was_super).ok()?;
+        Some(self.access.authorizer.principal(&caller, code, connection.peer_addr().ip()))
     }
 }

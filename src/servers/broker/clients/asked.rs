@@ -72,7 +72,7 @@ fn for_client(command: &RemotingCommand) -> RemotingCommand {
 pub async fn consumer_status(core: &Core, asked: &ConsumerStatusHeader) -> Outcome {
     let ConsumerStatusHeader { topic, group, client_id } = asked;
     let wanted = client_id.as_deref().filter(|id| !id.is_empty());
-    let members = core.clients.describe_consumers(group).map(|group| group.members);
+    let members = core.clients.manager.describe_consumers(group).map(|group| group.members);
     let mut members = members.unwrap_or_default();
     members.retain(|member| wanted.is_none_or(|id| member.client_id == id));
     if members.is_empty() {
@@ -97,11 +97,11 @@ pub async fn consumer_status(core: &Core, asked: &ConsumerStatusHeader) -> Outco
 }
 
 fn channel(core: &Core, group: &str, client_id: Option<&str>) -> Result<Arc<Connection>, Failure> {
-    let members = core.clients.describe_consumers(group).map(|group| group.members);
+    let members = core.clients.manager.describe_consumers(group).map(|group| group.members);
     let mut members = members.into_iter().flatten();
     let wanted = members.find(|member| client_id.is_none_or(|id| member.client_id == id));
     wanted.map(|member| member.channel).ok_or_else(|| {
-        if core.front_ends.consumers(group).is_some() {
+        if core.clients.front_ends.consumers(group).is_some() {
             let remark =
                 format!("the consumers of {group} use gRPC, which does not support this request");
             return Failure::new(response::SYSTEM_ERROR, remark);

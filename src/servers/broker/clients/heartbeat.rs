@@ -51,12 +51,13 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
             return refuse(request.responder, &Failure::invalid(error.to_string()));
         }
     };
-    core.clients.signed_by(request.connection.id(), caller);
+    core.clients.manager.signed_by(request.connection.id(), caller);
     let groups = data.consumer_data_set.iter().map(|consumer| consumer.group_name.as_str());
     let groups = BTreeSet::from_iter(groups);
-    let new_in =
-        Vec::from_iter(groups.iter().filter(|it| !core.clients.is_member(it, &data.client_id)));
-    let wants_full = core.clients.heartbeat(
+    let new_in = Vec::from_iter(
+        groups.iter().filter(|it| !core.clients.manager.is_member(it, &data.client_id)),
+    );
+    let wants_full = core.clients.manager.heartbeat(
         &request.connection,
         command.language,
         command.version,
@@ -66,10 +67,12 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
     let mut answer = success();
     answer.ext_fields.insert("IS_SUPPORT_HEART_BEAT_V2", true);
     answer.ext_fields.insert("IS_SUB_CHANGE", wants_full);
-    let joined = new_in.into_iter().filter(|group| core.clients.is_member(group, &data.client_id));
+    let joined =
+        new_in.into_iter().filter(|group| core.clients.manager.is_member(group, &data.client_id));
     joined.for_each(|group| ids::notify_members(core, group));
     let mut commands = missing_groups(core, groups.iter().copied());
-    let subscribed = groups.iter().map(|group| (*group, core.clients.subscriptions_of(group)));
+    let subscribed =
+        groups.iter().map(|group| (*group, core.clients.manager.subscriptions_of(group)));
     commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
     if !commands.is_empty()
         && core.has_own_consumers()
@@ -111,7 +114,7 @@ pub fn front_end(core: &Arc<Core>, request: Request) {
         Err(error) => return refuse(request.responder, &Failure::invalid(error.to_string())),
     };
     let groups: Vec<String> = clients.consumers.keys().cloned().collect();
-    core.front_ends.told(request.connection.id(), clients);
+    core.clients.front_ends.told(request.connection.id(), clients);
     let missing = missing_groups(core, groups.iter().map(String::as_str));
     answer_after(core, missing, request.responder, success());
 }
@@ -172,15 +175,16 @@ pub fn unregister(
     let group = |name: &'_ Option<String>| name.clone().filter(|group| !group.is_empty());
     let (producer, consumer) = (group(&who.producer_group), group(&who.consumer_group));
     let departure =
-        core.clients.unregister(connection.id(), producer.as_deref(), consumer.as_deref());
+        core.clients.manager.unregister(connection.id(), producer.as_deref(), consumer.as_deref());
     queue_locks::left(core, departure.into_iter().collect(), false);
     Ok(success())
 }
 
 /// The connections and subscriptions of a consumer group.
 pub fn consumers(core: &Core, group: &str) -> Outcome {
-    let own = core.clients.describe_consumers(group).map(|found| connection_of(core, &found));
-    let body = match (own, core.front_ends.consumers(group)) {
+    let own =
+        core.clients.manager.describe_consumers(group).map(|found| connection_of(core, &found));
+    let body = match (own, core.clients.front_ends.consumers(group)) {
         (Some(mut own), Some(of_front_ends)) => {
             own.connection_set.extend(of_front_ends.connection_set);
             for (topic, subscription) in of_front_ends.subscription_table {
@@ -218,10 +222,10 @@ fn connection_of(core: &Core, description: &GroupDescription<Connection>) -> Con
 /// Lists a producer group's connections. A front end joins its clients' groups to receive their transaction checks, but
 /// the list shows its clients instead.
 pub fn producers(core: &Core, group: &str) -> Outcome {
-    let members = core.clients.producers(group);
-    let own = members.iter().filter(|member| !core.front_ends.has(member.channel.id()));
+    let members = core.clients.manager.producers(group);
+    let own = members.iter().filter(|member| !core.clients.front_ends.has(member.channel.id()));
     let mut connection_set: Vec<ClientConnection> = own.map(client_connection).collect();
-    connection_set.extend(core.front_ends.producers(group));
+    connection_set.extend(core.clients.front_ends.producers(group));
     if connection_set.is_empty() {
         let remark = format!("the producer group[{group}] not exist");
         return Err(Failure::new(response::SYSTEM_ERROR, remark));
@@ -247,12 +251,12 @@ pub fn all_producers(core: &Core) -> Outcome {
         last_update_timestamp: now_ms,
     };
     let mut data: BTreeMap<String, Vec<ProducerInfo>> = BTreeMap::new();
-    for (group, members) in core.clients.all_producers() {
-        let own = members.iter().filter(|member| !core.front_ends.has(member.channel.id()));
+    for (group, members) in core.clients.manager.all_producers() {
+        let own = members.iter().filter(|member| !core.clients.front_ends.has(member.channel.id()));
         data.entry(group).or_default().extend(own.map(info));
     }
-    for group in core.front_ends.producer_groups() {
-        let clients = core.front_ends.producers(&group).into_iter();
+    for group in core.clients.front_ends.producer_groups() {
+        let clients = core.clients.front_ends.producers(&group).into_iter();
         data.entry(group).or_default().extend(clients.map(of_front_end));
     }
     data.retain(|_, producers| !producers.is_empty());

@@ -33,10 +33,13 @@ pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
     let knows_few =
         core.identity.started_at.elapsed() < ALL_HEARD_AFTER || core.has_own_consumers();
     let list = if knows_few && !is_forwarded(command) {
-        core.list_cache.of_all(&core.clients, group, async || made_now(core, group).await).await
+        core.clients
+            .list_cache
+            .of_all(&core.clients.manager, group, async || made_now(core, group).await)
+            .await
     } else {
-        core.list_cache.forget();
-        core.clients.id_list(group)
+        core.clients.list_cache.forget();
+        core.clients.manager.id_list(group)
     };
     let none = || {
         let remark = format!("no consumer for this group, {group}");
@@ -59,7 +62,7 @@ pub fn notify_members(core: &Core, group: &str) {
 /// Returns the union of a consumer group's client ids across all members.
 pub async fn of_all_members(core: &Core, group: &str) -> BTreeSet<String> {
     let elsewhere = known_to_others(core, group).await;
-    let mut ids = core.clients.consumer_ids(group);
+    let mut ids = core.clients.manager.consumer_ids(group);
     ids.extend(elsewhere);
     ids
 }

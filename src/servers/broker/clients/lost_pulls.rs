@@ -85,7 +85,7 @@ pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connec
     let Some(group) = names[0].filter(|group| core.accepts_group(group)) else { return };
     let mut hasher = DefaultHasher::new();
     names.hash(&mut hasher);
-    let (queue, mut connections) = (hasher.finish(), core.lost_pulls.0.lock());
+    let (queue, mut connections) = (hasher.finish(), core.clients.lost_pulls.0.lock());
     let watched = connections.entry(connection.id()).or_insert_with(|| Watched {
         since: Instant::now(),
         queues: BTreeMap::new(),
@@ -124,7 +124,7 @@ async fn rebalance(
     if core.sheds_clients() {
         return;
     }
-    let begins = core.lost_pulls.with(&connection, |watched| {
+    let begins = core.clients.lost_pulls.with(&connection, |watched| {
         watched.queues.get(&queue) == Some(&false)
             && watched.rebalanced.insert(group.clone())
             && watched.unlisted.insert(group.clone())
@@ -140,6 +140,6 @@ async fn rebalance(
     while began.elapsed() < UNLISTED_FOR && !core.sheds_clients() {
         sleep(POLL_PERIOD).await;
     }
-    core.lost_pulls.with(&connection, |watched| watched.unlisted.remove(&group));
+    core.clients.lost_pulls.with(&connection, |watched| watched.unlisted.remove(&group));
     connection.send_oneway(notice);
 }

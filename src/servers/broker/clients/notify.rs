@@ -45,8 +45,8 @@ pub async fn notify_consumers(core: Arc<Core>) {
         core.view.group(group).is_none_or(|config| config.notify_consumer_ids_changed_enable)
     };
     loop {
-        core.clients.changed.notified().await;
-        while core.clients.notify_round_for(Instant::now(), wants_notices) {
+        core.clients.manager.changed.notified().await;
+        while core.clients.manager.notify_round_for(Instant::now(), wants_notices) {
             let due = Instant::now() + ROUND;
             sleep(ROUND).await;
             sleep(yield_after(due.elapsed())).await;

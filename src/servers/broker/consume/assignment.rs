@@ -63,7 +63,7 @@ pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     let queues = route.readable_queues(topic);
     let consumers = Vec::from_iter(match core.has_own_consumers() {
         true => ids::of_all_members(core, group).await,
-        false => core.clients.consumer_ids(group),
+        false => core.clients.manager.consumer_ids(group),
     });
     let queues = match &*asked.message_model {
         "BROADCASTING" => Some(queues),

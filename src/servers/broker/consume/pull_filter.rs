@@ -55,7 +55,7 @@ fn of_group(
         Failure::new(code, format!("the consumer's subscription {what}: {group} to {topic}"))
     };
     let missing = || refusal(response::SUBSCRIPTION_NOT_EXIST, "not exist");
-    match core.clients.subscription(group, topic) {
+    match core.clients.manager.subscription(group, topic) {
         SubscriptionLookup::Found { broadcasting: true, .. } if !broadcast_enable => {
             let remark = format!("the consumer group[{group}] can not consume by broadcast way");
             let failure = Failure::new(response::NO_PERMISSION, remark);

@@ -133,7 +133,7 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
         tokio::spawn(async move {
             if may_return {
                 sleep(Duration::from_millis(core.config.queue_lock_return_ms)).await;
-                if core.clients.is_member(&group, &client_id) {
+                if core.clients.manager.is_member(&group, &client_id) {
                     return;
                 }
             }
@@ -146,7 +146,7 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
                         client_id,
                         "the queue locks of a client that left are free"
                     );
-                    core.clients.notify_group(&group);
+                    core.clients.manager.notify_group(&group);
                     ids::notify_members(&core, &group);
                 }
                 // The new leader has no connection of the client either, and frees its locks when another client
@@ -161,7 +161,8 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
 fn is_gone(core: &Core, group: &str, lock: &QueueLock) -> bool {
     let gone_at_ms = lock.granted_ms + LOCK_BELIEF_MS + RESPONSE_TRANSIT_MS;
     mistake!(FreesUnseenHolders => let gone_at_ms = lock.granted_ms);
-    core.view.lease_time_ms() >= gone_at_ms && !core.clients.is_member(group, &lock.client_id)
+    core.view.lease_time_ms() >= gone_at_ms
+        && !core.clients.manager.is_member(group, &lock.client_id)
 }
 
 /// Returns whether the requesting client holds the queue's lock.

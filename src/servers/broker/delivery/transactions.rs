@@ -195,10 +195,10 @@ pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
 /// Sends the check to a locally connected producer, chosen round-robin by `turn`. Returns whether there is one.
 fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -> bool {
     let (topic, mut producers) =
-        (core.whole_topic(topic_of(question)), core.clients.producers(group));
+        (core.whole_topic(topic_of(question)), core.clients.manager.producers(group));
     // Any client can claim a producer group, and the check contains the message, so authorize the producer. A front
     // end's groups are named after topics, for which it has already checked permissions.
-    producers.retain(|Member { channel, .. }| match core.front_ends.has(channel.id()) {
+    producers.retain(|Member { channel, .. }| match core.clients.front_ends.has(channel.id()) {
         true => topic == group,
         false => core
             .principal_on(channel, request::END_TRANSACTION)

@@ -136,7 +136,7 @@ fn completed(core: &Core, given: &Publication, now_ms: i64) -> GatewayMessage {
 /// user.
 fn is_identity(core: &Core, name: &str) -> bool {
     core.config.gateway_certificate_identity
-        && core.authorizer.options().own.as_ref().is_none_or(|own| own.access_key != name)
+        && core.access.authorizer.options().own.as_ref().is_none_or(|own| own.access_key != name)
 }
 
 fn limits(core: &Core) -> Limits {

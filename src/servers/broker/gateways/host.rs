@@ -36,7 +36,7 @@ fn are_equal(one: &[u8], other: &[u8]) -> bool {
 
 impl BrokerHost {
     fn principal(&self, user: &User) -> Result<Principal, Denied> {
-        let (authorizer, accounts) = (&self.core.authorizer, self.core.accounts());
+        let (authorizer, accounts) = (&self.core.access.authorizer, self.core.accounts());
         let name = Some(&*user.name).filter(|name| !name.is_empty());
         let caller = authorizer.identify(&accounts, name, |account| {
             user.password
@@ -64,7 +64,7 @@ impl Host for BrokerHost {
     }
 
     fn has_accounts(&self) -> bool {
-        self.core.authorizer.authenticates()
+        self.core.access.authorizer.authenticates()
     }
 
     fn has_account(&self, name: &str) -> bool {
@@ -128,13 +128,13 @@ impl Host for BrokerHost {
             _ if is_closed => Refusal::Denied(remark),
             _ => Refusal::Busy(remark),
         })?;
-        if core.quotas.are_limited() {
+        if core.access.quotas.are_limited() {
             let client = if user.name.is_empty() {
                 user.address.ip().to_string()
             } else {
                 user.name.clone()
             };
-            if !core.quotas.take(&client, body_bytes, Instant::now()) {
+            if !core.access.quotas.take(&client, body_bytes, Instant::now()) {
                 let keys = "clientRequestsPerSecond, clientBytesPerSecond";
                 return Err(Refusal::Busy(format!(
                     "{client} asks for more than it may in a second ({keys})"

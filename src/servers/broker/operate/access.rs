@@ -60,7 +60,7 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
         }
         request::AUTH_DELETE_USER => {
             let name = named("username", field("username"))?;
-            let first = core.authorizer.options().first_user.as_ref();
+            let first = core.access.authorizer.options().first_user.as_ref();
             if first.is_some_and(|first| first.access_key == name) {
                 let remark = format!(
                     "{name} stands in the brokers' configuration: remove it from initAuthenticationUser first, or \
@@ -115,7 +115,7 @@ async fn set(
     for _ in 0..TRIES {
         core.read_barrier().await?;
         let accounts = core.accounts();
-        let first = core.authorizer.first_user(&accounts).filter(|(name, _)| *name == user);
+        let first = core.access.authorizer.first_user(&accounts).filter(|(name, _)| *name == user);
         let stored = accounts.get(user);
         let known = stored.or_else(|| first.map(|(_, account)| account));
         let wanted = make(known.map(|known| &**known))?;
@@ -124,7 +124,7 @@ async fn set(
         }
         let concerns_super = known.is_some_and(|known| known.is_super)
             || wanted.as_ref().is_some_and(|wanted| wanted.is_super);
-        if core.authorizer.authenticates() && concerns_super && !sender.is_super {
+        if core.access.authorizer.authenticates() && concerns_super && !sender.is_super {
             return Err(refused("only a super user may create or change a super user"));
         }
         if known.is_none() && accounts.len() >= USERS_MAX {
@@ -150,7 +150,8 @@ pub async fn read(core: &Core, command: &RemotingCommand) -> Outcome {
         let info = account.user_info(name);
         UserInfo { password: info.password.filter(|_| shows_secrets), ..info }
     };
-    let first = core.authorizer.first_user(&accounts).map(|(name, account)| (name, &**account));
+    let first =
+        core.access.authorizer.first_user(&accounts).map(|(name, account)| (name, &**account));
     let stored = accounts.iter().map(|(name, account)| (&**name, &**account));
     let mut all = first.into_iter().chain(stored);
     match command.code {

@@ -198,8 +198,8 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     put("costlyIgnoredKeys", core.config.costly_keys.join(","));
     put("ignoredTopicAttributes", ignored_attributes(core));
     put("certificatesEndMs", certificates);
-    let unseen = match core.authorizer.authenticates() {
-        true => core.seen_users.missing(&core.accounts()).join(","),
+    let unseen = match core.access.authorizer.authenticates() {
+        true => core.access.seen_users.missing(&core.accounts()).join(","),
         false => String::new(),
     };
     put("usersNeverSeen", unseen);
@@ -303,16 +303,16 @@ fn traffic_stats(core: &Core, put: Put<'_>) {
     let commits_us = core.replica.figures().commit_us.snapshot();
     put("putMessageDistributeTime", store::distribution(&commits_us));
     let (admission, files) = (&core.admission, OpenFiles::now());
-    let clients = core.clients.connected(|id| !core.front_ends.has(id));
+    let clients = core.clients.manager.connected(|id| !core.clients.front_ends.has(id));
     put(
         "clientsConnected",
-        (clients + core.front_ends.clients() + core.gateways.connections()).to_string(),
+        (clients + core.clients.front_ends.clients() + core.gateways.connections()).to_string(),
     );
     put("clientsRefusedTotal", admission.refused().to_string());
     let ago = admission.last_refused().map_or_else(String::new, |ago| ago.as_secs().to_string());
     put("clientsRefusedSecondsAgo", ago);
     put("openFilesLimit", files.limit().to_string());
-    put("groupsThatDisagree", core.clients.groups_that_disagree().join(","));
+    put("groupsThatDisagree", core.clients.manager.groups_that_disagree().join(","));
     put("forwardedTotal", stats.forwarded.totals().messages.to_string());
     put("parkedPulls", core.consuming.long_polling.parked().to_string());
     let open = core.view.with_state(|state| state.transactions().count());

@@ -113,7 +113,7 @@ pub fn one(core: &Core, group: &str) -> Outcome {
 
 /// The groups that have committed offsets in a topic or subscribe to it.
 pub fn groups_of_topic(core: &Core, topic: &str) -> Outcome {
-    let mut group_list: BTreeSet<String> = core.clients.groups_of_topic(topic);
+    let mut group_list: BTreeSet<String> = core.clients.manager.groups_of_topic(topic);
     group_list.extend(core.view.groups_of_topic(topic).iter().map(ToString::to_string));
     success_json(&GroupList { group_list })
 }
@@ -169,7 +169,7 @@ pub async fn time_spans(core: &Core, asked: &GroupInTopicHeader) -> Outcome {
 pub fn subscription(core: &Core, asked: GroupInTopicHeader) -> Outcome {
     let GroupInTopicHeader { topic, group } = asked;
     let whole = core.whole_topic(&topic).into_owned();
-    let subscription_data = match core.clients.subscription(&group, &topic) {
+    let subscription_data = match core.clients.manager.subscription(&group, &topic) {
         SubscriptionLookup::Found { subscription, .. } => {
             Some(SubscriptionData { topic: whole.clone(), ..subscription.data.clone() })
         }

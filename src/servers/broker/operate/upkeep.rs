@@ -42,7 +42,7 @@ pub fn queue_units(core: &Core, asked: &QueryConsumeQueueHeader) -> Outcome {
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     check_queue(queue_id, known.config.queue_nums(), topic)?;
     let group = asked.consumer_group.as_deref().filter(|group| !group.is_empty());
-    let subscription = match group.map(|group| core.clients.subscription(group, topic)) {
+    let subscription = match group.map(|group| core.clients.manager.subscription(group, topic)) {
         Some(SubscriptionLookup::Found { subscription, .. }) => Some(subscription),
         _ => None,
     };

@@ -44,8 +44,8 @@ pub fn note_requester(
         return Ok(());
     }
     let Some(client_id) = properties::get(text, REPLY_TO_CLIENT) else { return Ok(()) };
-    core.clients.signed_by(sent.connection.id(), caller);
-    if core.clients.bind_producer_channel(client_id, &sent.connection) {
+    core.clients.manager.signed_by(sent.connection.id(), caller);
+    if core.clients.manager.bind_producer_channel(client_id, &sent.connection) {
         return Ok(());
     }
     let remark = format!(
@@ -63,7 +63,7 @@ pub async fn take(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> O
         Failure::new(response::SYSTEM_ERROR, remark)
     })?;
     let born_host = forward::born_host(command, peer);
-    let pushed = match core.clients.channel_of(client_id) {
+    let pushed = match core.clients.manager.channel_of(client_id) {
         Some(channel) => push(core, command, &header, born_host, &channel).await,
         None => Err("it is not connected".to_owned()),
     };

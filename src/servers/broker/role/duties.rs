@@ -82,8 +82,8 @@ pub async fn sweep(core: Arc<Core>) {
         core.consuming.long_polling.expire(now);
         if now.duration_since(sampled_at) >= SAMPLE_PERIOD {
             sampled_at = now;
-            core.clients.expire(now);
-            core.front_ends.expire(now);
+            core.clients.manager.expire(now);
+            core.clients.front_ends.expire(now);
             core.consuming.popping.lite.expire(now);
             stuck::look(&core);
             sample(&core);

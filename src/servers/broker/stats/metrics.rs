@@ -168,7 +168,7 @@ fn count<'a>(
 }
 
 fn connections(core: &Core, page: &mut Page) {
-    let producers = core.clients.all_producers();
+    let producers = core.clients.manager.all_producers();
     let help = "Connections of producers, by language and version.";
     let mut family = page.family("rocketmq_producer_connections", Gauge, help, &[]);
     for ((language, version), connections) in count(producers.values().flatten()) {
@@ -177,8 +177,8 @@ fn connections(core: &Core, page: &mut Page) {
     }
     let help = "Connections of consumers, by group, language and version.";
     let mut family = page.family("rocketmq_consumer_connections", Gauge, help, &[]);
-    for group in core.clients.consumer_groups() {
-        let Some(description) = core.clients.describe_consumers(&group) else { continue };
+    for group in core.clients.manager.consumer_groups() {
+        let Some(description) = core.clients.manager.describe_consumers(&group) else { continue };
         for ((language, version), connections) in count(description.members.iter()) {
             let labels = [
                 ("consumer_group", group.as_str()),

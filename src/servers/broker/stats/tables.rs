@@ -148,20 +148,21 @@ fn clients(core: &Core) -> Vec<impl Serialize> {
     for (group, _) in core.view.groups().0 {
         add("consumer", &group, consumers(core, &group));
     }
-    for (group, members) in core.clients.all_producers() {
-        let own = members.iter().filter(|member| !core.front_ends.has(member.channel.id()));
+    for (group, members) in core.clients.manager.all_producers() {
+        let own = members.iter().filter(|member| !core.clients.front_ends.has(member.channel.id()));
         add("producer", &group, own.map(client_connection).collect());
     }
-    for group in core.front_ends.producer_groups() {
-        add("producer", &group, core.front_ends.producers(&group));
+    for group in core.clients.front_ends.producer_groups() {
+        add("producer", &group, core.clients.front_ends.producers(&group));
     }
     rows
 }
 
 fn consumers(core: &Core, group: &str) -> Vec<ClientConnection> {
-    let own = core.clients.describe_consumers(group).into_iter().flat_map(|found| found.members);
+    let own =
+        core.clients.manager.describe_consumers(group).into_iter().flat_map(|found| found.members);
     let others =
-        core.front_ends.consumers(group).into_iter().flat_map(|found| found.connection_set);
+        core.clients.front_ends.consumers(group).into_iter().flat_map(|found| found.connection_set);
     own.map(|member| client_connection(&member)).chain(others).collect()
 }
 
