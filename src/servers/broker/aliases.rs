@@ -56,7 +56,9 @@ async fn is_alias_query(core: &Core, command: &RemotingCommand) -> bool {
         && command.ext_fields.get(alias::WITHOUT).is_none()
         && core.leader_elsewhere().is_some();
     let Some(topic) = command.ext_fields.get("topic").filter(|_| may_be) else { return false };
-    let Some(route) = stock_route_of(core, topic).await else { return false };
+    let Some(route) = stock_route_of(&core.client, &core.registrar, topic).await else {
+        return false;
+    };
     let master_of = |name: &str| {
         route.broker_datas.iter().find(|it| it.broker_name == name).and_then(BrokerData::master)
     };

@@ -129,10 +129,10 @@ fn quotas(config: &BrokerConfig) -> Quotas {
 }
 
 /// Logs at startup if this broker accepts remote clients without authentication.
-pub fn log_if_unauthenticated(core: &Core) {
-    if !core.access.authorizer.authenticates() && !core.config.bind_address.is_loopback() {
+pub fn log_if_unauthenticated(config: &BrokerConfig, access: &AccessControl) {
+    if !access.authorizer.authenticates() && !config.bind_address.is_loopback() {
         tracing::info!(
-            bind_address = %core.config.bind_address,
+            bind_address = %config.bind_address,
             "clients need no account: whoever reaches this broker may read and change everything; see \
              docs/security.md"
         );

@@ -150,12 +150,6 @@ impl Core {
         self.members().is_member(self.config.raft_id()) && !self.replica.lineage().is_fenced()
     }
 
-    /// Returns whether routes should list this broker. A non-member receives no messages, and a standby is at a remote
-    /// site.
-    pub fn is_routed(&self) -> bool {
-        self.is_member() && !self.members().is_standby(self.config.raft_id())
-    }
-
     /// The client addresses of the other members, as far as they are known. A standby keeps its clients for a while
     /// after a switch, so it counts while it is connected.
     pub fn members_elsewhere(&self) -> Vec<String> {
@@ -207,15 +201,5 @@ impl Core {
         let config = SubscriptionGroupConfig::new(group);
         self.propose(Command::create_group_if_absent(&config)).await?;
         self.view.group(group).ok_or_else(|| Failure::no_group(group))
-    }
-
-    /// The store time of a message, if it is still kept.
-    pub fn store_time_ms(
-        &self,
-        topic: &str,
-        queue_id: i32,
-        offset: i64,
-    ) -> Result<Option<i64>, Failure> {
-        Ok(self.view.store_time(topic, queue_id, offset)?)
     }
 }

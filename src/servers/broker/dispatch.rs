@@ -189,7 +189,7 @@ async fn call_handler(
             let may_be_repeated = command.ext_fields.get(MAY_BE_REPEATED).is_some();
             match produce::transactions::end(core, &decision, principal).await {
                 Err(ended) if may_be_repeated && ended.code == response::ILLEGAL_OPERATION => {
-                    produce::ended_transaction::confirm(core, &decision, command)?;
+                    produce::ended_transaction::confirm(&core.view, &decision, command)?;
                 }
                 outcome => outcome?,
             }
@@ -278,8 +278,8 @@ async fn call_handler(
         }
         request::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
         request::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
-        request::GET_ALL_TOPIC_CONFIG => topic::all(core),
-        request::GET_TOPIC_CONFIG => topic::one(core, &named_topic(command)?),
+        request::GET_ALL_TOPIC_CONFIG => topic::all(&core.view),
+        request::GET_TOPIC_CONFIG => topic::one(&core.view, &named_topic(command)?),
         request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER => topic::system_topics(core),
         request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => group::update(core, body(command)?).await,
         request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
@@ -287,8 +287,8 @@ async fn call_handler(
         }
         request::DELETE_SUBSCRIPTIONGROUP => group::delete(core, &header(command)?).await,
         request::GET_CONSUME_STATS => group::consume_stats(core, &header(command)?).await,
-        request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => group::all(core),
-        request::GET_SUBSCRIPTIONGROUP_CONFIG => group::one(core, &named_group(command)?),
+        request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => group::all(&core.view),
+        request::GET_SUBSCRIPTIONGROUP_CONFIG => group::one(&core.view, &named_group(command)?),
         request::QUERY_TOPIC_CONSUME_BY_WHO => group::groups_of_topic(core, &named_topic(command)?),
         request::GET_BROKER_CONSUME_STATS => {
             let AllConsumeStatsHeader { is_order } = header(command)?;
@@ -298,8 +298,12 @@ async fn call_handler(
         request::QUERY_SUBSCRIPTION_BY_CONSUMER => group::subscription(core, header(command)?),
         request::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, command).await,
         request::CLONE_GROUP_OFFSET => offset::clone_offsets(core, &header(command)?).await,
-        request::QUERY_TOPICS_BY_CONSUMER => offset::topics_of_group(core, &named_group(command)?),
-        request::GET_CONSUMER_RUNNING_INFO => clients::asked::running_info(core, command).await,
+        request::QUERY_TOPICS_BY_CONSUMER => {
+            offset::topics_of_group(&core.view, &named_group(command)?)
+        }
+        request::GET_CONSUMER_RUNNING_INFO => {
+            clients::asked::running_info(&core.clients, command).await
+        }
         request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS => {
             clients::asked::consumer_status(core, &header(command)?).await
         }
@@ -330,11 +334,11 @@ async fn call_handler(
         }
         request::GET_PRODUCER_CONNECTION_LIST => {
             let ProducerGroupHeader { producer_group } = header(command)?;
-            clients::heartbeat::producers(core, &producer_group)
+            clients::heartbeat::producers(&core.clients, &producer_group)
         }
         request::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(core),
         request::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
-        request::GET_READ_INDEX => follower_read::read_index(core).await,
+        request::GET_READ_INDEX => follower_read::read_index(&core.replica).await,
         request::RAFT_STATUS => broker::raft_status(core),
         request::COMPARE_STATE => consistency::comparison::answer(core, command).await,
         request::RAISE_FEATURE_LEVEL => role::feature_level::raise_on_request(core).await,
@@ -367,7 +371,7 @@ async fn call_handler(
         request::GET_BROKER_EPOCH_CACHE => replication::epochs(core),
         request::CLEAN_EXPIRED_CONSUMEQUEUE => upkeep::clean_expired_queues(),
         request::CLEAN_UNUSED_TOPIC => upkeep::clean_unused_topics(),
-        request::DELETE_EXPIRED_COMMITLOG => upkeep::delete_expired(core),
+        request::DELETE_EXPIRED_COMMITLOG => upkeep::delete_expired(&core.disk),
         request::QUERY_CONSUME_QUEUE => upkeep::queue_units(core, &header(command)?),
         request::QUERY_MESSAGE => message::by_key(core, &header(command)?, principal),
         request::VIEW_MESSAGE_BY_ID => message::by_id(core, &header(command)?, principal),

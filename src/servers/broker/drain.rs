@@ -15,6 +15,7 @@ use raftmq_net::remoting::{Connection, RemotingCommand};
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep};
 
+use super::clients::Clients;
 use super::core::Core;
 use super::forward;
 use super::requests::Purpose;
@@ -52,9 +53,9 @@ impl Drain {
 }
 
 /// The connections that keep this member from stopping. A front end finds the leader by itself.
-pub(super) fn connections(core: &Core) -> Vec<Arc<Connection>> {
-    let all = core.drain.connections.lock().clone();
-    all.into_values().filter(|connection| !core.clients.front_ends.has(connection.id())).collect()
+pub(super) fn connections(clients: &Clients, drain: &Drain) -> Vec<Arc<Connection>> {
+    let all = drain.connections.lock().clone();
+    all.into_values().filter(|connection| !clients.front_ends.has(connection.id())).collect()
 }
 
 /// Waits until this member, already removed from the routes, has drained its clients and may stop.
@@ -65,7 +66,7 @@ pub(super) async fn wait(core: &Core) {
         if core.leader_elsewhere().is_some() {
             led_at = Instant::now();
         }
-        let connections = connections(core).len();
+        let connections = connections(&core.clients, &core.drain).len();
         if connections == 0 || core.serving() || led_at.elapsed() >= LEADERLESS_TIMEOUT {
             return;
         }

@@ -32,25 +32,23 @@ pub struct Failover {
     expects_leader: AtomicBool,
 }
 
-impl Core {
-    /// Returns whether clients should go to another member.
-    pub fn sheds_clients(&self) -> bool {
-        self.failover.is_cut_off.load(Ordering::Relaxed)
-            || self.drain.has_begun() && self.group_address().is_some()
-    }
+/// Returns whether clients should go to another member.
+pub fn sheds_clients(core: &Core) -> bool {
+    core.failover.is_cut_off.load(Ordering::Relaxed)
+        || core.drain.has_begun() && core.group_address().is_some()
+}
 
-    /// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
-    /// here for the end of an election.
-    #[cfg(not(madsim))]
-    pub fn stays_ready_during_election(&self) -> bool {
-        self.group_address().is_some() && self.failover.expects_leader.load(Ordering::Relaxed)
-    }
+/// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
+/// here for the end of an election.
+#[cfg(not(madsim))]
+pub fn stays_ready_during_election(core: &Core) -> bool {
+    core.group_address().is_some() && core.failover.expects_leader.load(Ordering::Relaxed)
+}
 
-    /// The client address of the leader, which may be this member.
-    fn leader(&self) -> Option<String> {
-        let leads = self.status.borrow().leader == Some(self.config.raft_id());
-        if leads { Some(self.identity.told_address.clone()) } else { self.leader_elsewhere() }
-    }
+/// The client address of the leader, which may be this member.
+fn leader_address(core: &Core) -> Option<String> {
+    let leads = core.status.borrow().leader == Some(core.config.raft_id());
+    if leads { Some(core.identity.told_address.clone()) } else { core.leader_elsewhere() }
 }
 
 /// Tracks changes of the group's leader and name servers while the broker runs. `front_end` is its gRPC front end.
@@ -68,7 +66,7 @@ pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
         }
         // A broker that is not a group member takes no part in Raft, and must rely on the name servers.
         let is_member = core.is_member();
-        let leader = core.leader().filter(|_| is_member);
+        let leader = leader_address(&core).filter(|_| is_member);
         if leader != known {
             if let Some(gateway) = gateway {
                 gateway.set_leader(&core.config.broker_name, leader.as_deref());
@@ -90,7 +88,7 @@ pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
         is_cut_off.store(led_at.elapsed() >= cut_off_after, Ordering::Relaxed);
         let was_led = last_leader.is_some() && led_at.elapsed() < election_timeout / 2;
         expects_leader.store(was_led, Ordering::Relaxed);
-        shedding_since = core.sheds_clients().then(|| shed(&core, shedding_since));
+        shedding_since = sheds_clients(&core).then(|| shed(&core, shedding_since));
     }
 }
 
@@ -105,7 +103,9 @@ fn shed(core: &Core, since: Option<Instant>) -> Instant {
         return Instant::now();
     };
     if core.group_address().is_some() && since.elapsed() >= BALANCER_NOTICES_WITHIN {
-        drain::connections(core).iter().for_each(|connection| connection.close_with_reset());
+        drain::connections(&core.clients, &core.drain)
+            .iter()
+            .for_each(|connection| connection.close_with_reset());
     }
     since
 }

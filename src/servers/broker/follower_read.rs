@@ -11,6 +11,8 @@ use std::future::Future;
 use raft_log::LogIndex;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
+use raftmq_replication::ReplicaHandle;
+use raftmq_state_machine::Write;
 use tokio::time::{Duration, Instant, timeout};
 
 use super::answer::{Outcome, success};
@@ -36,8 +38,8 @@ pub async fn serve<R: Future<Output = Outcome>>(core: &Core, run: impl Fn() -> R
 }
 
 /// Serves a follower's read index request: returns an index that covers everything acknowledged so far.
-pub async fn read_index(core: &Core) -> Outcome {
-    Ok(success().with_ext(INDEX, core.replica.read_index().await?.0))
+pub async fn read_index(replica: &ReplicaHandle<Write>) -> Outcome {
+    Ok(success().with_ext(INDEX, replica.read_index().await?.0))
 }
 
 /// Waits until this member has applied everything acknowledged before the call. Returns `None` if it cannot confirm
@@ -45,7 +47,8 @@ pub async fn read_index(core: &Core) -> Outcome {
 pub async fn catch_up(core: &Core) -> Option<()> {
     let question = RemotingCommand::request(request::GET_READ_INDEX);
     let (own, now) = (core.identity.address, Instant::now());
-    let answer = lead_or_forward(core, &question, own, now, || read_index(core)).await.ok()?;
+    let answer =
+        lead_or_forward(core, &question, own, now, || read_index(&core.replica)).await.ok()?;
     let index = LogIndex(answer.ext_fields.get(INDEX)?.parse().ok()?);
     // The status changes within a tick after an entry is applied.
     core.status.clone().wait_for(|_| core.view.applied() >= index).await.ok().map(drop)

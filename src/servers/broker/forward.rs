@@ -83,7 +83,7 @@ where
             return Err(no_leader());
         }
         if core.serving() {
-            static_topics::check_translated(core, command)?;
+            static_topics::check_translated(&core.view, command)?;
             match run().await {
                 Err(failure) if failure.not_leader => {}
                 outcome => return outcome,

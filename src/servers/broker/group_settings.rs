@@ -148,7 +148,7 @@ fn adopted(
 
 /// Adopts config file values into the log. Runs while this member leads in `term` and its file has an unadopted value.
 pub async fn adopt_files(core: Arc<Core>, term: Term) {
-    let own_list = name_server_list::of_file(&core);
+    let own_list = name_server_list::of_file(&core.config);
     let is_new = || {
         !pending(core.live.own(), &core.stored_settings()).is_empty()
             || name_server_list::is_outdated(&core, [&own_list].into_iter())

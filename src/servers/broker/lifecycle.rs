@@ -275,7 +275,7 @@ pub async fn start<H: Host>(
     vip_port::open(&core.config, &host.disk(), &server).await;
     #[cfg(not(madsim))]
     tasks.push(tokio::spawn(super::loopback::warn(core.clone())));
-    auth::log_if_unauthenticated(&core);
+    auth::log_if_unauthenticated(&core.config, &core.access);
     tracing::info!(
         broker = core.config.broker_name,
         member = core.config.dleger_self_id,

@@ -14,8 +14,7 @@ use raftmq_protocol::heartbeat::HeartbeatData;
 use raftmq_protocol::names;
 use raftmq_protocol::properties::RETRY_TOPIC;
 use raftmq_protocol::record::records;
-
-use super::core::Core;
+use raftmq_state_machine::GroupView;
 
 /// The fields in which requests name a topic. Short send headers use the second one.
 const TOPIC_FIELDS: [&str; 2] = ["topic", "b"];
@@ -57,26 +56,24 @@ pub fn retried(topic: &str, stored: &Bytes) -> Bytes {
     shown.freeze()
 }
 
-impl Core {
-    /// Returns the full name of a topic that may be stored under a shortened one.
-    pub fn whole_topic<'a>(&self, kept: &'a str) -> Cow<'a, str> {
-        if !names::is_shortened(kept) {
-            return kept.into();
-        }
-        let group = self.group_of_topic(kept);
-        group.map_or(kept.into(), |group| of_group(kept)(&group).into())
+/// Returns the full name of a topic that may be stored under a shortened one.
+pub fn whole_topic<'a>(view: &GroupView, kept: &'a str) -> Cow<'a, str> {
+    if !names::is_shortened(kept) {
+        return kept.into();
     }
+    let group = group_of_topic(view, kept);
+    group.map_or(kept.into(), |group| of_group(kept)(&group).into())
+}
 
-    /// The group whose retry or dead letter topic is stored under a name.
-    pub fn group_of_topic(&self, kept: &str) -> Option<String> {
-        let of_group = of_group(kept);
-        if !names::is_shortened(kept) {
-            return kept.strip_prefix(&*of_group("")).map(str::to_owned);
-        }
-        let (groups, _) = self.view.groups();
-        let mut groups = groups.iter().map(|(name, _)| &**name);
-        groups.find(|group| names::kept_topic(of_group(group)) == kept).map(str::to_owned)
+/// The group whose retry or dead letter topic is stored under a name.
+pub fn group_of_topic(view: &GroupView, kept: &str) -> Option<String> {
+    let of_group = of_group(kept);
+    if !names::is_shortened(kept) {
+        return kept.strip_prefix(&*of_group("")).map(str::to_owned);
     }
+    let (groups, _) = view.groups();
+    let mut groups = groups.iter().map(|(name, _)| &**name);
+    groups.find(|group| names::kept_topic(of_group(group)) == kept).map(str::to_owned)
 }
 
 /// Returns the function that builds a group's full retry or dead-letter topic name, matching the kind of `kept`.

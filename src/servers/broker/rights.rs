@@ -6,6 +6,7 @@ use raftmq_protocol::record::records;
 
 use super::answer::Failure;
 use super::core::Core;
+use super::long_names::whole_topic;
 
 impl Core {
     /// Checks that a principal may read all of these stored messages.
@@ -19,7 +20,7 @@ impl Core {
             return Ok(());
         }
         records(stored).map_while(Result::ok).try_for_each(|record| {
-            let whole = |kept| self.whole_topic(kept);
+            let whole = |kept| whole_topic(&self.view, kept);
             let read = principal.may_read((record.topic, record.properties), reading, whole);
             read.inspect_err(|_| self.stats.denied.count(1, 0)).map_err(Failure::from)
         })

@@ -14,10 +14,12 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::Duration;
 
+use super::Clients;
 use crate::answer::{Failure, Outcome, success_with};
 use crate::auth;
 use crate::core::Core;
 use crate::fields::header;
+use crate::long_names::whole_topic;
 use crate::operate::message;
 
 /// Timeout for a request to one client. Below the tools' own 15 s timeout.
@@ -26,10 +28,10 @@ const CLIENT_LIMIT: Duration = Duration::from_secs(10);
 const EACH_LIMIT: Duration = Duration::from_secs(3);
 
 /// Returns the state that a consumer reports (307).
-pub async fn running_info(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn running_info(clients: &Clients, command: &RemotingCommand) -> Outcome {
     let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
     let client_id = command.ext_fields.require("clientId")?;
-    let channel = channel(core, group, Some(client_id))?;
+    let channel = channel(clients, group, Some(client_id))?;
     pass_on(&channel, for_client(command), group).await
 }
 
@@ -41,13 +43,13 @@ pub async fn consume_directly(
 ) -> Outcome {
     let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
     let client_id = command.ext_fields.get("clientId").filter(|id| !id.is_empty());
-    let channel = channel(core, group, client_id)?;
+    let channel = channel(&core.clients, group, client_id)?;
     let mut ask = for_client(command);
     ask.ext_fields.insert("brokerName", &core.config.broker_name);
     if let Some(id) = command.ext_fields.get("msgId").filter(|id| !id.is_empty()) {
         let id =
             OffsetMessageId::decode(id).map_err(|error| Failure::invalid(error.to_string()))?;
-        ask.body = message::stored_at(core, id.offset)?;
+        ask.body = message::stored_at(&core.view, id.offset)?;
         core.check_reads(principal, &ask.body, Reading::Consumes)?;
         let consumer = core.principal_on(&channel, request::PULL_MESSAGE).ok_or_else(|| {
             Failure::new(response::NO_PERMISSION, "the consumer's user is no longer authorized")
@@ -81,7 +83,7 @@ pub async fn consumer_status(core: &Core, asked: &ConsumerStatusHeader) -> Outco
         return Err(Failure::new(response::CONSUMER_NOT_ONLINE, remark));
     }
     let ask = RemotingCommand::request(request::GET_CONSUMER_STATUS_FROM_CLIENT)
-        .with_ext("topic", core.whole_topic(topic).as_ref())
+        .with_ext("topic", whole_topic(&core.view, topic).as_ref())
         .with_ext("group", group.as_str());
     let answers = members.into_iter().map(|member| {
         let ask = ask.clone();
@@ -96,12 +98,16 @@ pub async fn consumer_status(core: &Core, asked: &ConsumerStatusHeader) -> Outco
     Ok(success_with(body.encode()))
 }
 
-fn channel(core: &Core, group: &str, client_id: Option<&str>) -> Result<Arc<Connection>, Failure> {
-    let members = core.clients.manager.describe_consumers(group).map(|group| group.members);
+fn channel(
+    clients: &Clients,
+    group: &str,
+    client_id: Option<&str>,
+) -> Result<Arc<Connection>, Failure> {
+    let members = clients.manager.describe_consumers(group).map(|group| group.members);
     let mut members = members.into_iter().flatten();
     let wanted = members.find(|member| client_id.is_none_or(|id| member.client_id == id));
     wanted.map(|member| member.channel).ok_or_else(|| {
-        if core.clients.front_ends.consumers(group).is_some() {
+        if clients.front_ends.consumers(group).is_some() {
             let remark =
                 format!("the consumers of {group} use gRPC, which does not support this request");
             return Failure::new(response::SYSTEM_ERROR, remark);

@@ -21,16 +21,18 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::heartbeat::{HeartbeatData, SubscriptionData};
 use raftmq_protocol::names;
 use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::Command;
 
 use super::manager::{GroupDescription, Member, Subscription};
-use super::{ids, kept_subscriptions};
+use super::{Clients, ids, kept_subscriptions};
 use crate::answer::{Failure, Outcome, refuse, success, success_json, success_with};
 use crate::consume::queue_locks;
 use crate::core::Core;
 use crate::fields::{body, named};
 use crate::forward::FORWARD_TIMEOUT;
 use crate::long_names;
+use crate::long_names::whole_topic;
 
 /// Maximum number of a heartbeat's commands that are proposed together, and so share a log entry.
 const COMMANDS_AT_ONCE: usize = 64;
@@ -182,8 +184,11 @@ pub fn unregister(
 
 /// The connections and subscriptions of a consumer group.
 pub fn consumers(core: &Core, group: &str) -> Outcome {
-    let own =
-        core.clients.manager.describe_consumers(group).map(|found| connection_of(core, &found));
+    let own = core
+        .clients
+        .manager
+        .describe_consumers(group)
+        .map(|found| connection_of(&core.view, &found));
     let body = match (own, core.clients.front_ends.consumers(group)) {
         (Some(mut own), Some(of_front_ends)) => {
             own.connection_set.extend(of_front_ends.connection_set);
@@ -201,9 +206,12 @@ pub fn consumers(core: &Core, group: &str) -> Outcome {
     Ok(success_with(body.encode()))
 }
 
-fn connection_of(core: &Core, description: &GroupDescription<Connection>) -> ConsumerConnection {
+fn connection_of(
+    view: &GroupView,
+    description: &GroupDescription<Connection>,
+) -> ConsumerConnection {
     let whole = |subscription: &SubscriptionData| {
-        let topic = core.whole_topic(&subscription.topic).into_owned();
+        let topic = whole_topic(view, &subscription.topic).into_owned();
         (topic.clone(), SubscriptionData { topic, ..subscription.clone() })
     };
     ConsumerConnection {
@@ -221,11 +229,11 @@ fn connection_of(core: &Core, description: &GroupDescription<Connection>) -> Con
 
 /// Lists a producer group's connections. A front end joins its clients' groups to receive their transaction checks, but
 /// the list shows its clients instead.
-pub fn producers(core: &Core, group: &str) -> Outcome {
-    let members = core.clients.manager.producers(group);
-    let own = members.iter().filter(|member| !core.clients.front_ends.has(member.channel.id()));
+pub fn producers(clients: &Clients, group: &str) -> Outcome {
+    let members = clients.manager.producers(group);
+    let own = members.iter().filter(|member| !clients.front_ends.has(member.channel.id()));
     let mut connection_set: Vec<ClientConnection> = own.map(client_connection).collect();
-    connection_set.extend(core.clients.front_ends.producers(group));
+    connection_set.extend(clients.front_ends.producers(group));
     if connection_set.is_empty() {
         let remark = format!("the producer group[{group}] not exist");
         return Err(Failure::new(response::SYSTEM_ERROR, remark));

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use raftmq_net::remoting::Language;
 use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, SubscriptionData};
 use raftmq_protocol::names;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, StoredSubscription, level};
 
 use super::manager::Subscription;
@@ -22,8 +23,8 @@ pub fn has_reliable_filter_type(language: Language) -> bool {
 }
 
 /// Returns a group's persisted subscription to a topic.
-pub fn kept(core: &Core, group: &str, topic: &str) -> Option<StoredSubscription> {
-    core.view.with_state(|state| state.subscriptions().get(group, topic).cloned())
+pub fn kept(view: &GroupView, group: &str, topic: &str) -> Option<StoredSubscription> {
+    view.with_state(|state| state.subscriptions().get(group, topic).cloned())
 }
 
 /// Returns the commands that update these groups' persisted subscriptions after a heartbeat.
@@ -44,7 +45,7 @@ pub(super) fn changes<'a>(
             if names::is_retry_topic(topic) || !is_topic {
                 continue;
             }
-            let change = change(&subscription, kept(core, group, topic), language);
+            let change = change(&subscription, kept(&core.view, group, topic), language);
             commands.extend(change.map(|new| Command::set_subscription(group, topic, new)));
         }
     }

@@ -20,6 +20,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use crate::answer::success_with;
 use crate::core::Core;
+use crate::failover::sheds_clients;
 use crate::forward::{POLL_PERIOD, is_forwarded};
 
 /// How long a new connection is watched. After that, the client's lost pulls have timed out anyway.
@@ -121,7 +122,7 @@ async fn rebalance(
 ) {
     sleep(pull_wait).await;
     // A consumer whose connection ends before the second notice has no queues until its own rebalance, 20 s later.
-    if core.sheds_clients() {
+    if sheds_clients(&core) {
         return;
     }
     let begins = core.clients.lost_pulls.with(&connection, |watched| {
@@ -137,7 +138,7 @@ async fn rebalance(
         .with_ext("consumerGroup", group.as_str());
     connection.send_oneway(notice.clone());
     let began = Instant::now();
-    while began.elapsed() < UNLISTED_FOR && !core.sheds_clients() {
+    while began.elapsed() < UNLISTED_FOR && !sheds_clients(&core) {
         sleep(POLL_PERIOD).await;
     }
     core.clients.lost_pulls.with(&connection, |watched| watched.unlisted.remove(&group));

@@ -14,13 +14,14 @@ use std::sync::atomic::Ordering;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use raft_log::{LogIndex, Term};
-use raftmq_net::remoting::{FieldError, RemotingCommand};
+use raftmq_config::BrokerConfig;
+use raftmq_net::remoting::{FieldError, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
-use raftmq_state_machine::Verdict;
 use raftmq_state_machine::store::checkpoint::StateDigest;
+use raftmq_state_machine::{GroupView, Verdict};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::agreement::Distrust;
+use super::agreement::{Agreement, Distrust};
 use crate::answer::{Failure, Outcome, success};
 use crate::core::Core;
 
@@ -87,7 +88,7 @@ pub async fn keep(core: Arc<Core>) {
             }
         };
         if !trusted {
-            return give_up(&core);
+            return give_up(&core.view, &core.config, &core.agreement);
         }
         let changed = tokio::select! {
             changed = marked.changed() => changed,
@@ -100,17 +101,15 @@ pub async fn keep(core: Arc<Core>) {
     }
 }
 
-fn give_up(core: &Core) {
-    let agreed = LogIndex(core.agreement.agreed.load(Ordering::Acquire));
+fn give_up(view: &GroupView, config: &BrokerConfig, agreement: &Agreement) {
+    let agreed = LogIndex(agreement.agreed.load(Ordering::Acquire));
     tracing::error!(
-        broker = core.config.broker_name, member = core.config.dleger_self_id, %agreed,
+        broker = config.broker_name, member = config.dleger_self_id, %agreed,
         "this member's state differs from the group's: it stops serving and rebuilds the state \
          from the log"
     );
-    core.view.distrust();
-    core.agreement
-        .distrust
-        .send_replace(Some(Distrust { agreed, rebuilt: core.agreement.rebuilt }));
+    view.distrust();
+    agreement.distrust.send_replace(Some(Distrust { agreed, rebuilt: agreement.rebuilt }));
 }
 
 /// Confirms the state of a new leader while it leads in that term. Returns false if it must not lead.
@@ -187,7 +186,7 @@ async fn compare_states(core: &Core, index: LogIndex, until: Instant) -> Compari
         .filter(|peer| !group.is_standby(peer.id))
         .filter_map(|peer| peer.client_addr);
     let mut asked: FuturesUnordered<_> =
-        others.map(|address| ask(core, address, index, own)).collect();
+        others.map(|address| ask(&core.client, address, index, own)).collect();
     let mut answers = Vec::new();
     loop {
         let judgement = judgement(own, &answers, members);
@@ -239,10 +238,15 @@ fn differs(one: Verdict, other: Verdict) -> bool {
     one != other && one != Verdict::Unknown && other != Verdict::Unknown
 }
 
-async fn ask(core: &Core, address: String, index: LogIndex, own: Verdict) -> PeerReport {
+async fn ask(
+    client: &RemotingClient,
+    address: String,
+    index: LogIndex,
+    own: Verdict,
+) -> PeerReport {
     let mut question = RemotingCommand::request(request::COMPARE_STATE).with_ext(INDEX, index.0);
     put(&mut question, own);
-    match core.client.invoke(&address, question, PEER_REQUEST_TIMEOUT).await {
+    match client.invoke(&address, question, PEER_REQUEST_TIMEOUT).await {
         Ok(answer) if answer.code == response::SUCCESS => match taken(&answer) {
             Ok(verdict) => {
                 let said = |name| answer.ext_fields.get(name) == Some("true");

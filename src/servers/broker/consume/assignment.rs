@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::body::{AssignedQueue, AssignmentBody, QueryAssignmentBody, RequestModeBody};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -19,6 +19,7 @@ use tokio::time::Duration;
 use crate::answer::{Failure, Outcome, success};
 use crate::clients::ids;
 use crate::core::Core;
+use crate::registration::registrar::Registrar;
 use crate::role::feature_level;
 
 const PULL: &str = "PULL";
@@ -59,7 +60,9 @@ pub async fn set_mode(core: &Core, wanted: &RequestModeBody) -> Outcome {
 pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     let QueryAssignmentBody { consumer_group: group, topic, client_id, .. } = asked;
     let sharing = core.view.with_state(|state| state.request_modes().popped(group, topic));
-    let Some(route) = route_of(core, topic).await else { return AssignmentBody::default() };
+    let Some(route) = route_of(&core.client, &core.registrar, topic).await else {
+        return AssignmentBody::default();
+    };
     let queues = route.readable_queues(topic);
     let consumers = Vec::from_iter(match core.has_own_consumers() {
         true => ids::of_all_members(core, group).await,
@@ -76,13 +79,26 @@ pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
 }
 
 /// Fetches a topic's route with the members' real addresses, without aliases.
-pub async fn route_of(core: &Core, topic: &str) -> Option<TopicRouteData> {
-    ask_route(core, route_request(topic).with_ext(raftmq_protocol::alias::WITHOUT, true)).await
+pub async fn route_of(
+    client: &RemotingClient,
+    registrar: &Registrar,
+    topic: &str,
+) -> Option<TopicRouteData> {
+    ask_route(
+        client,
+        registrar,
+        route_request(topic).with_ext(raftmq_protocol::alias::WITHOUT, true),
+    )
+    .await
 }
 
 /// A topic's route, as a name server gives it to stock clients.
-pub async fn stock_route_of(core: &Core, topic: &str) -> Option<TopicRouteData> {
-    ask_route(core, route_request(topic)).await
+pub async fn stock_route_of(
+    client: &RemotingClient,
+    registrar: &Registrar,
+    topic: &str,
+) -> Option<TopicRouteData> {
+    ask_route(client, registrar, route_request(topic)).await
 }
 
 fn route_request(topic: &str) -> RemotingCommand {
@@ -91,9 +107,13 @@ fn route_request(topic: &str) -> RemotingCommand {
         .with_ext("acceptStandardJsonOnly", true)
 }
 
-async fn ask_route(core: &Core, ask: RemotingCommand) -> Option<TopicRouteData> {
-    for name_server in &core.registrar.addresses() {
-        let answer = core.client.invoke(name_server, ask.clone(), ROUTE_LIMIT).await.ok();
+async fn ask_route(
+    client: &RemotingClient,
+    registrar: &Registrar,
+    ask: RemotingCommand,
+) -> Option<TopicRouteData> {
+    for name_server in &registrar.addresses() {
+        let answer = client.invoke(name_server, ask.clone(), ROUTE_LIMIT).await.ok();
         let answer = answer.filter(|answer| answer.code == response::SUCCESS);
         if let Some(route) = answer.and_then(|answer| TopicRouteData::decode(&answer.body).ok()) {
             return Some(route);

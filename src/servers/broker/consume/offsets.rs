@@ -18,16 +18,17 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::mirror::AllOffsets;
 use raftmq_protocol::{lite_topic, names};
 use raftmq_replication::machine::Refusal;
-use raftmq_state_machine::Boundary;
+use raftmq_state_machine::{Boundary, GroupView};
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant, timeout};
 
-use super::COMMITS_BACK_MAX;
 use super::commits::{CommitReply, OffsetKey};
+use super::{COMMITS_BACK_MAX, Consuming};
 use crate::answer::{Failure, Outcome, refuse, success};
 use crate::core::Core;
 use crate::fields::header;
 use crate::forward::{hand_over, is_forwarded, no_leader};
+use crate::long_names::whole_topic;
 
 /// How many times a late commit waits for other commits of its queue before it is refused.
 const LATE_TRIES: usize = 3;
@@ -41,22 +42,19 @@ pub fn commit(core: &Arc<Core>, request: Request) {
     if !core.serving() || is_forwarded(&request.command) {
         return take_late(core, request, began);
     }
-    let (key, offset) = match parse_commit(core, &request.command) {
+    let (key, offset) = match parse_commit(&core.view, &request.command) {
         Ok(commit) => commit,
         Err(failure) => return refuse(request.responder, &failure),
     };
-    match newest(core, &key) {
+    match newest(&core.view, &core.consuming, &key) {
         Some(newest) if offset < newest => commit_back(core, request, (key, offset), newest, began),
         _ => take(core, request, key, offset, began),
     }
 }
 
 /// The last offset that a group has committed, whether it is applied or not.
-fn newest(core: &Core, key: &OffsetKey) -> Option<i64> {
-    core.consuming
-        .commits
-        .newest(key)
-        .or_else(|| core.view.offset(&key.group, &key.topic, key.queue_id))
+fn newest(view: &GroupView, consuming: &Consuming, key: &OffsetKey) -> Option<i64> {
+    consuming.commits.newest(key).or_else(|| view.offset(&key.group, &key.topic, key.queue_id))
 }
 
 /// Handles a commit that moves the offset backwards. The consumer may intend this, but the commit may also have been
@@ -83,7 +81,8 @@ fn commit_back(
         // The checks below apply whether or not the wait timed out.
         drop(timeout(ABANDONED_WITHIN, request.connection.closing()).await);
         let is_abandoned = request.connection.is_abandoned() && !core.is_stopping();
-        let has_advanced = newest(&core, &key).is_some_and(|newest| from < newest);
+        let has_advanced =
+            newest(&core.view, &core.consuming, &key).is_some_and(|newest| from < newest);
         match (is_abandoned, has_advanced) {
             (true, _) => request.responder.respond(success()),
             // The higher offset may never be committed, if this member is partitioned.
@@ -95,11 +94,11 @@ fn commit_back(
 
 /// Commits an offset, unless an operator's reset prevents it.
 fn take(core: &Arc<Core>, request: Request, key: OffsetKey, offset: i64, began: Instant) {
-    if is_reset_pending(core, &key) {
+    if is_reset_pending(&core.view, &core.consuming, &key) {
         // This member may no longer lead, so the current leader has to decide.
         return take_late(core, request, began);
     }
-    if missed_reset(core, &key, request.connection.id(), offset).is_some() {
+    if missed_reset(&core.view, &core.consuming, &key, request.connection.id(), offset).is_some() {
         let remark =
             "the group's offset was reset; query the offset or pull before the next commit";
         return refuse(request.responder, &Failure::new(response::SYSTEM_BUSY, remark));
@@ -128,7 +127,7 @@ fn take_late(core: &Arc<Core>, request: Request, began: Instant) {
 /// Handles a commit that did not come directly from its client, and never moves the offset back. It may have been stuck
 /// at a paused or partitioned member while the client timed out and committed a higher offset elsewhere.
 async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
-    let (key, offset) = parse_commit(core, command)?;
+    let (key, offset) = parse_commit(&core.view, command)?;
     let (tell, told) = oneshot::channel();
     let mut reply: CommitReply = Box::new(move |outcome| {
         // Sending on the channel fails if the request was cancelled.
@@ -138,7 +137,7 @@ async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
         core.consuming.commits.settled(Some(&key)).await;
         // The answers below need no proposal, so this member has to make sure that it still leads.
         core.read_barrier().await?;
-        if is_reset_pending(core, &key) {
+        if is_reset_pending(&core.view, &core.consuming, &key) {
             return Ok(success());
         }
         let known = || core.view.offset(&key.group, &key.topic, key.queue_id);
@@ -156,34 +155,40 @@ async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
 
 /// Returns whether an offset reset is pending: the group has not pulled from the new offset yet. Until it does, commits
 /// are ignored, and none may be buffered that would reach the log after the reset is adopted.
-fn is_reset_pending(core: &Core, key: &OffsetKey) -> bool {
+fn is_reset_pending(view: &GroupView, consuming: &Consuming, key: &OffsetKey) -> bool {
     mistake!(CommitsUndoResets => return false);
-    pending_reset(core, key).is_some()
+    pending_reset(view, consuming, key).is_some()
 }
 
 /// Returns the target offset of a pending reset. The leader treats a reset as adopted as soon as the group pulls from
 /// the new offset, before the log records that.
-pub fn pending_reset(core: &Core, key: &OffsetKey) -> Option<i64> {
+pub fn pending_reset(view: &GroupView, consuming: &Consuming, key: &OffsetKey) -> Option<i64> {
     // Read before the state: a reset that is no longer listed here is already applied.
-    let taken = core.consuming.commits.taken_reset(key);
-    let reset = core.view.reset(&key.group, &key.topic, key.queue_id);
+    let taken = consuming.commits.taken_reset(key);
+    let reset = view.reset(&key.group, &key.topic, key.queue_id);
     reset.filter(|offset| taken != Some(*offset))
 }
 
 /// Returns a group's current offset, if a consumer at `offset` may have missed an offset reset.
-pub fn missed_reset(core: &Core, key: &OffsetKey, connection_id: u64, offset: i64) -> Option<i64> {
-    if core.consuming.reset_notices.is_empty() {
+pub fn missed_reset(
+    view: &GroupView,
+    consuming: &Consuming,
+    key: &OffsetKey,
+    connection_id: u64,
+    offset: i64,
+) -> Option<i64> {
+    if consuming.reset_notices.is_empty() {
         return None;
     }
-    let committed = core.view.offset(&key.group, &key.topic, key.queue_id)?;
+    let committed = view.offset(&key.group, &key.topic, key.queue_id)?;
     let now = Instant::now();
-    core.consuming
+    consuming
         .reset_notices
         .has_missed(key, connection_id, offset, committed, now)
         .then_some(committed)
 }
 
-fn parse_commit(core: &Core, command: &RemotingCommand) -> Result<(OffsetKey, i64), Failure> {
+fn parse_commit(view: &GroupView, command: &RemotingCommand) -> Result<(OffsetKey, i64), Failure> {
     let header: UpdateConsumerOffsetHeader = header(command)?;
     let (group, topic, queue_id) = (header.consumer_group, header.topic, header.queue_id);
     let offset = header.commit_offset;
@@ -192,15 +197,15 @@ fn parse_commit(core: &Core, command: &RemotingCommand) -> Result<(OffsetKey, i6
             "commitOffset is {offset}, but must not be negative"
         )));
     }
-    check_commit(core, &group, &topic, queue_id)?;
+    check_commit(view, &group, &topic, queue_id)?;
     Ok((OffsetKey { group, topic, queue_id }, offset))
 }
 
-fn check_commit(core: &Core, group: &str, topic: &str, queue_id: i32) -> Result<(), Failure> {
-    if core.view.group(group).is_none() {
+fn check_commit(view: &GroupView, group: &str, topic: &str, queue_id: i32) -> Result<(), Failure> {
+    if view.group(group).is_none() {
         return Err(Failure::no_group(group));
     }
-    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let known = view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     check_queue(queue_id, known.config.queue_nums(), topic)
 }
 
@@ -230,7 +235,7 @@ pub async fn query(
         core.consuming.reset_notices.heard(&key, connection_id, offset);
         return Ok(offset);
     }
-    if let Some(first) = young_queue(core, &key)?.filter(|_| zero_allowed) {
+    if let Some(first) = young_queue(&core.view, &core.consuming, &key)?.filter(|_| zero_allowed) {
         return Ok(first);
     }
     let remark = "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
@@ -240,7 +245,7 @@ pub async fn query(
 /// The applied offsets of all groups.
 pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
     core.read_barrier().await?;
-    let key = |topic: &str, group: &str| format!("{}@{group}", core.whole_topic(topic));
+    let key = |topic: &str, group: &str| format!("{}@{group}", whole_topic(&core.view, topic));
     let rows = core.view.offsets().0.into_iter();
     let rows = rows.map(|(group, topic, queues)| (key(&topic, &group), queues));
     let mut all = AllOffsets { offset_table: rows.collect(), ..AllOffsets::default() };
@@ -259,7 +264,8 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
     let marked = core.view.with_state(|state| {
         Vec::from_iter(state.done_inputs().pipelines().map(|it| it.topic.clone()))
     });
-    all.marked_topics.extend(marked.iter().map(|topic| core.whole_topic(topic).into_owned()));
+    all.marked_topics
+        .extend(marked.iter().map(|topic| whole_topic(&core.view, topic).into_owned()));
     Ok(all)
 }
 
@@ -268,17 +274,21 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
 ///
 /// Clients notice a new queue only after a while. Those that begin at the end would skip all messages that were sent
 /// until then.
-pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, Failure> {
+pub(super) fn young_queue(
+    view: &GroupView,
+    consuming: &Consuming,
+    key: &OffsetKey,
+) -> Result<Option<i64>, Failure> {
     let OffsetKey { topic, queue_id, .. } = key;
-    let (bounds, units) = core.view.units(topic, *queue_id, 0, 1)?;
+    let (bounds, units) = view.units(topic, *queue_id, 0, 1)?;
     // Offsets end with a lite topic, so even a long-time subscriber may have none. It must not skip recent messages
     // because retention has removed older ones.
     let has_start =
-        bounds.min <= core.view.first_offset(topic, *queue_id) || lite_topic::is_queue(topic);
+        bounds.min <= view.first_offset(topic, *queue_id) || lite_topic::is_queue(topic);
     let is_young = units.first().map_or(has_start, |first| {
-        let distance_bytes = core.view.max_position().0.saturating_sub(first.position.0);
-        (has_start && distance_bytes <= core.consuming.memory_reach_bytes)
-            || was_added_while_consuming(core, key, first.position).unwrap_or(has_start)
+        let distance_bytes = view.max_position().0.saturating_sub(first.position.0);
+        (has_start && distance_bytes <= consuming.memory_reach_bytes)
+            || was_added_while_consuming(view, key, first.position).unwrap_or(has_start)
     });
     Ok(is_young.then_some(bounds.min))
 }
@@ -287,12 +297,12 @@ pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, F
 /// consumed the other queues. New queues get the highest ids. A group's retry topic exists since its first heartbeat.
 /// If the retry topic is younger than the queue, the group is new: it may have begun at the end of some queues and not
 /// have reached this one yet. Without a retry topic the group's age is unknown, and the result is `None`.
-fn was_added_while_consuming(core: &Core, key: &OffsetKey, first: Position) -> Option<bool> {
-    let progress = core.view.progress(&key.group, &key.topic);
+fn was_added_while_consuming(view: &GroupView, key: &OffsetKey, first: Position) -> Option<bool> {
+    let progress = view.progress(&key.group, &key.topic);
     if progress.range(..key.queue_id).next().is_none() {
         return Some(false);
     }
-    let retry_topic = core.view.topic(&names::kept_topic(names::retry_topic(&key.group)));
+    let retry_topic = view.topic(&names::kept_topic(names::retry_topic(&key.group)));
     retry_topic.map(|topic| topic.created_position < first)
 }
 
@@ -322,5 +332,15 @@ pub async fn search_by_time(core: &Core, asked: &SearchOffsetHeader) -> Result<i
 pub async fn earliest_time_ms(core: &Core, queue: &QueueHeader) -> Result<i64, Failure> {
     core.read_barrier().await?;
     let first = core.view.min_offset(&queue.topic, queue.queue_id)?;
-    Ok(core.store_time_ms(&queue.topic, queue.queue_id, first)?.unwrap_or(-1))
+    Ok(store_time_ms(&core.view, &queue.topic, queue.queue_id, first)?.unwrap_or(-1))
+}
+
+/// The store time of a message, if it is still kept.
+pub fn store_time_ms(
+    view: &GroupView,
+    topic: &str,
+    queue_id: i32,
+    offset: i64,
+) -> Result<Option<i64>, Failure> {
+    Ok(view.store_time(topic, queue_id, offset)?)
 }

@@ -12,13 +12,14 @@ use std::future::ready;
 use std::sync::Arc;
 
 use raftmq_access::Principal;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::PullHeader;
 use raftmq_net::remoting::{Language, Request};
 use raftmq_protocol::code::response;
 use raftmq_protocol::light_queue;
 use raftmq_protocol::topic::permission;
 use raftmq_state_machine::traffic::GroupTraffic;
-use raftmq_state_machine::{FetchLimits, FetchResult, FetchStatus};
+use raftmq_state_machine::{FetchLimits, FetchResult, FetchStatus, GroupView};
 use tokio::time::{Duration, Instant, sleep_until};
 
 use super::catch_up::Reader;
@@ -26,13 +27,15 @@ use super::commits::OffsetKey;
 use super::filter::Filter;
 use super::long_polling::{Parked, Reason, Woken};
 use super::offsets::{self, check_queue};
-use super::paced_fetch;
 use super::parked_pull::Pull;
 use super::pull_filter;
+use super::{Consuming, paced_fetch};
 use crate::answer::{Failure, refuse, respond};
 use crate::core::Core;
+use crate::failover::sheds_clients;
 use crate::forward::{forward_pull, is_forwarded, no_leader};
 use crate::static_topics;
+use crate::storage::restored::offset_after_restore;
 use crate::{long_names, repair_wait};
 
 /// The longest time for which a pull is held, whatever its client asks. The client's own time limit is thirty
@@ -65,7 +68,7 @@ enum PullAction {
 
 /// Handles a pull request.
 pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
-    if let Err(failure) = static_topics::check_translated(core, &request.command) {
+    if let Err(failure) = static_topics::check_translated(&core.view, &request.command) {
         return refuse(request.responder, &failure);
     }
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
@@ -79,7 +82,7 @@ pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
             refused(core, request, principal, no_leader())
         }
         // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
-        Ok(checked) if !core.serving() && lacks_carried(core, &checked.topic) => {
+        Ok(checked) if !core.serving() && lacks_carried(&core.view, &checked.topic) => {
             refused(core, request, principal, no_leader());
         }
         Ok(mut checked) => {
@@ -109,9 +112,8 @@ pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
     }
 }
 
-fn lacks_carried(core: &Core, topic: &str) -> bool {
-    core.view.rules(topic).is_some_and(|rules| rules.has_own_retention())
-        && core.view.lacks_kept_log()
+fn lacks_carried(view: &GroupView, topic: &str) -> bool {
+    view.rules(topic).is_some_and(|rules| rules.has_own_retention()) && view.lacks_kept_log()
 }
 
 /// Returns the group's current offset, if this consumer may have missed an offset reset.
@@ -121,7 +123,8 @@ fn missed_reset(core: &Core, checked: &CheckedPull, connection_id: u64) -> Optio
     }
     let (group, topic) = (checked.traffic.group.to_string(), checked.topic.clone());
     let key = OffsetKey { group, topic, queue_id: checked.queue_id };
-    let committed = offsets::missed_reset(core, &key, connection_id, checked.offset);
+    let committed =
+        offsets::missed_reset(&core.view, &core.consuming, &key, connection_id, checked.offset);
     core.consuming.reset_notices.heard(&key, connection_id, committed.unwrap_or(checked.offset));
     committed
 }
@@ -247,7 +250,7 @@ fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Che
         topic: topic.to_owned(),
         queue_id,
         offset: header.queue_offset,
-        limits: limits(core, header.max_msg_nums, header.max_msg_bytes),
+        limits: limits(&core.config, header.max_msg_nums, header.max_msg_bytes),
         filter,
         hold: hold(core, header),
         commit: commits.then(|| (key(), header.commit_offset)),
@@ -256,15 +259,15 @@ fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Che
         traffic: core.view.traffic().of_group(group, counted_topic),
         reset: reset.and_then(|_| {
             let key = key();
-            offsets::pending_reset(core, &key).map(|offset| (key, offset))
+            offsets::pending_reset(&core.view, &core.consuming, &key).map(|offset| (key, offset))
         }),
     })
 }
 
-fn limits(core: &Core, messages: i32, bytes: Option<i32>) -> FetchLimits {
-    let messages = usize::try_from(messages).unwrap_or(0).clamp(1, core.config.max_transfer_count);
+fn limits(config: &BrokerConfig, messages: i32, bytes: Option<i32>) -> FetchLimits {
+    let messages = usize::try_from(messages).unwrap_or(0).clamp(1, config.max_transfer_count);
     let asked = bytes.and_then(|bytes| usize::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
-    let bytes_max = core.config.max_transfer_bytes;
+    let bytes_max = config.max_transfer_bytes;
     FetchLimits::of_pull(messages, asked.unwrap_or(bytes_max).min(bytes_max))
 }
 
@@ -335,7 +338,9 @@ fn fetch_when_writable(core: &Arc<Core>, pull: Pull) {
     let core = core.clone();
     tokio::spawn(async move {
         match pull.responder.until_room().await {
-            Some(bytes) if !was_reset(&core, &pull) => answer_or_wait(&core, pull, bytes),
+            Some(bytes) if !was_reset(&core.view, &core.consuming, &pull) => {
+                answer_or_wait(&core, pull, bytes)
+            }
             _ => ask_again(&core, pull),
         }
     });
@@ -360,7 +365,7 @@ fn fetch_after_repair(core: &Arc<Core>, mut pull: Pull) {
         };
         match repair_wait::retry(probe).await {
             Err(failure) => fail(pull, &failure),
-            Ok(()) if was_reset(&core, &pull) => ask_again(&core, pull),
+            Ok(()) if was_reset(&core.view, &core.consuming, &pull) => ask_again(&core, pull),
             Ok(()) => fetch_first(&core, pull),
         }
     });
@@ -373,7 +378,7 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: PullAction) {
         PullAction::NotBefore(turn) => fetch_again(core, pull, turn),
         // After an empty response the consumer would pull here again at once.
         PullAction::Wait(_) | PullAction::Beyond(_)
-            if pull.deadline.is_some() && core.sheds_clients() =>
+            if pull.deadline.is_some() && sheds_clients(core) =>
         {
             fail(
                 pull,
@@ -399,25 +404,25 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: PullAction) {
 /// Sends an empty "retry immediately" response, so that no more messages are buffered for a client that parks many
 /// pulls and does not read the responses.
 fn ask_again(core: &Core, pull: Pull) {
-    let later = without_messages(core, &pull, FetchStatus::NoMatchedMessage, pull.offset);
+    let later = without_messages(&core.view, &pull, FetchStatus::NoMatchedMessage, pull.offset);
     answer(core, pull, response::PULL_RETRY_IMMEDIATELY, &later);
 }
 
 /// Builds an empty fetch result without reading the queue.
-fn without_messages(core: &Core, pull: &Pull, status: FetchStatus, next: i64) -> FetchResult {
+fn without_messages(view: &GroupView, pull: &Pull, status: FetchStatus, next: i64) -> FetchResult {
     FetchResult {
         status,
         records: bytes::Bytes::new(),
         message_count: 0,
         next_begin_offset: next,
-        min_offset: core.view.min_offset(&pull.topic, pull.queue_id).unwrap_or(0),
-        max_offset: core.view.max_offset(&pull.topic, pull.queue_id),
+        min_offset: view.min_offset(&pull.topic, pull.queue_id).unwrap_or(0),
+        max_offset: view.max_offset(&pull.topic, pull.queue_id),
     }
 }
 
 /// Redirects a consumer to the offset to which an operator reset its group.
 fn redirect_to_reset(core: &Core, pull: Pull, offset: i64) {
-    let moved = without_messages(core, &pull, FetchStatus::OffsetReset, offset);
+    let moved = without_messages(&core.view, &pull, FetchStatus::OffsetReset, offset);
     answer(core, pull, response::PULL_OFFSET_MOVED, &moved);
 }
 
@@ -428,8 +433,13 @@ fn confirm_beyond(core: &Arc<Core>, mut pull: Pull) {
         let confirmed = core.read_barrier().await.is_ok();
         match try_fetch(&core, &pull, usize::MAX) {
             PullAction::Beyond(mut fetched) if confirmed => {
-                let restored =
-                    core.offset_after_restore(&pull.traffic.group, &pull.topic, pull.queue_id);
+                let restored = offset_after_restore(
+                    &core.view,
+                    &core.replica,
+                    &pull.traffic.group,
+                    &pull.topic,
+                    pull.queue_id,
+                );
                 fetched.next_begin_offset = restored.unwrap_or(fetched.next_begin_offset);
                 answer(&core, pull, response::PULL_OFFSET_MOVED, &fetched);
             }
@@ -451,7 +461,7 @@ fn fetch_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
     let core = core.clone();
     tokio::spawn(async move {
         sleep_until(turn).await;
-        match was_reset(&core, &pull) {
+        match was_reset(&core.view, &core.consuming, &pull) {
             // The client learns the new offset with its next pull.
             true => ask_again(&core, pull),
             false => fetch_first(&core, pull),
@@ -460,8 +470,8 @@ fn fetch_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
 }
 
 /// Returns whether an operator has reset the group since the pull arrived.
-fn was_reset(core: &Core, pull: &Pull) -> bool {
-    let reset = offsets::pending_reset(core, &pull.key());
+fn was_reset(view: &GroupView, consuming: &Consuming, pull: &Pull) -> bool {
+    let reset = offsets::pending_reset(view, consuming, &pull.key());
     reset.is_some_and(|offset| offset != pull.requested_offset)
 }
 

@@ -5,11 +5,13 @@
 //!
 //! Invariant: a pull gets unfiltered messages only if its consumer is known to compare tags itself.
 
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::Language;
 use raftmq_net::remoting::header::PullHeader;
 use raftmq_protocol::code::response;
 use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::names;
+use raftmq_state_machine::GroupView;
 
 use super::filter::{Filter, check_allowed};
 use super::retry_owner;
@@ -67,10 +69,10 @@ fn of_group(
                 return Ok(subscription.filter.clone()?);
             }
             let outdated = || refusal(response::SUBSCRIPTION_NOT_LATEST, "not latest");
-            without_heartbeat(core, header, language)?.ok_or_else(outdated)
+            without_heartbeat(&core.view, &core.config, header, language)?.ok_or_else(outdated)
         }
         SubscriptionLookup::Unknown => {
-            without_heartbeat(core, header, language)?.ok_or_else(missing)
+            without_heartbeat(&core.view, &core.config, header, language)?.ok_or_else(missing)
         }
         SubscriptionLookup::NotSubscribed => Err(missing()),
     }
@@ -78,21 +80,22 @@ fn of_group(
 
 /// Derives the filter from the replicated state and the pull. Returns `None` if only the next heartbeat can supply it.
 fn without_heartbeat(
-    core: &Core,
+    view: &GroupView,
+    config: &BrokerConfig,
     header: &PullHeader<'_>,
     language: Language,
 ) -> Result<Option<Filter>, Failure> {
     let says_tags = header.expression_type == EXPRESSION_TAG;
     // All clients subscribe to the whole of their retry topic.
     let is_believed = has_reliable_filter_type(language) || names::is_retry_topic(header.topic);
-    let kept = kept(core, header.consumer_group, header.topic);
+    let kept = kept(view, header.consumer_group, header.topic);
     let by_tags = match &kept {
         // A subscription newer than the persisted one may use SQL92.
         Some(kept) if kept.expression.is_none() => {
             says_tags && (is_believed || kept.version >= header.sub_version)
         }
         Some(kept) if kept.version >= header.sub_version => {
-            check_allowed(&core.config, EXPRESSION_SQL92)?;
+            check_allowed(config, EXPRESSION_SQL92)?;
             let expression = kept.expression.as_deref().unwrap_or_default();
             return Ok(Some(Filter::parse(EXPRESSION_SQL92, expression)?));
         }

@@ -18,12 +18,13 @@ use raftmq_protocol::body::{LockBatchRequest, LockBatchResponse};
 use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::static_topic::LOGICAL_BROKER_PREFIX;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, LOCK_BELIEF_MS, QueueLock, QueueName};
 use tokio::time::{Duration, sleep};
 
 use crate::answer::Failure;
-use crate::clients::ids;
 use crate::clients::manager::Departure;
+use crate::clients::{Clients, ids};
 use crate::core::Core;
 
 /// Maximum number of queues in one request. Clients send the queues of one broker, at most ten thousand.
@@ -39,11 +40,11 @@ pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchRes
     check(&request)?;
     core.group_or_create(&request.consumer_group).await?;
     let is_denied = |queue: &MessageQueue| {
-        let lock = lock_of(core, &request, queue);
+        let lock = lock_of(&core.view, &request, queue);
         let is_others = |lock: QueueLock| {
             *lock.client_id != *request.client_id && lock.lasts(core.view.lease_time_ms())
         };
-        !exists(core, queue) || lock.is_some_and(is_others)
+        !exists(&core.view, queue) || lock.is_some_and(is_others)
     };
     for _ in 0..LOCK_TRIES {
         let answer = try_lock(core, &request).await?;
@@ -70,17 +71,17 @@ fn left_out<'a>(
 async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchResponse, Failure> {
     let (group, client_id) = (&*request.consumer_group, &*request.client_id);
     let wanted: Vec<&MessageQueue> =
-        request.mq_set.iter().filter(|queue| exists(core, queue)).collect();
+        request.mq_set.iter().filter(|queue| exists(&core.view, queue)).collect();
     let mut free = Vec::new();
     let mut releases = Vec::new();
     for queue in &wanted {
         let name = name(queue);
         mistake!(LocksHeldQueues => { free.push(name); continue });
-        match lock_of(core, request, queue) {
+        match lock_of(&core.view, request, queue) {
             Some(lock)
                 if *lock.client_id != *client_id && lock.lasts(core.view.lease_time_ms()) =>
             {
-                if is_gone(core, group, &lock) {
+                if is_gone(&core.view, &core.clients, group, &lock) {
                     tracing::info!(
                         group, topic = queue.topic, queue = queue.queue_id, from = %lock.client_id,
                         to = client_id, "the lock of a client that is gone was given to another"
@@ -101,7 +102,8 @@ async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchRe
         locked.await?;
         drop(released);
     }
-    let held = wanted.into_iter().filter(|queue| holds(core, request, queue)).cloned().collect();
+    let held =
+        wanted.into_iter().filter(|queue| holds(&core.view, request, queue)).cloned().collect();
     Ok(LockBatchResponse { locked: held })
 }
 
@@ -109,11 +111,11 @@ async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchRe
 pub async fn unlock(core: &Core, request: LockBatchRequest) -> Result<(), Failure> {
     check(&request)?;
     let (group, client_id) = (&*request.consumer_group, &*request.client_id);
-    if !request.mq_set.iter().all(|queue| holds(core, &request, queue)) {
+    if !request.mq_set.iter().all(|queue| holds(&core.view, &request, queue)) {
         // A former leader does not know the locks that its successor has granted.
         core.read_barrier().await?;
     }
-    let held = request.mq_set.iter().filter(|queue| holds(core, &request, queue));
+    let held = request.mq_set.iter().filter(|queue| holds(&core.view, &request, queue));
     let queues: Vec<QueueName> = held.map(name).collect();
     if !queues.is_empty() {
         core.propose(Command::release_locks(group, client_id, queues, i64::MAX)).await?;
@@ -158,20 +160,23 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
 }
 
 /// Returns whether the holder is not connected to this leader and its client-side lease has expired.
-fn is_gone(core: &Core, group: &str, lock: &QueueLock) -> bool {
+fn is_gone(view: &GroupView, clients: &Clients, group: &str, lock: &QueueLock) -> bool {
     let gone_at_ms = lock.granted_ms + LOCK_BELIEF_MS + RESPONSE_TRANSIT_MS;
     mistake!(FreesUnseenHolders => let gone_at_ms = lock.granted_ms);
-    core.view.lease_time_ms() >= gone_at_ms
-        && !core.clients.manager.is_member(group, &lock.client_id)
+    view.lease_time_ms() >= gone_at_ms && !clients.manager.is_member(group, &lock.client_id)
 }
 
 /// Returns whether the requesting client holds the queue's lock.
-fn holds(core: &Core, request: &LockBatchRequest, queue: &MessageQueue) -> bool {
-    lock_of(core, request, queue).is_some_and(|lock| *lock.client_id == *request.client_id)
+fn holds(view: &GroupView, request: &LockBatchRequest, queue: &MessageQueue) -> bool {
+    lock_of(view, request, queue).is_some_and(|lock| *lock.client_id == *request.client_id)
 }
 
-fn lock_of(core: &Core, request: &LockBatchRequest, queue: &MessageQueue) -> Option<QueueLock> {
-    core.view.queue_lock(&request.consumer_group, &name(queue).topic, queue.queue_id)
+fn lock_of(
+    view: &GroupView,
+    request: &LockBatchRequest,
+    queue: &MessageQueue,
+) -> Option<QueueLock> {
+    view.queue_lock(&request.consumer_group, &name(queue).topic, queue.queue_id)
 }
 
 fn name(queue: &MessageQueue) -> QueueName {
@@ -179,15 +184,14 @@ fn name(queue: &MessageQueue) -> QueueName {
 }
 
 /// Returns whether there is such a queue that can be locked. A light queue cannot.
-fn exists(core: &Core, queue: &MessageQueue) -> bool {
+fn exists(view: &GroupView, queue: &MessageQueue) -> bool {
     let topic = name(queue).topic;
     if queue.broker_name.starts_with(LOGICAL_BROKER_PREFIX) {
-        let rules = core.view.rules(&topic);
+        let rules = view.rules(&topic);
         let mapping = rules.as_ref().and_then(|rules| rules.mapping.as_ref());
         return mapping.is_some_and(|it| it.led_items(queue.queue_id).is_some());
     }
-    let queues =
-        core.view.with_state(|state| Some(state.topics().get(&topic)?.config.queue_nums()));
+    let queues = view.with_state(|state| Some(state.topics().get(&topic)?.config.queue_nums()));
     queues.is_some_and(|queues| (0..queues).contains(&queue.queue_id))
 }
 

@@ -17,7 +17,9 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_state_machine::state::AckedBatch;
 use raftmq_state_machine::store::StoreError;
-use raftmq_state_machine::{Advance, FetchLimits, FetchStatus, NewMessage, Records, Revival};
+use raftmq_state_machine::{
+    Advance, FetchLimits, FetchStatus, GroupView, NewMessage, Records, Revival,
+};
 use tokio::time::{Duration, sleep};
 
 use super::due::{self, PAUSE_STUCK, is_intact};
@@ -89,7 +91,7 @@ impl Revived {
         let mut has_room = true;
         for distance in &batch.distances {
             let offset = batch.start_offset + i64::from(*distance);
-            match fetch(core, &batch, offset) {
+            match fetch(&core.view, &batch, offset) {
                 Ok(Some(stored)) => {
                     has_room = self.add(core, &batch, &stored);
                     if !has_room {
@@ -147,13 +149,13 @@ impl Revived {
 }
 
 /// The record of a message in flight; none if retention has removed it.
-fn fetch(core: &Core, batch: &AckedBatch, offset: i64) -> Result<Option<Bytes>, StoreError> {
+fn fetch(view: &GroupView, batch: &AckedBatch, offset: i64) -> Result<Option<Bytes>, StoreError> {
     let (topic, queue_id) = (&*batch.topic, batch.queue_id);
-    if offset < core.view.min_offset(topic, queue_id)? {
-        let position = core.view.expired_position(topic, queue_id, offset)?;
-        return position.map_or(Ok(None), |at| core.view.read_message_at(at));
+    if offset < view.min_offset(topic, queue_id)? {
+        let position = view.expired_position(topic, queue_id, offset)?;
+        return position.map_or(Ok(None), |at| view.read_message_at(at));
     }
-    let fetched = core.view.fetch(topic, queue_id, offset, ONE_MESSAGE, None)?;
+    let fetched = view.fetch(topic, queue_id, offset, ONE_MESSAGE, None)?;
     if fetched.status == FetchStatus::NoMatchedMessage || fetched.next_begin_offset > offset + 1 {
         // The message was compacted away, so a newer one with its key follows.
         return Ok(None);

@@ -19,7 +19,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::state::{TimerPlace, TimerProgress, level};
 use raftmq_state_machine::store::StoreError;
 use raftmq_state_machine::{
-    Advance, FetchLimits, Timeline, TimersAdvance, TimersRead, WaitingTimer,
+    Advance, FetchLimits, GroupView, Timeline, TimersAdvance, TimersRead, WaitingTimer,
 };
 use tokio::time::{Duration, sleep, timeout};
 
@@ -57,8 +57,8 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
 
 /// Returns whether timers may be pending. Below their feature level, a topic with the timer topic's name is a user
 /// topic.
-pub fn may_wait(core: &Core) -> bool {
-    core.view.topic(TIMER_TOPIC).is_some() && core.view.level() >= level::TIMERS
+pub fn may_wait(view: &GroupView) -> bool {
+    view.topic(TIMER_TOPIC).is_some() && view.level() >= level::TIMERS
 }
 
 /// Delivers due timers until none are left or the lock should be yielded. Returns the delay before the next round.
@@ -108,7 +108,7 @@ async fn poll(
     progress: Option<TimerProgress>,
     bytes_max: usize,
 ) -> Result<Due, Duration> {
-    if !may_wait(core) {
+    if !may_wait(&core.view) {
         return Err(POLL_PERIOD);
     }
     let permit = core.admit(Origin::Timer, None).map_err(|_| POLL_PERIOD)?;
@@ -162,7 +162,7 @@ fn due(
         let next_ms = if first_ms > now_ms { first_ms } else { now_ms + APPLIED_SOON_MS };
         return Ok(Next::NotBefore(next_ms));
     }
-    let recalled = recalled_until(core, until_ms);
+    let recalled = recalled_until(&core.view, until_ms);
     let mut due = Due {
         permit,
         batch: DueBatch::default(),
@@ -192,9 +192,9 @@ fn due(
 }
 
 /// Recalled timers that are due up to a time.
-pub fn recalled_until(core: &Core, due_ms: i64) -> BTreeSet<TimerPlace> {
+pub fn recalled_until(view: &GroupView, due_ms: i64) -> BTreeSet<TimerPlace> {
     let last = TimerPlace { due_ms, position: Position(u64::MAX) };
-    core.view.with_state(|state| state.timers().recalled().range(..=last).copied().collect())
+    view.with_state(|state| state.timers().recalled().range(..=last).copied().collect())
 }
 
 /// Adds a timer's message to the batch. Returns false if the entry is full.
@@ -205,7 +205,7 @@ fn add(
     bytes_max: usize,
     timer: &WaitingTimer,
 ) -> Result<bool, StoreError> {
-    let stored = fetch(core, timer)?;
+    let stored = fetch(&core.view, timer)?;
     let damaged = || StoreError::Damaged { position: timer.place.position };
     let record = RecordView::parse(&stored).map_err(|_| damaged())?;
     // The name of the destination may be longer than that of the timer topic.
@@ -222,9 +222,9 @@ fn add(
 ///
 /// # Errors
 /// If the record is corrupt. It is repaired in the background.
-pub fn fetch(core: &Core, timer: &WaitingTimer) -> Result<Bytes, StoreError> {
+pub fn fetch(view: &GroupView, timer: &WaitingTimer) -> Result<Bytes, StoreError> {
     let WaitingTimer { place, queue_id, offset } = *timer;
-    let stored = core.view.fetch(TIMER_TOPIC, queue_id, offset, ONE_MESSAGE, None)?.records;
+    let stored = view.fetch(TIMER_TOPIC, queue_id, offset, ONE_MESSAGE, None)?.records;
     let record = RecordView::parse(&stored).ok();
     if record.is_some_and(|record| is_intact(&record, TIMER_TOPIC, offset)) {
         return Ok(stored);

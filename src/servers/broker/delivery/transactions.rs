@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use raft_log::{Position, Term};
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::header::CheckTransactionHeader;
 use raftmq_protocol::code::{request, response};
@@ -21,7 +22,7 @@ use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names::TRANSACTION_GIVEN_UP_TOPIC;
 use raftmq_protocol::properties::{self, UNIQ_KEY};
 use raftmq_protocol::record::RecordView;
-use raftmq_state_machine::{Guard, TransactionChange, Write, WriteError};
+use raftmq_state_machine::{GroupView, Guard, TransactionChange, Write, WriteError};
 use tokio::time::{Duration, sleep};
 
 use crate::answer::{Failure, Outcome, success};
@@ -29,6 +30,7 @@ use crate::clients::manager::Member;
 use crate::core::Core;
 use crate::fields::header;
 use crate::forward::{HOP, is_forwarded};
+use crate::long_names::whole_topic;
 use crate::produce::transactions::{self, Half, first_position};
 use crate::repair_wait;
 
@@ -66,7 +68,7 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     let checks_max = core.config.transaction_check_max;
     // Skip corrupt half messages: their check cannot be sent, so it must not count.
     let (damaged, due): (Vec<i64>, Vec<i64>) = due.into_iter().partition(|transaction| {
-        transactions::half(core, *transaction).is_err_and(|failure| failure.awaits_repair)
+        transactions::half(&core.view, *transaction).is_err_and(|failure| failure.awaits_repair)
     });
     let (exhausted, due): (Vec<i64>, Vec<i64>) = core.view.with_state(|state| {
         let checks = |transaction: &i64| {
@@ -97,7 +99,7 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     }
     let mut elsewhere = RemoteProducers::new();
     for transaction in due {
-        let asked = match read_half(core, transaction).await {
+        let asked = match read_half(&core.view, transaction).await {
             Ok(Some(half)) => ask(core, &half, turn, &mut elsewhere).await,
             Ok(None) => Ok(()),
             Err(failure) => Err(failure),
@@ -111,13 +113,13 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
 }
 
 /// An open transaction with its half message, after a repair if that is needed.
-async fn read_half(core: &Core, transaction: i64) -> Result<Option<Half>, Failure> {
-    repair_wait::retry(|| ready(transactions::half(core, transaction))).await
+async fn read_half(view: &GroupView, transaction: i64) -> Result<Option<Half>, Failure> {
+    repair_wait::retry(|| ready(transactions::half(view, transaction))).await
 }
 
 /// Abandons a transaction that has exhausted its checks. Returns whether it has ended.
 async fn give_up(core: &Core, transaction: i64) -> bool {
-    let given_up = match read_half(core, transaction).await {
+    let given_up = match read_half(&core.view, transaction).await {
         Ok(Some(half)) => transactions::give_up(core, &half).await.map(|()| {
             let (group, checks) = (&half.open.producer_group, half.open.checks);
             tracing::warn!(
@@ -143,7 +145,7 @@ async fn ask(
     turn: &mut usize,
     elsewhere: &mut RemoteProducers,
 ) -> Result<(), Failure> {
-    let question = question(core, half)?;
+    let question = question(&core.config, half)?;
     let group = &half.open.producer_group;
     *turn = turn.wrapping_add(1);
     if ask_here(core, group, &question, *turn) {
@@ -195,7 +197,7 @@ pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
 /// Sends the check to a locally connected producer, chosen round-robin by `turn`. Returns whether there is one.
 fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -> bool {
     let (topic, mut producers) =
-        (core.whole_topic(topic_of(question)), core.clients.manager.producers(group));
+        (whole_topic(&core.view, topic_of(question)), core.clients.manager.producers(group));
     // Any client can claim a producer group, and the check contains the message, so authorize the producer. A front
     // end's groups are named after topics, for which it has already checked permissions.
     producers.retain(|Member { channel, .. }| match core.clients.front_ends.has(channel.id()) {
@@ -214,7 +216,7 @@ fn topic_of(question: &RemotingCommand) -> &str {
 }
 
 /// The request to a producer for a transaction's outcome. It contains the half message as it was sent.
-fn question(core: &Core, half: &Half) -> Result<RemotingCommand, Failure> {
+fn question(config: &BrokerConfig, half: &Half) -> Result<RemotingCommand, Failure> {
     let record = half.parse()?;
     let properties = half.checked(&record);
     let mut parts = record.parts();
@@ -234,7 +236,7 @@ fn question(core: &Core, half: &Half) -> Result<RemotingCommand, Failure> {
         msg_id: unique_key.clone(),
         transaction_id: unique_key,
         offset_msg_id: Some(OffsetMessageId { store_host: record.store_host, offset }.to_string()),
-        broker_name: Some(core.config.broker_name.clone()),
+        broker_name: Some(config.broker_name.clone()),
         producer_group: None,
     };
     Ok(RemotingCommand { body: body.freeze(), ..question.to_request() })
@@ -258,8 +260,11 @@ async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Resu
     }
     let mut bytes = 0;
     for some in below.chunks(KEPT_AT_ONCE) {
-        bytes +=
-            read_halves(core, some).await?.iter().map(|half| half.record.len() as u64).sum::<u64>();
+        bytes += read_halves(&core.view, some)
+            .await?
+            .iter()
+            .map(|half| half.record.len() as u64)
+            .sum::<u64>();
         if bytes > bytes_max {
             return Err(Failure::unavailable(
                 "the disk is too full to rewrite half messages: free space, or roll them back",
@@ -268,7 +273,7 @@ async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Resu
         tokio::task::yield_now().await;
     }
     for some in below.chunks(KEPT_AT_ONCE) {
-        let halves = read_halves(core, some).await?;
+        let halves = read_halves(&core.view, some).await?;
         let stored = join_all(halves.iter().map(|half| transactions::keep(core, half))).await;
         stored.into_iter().collect::<Result<(), Failure>>()?;
     }
@@ -277,10 +282,10 @@ async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Resu
 }
 
 /// Reads the half messages of those transactions that are still open.
-async fn read_halves(core: &Core, transactions: &[i64]) -> Result<Vec<Half>, Failure> {
+async fn read_halves(view: &GroupView, transactions: &[i64]) -> Result<Vec<Half>, Failure> {
     let mut halves = Vec::new();
     for transaction in transactions {
-        halves.extend(read_half(core, *transaction).await?);
+        halves.extend(read_half(view, *transaction).await?);
     }
     Ok(halves)
 }

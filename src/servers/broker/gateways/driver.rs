@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use raft_log::Term;
+use raftmq_config::BrokerConfig;
 use raftmq_gateway::{
     BadRow, ConnectionId, Limits, Machine, Output, Publication, Rows, Step, TICK_MS,
 };
@@ -27,7 +28,9 @@ use tokio::time::{Duration, Instant, MissedTickBehavior, interval, sleep, sleep_
 use super::Shared;
 use super::host::BrokerHost;
 use super::link::{Event, Pipe};
-use crate::core::Core;
+use crate::auth::AccessControl;
+use crate::core::{Core, Identity};
+use crate::produce::Producing;
 use crate::produce::admission::WritePermit;
 use crate::role::feature_level;
 
@@ -88,7 +91,11 @@ async fn store(
             };
             let (rows, now_ms) =
                 (step.rows.iter().map(row).collect(), raftmq_base::clock::now_ms());
-            let messages = step.messages.iter().map(|it| completed(core, it, now_ms)).collect();
+            let messages = step
+                .messages
+                .iter()
+                .map(|it| completed(&core.identity, &core.producing, it, now_ms))
+                .collect();
             let step = GatewayStep {
                 gateway,
                 term,
@@ -108,17 +115,22 @@ async fn store(
 }
 
 /// Completes a published message with the fields and properties that every record has.
-fn completed(core: &Core, given: &Publication, now_ms: i64) -> GatewayMessage {
+fn completed(
+    identity: &Identity,
+    producing: &Producing,
+    given: &Publication,
+    now_ms: i64,
+) -> GatewayMessage {
     let mut all = BytesMut::with_capacity(given.properties.len() + 96);
     all.extend_from_slice(&given.properties);
-    properties::append(&mut all, UNIQ_KEY, &core.producing.unique_ids.next(now_ms));
+    properties::append(&mut all, UNIQ_KEY, &producing.unique_ids.next(now_ms));
     properties::append(&mut all, MSG_REGION, REGION);
     let message = NewMessage {
         flag: 0,
         sys_flag: 0,
         born_timestamp_ms: now_ms,
         born_host: given.born_host,
-        store_host: core.identity.address,
+        store_host: identity.address,
         reconsume_times: 0,
         prepared_transaction_offset: 0,
         body: given.body.clone(),
@@ -134,16 +146,15 @@ fn completed(core: &Core, given: &Publication, now_ms: i64) -> GatewayMessage {
 
 /// Returns whether a certificate with this common name authenticates a user. Never true for the cluster's internal
 /// user.
-fn is_identity(core: &Core, name: &str) -> bool {
-    core.config.gateway_certificate_identity
-        && core.access.authorizer.options().own.as_ref().is_none_or(|own| own.access_key != name)
+fn is_identity(config: &BrokerConfig, access: &AccessControl, name: &str) -> bool {
+    config.gateway_certificate_identity
+        && access.authorizer.options().own.as_ref().is_none_or(|own| own.access_key != name)
 }
 
-fn limits(core: &Core) -> Limits {
-    let segment_bytes =
-        usize::try_from(core.config.mapped_file_size_commit_log).unwrap_or(usize::MAX);
-    let entry_bytes = core.config.memory_shares().entry_bytes_max.min(segment_bytes / 2);
-    let message_bytes_max = core.config.max_message_size;
+fn limits(config: &BrokerConfig) -> Limits {
+    let segment_bytes = usize::try_from(config.mapped_file_size_commit_log).unwrap_or(usize::MAX);
+    let entry_bytes = config.memory_shares().entry_bytes_max.min(segment_bytes / 2);
+    let message_bytes_max = config.max_message_size;
     Limits {
         message_bytes_max,
         step_bytes_target: STEP_BYTES_TARGET.min(entry_bytes / 16),
@@ -200,7 +211,7 @@ impl<'a> Driver<'a> {
                 raftmq_amqp::load(&rows, &*host, raftmq_amqp::Settings { virtual_hosts })?
             }
         };
-        *shared.machine.lock() = Some(Machine::new(protocol, &rows, host, limits(core))?);
+        *shared.machine.lock() = Some(Machine::new(protocol, &rows, host, limits(&core.config))?);
         Ok(driver)
     }
 
@@ -279,7 +290,8 @@ impl<'a> Driver<'a> {
             for event in events {
                 match event {
                     Event::Opened(id, mut peer, pipe) => {
-                        peer.identity.take_if(|name| !is_identity(core, name));
+                        peer.identity
+                            .take_if(|name| !is_identity(&core.config, &core.access, name));
                         pipes.insert(id, pipe);
                         machine.open(id, peer);
                     }

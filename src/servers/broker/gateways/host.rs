@@ -121,7 +121,7 @@ impl Host for BrokerHost {
         self.check_topic(topic)?;
         let config = core.view.topic(topic).map(|known| Arc::clone(&known.config));
         let is_closed = config.as_ref().is_some_and(|it| !permission::is_writable(it.perm));
-        let checked = check_body(core, body_bytes)
+        let checked = check_body(&core.view, &core.config, body_bytes)
             .and_then(|()| core.admit(Origin::Producer, config.as_deref()));
         checked.map_err(|Failure { code, remark, .. }| match code {
             response::MESSAGE_ILLEGAL => Refusal::Invalid(remark),

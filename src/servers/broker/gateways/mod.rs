@@ -22,6 +22,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::Term;
 use raftmq_base::log_throttle::LogThrottle;
+use raftmq_config::BrokerConfig;
 use raftmq_gateway::Machine;
 use raftmq_protocol::gateway::report::Report;
 use raftmq_protocol::gateway::{self, Gateway};
@@ -118,8 +119,8 @@ impl Gateways {
 }
 
 /// Returns whether this member has an MQTT or AMQP port.
-pub fn has_port(core: &Core) -> bool {
-    Gateway::ALL.into_iter().any(|gateway| port::number(&core.config, gateway) > 0)
+pub fn has_port(config: &BrokerConfig) -> bool {
+    Gateway::ALL.into_iter().any(|gateway| port::number(config, gateway) > 0)
 }
 
 /// Starts the gateways for a term. A gateway with stored state runs even without a local port: followers may have one,

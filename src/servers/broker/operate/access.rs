@@ -11,6 +11,7 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::body::{AclInfo, AuditLog, ChangeRecord, PolicyInfo, UserInfo};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::audit::AuditRecord;
 use raftmq_state_machine::state::{Command, level};
 
@@ -73,7 +74,7 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
         request::AUTH_CREATE_ACL | request::AUTH_UPDATE_ACL => {
             let acl: AclInfo = body(command)?;
             let subject = if field("subject").is_empty() { &acl.subject } else { field("subject") };
-            check_gateway_rules(core, &acl)?;
+            check_gateway_rules(&core.view, &acl)?;
             let add = |known: Option<&Account>| {
                 Ok(Some(changes::add_rules(known.ok_or_else(|| no_subject(subject))?, &acl)?))
             };
@@ -92,12 +93,12 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
 }
 
 /// Rejects a rule for MQTT or AMQP that would have no effect, under this leader or another one.
-fn check_gateway_rules(core: &Core, acl: &AclInfo) -> Result<(), Failure> {
+fn check_gateway_rules(view: &GroupView, acl: &AclInfo) -> Result<(), Failure> {
     let rules = acl.policies.iter().flat_map(|it| &it.entries).filter_map(|it| Rule::read(it).ok());
     rules.filter(gateway_rules::is_gateway_rule).try_for_each(|rule| {
         gateway_rules::validate(&rule).map_err(Failure::invalid)?;
         feature_level::require(
-            core.view.level(),
+            view.level(),
             level::GATEWAY_EXTENSIONS,
             "a rule for names of MQTT or AMQP",
         )

@@ -13,16 +13,18 @@ use raftmq_protocol::names;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::MASTER_ID;
 use raftmq_replication::machine::Refusal;
-use raftmq_replication::{MemberName, ReplicaStatus};
+use raftmq_replication::{MemberName, ReplicaHandle, ReplicaStatus};
 use raftmq_state_machine::state::LEVEL;
+use raftmq_state_machine::{GroupView, Write};
 
+use super::retirement::is_retired;
 use crate::answer::{Failure, Outcome, success, success_with};
 use crate::core::Core;
 use crate::disk::DISK_IS_FULL;
 use crate::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::produce::delayed::queue_of_level;
 use crate::registration::name_server_list;
-use crate::stats::counters::{MidnightTotals, shown_rates};
+use crate::stats::counters::{BrokerStats, MidnightTotals, shown_rates};
 use crate::stats::store;
 
 /// The version of the broker that tools show: the RocketMQ release whose protocol it speaks.
@@ -188,15 +190,15 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     };
     identity_stats(core, &mut put);
     traffic_stats(core, &mut put);
-    queue_stats(core, &mut put);
-    schedule_stats(core, &mut put);
-    timer_stats(core, &mut put);
+    queue_stats(&core.config, &core.replica, &mut put);
+    schedule_stats(&core.view, &core.config, &mut put);
+    timer_stats(&core.view, &core.stats, &mut put);
     log_stats(core, &mut put);
     put(FILE_SETTINGS, file_settings(core));
     put(LACKS_ARCHIVE, core.lacks_archive().to_string());
-    put("retired", core.is_retired().to_string());
+    put("retired", is_retired(&core.view).to_string());
     put("costlyIgnoredKeys", core.config.costly_keys.join(","));
-    put("ignoredTopicAttributes", ignored_attributes(core));
+    put("ignoredTopicAttributes", ignored_attributes(&core.view));
     put("certificatesEndMs", certificates);
     let unseen = match core.access.authorizer.authenticates() {
         true => core.access.seen_users.missing(&core.accounts()).join(","),
@@ -208,14 +210,14 @@ pub async fn runtime_info(core: &Core) -> Outcome {
 
 fn file_settings(core: &Core) -> String {
     let mut texts = core.live.own().texts();
-    texts.insert(name_server_list::KEY, name_server_list::of_file(core));
+    texts.insert(name_server_list::KEY, name_server_list::of_file(&core.config));
     serde_json::json!(texts).to_string()
 }
 
 /// Lists the first few ignored attributes that topics got from an earlier release or an import, as `topic:key`.
-fn ignored_attributes(core: &Core) -> String {
-    let rules = core.view.all_rules();
-    core.view.with_state(|state| {
+fn ignored_attributes(view: &GroupView) -> String {
+    let rules = view.all_rules();
+    view.with_state(|state| {
         let unconfirmed = state.topics().iter().flat_map(|(name, topic)| {
             let rules = rules.get(name);
             let time = topic.config.reserve_ms() != rules.and_then(|rules| rules.reserve_ms);
@@ -323,34 +325,34 @@ fn traffic_stats(core: &Core, put: Put<'_>) {
     put("dedupWindowNowMs", dedup.window_ms.to_string());
 }
 
-fn timer_stats(core: &Core, put: Put<'_>) {
+fn timer_stats(view: &GroupView, stats: &BrokerStats, put: Put<'_>) {
     let now_ms = raftmq_base::clock::now_ms();
     let rate = |flow: &Flow| {
         let window = flow.recent(SAMPLE_PERIOD_MS, now_ms);
         format!("{:.2}", window.per_second(window.counted.messages))
     };
-    let waited = core.view.traffic().known(names::TIMER_TOPIC);
-    put("timerCongestNum", core.view.timers_waiting().to_string());
+    let waited = view.traffic().known(names::TIMER_TOPIC);
+    put("timerCongestNum", view.timers_waiting().to_string());
     put("timerEnqueueTps", waited.map_or_else(|| "0".to_owned(), |topic| rate(&topic.put)));
-    put("timerDequeueTps", rate(&core.stats.timers_delivered));
+    put("timerDequeueTps", rate(&stats.timers_delivered));
 }
 
 /// The delivered offset of each delay level, and the end of its queue.
-fn schedule_stats(core: &Core, put: Put<'_>) {
-    for level in 1..=core.config.message_delay_level.max() {
+fn schedule_stats(view: &GroupView, config: &BrokerConfig, put: Put<'_>) {
+    for level in 1..=config.message_delay_level.max() {
         let queue_id = queue_of_level(level);
-        let next = core.view.schedule_next(queue_id);
-        let max = core.view.max_offset(names::SCHEDULE_TOPIC, queue_id);
+        let next = view.schedule_next(queue_id);
+        let max = view.max_offset(names::SCHEDULE_TOPIC, queue_id);
         put(&format!("scheduleMessageOffset_{level}"), format!("{next},{max}"));
     }
 }
 
-fn queue_stats(core: &Core, put: Put<'_>) {
+fn queue_stats(config: &BrokerConfig, replica: &ReplicaHandle<Write>, put: Put<'_>) {
     let queues = [
-        ("send", core.replica.waiting(), core.config.send_queue_capacity),
-        ("pull", 0, core.config.long_polling_requests_max),
+        ("send", replica.waiting(), config.send_queue_capacity),
+        ("pull", 0, config.long_polling_requests_max),
         ("query", 0, 0),
-        ("litePull", 0, core.config.long_polling_requests_max),
+        ("litePull", 0, config.long_polling_requests_max),
         ("ack", 0, 0),
     ];
     for (name, size, capacity) in queues {

@@ -14,19 +14,23 @@ use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::heartbeat::SubscriptionData;
 use raftmq_protocol::names;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, level};
 
 use super::attributes;
-use super::topic::{self, LIST_MAX};
+use super::topic::{self, LIST_MAX, message_queue};
 use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::clients::manager::SubscriptionLookup;
 use crate::consume::backlog::{self, Progress};
+use crate::consume::offsets::store_time_ms;
 use crate::core::Core;
 use crate::fields::named;
+use crate::long_names::whole_topic;
+use crate::stats::named::get_tps;
 
 /// Creates a group or changes its settings.
 pub async fn update(core: &Core, config: SubscriptionGroupConfig) -> Outcome {
-    store(core, &checked(core, config)?).await?;
+    store(core, &checked(&core.view, config)?).await?;
     Ok(success())
 }
 
@@ -38,7 +42,7 @@ pub async fn update_all(core: &Core, list: GroupConfigList) -> Outcome {
         let remark = format!("the request has {count} groups, but at most {LIST_MAX} are allowed");
         return Err(Failure::invalid(remark));
     }
-    let configs = list.group_config_list.into_iter().map(|config| checked(core, config));
+    let configs = list.group_config_list.into_iter().map(|config| checked(&core.view, config));
     let configs: Vec<_> = configs.collect::<Result<_, Failure>>()?;
     try_join_all(configs.iter().map(|config| store(core, config))).await?;
     Ok(success())
@@ -46,12 +50,12 @@ pub async fn update_all(core: &Core, list: GroupConfigList) -> Outcome {
 
 /// The settings to store. They replace the known ones, except that attributes are given as changes.
 fn checked(
-    core: &Core,
+    view: &GroupView,
     mut config: SubscriptionGroupConfig,
 ) -> Result<SubscriptionGroupConfig, Failure> {
     names::validate_group(&config.group_name)
         .map_err(|error| Failure::invalid(error.to_string()))?;
-    let known = core.view.group(&config.group_name);
+    let known = view.group(&config.group_name);
     let attributes = known.map(|known| known.attributes.clone()).unwrap_or_default();
     config.attributes = attributes::changed_by_pairs(OF_GROUPS, attributes, &config.attributes)?;
     Ok(config)
@@ -73,8 +77,9 @@ pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
     let mut topics = Vec::new();
     if clean_offset {
         topics = core.view.topics_of_group(group);
-        retry_topics
-            .extend(topics.iter().filter_map(|topic| topic::pop_retry_topic(core, group, topic)));
+        retry_topics.extend(
+            topics.iter().filter_map(|topic| topic::pop_retry_topic(&core.view, group, topic)),
+        );
     } else if core.view.level() < level::WHOLE_DELETIONS {
         // The deletion drops the in-flight state, so rewind the group to its first unacked message.
         let first = core.view.with_state(|state| state.popped().first_in_flight(group));
@@ -92,8 +97,8 @@ pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
 }
 
 /// The settings of all groups.
-pub fn all(core: &Core) -> Outcome {
-    let (groups, data_version) = core.view.groups();
+pub fn all(view: &GroupView) -> Outcome {
+    let (groups, data_version) = view.groups();
     let named = groups.into_iter().map(|(name, config)| (name.to_string(), (*config).clone()));
     let wrapper = SubscriptionGroupWrapper {
         data_version,
@@ -106,8 +111,8 @@ pub fn all(core: &Core) -> Outcome {
 }
 
 /// The settings of one group.
-pub fn one(core: &Core, group: &str) -> Outcome {
-    let config = core.view.group(group).ok_or_else(|| Failure::no_group(group))?;
+pub fn one(view: &GroupView, group: &str) -> Outcome {
+    let config = view.group(group).ok_or_else(|| Failure::no_group(group))?;
     Ok(success_with(config.encode()))
 }
 
@@ -151,14 +156,14 @@ pub async fn time_spans(core: &Core, asked: &GroupInTopicHeader) -> Outcome {
     let mut body = ConsumeTimeSpanBody::default();
     for queue_id in 0..known.config.queue_nums() {
         let bounds = core.view.bounds(topic, queue_id)?;
-        let stored_ms = |offset| core.store_time_ms(topic, queue_id, offset);
+        let stored_ms = |offset| store_time_ms(&core.view, topic, queue_id, offset);
         let min_time_stamp = stored_ms(bounds.min)?.unwrap_or(-1);
         let next = core.view.offset(group, topic, queue_id).unwrap_or(0).max(bounds.min);
         body.consume_time_span_set.push(QueueTimeSpan {
             consume_time_stamp: stored_ms(next - 1)?.unwrap_or(min_time_stamp),
             delay_time: stored_ms(next)?.map_or(0, |stored_ms| (now_ms - stored_ms).max(0)),
             max_time_stamp: stored_ms(bounds.max - 1)?.unwrap_or(-1),
-            message_queue: core.queue(topic, queue_id),
+            message_queue: message_queue(&core.view, &core.config, topic, queue_id),
             min_time_stamp,
         });
     }
@@ -168,7 +173,7 @@ pub async fn time_spans(core: &Core, asked: &GroupInTopicHeader) -> Outcome {
 /// The subscription of a group to a topic, as its connected consumers told it (345).
 pub fn subscription(core: &Core, asked: GroupInTopicHeader) -> Outcome {
     let GroupInTopicHeader { topic, group } = asked;
-    let whole = core.whole_topic(&topic).into_owned();
+    let whole = whole_topic(&core.view, &topic).into_owned();
     let subscription_data = match core.clients.manager.subscription(&group, &topic) {
         SubscriptionLookup::Found { subscription, .. } => {
             Some(SubscriptionData { topic: whole.clone(), ..subscription.data.clone() })
@@ -211,7 +216,7 @@ fn stats_of<'a>(
     let mut stats = ConsumeStats::default();
     for topic in topics {
         let Some(known) = core.view.topic(topic) else { continue };
-        stats.consume_tps += core.get_tps(group, topic);
+        stats.consume_tps += get_tps(&core.view, group, topic);
         for queue_id in 0..known.config.read_queue_nums {
             let bounds =
                 (core.view.first_offset(topic, queue_id), core.view.max_offset(topic, queue_id));
@@ -220,7 +225,7 @@ fn stats_of<'a>(
                 .with_state(|state| Progress::in_queue(state, group, (topic, queue_id), bounds));
             let last_timestamp = match progress.consumed {
                 0 => 0,
-                offset => core.store_time_ms(topic, queue_id, offset - 1)?.unwrap_or(0),
+                offset => store_time_ms(&core.view, topic, queue_id, offset - 1)?.unwrap_or(0),
             };
             let in_flight = core.consuming.pulled.in_flight((group, topic), queue_id, progress);
             let wrapper = OffsetWrapper {
@@ -230,7 +235,10 @@ fn stats_of<'a>(
                 // Tools show the difference as messages in flight.
                 pull_offset: progress.consumed.saturating_add(in_flight),
             };
-            stats.offset_table.0.insert(core.queue(topic, queue_id), wrapper);
+            stats
+                .offset_table
+                .0
+                .insert(message_queue(&core.view, &core.config, topic, queue_id), wrapper);
         }
     }
     Ok(stats)

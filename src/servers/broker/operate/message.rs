@@ -8,7 +8,7 @@ use raft_log::Position;
 use raftmq_access::{Principal, Reading};
 use raftmq_net::remoting::header::{QueryMessageHeader, ViewMessageHeader};
 use raftmq_protocol::code::response;
-use raftmq_state_machine::KeyQuery;
+use raftmq_state_machine::{GroupView, KeyQuery};
 
 use crate::answer::{Failure, Outcome, success, success_with};
 use crate::core::Core;
@@ -23,15 +23,15 @@ const ANSWER_BYTES_MAX: usize = 8 << 20;
 
 /// The message stored at a position.
 pub fn by_id(core: &Core, asked: &ViewMessageHeader, principal: &Principal) -> Outcome {
-    let stored = stored_at(core, asked.offset)?;
+    let stored = stored_at(&core.view, asked.offset)?;
     core.check_reads(principal, &stored, Reading::LooksUp)?;
     Ok(success_with(stored))
 }
 
 /// The record of the message that begins at an offset of the log.
-pub fn stored_at(core: &Core, offset: i64) -> Result<Bytes, Failure> {
+pub fn stored_at(view: &GroupView, offset: i64) -> Result<Bytes, Failure> {
     let position = u64::try_from(offset).ok().map(Position);
-    let found = position.map(|position| core.view.read_message_at(position)).transpose()?;
+    let found = position.map(|position| view.read_message_at(position)).transpose()?;
     found.flatten().ok_or_else(|| {
         let remark = format!("can not find message by the offset: {offset}");
         Failure::new(response::SYSTEM_ERROR, remark)

@@ -8,16 +8,18 @@ use raftmq_net::remoting::header::{CloneOffsetsHeader, ResetOffsetHeader};
 use raftmq_protocol::body::ResetOffsetBody;
 use raftmq_protocol::code::response;
 use raftmq_protocol::route::TopicList;
-use raftmq_state_machine::Boundary;
 use raftmq_state_machine::state::{Command, CommittedOffset};
+use raftmq_state_machine::{Boundary, GroupView};
 use tokio::time::Instant;
 
+use super::topic::message_queue;
 use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::consume::commits::OffsetKey;
 use crate::consume::offsets::check_queue;
 use crate::consume::reset_notices::Reset;
 use crate::core::Core;
 use crate::fields::{header, named};
+use crate::long_names::whole_topic;
 use crate::static_topics;
 
 /// The timestamp that stands for the end of a queue.
@@ -80,7 +82,9 @@ pub async fn reset(core: &Core, command: &RemotingCommand) -> Outcome {
                 target
             }
         };
-        body.offset_table.0.insert(core.queue(topic, queue_id), offset);
+        body.offset_table
+            .0
+            .insert(message_queue(&core.view, &core.config, topic, queue_id), offset);
     }
     if let Some(mapping) = mapping {
         static_topics::reset_former_queues(core, mapping, &before_a_move, command).await?;
@@ -130,8 +134,8 @@ pub async fn clone_offsets(core: &Core, asked: &CloneOffsetsHeader) -> Outcome {
 }
 
 /// The topics in which a group has offsets.
-pub fn topics_of_group(core: &Core, group: &str) -> Outcome {
-    let topics = core.view.topics_of_group(group);
-    let topic_list = topics.iter().map(|topic| core.whole_topic(topic).into_owned()).collect();
+pub fn topics_of_group(view: &GroupView, group: &str) -> Outcome {
+    let topics = view.topics_of_group(group);
+    let topic_list = topics.iter().map(|topic| whole_topic(view, topic).into_owned()).collect();
     success_json(&TopicList { topic_list, ..TopicList::default() })
 }

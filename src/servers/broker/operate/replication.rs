@@ -6,11 +6,13 @@
 use std::collections::BTreeMap;
 
 use raft_log::{LogIndex, Position};
+use raftmq_config::BrokerConfig;
 use raftmq_protocol::body::{
     EpochEntry, EpochEntryCache, HaClientInfo, HaConnectionInfo, HaRuntimeInfo,
 };
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus, Role};
+use raftmq_state_machine::GroupView;
 
 use crate::answer::{Outcome, success_with};
 use crate::core::Core;
@@ -31,12 +33,15 @@ pub fn ha_status(core: &Core) -> Outcome {
         ..HaRuntimeInfo::default()
     };
     if leads {
-        info.ha_connection_info =
-            status.peers.iter().map(|peer| connection(core, &status, peer)).collect();
+        info.ha_connection_info = status
+            .peers
+            .iter()
+            .map(|peer| connection(&core.view, &core.config, &status, peer))
+            .collect();
         let in_sync = info.ha_connection_info.iter().filter(|peer| peer.in_sync).count();
         info.in_sync_slave_nums = i32::try_from(in_sync).unwrap_or(i32::MAX);
     } else {
-        let committed = position_after(core, &status, status.commit);
+        let committed = position_after(&core.view, &status, status.commit);
         info.ha_client_runtime_info = HaClientInfo {
             activated: status.leader.is_some(),
             master_addr: core.leader_elsewhere().unwrap_or_default(),
@@ -100,7 +105,7 @@ pub fn standbys_behind_ms(core: &Core) -> Vec<(u64, i64)> {
         // A new leader has no match index for a disconnected member.
         let is_unknown = !peer.connected && peer.matched == LogIndex(0);
         let held = if is_unknown { core.replica.claimed_by(peer.id) } else { peer.matched };
-        let lacked = (held < status.applied).then(|| position_after(core, &status, held));
+        let lacked = (held < status.applied).then(|| position_after(&core.view, &status, held));
         let stored_ms = lacked.and_then(|at| {
             core.view.stored_ms_from(at.max(status.first_position), TIME_SEARCH_BYTES)
         });
@@ -114,10 +119,15 @@ pub fn standbys_behind_ms(core: &Core) -> Vec<(u64, i64)> {
         .collect()
 }
 
-fn connection(core: &Core, status: &ReplicaStatus, peer: &PeerStatus) -> HaConnectionInfo {
-    let configured = core.config.dleger_peers.iter().find(|known| known.raft_id() == peer.id);
+fn connection(
+    view: &GroupView,
+    config: &BrokerConfig,
+    status: &ReplicaStatus,
+    peer: &PeerStatus,
+) -> HaConnectionInfo {
+    let configured = config.dleger_peers.iter().find(|known| known.raft_id() == peer.id);
     let own = configured.map(ToString::to_string).unwrap_or_default();
-    let acknowledged = position_after(core, status, peer.matched);
+    let acknowledged = position_after(view, status, peer.matched);
     let in_sync =
         status.reaches(peer) && peer.matched.0 >= status.commit.0.min(status.last_index.0);
     HaConnectionInfo {
@@ -131,14 +141,14 @@ fn connection(core: &Core, status: &ReplicaStatus, peer: &PeerStatus) -> HaConne
 }
 
 /// Returns the log position just after an entry.
-fn position_after(core: &Core, status: &ReplicaStatus, index: LogIndex) -> Position {
+fn position_after(view: &GroupView, status: &ReplicaStatus, index: LogIndex) -> Position {
     if index >= status.last_index {
         return status.last_position;
     }
     if index < status.first_index {
         return Position(0);
     }
-    core.view.position_of(LogIndex(index.0 + 1)).unwrap_or(status.last_position)
+    view.position_of(LogIndex(index.0 + 1)).unwrap_or(status.last_position)
 }
 
 /// The terms in the log, each with its range.
@@ -150,7 +160,7 @@ pub fn epochs(core: &Core) -> Outcome {
     let mut end_of_term = end;
     while last >= first && first > 0 && found.len() < TERMS_MAX {
         let Some(term) = core.view.term_of(LogIndex(last))? else { break };
-        let begins = first_of_term(core, first, last, term.0)?;
+        let begins = first_of_term(&core.view, first, last, term.0)?;
         let Some(start) = core.view.position_of(LogIndex(begins)) else { break };
         found.push(EpochEntry {
             epoch: term.0.cast_signed(),
@@ -175,7 +185,7 @@ pub fn epochs(core: &Core) -> Outcome {
 /// The index of the first entry of a term. Terms never decrease from one entry to the next, so a binary search finds
 /// it.
 fn first_of_term(
-    core: &Core,
+    view: &GroupView,
     first: u64,
     last: u64,
     term: u64,
@@ -183,7 +193,7 @@ fn first_of_term(
     let (mut low, mut high) = (first, last);
     while low < high {
         let middle = low + (high - low) / 2;
-        match core.view.term_of(LogIndex(middle))? {
+        match view.term_of(LogIndex(middle))? {
             Some(found) if found.0 >= term => high = middle,
             // Retention may have removed the entry meanwhile, and with it all entries before.
             _ => low = middle + 1,

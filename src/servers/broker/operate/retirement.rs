@@ -7,11 +7,13 @@
 
 use std::collections::BTreeSet;
 
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_protocol::remains::Remains;
 use raftmq_protocol::topic::permission;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Kind, SetRetired, level};
 
 use crate::answer::{Failure, Outcome, success, success_json};
@@ -22,28 +24,27 @@ use crate::role::feature_level;
 /// A send that has passed its checks is stored or refused within this time.
 const SEND_LIMIT_MS: i64 = 3_000;
 
-impl Core {
-    /// Returns whether this group is retired.
-    pub fn is_retired(&self) -> bool {
-        self.view.with_state(|state| state.retired_at_ms().is_some())
-    }
+/// Returns whether this group is retired.
+pub fn is_retired(view: &GroupView) -> bool {
+    view.with_state(|state| state.retired_at_ms().is_some())
+}
 
-    /// The time from which this group refuses sends, if it is retired.
-    fn closes_at_ms(&self) -> Option<i64> {
-        let retired_at_ms = self.view.with_state(|state| state.retired_at_ms())?;
-        Some(retired_at_ms.saturating_add_unsigned(self.config.drain_timeout_ms))
-    }
+/// The time from which this group refuses sends, if it is retired.
+fn closes_at_ms(view: &GroupView, config: &BrokerConfig) -> Option<i64> {
+    let retired_at_ms = view.with_state(|state| state.retired_at_ms())?;
+    Some(retired_at_ms.saturating_add_unsigned(config.drain_timeout_ms))
+}
 
-    /// Rejects a producer's message if this group is retired.
-    pub fn check_not_retired(&self, topic: &str) -> Result<(), Failure> {
-        let is_closed = self.closes_at_ms().is_some_and(|at_ms| self.replica.now_ms() >= at_ms);
-        if is_closed && !stays_open(topic) {
-            let name = &self.config.broker_name;
-            let remark = format!("broker group {name} is retired: send to another one");
-            return Err(Failure::new(response::NO_PERMISSION, remark));
-        }
-        Ok(())
+/// Rejects a producer's message if this group is retired.
+pub fn check_not_retired(core: &Core, topic: &str) -> Result<(), Failure> {
+    let is_closed =
+        closes_at_ms(&core.view, &core.config).is_some_and(|at_ms| core.replica.now_ms() >= at_ms);
+    if is_closed && !stays_open(topic) {
+        let name = &core.config.broker_name;
+        let remark = format!("broker group {name} is retired: send to another one");
+        return Err(Failure::new(response::NO_PERMISSION, remark));
     }
+    Ok(())
 }
 
 fn stays_open(topic: &str) -> bool {
@@ -52,8 +53,8 @@ fn stays_open(topic: &str) -> bool {
 
 /// Returns a function giving the permission with which a topic is registered. A pipeline stage needs a writable route
 /// for its last outputs.
-pub fn routed_permission(core: &Core) -> impl Fn(&str, i32) -> i32 + use<> {
-    let outputs = core.view.with_state(|state| {
+pub fn routed_permission(view: &GroupView) -> impl Fn(&str, i32) -> i32 + use<> {
+    let outputs = view.with_state(|state| {
         state.retired_at_ms()?;
         Some(BTreeSet::from_iter(state.done_inputs().pipelines().map(|it| it.output_topic.clone())))
     });
@@ -71,7 +72,7 @@ pub async fn set(core: &Core, command: &RemotingCommand) -> Outcome {
     let is_retired = command.ext_fields.get_bool(field)?.ok_or(FieldError::Missing { field })?;
     feature_level::require(core.view.level(), level::RETIREMENT, "retiring a broker group")?;
     core.read_barrier().await?;
-    if is_retired != core.is_retired() {
+    if is_retired != self::is_retired(&core.view) {
         core.propose(Kind::SetRetired(SetRetired { is_retired }).into()).await?;
         tracing::info!(broker = core.config.broker_name, is_retired, "retirement changed");
     }
@@ -90,7 +91,7 @@ pub async fn remains(core: &Core) -> Outcome {
     if remains.unconsumed + remains.waiting + remains.open_transactions == 0 {
         remains = count(core)?;
     }
-    let closes_at_ms = core.closes_at_ms();
+    let closes_at_ms = closes_at_ms(&core.view, &core.config);
     remains.retired = closes_at_ms.is_some();
     remains.takes_sends_for_ms =
         closes_at_ms.map_or(0, |at_ms| (at_ms.saturating_add(SEND_LIMIT_MS) - now_ms).max(0));

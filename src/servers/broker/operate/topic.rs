@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::{OptionFuture, try_join_all};
 use raftmq_access::Principal;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::CreateTopicHeader;
 use raftmq_protocol::attributes::OF_TOPICS;
 use raftmq_protocol::body::{
@@ -20,16 +21,19 @@ use raftmq_protocol::route::TopicList;
 use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
 use raftmq_state_machine::state::{Command, CommittedOffset, EnabledRules, level};
-use raftmq_state_machine::{DEDUP_ATTRIBUTE, may_deduplicate};
+use raftmq_state_machine::{DEDUP_ATTRIBUTE, GroupView, may_deduplicate};
 use serde_json::json;
 use tokio::sync::MutexGuard;
 
 use super::attributes::{self, Attributes};
 use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::consume::backlog;
+use crate::consume::offsets::store_time_ms;
 use crate::core::Core;
+use crate::long_names::whole_topic;
 use crate::retention::log_keeps_ms;
 use crate::role::feature_level;
+use crate::stats::named::put_tps;
 
 /// Maximum number of queues of a topic. Each queue costs memory on every member.
 pub const QUEUES_MAX: i32 = 65_536;
@@ -46,7 +50,7 @@ pub async fn update(core: &Core, wanted: CreateTopicHeader, principal: &Principa
         wanted.attributes.as_deref().is_some_and(names_rule),
     )
     .await;
-    let (config, rules) = changed(core, wanted)?;
+    let (config, rules) = changed(&core.view, wanted)?;
     check(core, &config, &rules, principal)?;
     store(core, &config, rules).await?;
     drop(turn);
@@ -72,7 +76,7 @@ pub async fn update_all(core: &Core, list: TopicConfigList, principal: &Principa
         let changes = std::mem::take(&mut config.attributes);
         config.attributes = attributes::changed_by_pairs(
             OF_TOPICS,
-            known_attributes(core, &config.topic_name),
+            known_attributes(&core.view, &config.topic_name),
             &changes,
         )?;
         let rules = confirmed(&config, |key| changes.contains_key(&format!("+{key}")));
@@ -125,10 +129,10 @@ async fn store(core: &Core, config: &TopicConfig, rules: EnabledRules) -> Result
 
 /// Returns a topic's settings after a request, and the retention attributes that the request sets explicitly.
 pub fn changed(
-    core: &Core,
+    view: &GroupView,
     wanted: CreateTopicHeader,
 ) -> Result<(TopicConfig, EnabledRules), Failure> {
-    let known = known_attributes(core, &wanted.topic);
+    let known = known_attributes(view, &wanted.topic);
     let changes = wanted.attributes.unwrap_or_default();
     let config = TopicConfig {
         attributes: attributes::changed_by_text(OF_TOPICS, known, &changes)?,
@@ -147,8 +151,8 @@ pub fn changed(
     Ok((config, rules))
 }
 
-fn known_attributes(core: &Core, topic: &str) -> Attributes {
-    core.view.topic(topic).map(|known| known.config.attributes.clone()).unwrap_or_default()
+fn known_attributes(view: &GroupView, topic: &str) -> Attributes {
+    view.topic(topic).map(|known| known.config.attributes.clone()).unwrap_or_default()
 }
 
 /// Checks the settings of a topic whose mapping stays as it is, if it has one.
@@ -164,7 +168,7 @@ fn check(
             Err(Failure::invalid("a static topic cannot have priorities"))
         }
         Some(mapping) => {
-            refuse_compaction_after_move(core, config, mapping)?;
+            refuse_compaction_after_move(&core.view, config, mapping)?;
             mapping
                 .check(config.read_queue_nums.min(config.write_queue_nums))
                 .map_err(Failure::invalid)
@@ -178,12 +182,12 @@ fn check(
 
 /// Rejects enabling compaction after a queue has moved, because a group compacts only its own part of a logical queue.
 pub fn refuse_compaction_after_move(
-    core: &Core,
+    view: &GroupView,
     config: &TopicConfig,
     mapping: &Mapping,
 ) -> Result<(), Failure> {
     let was_compacted =
-        core.view.topic(&config.topic_name).is_some_and(|known| known.config.is_compacted());
+        view.topic(&config.topic_name).is_some_and(|known| known.config.is_compacted());
     let has_moved = mapping.hosted_queues.values().any(|items| items.len() > 1);
     if config.is_compacted() && !was_compacted && has_moved {
         return Err(Failure::invalid(
@@ -201,11 +205,11 @@ pub fn check_settings(
     principal: &Principal,
 ) -> Result<(), Failure> {
     refuse_system_topic(&config.topic_name, names::is_system_topic)?;
-    refuse_light_queue(core, &config.topic_name)?;
-    check_dedup(core, config)?;
-    check_retention(core, config, given)?;
+    refuse_light_queue(&core.view, &config.topic_name)?;
+    check_dedup(&core.view, config)?;
+    check_retention(&core.view, config, given)?;
     if keeps_less(core, config, given) {
-        principal.may_delete(&core.whole_topic(&config.topic_name))?;
+        principal.may_delete(&whole_topic(&core.view, &config.topic_name))?;
     }
     let (read_queue_nums, write_queue_nums) = (config.read_queue_nums, config.write_queue_nums);
     for (name, queue_nums) in
@@ -226,24 +230,26 @@ pub fn check_settings(
 }
 
 /// Validates a topic's deduplication attribute.
-fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
+fn check_dedup(view: &GroupView, config: &TopicConfig) -> Result<(), Failure> {
     match config.attributes.get(DEDUP_ATTRIBUTE).map(String::as_str) {
         Some("true") if !may_deduplicate(&config.topic_name) => Err(Failure::invalid(
             "a retry or dead letter topic cannot have dedup=true: its messages keep their unique keys",
         )),
-        Some("true") => {
-            feature_level::require(core.view.level(), level::DEDUPLICATION, "dedup=true")
-        }
+        Some("true") => feature_level::require(view.level(), level::DEDUPLICATION, "dedup=true"),
         _ => Ok(()),
     }
 }
 
 /// Validates the retention attributes that a request sets explicitly.
-fn check_retention(core: &Core, config: &TopicConfig, given: &EnabledRules) -> Result<(), Failure> {
+fn check_retention(
+    view: &GroupView,
+    config: &TopicConfig,
+    given: &EnabledRules,
+) -> Result<(), Failure> {
     if !given.confirms_reserve_time && !given.confirms_cleanup_policy {
         return Ok(());
     }
-    feature_level::require(core.view.level(), level::TOPIC_RULES, "a topic's own retention")?;
+    feature_level::require(view.level(), level::TOPIC_RULES, "a topic's own retention")?;
     let is_for_queues =
         config.has_lite_topics() || config.has_priorities() || !may_deduplicate(&config.topic_name);
     let remark = match config.is_compacted() {
@@ -279,8 +285,8 @@ fn refuse_system_topic(topic: &str, is_system: impl Fn(&str) -> bool) -> Result<
     Ok(())
 }
 
-fn refuse_light_queue(core: &Core, topic: &str) -> Result<(), Failure> {
-    if core.view.is_light_queue(topic) {
+fn refuse_light_queue(view: &GroupView, topic: &str) -> Result<(), Failure> {
+    if view.is_light_queue(topic) {
         let remark = format!(
             "{topic} is a light queue: it begins with its first message, and ends when its last one is removed"
         );
@@ -291,13 +297,13 @@ fn refuse_light_queue(core: &Core, topic: &str) -> Result<(), Failure> {
 
 /// Deletes a topic with its messages and the committed offsets of all groups.
 pub async fn delete(core: &Core, topic: &str) -> Outcome {
-    refuse_system_topic(topic, |topic| core.is_system_topic(topic))?;
-    refuse_light_queue(core, topic)?;
+    refuse_system_topic(topic, |topic| is_system_topic(&core.config, topic))?;
+    refuse_light_queue(&core.view, topic)?;
     // Flush buffered offset commits first, or they would apply to a recreated topic of this name.
     core.consuming.commits.settled(None).await;
     let groups = core.view.groups_of_topic(topic);
     let retry_topics: Vec<_> =
-        groups.iter().filter_map(|group| pop_retry_topic(core, group, topic)).collect();
+        groups.iter().filter_map(|group| pop_retry_topic(&core.view, group, topic)).collect();
     let popped = Vec::from_iter(groups.iter().map(|group| (&**group, topic)));
     let mut topics =
         delete_with_retries(core, vec![Command::delete_topic(topic)], &retry_topics, &popped)
@@ -310,11 +316,11 @@ pub async fn delete(core: &Core, topic: &str) -> Outcome {
 
 /// Returns the name of a group's POP retry topic for `topic`, whether or not it exists. Returns `None` if another group
 /// uses the same name, which can happen because group and topic names may contain `_`.
-pub(super) fn pop_retry_topic(core: &Core, group: &str, topic: &str) -> Option<Arc<str>> {
+pub(super) fn pop_retry_topic(view: &GroupView, group: &str, topic: &str) -> Option<Arc<str>> {
     let both = format!("{group}_{topic}");
     let mut splits = both.match_indices('_').map(|(at, _)| (&both[..at], &both[at + 1..]));
-    let is_shared = core.view.group(&both).is_some()
-        || splits.any(|(other, its)| other != group && !core.view.progress(other, its).is_empty());
+    let is_shared = view.group(&both).is_some()
+        || splits.any(|(other, its)| other != group && !view.progress(other, its).is_empty());
     let is_own = !is_shared && !names::is_retry_topic(topic);
     is_own.then(|| names::kept_topic(names::pop_retry_topic(group, topic)).into())
 }
@@ -330,7 +336,7 @@ pub(super) async fn delete_with_retries(
     let (mut deleted, mut skipped) = (Vec::new(), Vec::new());
     // The second pass catches retry topics or retry messages created by entries that were still in flight.
     for mut commands in [commands, Vec::new()] {
-        let ends = ends_of_shared_retries(core, popped, retry_topics);
+        let ends = ends_of_shared_retries(&core.view, popped, retry_topics);
         if ends != skipped && !ends.is_empty() {
             // An offset reset also drops the in-flight state of the retry messages that the group has popped.
             commands.push(Command::reset_offsets(ends.clone()));
@@ -349,7 +355,7 @@ pub(super) async fn delete_with_retries(
 
 /// Returns the end offsets of the shared retry topics, which must stay for other groups.
 fn ends_of_shared_retries(
-    core: &Core,
+    view: &GroupView,
     popped: &[(&str, &str)],
     deleted: &[Arc<str>],
 ) -> Vec<CommittedOffset> {
@@ -358,15 +364,15 @@ fn ends_of_shared_retries(
         // After an earlier deletion, the group has an offset in the retry topic only.
         let shared = match topic.starts_with(&names::pop_retry_topic(group, "")) {
             true => Some(topic.into()),
-            false => core.view.with_state(|state| backlog::pop_retry_topic(state, group, topic)),
+            false => view.with_state(|state| backlog::pop_retry_topic(state, group, topic)),
         };
         let shared = shared.filter(|name| !deleted.contains(name));
-        let Some(shared) = shared.and_then(|name| core.view.topic(&name)) else { continue };
+        let Some(shared) = shared.and_then(|name| view.topic(&name)) else { continue };
         ends.extend((0..shared.config.queue_nums()).map(|queue_id| CommittedOffset {
             group: group.to_owned(),
             topic: shared.name.to_string(),
             queue_id,
-            offset: core.view.max_offset(&shared.name, queue_id),
+            offset: view.max_offset(&shared.name, queue_id),
         }));
     }
     ends
@@ -377,24 +383,27 @@ pub async fn stats(core: &Core, topic: &str) -> Outcome {
     core.read_barrier().await?;
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     let mut table =
-        TopicStatsTable { topic_put_tps: core.put_tps(topic), ..TopicStatsTable::default() };
+        TopicStatsTable { topic_put_tps: put_tps(&core.view, topic), ..TopicStatsTable::default() };
     for queue_id in 0..known.config.queue_nums() {
         let bounds = core.view.bounds(topic, queue_id)?;
-        let last_stored_ms = core.store_time_ms(topic, queue_id, bounds.max - 1)?;
+        let last_stored_ms = store_time_ms(&core.view, topic, queue_id, bounds.max - 1)?;
         let offset = TopicOffset {
             last_update_timestamp: last_stored_ms.unwrap_or(0),
             max_offset: bounds.max,
             min_offset: bounds.min,
         };
-        table.offset_table.0.insert(core.queue(topic, queue_id), offset);
+        table
+            .offset_table
+            .0
+            .insert(message_queue(&core.view, &core.config, topic, queue_id), offset);
     }
     Ok(success_with(table.encode()))
 }
 
 /// The settings of all topics.
-pub fn all(core: &Core) -> Outcome {
-    let mut wrapper = core.topic_table();
-    for (topic, rules) in core.view.all_rules() {
+pub fn all(view: &GroupView) -> Outcome {
+    let mut wrapper = topic_table(view);
+    for (topic, rules) in view.all_rules() {
         let mapping = rules.mapping.as_ref().map(|mapping| (topic.to_string(), json!(mapping)));
         wrapper.topic_queue_mapping_detail_map.extend(mapping);
     }
@@ -404,9 +413,9 @@ pub fn all(core: &Core) -> Outcome {
 }
 
 /// The settings of one topic.
-pub fn one(core: &Core, topic: &str) -> Outcome {
-    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
-    let rules = core.view.rules(topic);
+pub fn one(view: &GroupView, topic: &str) -> Outcome {
+    let known = view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let rules = view.rules(topic);
     let Some(mapping) = rules.as_ref().and_then(|rules| rules.mapping.as_ref()) else {
         return Ok(success_with(known.config.encode()));
     };
@@ -417,49 +426,53 @@ pub fn one(core: &Core, topic: &str) -> Outcome {
 
 /// The system topics.
 pub fn system_topics(core: &Core) -> Outcome {
-    let table = core.topic_table().topic_config_table;
-    let topic_list = table.into_keys().filter(|topic| core.is_system_topic(topic)).collect();
+    let table = topic_table(&core.view).topic_config_table;
+    let topic_list =
+        table.into_keys().filter(|topic| is_system_topic(&core.config, topic)).collect();
     success_json(&TopicList { topic_list, ..TopicList::default() })
 }
 
-impl Core {
-    /// Returns whether a topic is a system topic: its name is reserved in every cluster, or the brokers of this cluster
-    /// create it.
-    pub fn is_system_topic(&self, topic: &str) -> bool {
-        let cluster = &self.config.broker_cluster_name;
-        names::is_system_topic(topic)
-            || [cluster.as_str(), &self.config.broker_name].contains(&topic)
-            || names::is_reply_topic(topic, cluster)
-            || self.trace_topic() == Some(topic)
-    }
+/// Returns whether a topic is a system topic: its name is reserved in every cluster, or the brokers of this cluster
+/// create it.
+pub fn is_system_topic(config: &BrokerConfig, topic: &str) -> bool {
+    let cluster = &config.broker_cluster_name;
+    names::is_system_topic(topic)
+        || [cluster.as_str(), &config.broker_name].contains(&topic)
+        || names::is_reply_topic(topic, cluster)
+        || trace_topic_name(config) == Some(topic)
+}
 
-    /// The topic for traces, if this group has one from its first start on.
-    pub fn trace_topic(&self) -> Option<&str> {
-        self.config.trace_topic_enable.then_some(self.config.msg_trace_topic_name.as_str())
-    }
+/// The topic for traces, if this group has one from its first start on.
+pub fn trace_topic_name(config: &BrokerConfig) -> Option<&str> {
+    config.trace_topic_enable.then_some(config.msg_trace_topic_name.as_str())
+}
 
-    /// The name of a queue of this broker group.
-    pub fn queue(&self, topic: &str, queue_id: i32) -> MessageQueue {
-        let broker_name = self.config.broker_name.clone();
-        MessageQueue { broker_name, queue_id, topic: self.whole_topic(topic).into_owned() }
-    }
+/// The name of a queue of this broker group.
+pub fn message_queue(
+    view: &GroupView,
+    config: &BrokerConfig,
+    topic: &str,
+    queue_id: i32,
+) -> MessageQueue {
+    let broker_name = config.broker_name.clone();
+    MessageQueue { broker_name, queue_id, topic: whole_topic(view, topic).into_owned() }
+}
 
-    /// All topics, with the version of their table.
-    pub fn topic_table(&self) -> TopicConfigSerializeWrapper {
-        let (topics, version) = self.view.topics();
-        let named = topics.into_iter().map(|topic| {
-            let topic_name = self.whole_topic(&topic.name).into_owned();
-            (topic_name.clone(), TopicConfig { topic_name, ..(*topic.config).clone() })
-        });
-        // Read the mappings after the topics, so that the topic table's version is never newer than a mapping.
-        let routed = self.view.all_rules().into_iter().filter_map(|(topic, rules)| {
-            Some((topic.to_string(), json!(rules.mapping.as_ref()?.for_route())))
-        });
-        TopicConfigSerializeWrapper {
-            data_version: version,
-            topic_queue_mapping_info_map: routed.collect(),
-            topic_config_table: named.collect(),
-            ..TopicConfigSerializeWrapper::default()
-        }
+/// All topics, with the version of their table.
+pub fn topic_table(view: &GroupView) -> TopicConfigSerializeWrapper {
+    let (topics, version) = view.topics();
+    let named = topics.into_iter().map(|topic| {
+        let topic_name = whole_topic(view, &topic.name).into_owned();
+        (topic_name.clone(), TopicConfig { topic_name, ..(*topic.config).clone() })
+    });
+    // Read the mappings after the topics, so that the topic table's version is never newer than a mapping.
+    let routed = view.all_rules().into_iter().filter_map(|(topic, rules)| {
+        Some((topic.to_string(), json!(rules.mapping.as_ref()?.for_route())))
+    });
+    TopicConfigSerializeWrapper {
+        data_version: version,
+        topic_queue_mapping_info_map: routed.collect(),
+        topic_config_table: named.collect(),
+        ..TopicConfigSerializeWrapper::default()
     }
 }

@@ -12,6 +12,7 @@ use crate::clients::manager::SubscriptionLookup;
 use crate::consume::filter::Filter;
 use crate::consume::offsets::check_queue;
 use crate::core::Core;
+use crate::disk::LogDisk;
 
 /// Maximum number of queue index entries in one response.
 const UNITS_MAX: i64 = 10_000;
@@ -29,8 +30,8 @@ pub fn clean_unused_topics() -> Outcome {
 }
 
 /// Removes expired messages now, whatever the hour.
-pub fn delete_expired(core: &Core) -> Outcome {
-    core.disk.ask_for_retention();
+pub fn delete_expired(disk: &LogDisk) -> Outcome {
+    disk.ask_for_retention();
     tracing::info!("an operator asks for expired messages to be removed now");
     Ok(success())
 }

@@ -7,6 +7,8 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 
 use crate::answer::Failure;
 use crate::core::Core;
+use crate::operate::retirement::check_not_retired;
+use crate::storage::restored::check_restore_fence;
 
 /// Where the records of a write come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,9 +96,9 @@ impl Core {
         for rule in Rule::ALL.into_iter().filter(|rule| rule.binds(origin, retention_waits)) {
             match rule {
                 Rule::Permission => self.check_writable(topic),
-                Rule::RestoreFence => self.check_restore_fence(),
+                Rule::RestoreFence => check_restore_fence(&self.view, &self.config, &self.replica),
                 Rule::DiskWatermark => self.check_disk_space(),
-                Rule::Retirement => self.check_not_retired(topic.map_or("", |it| &it.topic_name)),
+                Rule::Retirement => check_not_retired(self, topic.map_or("", |it| &it.topic_name)),
             }?;
         }
         #[cfg(madsim)]

@@ -15,6 +15,7 @@ use raftmq_protocol::topic::TopicConfig;
 use raftmq_state_machine::state::schedule_topic;
 use raftmq_state_machine::{Guard, NewMessage, Records, Write};
 
+use super::Producing;
 use crate::answer::Failure;
 use crate::core::Core;
 
@@ -73,8 +74,8 @@ pub fn park(
 }
 
 /// Picks one of `queues` queues, round-robin.
-pub fn any_queue(core: &Core, queues: i32) -> i32 {
-    let turn = core.producing.queue_turn.fetch_add(1, Ordering::Relaxed);
+pub fn any_queue(producing: &Producing, queues: i32) -> i32 {
+    let turn = producing.queue_turn.fetch_add(1, Ordering::Relaxed);
     (turn % queues.max(1).cast_unsigned()).cast_signed()
 }
 

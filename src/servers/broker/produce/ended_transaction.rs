@@ -10,24 +10,23 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::properties::UNIQ_KEY;
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::sysflag::TRANSACTION_COMMIT;
-use raftmq_state_machine::KeyQuery;
+use raftmq_state_machine::{GroupView, KeyQuery};
 
 use crate::answer::Failure;
-use crate::core::Core;
 
 /// Maximum number of messages with the same unique key that are compared, newest first.
 const COPIES_MAX: usize = 32;
 
 /// Checks a commit or rollback against the transaction's actual outcome, which must already be applied.
 pub fn confirm(
-    core: &Core,
+    view: &GroupView,
     header: &EndTransactionHeader,
     command: &RemotingCommand,
 ) -> Result<(), Failure> {
     let transaction = header.transaction;
     let (topic, key) = (command.ext_fields.require("topic")?, command.ext_fields.require("msgId")?);
     let query = KeyQuery { topic, key, messages: COPIES_MAX, begin_ms: 0, end_ms: i64::MAX };
-    let found = core.view.query_keys(query)?.records;
+    let found = view.query_keys(query)?.records;
     // The index also returns messages that have this string as a user key.
     let mut copies = found
         .iter()

@@ -124,7 +124,7 @@ pub async fn run(core: Arc<Core>) {
 }
 
 fn store_here(core: &Arc<Core>, Pending { request, principal, began, .. }: Pending) {
-    match static_topics::check_translated(core, &request.command) {
+    match static_topics::check_translated(&core.view, &request.command) {
         Ok(()) => send::store_late(core, request, principal, began),
         Err(failure) => refuse(request.responder, &failure),
     }

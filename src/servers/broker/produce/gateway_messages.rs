@@ -1,14 +1,16 @@
 //! Checks the messages that producers address to clients of MQTT and AMQP.
 
 use raftmq_access::Principal;
+use raftmq_config::BrokerConfig;
 use raftmq_protocol::code::response;
 use raftmq_protocol::gateway::{Gateway, ROUTE_ROWS, Target};
 use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH};
-use raftmq_state_machine::NewMessage;
+use raftmq_state_machine::{GroupView, NewMessage};
 
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::gateways;
+use crate::gateways::Gateways;
 
 /// Checks those of the messages sent to `topic` that carry an MQTT topic.
 pub fn check(
@@ -26,19 +28,22 @@ pub fn check(
         // Apache's MQTT proxy names light queues and reads them from every broker group, so any group may store its
         // messages.
         if properties::get(&message.properties, INNER_MULTI_DISPATCH).is_none() {
-            check_served_here(core)?;
+            check_served_here(&core.view, &core.config, &core.gateways)?;
         }
     }
     Ok(())
 }
 
 /// Rejects the send if only another group serves MQTT and AMQP, with a code that makes producers try another group.
-fn check_served_here(core: &Core) -> Result<(), Failure> {
-    let Some(other) = core.gateways.other_group.lock().clone() else { return Ok(()) };
-    let has_routes = |gateway| {
-        core.view.with_state(|state| state.rows(gateway).below(ROUTE_ROWS).next().is_some())
-    };
-    if gateways::has_port(core) || Gateway::ALL.into_iter().any(has_routes) {
+fn check_served_here(
+    view: &GroupView,
+    config: &BrokerConfig,
+    gateways: &Gateways,
+) -> Result<(), Failure> {
+    let Some(other) = gateways.other_group.lock().clone() else { return Ok(()) };
+    let has_routes =
+        |gateway| view.with_state(|state| state.rows(gateway).below(ROUTE_ROWS).next().is_some());
+    if gateways::has_port(config) || Gateway::ALL.into_iter().any(has_routes) {
         return Ok(());
     }
     let remark = format!(

@@ -4,10 +4,9 @@ use bytes::Bytes;
 use raft_log::Position;
 use raftmq_protocol::properties::UNIQ_KEY;
 use raftmq_protocol::record::RecordView;
-use raftmq_state_machine::KeyQuery;
+use raftmq_state_machine::{GroupView, KeyQuery};
 
 use crate::answer::Failure;
-use crate::core::Core;
 
 /// Maximum number of messages with one id that are compared.
 pub const SAME_ID_MAX: usize = 64;
@@ -15,27 +14,27 @@ pub const SAME_ID_MAX: usize = 64;
 /// Returns the record that a consumer group received from `position`. If retention has deleted that position, looks up
 /// the rewritten copy by message id, unless the id is ambiguous.
 pub fn find(
-    core: &Core,
+    view: &GroupView,
     group: &str,
     position: Position,
     id: Option<&str>,
 ) -> Result<Option<Bytes>, Failure> {
-    let in_place = core.view.read_message_at(position)?;
-    let Some(id) = id.filter(|_| in_place.is_none() && position < core.view.min_position()) else {
+    let in_place = view.read_message_at(position)?;
+    let Some(id) = id.filter(|_| in_place.is_none() && position < view.min_position()) else {
         return Ok(in_place);
     };
-    let consumed = core.view.topics_of_group(group);
+    let consumed = view.topics_of_group(group);
     let is_carried = |record: RecordView<'_>| {
-        let until = core.view.with_state(|state| {
+        let until = view.with_state(|state| {
             Some(state.kept_queues().get(record.topic, record.queue_id)?.carried_until())
         });
         record.property(UNIQ_KEY) == Some(id) && Some(record.queue_offset) < until
     };
     let mut found = Vec::new();
     for topic in
-        core.view.all_rules().into_keys().filter(|it| consumed.is_empty() || consumed.contains(it))
+        view.all_rules().into_keys().filter(|it| consumed.is_empty() || consumed.contains(it))
     {
-        if core.view.topic(&topic).is_some_and(|known| known.created_position <= position) {
+        if view.topic(&topic).is_some_and(|known| known.created_position <= position) {
             let query = KeyQuery {
                 topic: &topic,
                 key: id,
@@ -43,7 +42,7 @@ pub fn find(
                 begin_ms: 0,
                 end_ms: i64::MAX,
             };
-            found.extend(core.view.query_keys(query)?.records);
+            found.extend(view.query_keys(query)?.records);
         }
     }
     found.retain(|stored| RecordView::parse(stored).is_ok_and(is_carried));

@@ -5,6 +5,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, LITE_TOPIC};
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_protocol::{gateway, light_queue, lite_topic};
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{LightQueues, State, level};
 
 use crate::answer::Failure;
@@ -23,7 +24,7 @@ pub fn prepare(
     message: &mut Bytes,
 ) -> Result<(), Failure> {
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
-    check_room_for_routes(core, message).map_err(illegal)?;
+    check_room_for_routes(&core.view, message).map_err(illegal)?;
     let lite = config.has_lite_topics().then(|| properties::get(message, LITE_TOPIC)).flatten();
     let (what, needed, code) = match lite {
         Some(name) => {
@@ -66,14 +67,14 @@ pub fn prepare(
 }
 
 /// Checks that the properties of a message for MQTT or AMQP clients leave space for their queue names.
-fn check_room_for_routes(core: &Core, message: &[u8]) -> Result<(), String> {
+fn check_room_for_routes(view: &GroupView, message: &[u8]) -> Result<(), String> {
     let bytes_max = gateway::PROPERTIES_BYTES_MAX;
     // Recording a light queue's offset takes less than four times the length of the queue's name.
     if 5 * message.len() <= bytes_max || properties::get(message, gateway::ORIGIN_TOPIC).is_none() {
         return Ok(());
     }
     let named = properties::get(message, INNER_MULTI_DISPATCH).unwrap_or_default();
-    if message.len() + 4 * named.len() > bytes_max && core.view.with_state(State::has_rows) {
+    if message.len() + 4 * named.len() > bytes_max && view.with_state(State::has_rows) {
         return Err(format!(
             "a message with originMqttTopic has at most {bytes_max} bytes of properties"
         ));
@@ -85,8 +86,8 @@ fn check_room_for_routes(core: &Core, message: &[u8]) -> Result<(), String> {
 ///
 /// # Errors
 /// If `topic` is a light queue.
-pub fn refuse(core: &Core, topic: &str) -> Result<(), Failure> {
-    if core.view.is_light_queue(topic) {
+pub fn refuse(view: &GroupView, topic: &str) -> Result<(), Failure> {
+    if view.is_light_queue(topic) {
         let remark = match lite_topic::parts(topic) {
             Some((parent, name)) => format!(
                 "{topic} is the queue of a lite topic: send the message to {parent}, with the property \

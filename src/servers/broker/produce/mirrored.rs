@@ -11,7 +11,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::mirror::{COPIES_MAX, progress_name};
 use raftmq_protocol::{names, record};
 use raftmq_state_machine::state::level;
-use raftmq_state_machine::{Guard, NewMessage, Records, TopicRef, Write, WriteError};
+use raftmq_state_machine::{GroupView, Guard, NewMessage, Records, TopicRef, Write, WriteError};
 use smallvec::SmallVec;
 
 use super::admission::Origin;
@@ -35,14 +35,14 @@ struct Destination {
 /// Returns the source offset up to which a queue has been mirrored (exclusive).
 pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome {
     core.read_barrier().await?;
-    let Destination { topic, queue_id, origin } = destination(core, command)?;
+    let Destination { topic, queue_id, origin } = destination(&core.view, command)?;
     let offset = core.view.offset(&progress_name(&origin), &topic.name, queue_id);
     Ok(success().with_ext("offset", offset.unwrap_or(0)))
 }
 
 /// Stores mirrored messages, if they start at the mirror's recorded progress.
 pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
-    let Destination { topic, queue_id, origin } = destination(core, command)?;
+    let Destination { topic, queue_id, origin } = destination(&core.view, command)?;
     let permit = core.admit(Origin::Mirror, Some(&topic.config))?;
     let messages = messages(core, &topic, &command.body)?;
     let count = messages.len() as i64;
@@ -63,8 +63,8 @@ pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
     }
 }
 
-fn destination(core: &Core, command: &RemotingCommand) -> Result<Destination, Failure> {
-    feature_level::require(core.view.level(), level::MIRRORS, "a mirror")?;
+fn destination(view: &GroupView, command: &RemotingCommand) -> Result<Destination, Failure> {
+    feature_level::require(view.level(), level::MIRRORS, "a mirror")?;
     let fields = &command.ext_fields;
     let (name, origin) = (fields.require("topic")?, fields.require("origin")?);
     names::validate_group(origin).map_err(|error| Failure::invalid(format!("origin: {error}")))?;
@@ -73,8 +73,8 @@ fn destination(core: &Core, command: &RemotingCommand) -> Result<Destination, Fa
             "{name} is a system topic, which cannot be mirrored"
         )));
     }
-    light_queues::refuse(core, name)?;
-    let topic = core.view.topic(name).ok_or_else(|| Failure::no_topic(name))?;
+    light_queues::refuse(view, name)?;
+    let topic = view.topic(name).ok_or_else(|| Failure::no_topic(name))?;
     let queue_id = fields.get_i32("queueId")?.unwrap_or(-1);
     check_queue(queue_id, topic.config.queue_nums(), name)?;
     Ok(Destination { topic, queue_id, origin: origin.into() })
@@ -108,7 +108,7 @@ fn messages(
         if !record.body_is_intact() {
             return Err(illegal("a body does not match its checksum; send it again".to_owned()));
         }
-        check_body(core, record.body.len())?;
+        check_body(&core.view, &core.config, record.body.len())?;
         let mut message = NewMessage::like(&record, body, core.identity.address);
         // Clear this field, which is a position in the source cluster's log.
         message.prepared_transaction_offset = 0;

@@ -12,6 +12,7 @@ use std::fmt::Display;
 use bytes::Bytes;
 use raft_log::Position;
 use raftmq_access::{Principal, Reading};
+use raftmq_config::BrokerConfig;
 use raftmq_protocol::code::response;
 use raftmq_protocol::exactly_once::{
     DEDUP_KEY, FIRST_PLACE, INPUT, InputName, OUTPUT_NUMBER, OUTPUT_OF, OriginalLocation,
@@ -24,11 +25,12 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::static_topic::LOGICAL_BROKER_PREFIX;
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_state_machine::state::{InputState, Pipeline, level};
-use raftmq_state_machine::{Input, KeyQuery, NewMessage, deduplicates};
+use raftmq_state_machine::{GroupView, Input, KeyQuery, NewMessage, deduplicates};
 
 use super::held_message::{self, SAME_ID_MAX};
 use crate::answer::Failure;
 use crate::core::Core;
+use crate::long_names::whole_topic;
 use crate::role::feature_level;
 
 fn refused(why: impl Display) -> Failure {
@@ -54,7 +56,7 @@ pub fn take(
     for message in messages {
         let input = input_of(core, principal, topic, &message.properties)?;
         if !holds_retries && properties::get(&message.properties, DEDUP_KEY).is_some() {
-            check_dedup_key(core, config, input.is_some())?;
+            check_dedup_key(&core.view, config, input.is_some())?;
         }
         // Applications copy properties along, and those of an earlier delivery would name the wrong input.
         let removed = [INPUT, OUTPUT_OF, OUTPUT_NUMBER, FIRST_PLACE];
@@ -77,8 +79,8 @@ pub fn take(
     }
 }
 
-fn check_dedup_key(core: &Core, config: &TopicConfig, is_output: bool) -> Result<(), Failure> {
-    feature_level::require(core.view.level(), level::EXACTLY_ONCE, DEDUP_KEY)?;
+fn check_dedup_key(view: &GroupView, config: &TopicConfig, is_output: bool) -> Result<(), Failure> {
+    feature_level::require(view.level(), level::EXACTLY_ONCE, DEDUP_KEY)?;
     let why = match deduplicates(&config.topic_name, config) {
         true if !is_output => return Ok(()),
         true => "an output is deduplicated by its input: remove the property",
@@ -117,12 +119,12 @@ fn input_of(
         Failure::from(denied)
     };
     principal.may_consume_as(name.group).map_err(denied)?;
-    let stored = named_message(core, name)?;
+    let stored = named_message(&core.view, &core.config, name)?;
     core.check_reads(principal, &stored, Reading::Consumes)?;
-    let stored = first_message(core, stored)?;
+    let stored = first_message(&core.view, stored)?;
     let first = first_place(core, &stored)?;
     principal
-        .may_read((first.topic, b""), Reading::Consumes, |kept| core.whole_topic(kept))
+        .may_read((first.topic, b""), Reading::Consumes, |kept| whole_topic(&core.view, kept))
         .or_else(|lacked| {
             // Permission on a light queue covers its messages, but a retry copy's claim to a light queue is not
             // trusted.
@@ -145,18 +147,22 @@ fn input_of(
     Ok(Some(input))
 }
 
-fn elsewhere(core: &Core, broker_name: &str) -> Failure {
-    let here = &core.config.broker_name;
+fn elsewhere(config: &BrokerConfig, broker_name: &str) -> Failure {
+    let here = &config.broker_name;
     refused(format!(
         "the input is in broker group {broker_name}, and this is {here}: send to a queue of that group"
     ))
 }
 
 /// Returns the input's record, as it was delivered to the consumer.
-fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
+fn named_message(
+    view: &GroupView,
+    config: &BrokerConfig,
+    name: InputName<'_>,
+) -> Result<Bytes, Failure> {
     let is_logical = name.broker_name.starts_with(LOGICAL_BROKER_PREFIX);
-    if name.broker_name != core.config.broker_name && !is_logical {
-        return Err(elsewhere(core, name.broker_name));
+    if name.broker_name != config.broker_name && !is_logical {
+        return Err(elsewhere(config, name.broker_name));
     }
     let is_named = |stored: &Bytes| {
         let Ok(record) = RecordView::parse(stored) else { return false };
@@ -171,9 +177,9 @@ fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
                 || record.topic == names::TRANSACTION_GIVEN_UP_TOPIC)
     };
     let held =
-        held_message::find(core, name.group, Position(name.position), Some(name.message_id))?;
+        held_message::find(view, name.group, Position(name.position), Some(name.message_id))?;
     held.filter(is_named).ok_or_else(|| {
-        let (here, position) = (&core.config.broker_name, name.position);
+        let (here, position) = (&config.broker_name, name.position);
         refused(format!(
             "{here} has no message with this id at {position}: it is another group's, or is gone"
         ))
@@ -182,7 +188,7 @@ fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
 
 /// Resolves a retry copy made by a client, a mirror or an earlier release to its original message. Such a copy lacks
 /// the original's location, but has the same id. Any other record is returned unchanged.
-fn first_message(core: &Core, stored: Bytes) -> Result<Bytes, Failure> {
+fn first_message(view: &GroupView, stored: Bytes) -> Result<Bytes, Failure> {
     let Ok(copy) = RecordView::parse(&stored) else { return Ok(stored) };
     let lacks_place = names::is_retry_topic(copy.topic) && copy.property(FIRST_PLACE).is_none();
     let Some(topic) = copy.property(RETRY_TOPIC).filter(|_| lacks_place) else { return Ok(stored) };
@@ -195,7 +201,7 @@ fn first_message(core: &Core, stored: Bytes) -> Result<Bytes, Failure> {
         // A mirror copies each queue at its own pace, so a retry may arrive first.
         end_ms: copy.property(MIRRORED_FROM).map_or(copy.store_timestamp_ms, |_| i64::MAX),
     };
-    let mut found = core.view.query_keys(query)?.records;
+    let mut found = view.query_keys(query)?.records;
     // Ids can repeat: an application may resend one message object with a different body.
     let is_alone = found.len() == 1;
     found.retain(|first| {
@@ -215,7 +221,7 @@ fn first_place<'a>(core: &'a Core, stored: &'a Bytes) -> Result<OriginalLocation
     };
     match OriginalLocation::parse(text) {
         Some(first) if first.broker_name == here => Ok(first),
-        Some(first) => Err(elsewhere(core, first.broker_name)),
+        Some(first) => Err(elsewhere(&core.config, first.broker_name)),
         None => Err(refused(format!("the input's {FIRST_PLACE} cannot be read"))),
     }
 }

@@ -4,6 +4,7 @@
 //! delivery that was prepared without it is void.
 
 use raft_log::Position;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::RecallHeader;
 use raftmq_protocol::code::response;
 use raftmq_protocol::names::{TIMER_TOPIC, is_retry_topic};
@@ -13,7 +14,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::timer;
 use raftmq_protocol::topic::permission;
 use raftmq_state_machine::state::TimerPlace;
-use raftmq_state_machine::{Advance, Guard, KeyQuery, Write, WriteError};
+use raftmq_state_machine::{Advance, GroupView, Guard, KeyQuery, Write, WriteError};
 
 use crate::answer::Failure;
 use crate::core::Core;
@@ -24,12 +25,12 @@ const COPIES_MAX: usize = 64;
 const RECALLED_MAX: usize = 100_000;
 
 /// Returns the recall handle for the sender of a timer message.
-pub fn handle(core: &Core, properties: &[u8]) -> Option<String> {
+pub fn handle(config: &BrokerConfig, properties: &[u8]) -> Option<String> {
     let text = |key| properties::get(properties, key);
     let topic = text(REAL_TOPIC).filter(|topic| !is_retry_topic(topic))?;
     let handle = RecallHandle {
         topic: topic.to_owned(),
-        broker_name: core.config.broker_name.clone(),
+        broker_name: config.broker_name.clone(),
         due_ms: text(TIMER_OUT_MS)?.parse().ok()?,
         unique_key: text(UNIQ_KEY)?.to_owned(),
     };
@@ -43,7 +44,7 @@ pub fn handle(core: &Core, properties: &[u8]) -> Option<String> {
 pub async fn recall(core: &Core, header: &RecallHeader) -> Result<String, Failure> {
     let handle = check(core, header)?;
     loop {
-        let waiting = find(core, &handle)?;
+        let waiting = find(&core.view, &handle)?;
         if waiting.is_empty() {
             return Err(illegal("no message waits with this handle: it may have been delivered"));
         }
@@ -97,15 +98,15 @@ fn check(core: &Core, header: &RecallHeader) -> Result<RecallHandle, Failure> {
 }
 
 /// The waiting messages that a handle names.
-fn find(core: &Core, handle: &RecallHandle) -> Result<Vec<TimerPlace>, Failure> {
-    let found = core.view.query_keys(KeyQuery {
+fn find(view: &GroupView, handle: &RecallHandle) -> Result<Vec<TimerPlace>, Failure> {
+    let found = view.query_keys(KeyQuery {
         topic: TIMER_TOPIC,
         key: &handle.unique_key,
         messages: COPIES_MAX,
         begin_ms: 0,
         end_ms: i64::MAX,
     })?;
-    let progress = core.view.with_state(|state| state.timers().progress());
+    let progress = view.with_state(|state| state.timers().progress());
     let place = |stored: &bytes::Bytes| {
         let record = RecordView::parse(stored).ok()?;
         let is_named = record.property(UNIQ_KEY) == Some(&handle.unique_key)

@@ -11,8 +11,9 @@ use std::sync::Arc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use raftmq_access::Caller;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::{PushReplyHeader, SendHeader};
-use raftmq_net::remoting::{Connection, RemotingCommand, Request};
+use raftmq_net::remoting::{Connection, RemotingClient, RemotingCommand, Request};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::properties::{self, PUSH_REPLY_TIME, REPLY_TO_CLIENT};
@@ -21,8 +22,10 @@ use tokio::time::{Duration, Instant, timeout};
 
 use super::OtherGroups;
 use crate::answer::{Failure, Outcome, success};
+use crate::clients::Clients;
 use crate::core::Core;
 use crate::forward::{self, is_forwarded};
+use crate::registration::registrar::Registrar;
 
 /// Timeout for the requesting client to take a reply. The replying client gives up after three seconds.
 const REQUESTER_LIMIT: Duration = Duration::from_secs(2);
@@ -33,7 +36,7 @@ const LOOK_UP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Records the connection of a client that sent a message and waits for a reply. The client's heartbeat may come later.
 pub fn note_requester(
-    core: &Core,
+    clients: &Clients,
     header: &SendHeader<'_>,
     sent: &Request,
     caller: &Caller,
@@ -44,8 +47,8 @@ pub fn note_requester(
         return Ok(());
     }
     let Some(client_id) = properties::get(text, REPLY_TO_CLIENT) else { return Ok(()) };
-    core.clients.manager.signed_by(sent.connection.id(), caller);
-    if core.clients.manager.bind_producer_channel(client_id, &sent.connection) {
+    clients.manager.signed_by(sent.connection.id(), caller);
+    if clients.manager.bind_producer_channel(client_id, &sent.connection) {
         return Ok(());
     }
     let remark = format!(
@@ -149,18 +152,23 @@ impl OtherGroups {
         {
             return addresses.clone();
         }
-        let addresses: Arc<[String]> = look_up(core).await.into();
+        let addresses: Arc<[String]> =
+            look_up(&core.config, &core.client, &core.registrar).await.into();
         *known = Some((Instant::now(), addresses.clone()));
         addresses
     }
 }
 
-async fn look_up(core: &Core) -> Vec<String> {
-    let own = (&core.config.broker_cluster_name, &core.config.broker_name);
-    for name_server in &core.registrar.addresses() {
+async fn look_up(
+    config: &BrokerConfig,
+    client: &RemotingClient,
+    registrar: &Registrar,
+) -> Vec<String> {
+    let own = (&config.broker_cluster_name, &config.broker_name);
+    for name_server in &registrar.addresses() {
         let ask = RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO)
             .with_ext(raftmq_protocol::alias::WITHOUT, true);
-        let Ok(answer) = core.client.invoke(name_server, ask, ELSEWHERE_LIMIT).await else {
+        let Ok(answer) = client.invoke(name_server, ask, ELSEWHERE_LIMIT).await else {
             continue;
         };
         let Ok(info) = ClusterInfo::decode(&answer.body) else { continue };

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use raftmq_access::Principal;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::SendHeader;
 use raftmq_net::remoting::{ExtFields, ExtValue, ExtWriter, RemotingCommand, Request};
 use raftmq_protocol::code::response;
@@ -23,15 +24,14 @@ use raftmq_protocol::{batch, exactly_once};
 use raftmq_replication::machine::Refusal;
 use raftmq_state_machine::state::level;
 use raftmq_state_machine::{
-    DedupKeys, Guard, MessageKey, NewMessage, Records, Stored, Write, WriteError, WriteOutcome,
-    Written, deduplicates,
+    DedupKeys, GroupView, Guard, MessageKey, NewMessage, Records, Stored, Write, WriteError,
+    WriteOutcome, Written, deduplicates,
 };
 use smallvec::{SmallVec, smallvec};
 use tokio::time::Instant;
 
 use super::admission::{Origin, WritePermit};
 use super::delayed::{self, TopicQueue};
-use super::forwarding;
 use super::gateway_messages;
 use super::light_queues;
 use super::outputs;
@@ -41,12 +41,14 @@ use super::reply;
 use super::timers;
 use super::topic_rules::{self, LogicalQueue};
 use super::transactions;
+use super::{Producing, forwarding};
 use crate::answer::{Failure, Outcome, refuse, success};
 use crate::auth::{self, Admitted};
 use crate::consume::offsets::check_queue;
 use crate::consume::retry_owner;
 use crate::core::Core;
 use crate::forward::{self, hand_over};
+use crate::long_names::group_of_topic;
 use crate::role::feature_level;
 use crate::{repair_wait, static_topics};
 
@@ -154,7 +156,7 @@ pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
     let read = SendRequest::read(core, &request.command, request.connection.peer_addr());
     if let Ok(sending) = &read
         && let Err(failure) =
-            reply::note_requester(core, &sending.header, &request, &admitted.caller)
+            reply::note_requester(&core.clients, &sending.header, &request, &admitted.caller)
     {
         return refuse(request.responder, &failure);
     }
@@ -320,8 +322,8 @@ pub fn check(
         let remark = format!("Sending message to topic[{}] is forbidden.", header.topic);
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }
-    light_queues::refuse(core, header.topic)?;
-    let exhausted = out_of_retries(core, header)?;
+    light_queues::refuse(&core.view, header.topic)?;
+    let exhausted = out_of_retries(&core.view, header)?;
     let topic = exhausted.as_deref().unwrap_or(header.topic);
     let (topic, config, create_topics) = topic_or_template(core, topic, header)?;
     let mut queue_id = if exhausted.is_some() { 0 } else { header.queue_id };
@@ -344,7 +346,9 @@ pub fn check(
     let Features { half, has_own, .. } = features;
     let origin = if has_own && messages.iter().all(outputs::is_output) {
         Origin::Output
-    } else if is_compacted && topic_rules::free_space(core, (&topic, queue_id), &messages) {
+    } else if is_compacted
+        && topic_rules::free_space(&core.kept_topics, (&topic, queue_id), &messages)
+    {
         Origin::Tombstone
     } else {
         Origin::Producer
@@ -405,7 +409,7 @@ fn route(
         return Ok(told);
     }
     if *queue_id < 0 {
-        *queue_id = delayed::any_queue(core, config.write_queue_nums);
+        *queue_id = delayed::any_queue(&core.producing, config.write_queue_nums);
     }
     let destination = TopicQueue { topic: topic.clone(), queue_id: *queue_id };
     let create = &mut write.create_topics;
@@ -416,8 +420,8 @@ fn route(
         write.guard = Guard::Transaction(opens);
         place
     } else if let Some(due_ms) = features.due_ms {
-        let place = timers::park(core, &destination, due_ms, message, create);
-        told.recall_handle = recall::handle(core, &message.properties);
+        let place = timers::park(&core.view, &destination, due_ms, message, create);
+        told.recall_handle = recall::handle(&core.config, &message.properties);
         place
     } else {
         delayed::park(core, &destination, features.delay_level, message, create)
@@ -484,7 +488,7 @@ fn template(core: &Core, header: &SendHeader<'_>) -> Option<Arc<TopicConfig>> {
 }
 
 /// The dead letter topic, if a message that is sent to a retry topic has used up its attempts.
-fn out_of_retries(core: &Core, header: &SendHeader<'_>) -> Result<Option<String>, Failure> {
+fn out_of_retries(view: &GroupView, header: &SendHeader<'_>) -> Result<Option<String>, Failure> {
     if !names::is_retry_topic(header.topic) {
         return Ok(None);
     }
@@ -492,14 +496,13 @@ fn out_of_retries(core: &Core, header: &SendHeader<'_>) -> Result<Option<String>
         let remark = "a batch cannot be sent to a retry topic";
         return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
     }
-    let group = core.group_of_topic(header.topic);
+    let group = group_of_topic(view, header.topic);
     let group = group.ok_or_else(|| Failure::no_group(header.topic))?;
-    let config = core.view.group(&group).ok_or_else(|| Failure::no_group(&group))?;
+    let config = view.group(&group).ok_or_else(|| Failure::no_group(&group))?;
     let retries_max = header.max_reconsume_times.unwrap_or(config.retry_max_times);
     // Ordered consumers retry a message in place, and send it back only when they give up. Redelivery from the retry
     // topic would be out of order.
-    let exhausted =
-        header.reconsume_times > retries_max.max(0) || core.view.consumes_in_order(&group);
+    let exhausted = header.reconsume_times > retries_max.max(0) || view.consumes_in_order(&group);
     Ok(exhausted.then(|| names::kept_topic(names::dead_letter_topic(&group))))
 }
 
@@ -510,7 +513,7 @@ fn single_message(
     dead_letter: bool,
 ) -> Result<(Messages, Features), Failure> {
     let header = &sending.header;
-    check_body(core, sending.body.len())?;
+    check_body(&core.view, &core.config, sending.body.len())?;
     let given = header.properties.as_bytes();
     check_properties(given)?;
     let mut features = features(given)?;
@@ -519,9 +522,10 @@ fn single_message(
     features.half &= !comes_again && !dead_letter;
     // A delay level takes precedence, and a dead letter does not wait.
     if features.timed && features.delay_level == 0 && !dead_letter {
-        features.due_ms = timers::waits_until(core, given, core.replica.wall_clock_ms())?;
+        features.due_ms =
+            timers::waits_until(&core.view, &core.config, given, core.replica.wall_clock_ms())?;
     }
-    let mut properties = completed(core, given, &features);
+    let mut properties = completed(&core.producing, given, &features);
     if features.request {
         // The consumer's client derives the topic for the reply from the cluster's name.
         let cluster = &core.config.broker_cluster_name;
@@ -556,7 +560,7 @@ fn new_message(
 }
 
 fn batch_messages(core: &Core, sending: &SendRequest<'_>) -> Result<(Messages, Features), Failure> {
-    check_body(core, sending.body.len())?;
+    check_body(&core.view, &core.config, sending.body.len())?;
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
     let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)
         .map_err(|error| illegal(error.to_string()))?;
@@ -574,7 +578,7 @@ fn batch_messages(core: &Core, sending: &SendRequest<'_>) -> Result<(Messages, F
         if features.timed {
             return Err(illegal("messages of a batch cannot have a delivery time".to_owned()));
         }
-        let properties = completed(core, &element.properties, &features);
+        let properties = completed(&core.producing, &element.properties, &features);
         check_properties(&properties)?;
         let content = (element.flag, element.body, properties);
         Ok(new_message(core, sending, content))
@@ -583,8 +587,8 @@ fn batch_messages(core: &Core, sending: &SendRequest<'_>) -> Result<(Messages, F
     Ok((messages, of_any))
 }
 
-pub fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
-    let bytes_max = core.config.max_message_size;
+pub fn check_body(view: &GroupView, config: &BrokerConfig, bytes: usize) -> Result<(), Failure> {
+    let bytes_max = config.max_message_size;
     if bytes > bytes_max {
         let remark =
             format!("the message body of {bytes} bytes exceeds maxMessageSize {bytes_max}");
@@ -592,7 +596,7 @@ pub fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
     }
     if bytes >= LARGE_BYTES {
         let what = "a message of 16 MiB or more";
-        feature_level::require(core.view.level(), level::LARGE_MESSAGES, what)?;
+        feature_level::require(view.level(), level::LARGE_MESSAGES, what)?;
     }
     Ok(())
 }
@@ -633,7 +637,7 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
 /// The properties to store: those of the client, a unique key, and the region.
 ///
 /// Tools look messages up by the unique key. Consumer clients emit no trace data for a message without a region.
-fn completed(core: &Core, given: &[u8], features: &Features) -> Bytes {
+fn completed(producing: &Producing, given: &[u8], features: &Features) -> Bytes {
     let &Features { has_unique_key, has_region, was_delivered, .. } = features;
     // The exact size in the usual case, because freezing a buffer with spare capacity allocates again.
     let separator_bytes = usize::from(given.last() != Some(&properties::PROPERTY_SEPARATOR));
@@ -644,7 +648,7 @@ fn completed(core: &Core, given: &[u8], features: &Features) -> Bytes {
         false => completed.extend_from_slice(given),
     }
     if !has_unique_key {
-        let unique_key = core.producing.unique_ids.next(raftmq_base::clock::now_ms());
+        let unique_key = producing.unique_ids.next(raftmq_base::clock::now_ms());
         properties::append(&mut completed, properties::UNIQ_KEY, &unique_key);
     }
     if !has_region && completed.len() + ADDED_BYTES + DESTINATION_BYTES <= PROPERTIES_BYTES_MAX {

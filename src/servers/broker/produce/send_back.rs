@@ -52,7 +52,7 @@ pub async fn take(
     let group = core.group_or_create(&header.group).await?;
     let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;
     let bytes = held_message::find(
-        core,
+        &core.view,
         &header.group,
         Position(position),
         header.origin_msg_id.as_deref(),
@@ -139,7 +139,7 @@ fn destination(
         }
     };
     let permit = core.admit(Origin::Retry, Some(&config))?;
-    let queue_id = delayed::any_queue(core, queues.min(config.write_queue_nums));
+    let queue_id = delayed::any_queue(&core.producing, queues.min(config.write_queue_nums));
     let create_topics = if create { vec![config] } else { Vec::new() };
     Ok((permit, TopicQueue { topic: name, queue_id }, create_topics))
 }

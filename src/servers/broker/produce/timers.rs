@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use raftmq_config::BrokerConfig;
 use raftmq_protocol::code::response;
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::properties::{
@@ -13,12 +14,11 @@ use raftmq_protocol::properties::{
 };
 use raftmq_protocol::timer;
 use raftmq_protocol::topic::{TopicConfig, permission};
-use raftmq_state_machine::NewMessage;
 use raftmq_state_machine::state::level;
+use raftmq_state_machine::{GroupView, NewMessage};
 
 use super::delayed::TopicQueue;
 use crate::answer::Failure;
-use crate::core::Core;
 use crate::role::feature_level;
 
 /// The time at which a message wants to be delivered; none if it has no such property. A message that was a timer
@@ -48,34 +48,39 @@ pub fn due_ms(properties: &[u8], now_ms: i64) -> Result<Option<i64>, Failure> {
 ///
 /// # Errors
 /// If timers are not enabled, or the delay exceeds the maximum.
-pub fn waits_until(core: &Core, properties: &[u8], now_ms: i64) -> Result<Option<i64>, Failure> {
+pub fn waits_until(
+    view: &GroupView,
+    config: &BrokerConfig,
+    properties: &[u8],
+    now_ms: i64,
+) -> Result<Option<i64>, Failure> {
     let Some(due_ms) = due_ms(properties, now_ms)?.filter(|due_ms| *due_ms > now_ms) else {
         return Ok(None);
     };
-    if !core.config.timer_wheel_enable {
+    if !config.timer_wheel_enable {
         let remark = "accurate timer message is not enabled, timerWheelEnable is false";
         return Err(Failure::new(response::SYSTEM_ERROR, remark));
     }
-    let max_sec = core.config.timer_max_delay_sec;
+    let max_sec = config.timer_max_delay_sec;
     if due_ms.saturating_sub(now_ms) > max_sec.saturating_mul(1_000) {
         return Err(illegal(format!(
             "timer message illegal, the delay time should not be bigger than timerMaxDelaySec, {max_sec} s"
         )));
     }
-    feature_level::require(core.view.level(), level::TIMERS, "a message with a delivery time")?;
+    feature_level::require(view.level(), level::TIMERS, "a message with a delivery time")?;
     Ok(Some(due_ms))
 }
 
 /// Prepares a message for `destination` to wait until a time. Returns the place where it waits. If the timer topic does
 /// not exist yet, it is added to `create_topics`.
 pub fn park(
-    core: &Core,
+    view: &GroupView,
     destination: &TopicQueue,
     due_ms: i64,
     message: &mut NewMessage,
     create_topics: &mut Vec<Arc<TopicConfig>>,
 ) -> TopicQueue {
-    let topic = match core.view.topic(TIMER_TOPIC) {
+    let topic = match view.topic(TIMER_TOPIC) {
         Some(known) => known.name.clone(),
         None => {
             let config = TopicConfig::new(TIMER_TOPIC, timer::QUEUES, permission::READ_WRITE);

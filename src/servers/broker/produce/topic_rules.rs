@@ -8,6 +8,7 @@ use raftmq_state_machine::state::TopicRules;
 
 use crate::answer::Failure;
 use crate::core::Core;
+use crate::retention::kept_topics::KeptTopics;
 
 /// The logical queue of a send that [`crate::static_topics`] has translated to a physical queue.
 #[derive(Debug, Clone, Copy)]
@@ -37,10 +38,14 @@ pub fn led_queue(mapping: &Mapping, queue_id: i32, is_logical: bool) -> Result<i
 }
 
 /// Returns whether every message is a tombstone for a live key, and no larger than the value that it deletes.
-pub fn free_space(core: &Core, (topic, queue_id): (&str, i32), messages: &[NewMessage]) -> bool {
+pub fn free_space(
+    kept_topics: &KeptTopics,
+    (topic, queue_id): (&str, i32),
+    messages: &[NewMessage],
+) -> bool {
     messages.iter().all(|NewMessage { body, properties, .. }| {
         is_deletion(body, properties)
-            && core.kept_topics.value_bytes(topic, queue_id, properties) >= Some(body.len().max(1))
+            && kept_topics.value_bytes(topic, queue_id, properties) >= Some(body.len().max(1))
     })
 }
 

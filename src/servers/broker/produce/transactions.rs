@@ -25,7 +25,7 @@ use raftmq_protocol::sysflag;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_state_machine::state::{Transaction, level};
 use raftmq_state_machine::{
-    FetchLimits, FetchStatus, Guard, NewMessage, TransactionChange, Write, WriteError,
+    FetchLimits, FetchStatus, GroupView, Guard, NewMessage, TransactionChange, Write, WriteError,
 };
 use tokio::time::{Duration, sleep};
 
@@ -36,6 +36,7 @@ use super::timers;
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::delivery::due;
+use crate::long_names::whole_topic;
 use crate::operate::message;
 use crate::role::feature_level;
 
@@ -93,7 +94,7 @@ pub fn park(
     properties::append_destination(&mut waiting, &destination.topic, destination.queue_id);
     message.properties = waiting.freeze();
     message.sys_flag &= !sysflag::TRANSACTION_ROLLBACK;
-    let place = system_place(core, TRANSACTION_HALF_TOPIC, create_topics);
+    let place = system_place(&core.view, TRANSACTION_HALF_TOPIC, create_topics);
     Ok((TransactionChange::Open { producer_group, check_after_ms, resumes: None }, place))
 }
 
@@ -119,16 +120,16 @@ pub async fn end(
     };
     mistake!(CommitsRollbacks => let commits = true);
     let transaction = header.transaction;
-    let half = match named_half(core, header) {
+    let half = match named_half(&core.view, header) {
         Ok(half) => half,
         Err(_) => {
             // A former leader does not know the transactions that its successor has opened.
             core.read_barrier().await?;
-            named_half(core, header)?
+            named_half(&core.view, header)?
         }
     };
     let record = half.parse()?;
-    principal.may_send(&destination(core, &record))?;
+    principal.may_send(&destination(&core.view, &record))?;
     let message = if commits {
         Some((committed(core, &half, &record)?, core.admit(Origin::Commit, None)?))
     } else {
@@ -149,13 +150,13 @@ pub async fn end(
 }
 
 /// Returns the destination topic of a half message or an abandoned one.
-fn destination<'a>(core: &Core, record: &RecordView<'a>) -> Cow<'a, str> {
-    core.whole_topic(record.property(REAL_TOPIC).unwrap_or(record.topic))
+fn destination<'a>(view: &GroupView, record: &RecordView<'a>) -> Cow<'a, str> {
+    whole_topic(view, record.property(REAL_TOPIC).unwrap_or(record.topic))
 }
 
 /// Returns the open transaction that a commit or rollback refers to.
-fn named_half(core: &Core, header: &EndTransactionHeader) -> Result<Half, Failure> {
-    let half = half(core, header.transaction)?.ok_or_else(|| not_open(header.transaction))?;
+fn named_half(view: &GroupView, header: &EndTransactionHeader) -> Result<Half, Failure> {
+    let half = half(view, header.transaction)?.ok_or_else(|| not_open(header.transaction))?;
     let wrong = |what: &str| Err(Failure::new(response::SYSTEM_ERROR, format!("The {what} wrong")));
     if *half.open.producer_group != *header.producer_group {
         return wrong("producer group");
@@ -189,13 +190,13 @@ pub async fn resume(
 ) -> Result<(), Failure> {
     let id = OffsetMessageId::decode(&header.msg_id)
         .map_err(|error| Failure::invalid(error.to_string()))?;
-    let stored = message::stored_at(core, id.offset)?;
+    let stored = message::stored_at(&core.view, id.offset)?;
     let record = RecordView::parse(&stored).map_err(|_| unreadable(id.offset))?;
     if record.topic != TRANSACTION_GIVEN_UP_TOPIC || !record.body_is_intact() {
         let remark = format!("message {id} is not one of {TRANSACTION_GIVEN_UP_TOPIC}");
         return Err(Failure::invalid(remark));
     }
-    principal.may_update(&destination(core, &record))?;
+    principal.may_update(&destination(&core.view, &record))?;
     let change = TransactionChange::Open {
         producer_group: Arc::from(record.property(PGROUP).unwrap_or_default()),
         check_after_ms: 0,
@@ -207,7 +208,7 @@ pub async fn resume(
         prepared_transaction_offset: 0,
         ..NewMessage::like(&record, &stored, core.identity.address)
     };
-    let message = placed(core, TRANSACTION_HALF_TOPIC, message);
+    let message = placed(&core.view, TRANSACTION_HALF_TOPIC, message);
     match propose(core, change, Some((message, core.admit(Origin::Commit, None)?))).await? {
         true => Ok(()),
         false => Err(Failure::new(
@@ -221,11 +222,10 @@ pub async fn resume(
 ///
 /// # Errors
 /// When the message cannot be read.
-pub fn half(core: &Core, transaction: i64) -> Result<Option<Half>, Failure> {
-    let open = core.view.with_state(|state| state.transactions().get(transaction).cloned());
+pub fn half(view: &GroupView, transaction: i64) -> Result<Option<Half>, Failure> {
+    let open = view.with_state(|state| state.transactions().get(transaction).cloned());
     let Some(open) = open else { return Ok(None) };
-    let half =
-        core.view.fetch(TRANSACTION_HALF_TOPIC, QUEUE_ID, open.half_offset, ONE_MESSAGE, None)?;
+    let half = view.fetch(TRANSACTION_HALF_TOPIC, QUEUE_ID, open.half_offset, ONE_MESSAGE, None)?;
     if half.status != FetchStatus::Found {
         return Err(unreadable(transaction));
     }
@@ -244,7 +244,7 @@ pub async fn give_up(core: &Core, half: &Half) -> Result<(), Failure> {
         prepared_transaction_offset: 0,
         ..NewMessage::like(&record, &half.record, core.identity.address)
     };
-    let message = placed(core, TRANSACTION_GIVEN_UP_TOPIC, message);
+    let message = placed(&core.view, TRANSACTION_GIVEN_UP_TOPIC, message);
     let change = TransactionChange::End { transaction: half.transaction };
     propose(core, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
 }
@@ -259,7 +259,7 @@ pub async fn keep(core: &Core, half: &Half) -> Result<(), Failure> {
         prepared_transaction_offset: first_position(&record),
         ..NewMessage::like(&record, &half.record, core.identity.address)
     };
-    let message = placed(core, TRANSACTION_HALF_TOPIC, message);
+    let message = placed(&core.view, TRANSACTION_HALF_TOPIC, message);
     let change = TransactionChange::Keep { transaction: half.transaction };
     propose(core, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
 }
@@ -322,7 +322,7 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write,
     } else if let Some(due_ms) =
         timers::due_ms(record.properties, now_ms)?.filter(|at| *at > now_ms)
     {
-        place = timers::park(core, &place, due_ms, &mut message, &mut create_topics);
+        place = timers::park(&core.view, &place, due_ms, &mut message, &mut create_topics);
     }
     // While the commit is in flight, a duplicate of the half message waits for it.
     let dedup = dedup_keys(&known.name, &known.config, std::slice::from_ref(&message), false);
@@ -360,14 +360,18 @@ async fn propose(
     }
 }
 
-fn placed(core: &Core, topic: &str, message: NewMessage) -> Write {
+fn placed(view: &GroupView, topic: &str, message: NewMessage) -> Write {
     let mut create_topics = Vec::new();
-    system_place(core, topic, &mut create_topics).write(message, create_topics)
+    system_place(view, topic, &mut create_topics).write(message, create_topics)
 }
 
 /// Returns the queue of the half topic or the abandoned-transaction topic, which may have to be created first.
-fn system_place(core: &Core, topic: &str, create_topics: &mut Vec<Arc<TopicConfig>>) -> TopicQueue {
-    let topic = match core.view.topic(topic) {
+fn system_place(
+    view: &GroupView,
+    topic: &str,
+    create_topics: &mut Vec<Arc<TopicConfig>>,
+) -> TopicQueue {
+    let topic = match view.topic(topic) {
         Some(known) => known.name.clone(),
         None => {
             create_topics.push(Arc::new(TopicConfig::new(topic, 1, permission::READ_WRITE)));

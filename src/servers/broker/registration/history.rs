@@ -7,11 +7,13 @@ use std::sync::Arc;
 use raft_log::{History, Term};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, UNSURE_MS};
+use raftmq_replication::ReplicaHandle;
 use raftmq_replication::history::Founding;
+use raftmq_state_machine::Write;
 use raftmq_state_machine::state::level;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
-use super::registrar::NAME_SERVER_WAIT;
+use super::registrar::{NAME_SERVER_WAIT, Registrar};
 use crate::core::Core;
 
 /// How long a group smaller than [`ENOUGH_FOUNDERS`] delays its bootstrap to hear from members missing from its config.
@@ -43,22 +45,26 @@ pub async fn allow(core: Arc<Core>) {
 }
 
 /// Adds this member's history to a registration. Returns whether it has one.
-pub(super) fn describe(core: &Core, registration: &mut RemotingCommand) -> bool {
-    let history = core.replica.lineage().watch().borrow().history.as_ref().map(History::encode);
+pub(super) fn describe(replica: &ReplicaHandle<Write>, registration: &mut RemotingCommand) -> bool {
+    let history = replica.lineage().watch().borrow().history.as_ref().map(History::encode);
     history.inspect(|history| registration.ext_fields.insert(HISTORY, history.as_str())).is_some()
 }
 
 /// Processes a registration response. Returns the competing history that the name server lists instead of this
 /// member's, if any.
-pub(super) fn learn(core: &Core, answer: &RemotingCommand) -> Option<History> {
-    let (fields, lineage) = (&answer.ext_fields, core.replica.lineage());
+pub(super) fn learn(
+    replica: &ReplicaHandle<Write>,
+    registrar: &Registrar,
+    answer: &RemotingCommand,
+) -> Option<History> {
+    let (fields, lineage) = (&answer.ext_fields, replica.lineage());
     // Name servers that do not send this field show only whether the group has a leader.
     let has_leader = || fields.get("masterAddr").is_some_and(|address| !address.is_empty());
     if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
         lineage.set_founding(Founding::Forbidden);
     }
     let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
-    core.registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
+    registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
     fields.get(HISTORY).and_then(History::decode).inspect(|listed| lineage.hear_of(listed))
 }
 

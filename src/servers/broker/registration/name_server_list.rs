@@ -4,6 +4,7 @@
 //! file. Editing a file thus always works, and a store restored at another site does not register at the original site.
 
 use futures_util::future::join_all;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_state_machine::state::StoredSetting;
@@ -19,15 +20,15 @@ const NAME_SERVERS_MAX: usize = 64;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Returns the name server list from this member's config file, sorted.
-pub fn of_file(core: &Core) -> String {
-    let mut addresses = core.config.namesrv_addr.clone();
+pub fn of_file(config: &BrokerConfig) -> String {
+    let mut addresses = config.namesrv_addr.clone();
     addresses.sort();
     addresses.join(";")
 }
 
 /// The name servers with which this member should register.
 pub fn in_effect(core: &Core) -> Vec<String> {
-    match core.stored_settings().get(KEY).filter(|it| replaces(it, &of_file(core))) {
+    match core.stored_settings().get(KEY).filter(|it| replaces(it, &of_file(&core.config))) {
         Some(setting) => setting.value.split(';').map(str::to_owned).collect(),
         None => core.config.namesrv_addr.clone(),
     }
@@ -62,6 +63,6 @@ pub async fn setting(core: &Core, addresses: &[String]) -> Result<StoredSetting,
         )));
     }
     let others = files_of_other_voters(core).await.into_iter().filter_map(|file| file?.remove(KEY));
-    let file_value = Vec::from_iter(others.chain([of_file(core)])).join(" ");
+    let file_value = Vec::from_iter(others.chain([of_file(&core.config)])).join(" ");
     Ok(StoredSetting { value: addresses.join(";"), file_value })
 }

@@ -65,10 +65,11 @@ async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, fo
     mistake!(RegistersAfterPausesOnly => return);
     loop {
         sleep(HEARTBEAT_PERIOD).await;
-        if !core.registrar.heartbeats.lock().contains_key(address) || !core.is_routed() {
+        if !core.registrar.heartbeats.lock().contains_key(address) || !is_routed(core) {
             continue;
         }
-        let heartbeat = identified(core, request::BROKER_HEARTBEAT, broker_id(core));
+        let heartbeat =
+            identified(&core.config, &core.identity, request::BROKER_HEARTBEAT, broker_id(core));
         let answer = client.invoke(address, heartbeat, HEARTBEAT_TIMEOUT).await;
         if let Some(is_answered) = core.registrar.heartbeats.lock().get_mut(address) {
             *is_answered = answer.is_ok();
@@ -86,7 +87,8 @@ pub async fn unregister(core: &Core) {
 }
 
 async fn unregister_at(core: &Core, address: &str) {
-    let command = identified(core, request::UNREGISTER_BROKER, broker_id(core));
+    let command =
+        identified(&core.config, &core.identity, request::UNREGISTER_BROKER, broker_id(core));
     if let Err(error) = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await {
         tracing::debug!(name_server = address, %error, "not unregistered");
     }
@@ -105,7 +107,7 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
             return report_fenced(&core, address).await;
         }
         members.mark_unchanged();
-        if !core.is_routed() {
+        if !is_routed(&core) {
             unregister_at(&core, address).await;
             told = RegistrationState::default();
             tokio::select! {
@@ -153,7 +155,12 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
 async fn report_fenced(core: &Core, address: &str) {
     unregister_at(core, address).await;
     loop {
-        let command = identified(core, request::REPORT_FENCED_BROKER, broker_id(core));
+        let command = identified(
+            &core.config,
+            &core.identity,
+            request::REPORT_FENCED_BROKER,
+            broker_id(core),
+        );
         // RocketMQ's name server does not know the request, and nothing depends on it.
         let _ = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await;
         sleep(Duration::from_millis(core.config.register_name_server_period_ms)).await;
@@ -170,4 +177,10 @@ async fn closed_to(closed: &mut broadcast::Receiver<String>, address: &str) {
             Err(RecvError::Closed) => std::future::pending().await,
         }
     }
+}
+
+/// Returns whether routes should list this broker. A non-member receives no messages, and a standby is at a remote
+/// site.
+fn is_routed(core: &Core) -> bool {
+    core.is_member() && !core.members().is_standby(core.config.raft_id())
 }

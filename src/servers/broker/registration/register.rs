@@ -12,7 +12,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_log::History;
-use raftmq_net::remoting::RemotingCommand;
+use raftmq_config::BrokerConfig;
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::body::{RegisterBrokerBody, TopicConfigSerializeWrapper};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
@@ -23,11 +24,14 @@ use raftmq_protocol::liveness::{NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::route::{MASTER_ID, QueueData, TopicRouteData};
 use raftmq_protocol::{alias, group_address};
+use raftmq_state_machine::GroupView;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::history;
-use crate::core::Core;
+use crate::core::{Core, Identity};
+use crate::long_names::whole_topic;
 use crate::operate::retirement::routed_permission;
+use crate::operate::topic::topic_table;
 use crate::{aliases, gateways};
 
 /// Up to this many topics are listed in every registration, which takes a millisecond.
@@ -142,7 +146,7 @@ async fn send_changes(
         told.list.is_some_and(|(known, at)| known == version && at.elapsed() < WHOLE_LIST_PERIOD);
     if !serving || (is_known && !told.needs_lists) {
         let leader = register(core, address, Topics::Same(version)).await?;
-        if !serving || has_topics(core, address).await? {
+        if !serving || has_topics(&core.config, &core.client, address).await? {
             return Ok(leader);
         }
         told.needs_lists = true;
@@ -154,7 +158,7 @@ async fn send_changes(
     }
     let leader = register(core, address, Topics::All).await?;
     if count > threshold!(PlainTopics, PLAIN_MAX) {
-        announce(core, address, &flagged(core)).await?;
+        announce(core, address, &flagged(&core.view)).await?;
     }
     told.list = Some((version, Instant::now()));
     Ok(leader)
@@ -166,7 +170,9 @@ async fn successor_is_listed(core: &Core, address: &str) {
     let is_own = |route: TopicRouteData| {
         route.broker_datas.iter().any(|group| group.master() == Some(&core.identity.told_address))
     };
-    while !core.serving() && common_route(core, address).await.is_ok_and(is_own) {
+    while !core.serving()
+        && common_route(&core.config, &core.client, address).await.is_ok_and(is_own)
+    {
         sleep(SUCCESSOR_POLL).await;
     }
 }
@@ -174,50 +180,58 @@ async fn successor_is_listed(core: &Core, address: &str) {
 /// Returns whether the name server still has this broker's topics. It has lost them if the group was silent for too
 /// long. With `deleteTopicWithBrokerRegistration`, RocketMQ's name server removes them at every registration that does
 /// not list them.
-async fn has_topics(core: &Core, address: &str) -> Result<bool, String> {
-    let route = common_route(core, address).await?;
-    Ok(route.queue_datas.iter().any(|queues| queues.broker_name == core.config.broker_name))
+async fn has_topics(
+    config: &BrokerConfig,
+    client: &RemotingClient,
+    address: &str,
+) -> Result<bool, String> {
+    let route = common_route(config, client, address).await?;
+    Ok(route.queue_datas.iter().any(|queues| queues.broker_name == config.broker_name))
 }
 
 /// The route of a topic that every broker has; empty if the name server has none.
-async fn common_route(core: &Core, address: &str) -> Result<TopicRouteData, String> {
+async fn common_route(
+    config: &BrokerConfig,
+    client: &RemotingClient,
+    address: &str,
+) -> Result<TopicRouteData, String> {
     let mut command = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC);
     command.ext_fields.insert("topic", SCHEDULE_TOPIC);
-    let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
-    let answer = core.client.invoke(address, command, limit).await.map_err(|e| e.to_string())?;
+    let limit = Duration::from_millis(config.register_broker_timeout_ms);
+    let answer = client.invoke(address, command, limit).await.map_err(|e| e.to_string())?;
     let route = TopicRouteData::decode(&answer.body).ok();
     Ok(route.filter(|_| answer.code == response::SUCCESS).unwrap_or_default())
 }
 
 /// The topics with settings that a compressed list does not contain.
-fn flagged(core: &Core) -> BTreeSet<Arc<str>> {
-    let (topics, _) = core.view.topics();
+fn flagged(view: &GroupView) -> BTreeSet<Arc<str>> {
+    let (topics, _) = view.topics();
     let flagged = topics.into_iter().filter(|topic| topic.config.topic_sys_flag != 0);
-    flagged.map(|topic| topic.name).filter(|topic| !is_static(core, topic)).collect()
+    flagged.map(|topic| topic.name).filter(|topic| !is_static(view, topic)).collect()
 }
 
-fn is_static(core: &Core, topic: &str) -> bool {
-    core.view.rules(topic).is_some_and(|rules| rules.mapping.is_some())
+fn is_static(view: &GroupView, topic: &str) -> bool {
+    view.rules(topic).is_some_and(|rules| rules.mapping.is_some())
 }
 
 /// Registers topics incrementally. Returns false if a full registration is needed: a topic was deleted, has a mapping
 /// or must have no aliases, or the name server does not support such requests.
 async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Result<bool, String> {
     let known: Vec<_> = topics.iter().map_while(|topic| core.view.topic(topic)).collect();
-    if known.len() < topics.len() || topics.iter().any(|topic| is_static(core, topic)) {
+    if known.len() < topics.len() || topics.iter().any(|topic| is_static(&core.view, topic)) {
         return Ok(false);
     }
     if core.config.route_alias_enable && !known.iter().all(|it| alias::suits(&it.config)) {
         return Ok(false);
     }
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
-    let routed = routed_permission(core);
+    let routed = routed_permission(&core.view);
     let asked = known.iter().map(|topic| {
         let mut queues = QueueData::of(&topic.config, &core.config.broker_name);
         queues.perm = routed(&topic.name, queues.perm);
         let route = TopicRouteData { queue_datas: vec![queues], ..TopicRouteData::default() };
         let mut command = RemotingCommand::request(request::REGISTER_TOPIC_IN_NAMESRV);
-        command.ext_fields.insert("topic", core.whole_topic(&topic.name).as_ref());
+        command.ext_fields.insert("topic", whole_topic(&core.view, &topic.name).as_ref());
         command.body = route.encode();
         core.client.invoke(address, command, limit)
     });
@@ -235,7 +249,8 @@ async fn register(
     topics: Topics,
 ) -> Result<Option<String>, RegistrationError> {
     let term = core.status.borrow().term;
-    let mut command = identified(core, request::REGISTER_BROKER, broker_id(core));
+    let mut command =
+        identified(&core.config, &core.identity, request::REGISTER_BROKER, broker_id(core));
     let compressed =
         topics == Topics::All && core.view.topic_count() > threshold!(PlainTopics, PLAIN_MAX);
     let fields = &mut command.ext_fields;
@@ -250,14 +265,14 @@ async fn register(
             fields.insert(group_address::LEADER_ID, core.config.follower_broker_id());
         }
     }
-    if gateways::has_port(core) {
+    if gateways::has_port(&core.config) {
         fields.insert(SERVES_GATEWAYS, true);
     }
     let aliases = aliases::addresses(core);
     if !aliases.is_empty() {
         fields.insert(alias::ADDRESSES, aliases.join(",").as_str());
     }
-    let has_history = history::describe(core, &mut command);
+    let has_history = history::describe(&core.replica, &mut command);
     command.body = match topics {
         Topics::Later => Bytes::new(),
         Topics::Same(version) => version_of_list(version).encode(),
@@ -271,7 +286,7 @@ async fn register(
     if has_history && let Some(highest) = history::set_back_from(core, &answer, term).await {
         answer = invoke(command.with_ext(SET_BACK_FROM, highest)).await?;
     }
-    let rival = history::learn(core, &answer);
+    let rival = history::learn(&core.replica, &core.registrar, &answer);
     if answer.code != response::SUCCESS {
         let remark = answer.remark.unwrap_or_default();
         return Err(RegistrationError {
@@ -304,9 +319,9 @@ async fn list(core: &Arc<Core>, compressed: bool) -> Result<Bytes, String> {
     let is_short = core.view.topic_count() <= threshold!(ListedTopics, LISTED_MAX);
     let core = Arc::clone(core);
     let encode = move || {
-        let mut topic_config_serialize_wrapper = core.topic_table();
+        let mut topic_config_serialize_wrapper = topic_table(&core.view);
         // Read the permissions after the topic table, so that the table's version is never newer than they are.
-        let routed = routed_permission(&core);
+        let routed = routed_permission(&core.view);
         for (name, config) in &mut topic_config_serialize_wrapper.topic_config_table {
             config.perm = routed(name, config.perm);
         }
@@ -327,12 +342,17 @@ pub fn broker_id(core: &Core) -> i64 {
 }
 
 /// A request that contains the identity of this broker.
-pub fn identified(core: &Core, code: i32, broker_id: i64) -> RemotingCommand {
+pub fn identified(
+    config: &BrokerConfig,
+    identity: &Identity,
+    code: i32,
+    broker_id: i64,
+) -> RemotingCommand {
     let mut command = RemotingCommand::request(code);
     let fields = &mut command.ext_fields;
-    fields.insert("brokerName", &core.config.broker_name);
-    fields.insert("brokerAddr", &core.identity.told_address);
-    fields.insert("clusterName", &core.config.broker_cluster_name);
+    fields.insert("brokerName", &config.broker_name);
+    fields.insert("brokerAddr", &identity.told_address);
+    fields.insert("clusterName", &config.broker_cluster_name);
     fields.insert("brokerId", broker_id);
     command
 }

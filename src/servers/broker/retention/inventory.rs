@@ -78,9 +78,9 @@ impl LiveDataKind {
     pub fn pinned_from(self, core: &Core) -> Option<Position> {
         match self {
             Self::AmqpQueues | Self::Delayed if core.view.level() >= level::CARRIED_QUEUES => None,
-            Self::AmqpQueues => pins::first_queued(core),
-            Self::Delayed => pins::first_delayed(core),
-            Self::Popped => pins::first_in_flight(core),
+            Self::AmqpQueues => pins::first_queued(&core.view),
+            Self::Delayed => pins::first_delayed(&core.view),
+            Self::Popped => pins::first_in_flight(&core.view, &core.replica),
             Self::KeptTopics
             | Self::Transactions
             | Self::Timers
@@ -117,7 +117,7 @@ impl LiveDataKind {
                 core.disk.note_leaving_below(core.disk.leaving_below().max(position));
                 // A barrier: this entry removes nothing, and is applied after the pops that were proposed until now.
                 core.propose(Command::retain(core.view.min_position())).await.ok()?;
-                pins::first_in_flight(core)
+                pins::first_in_flight(&core.view, &core.replica)
                     .is_none_or(|first| first >= position)
                     .then_some(position)
             }
@@ -128,19 +128,19 @@ impl LiveDataKind {
     /// Adds to `remains` the data of this kind that would be lost if the group were removed.
     pub fn count(self, core: &Core, remains: &mut Remains) -> Result<(), Failure> {
         match self {
-            Self::AmqpQueues => counts::amqp_queues(core, remains),
+            Self::AmqpQueues => counts::amqp_queues(&core.view, remains),
             Self::KeptTopics => counts::kept_topics(core, remains)?,
             Self::Transactions => {
                 remains.open_transactions =
                     core.view.with_state(|it| it.transactions().count()) as i64
             }
             Self::Timers => remains.waiting += core.view.timers_waiting().cast_signed(),
-            Self::Delayed => counts::delayed(core, remains),
+            Self::Delayed => counts::delayed(&core.view, remains),
             // Unacked messages are already counted in their consumer group's backlog.
             Self::Popped => {}
-            Self::Backlogs => counts::backlogs(core, remains)?,
-            Self::LogicalQueues => counts::logical_queues(core, remains),
-            Self::MqttState => counts::mqtt_state(core, remains),
+            Self::Backlogs => counts::backlogs(&core.view, &core.config, remains)?,
+            Self::LogicalQueues => counts::logical_queues(&core.view, remains),
+            Self::MqttState => counts::mqtt_state(&core.view, remains),
         }
         Ok(())
     }

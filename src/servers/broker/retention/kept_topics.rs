@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use raft_log::{Position, Term};
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_state_machine::state::{Expire, Kind, TopicRules};
-use raftmq_state_machine::{Boundary, Carried, Guard, Keeps, KeyTable, Write};
+use raftmq_state_machine::{Boundary, Carried, GroupView, Guard, Keeps, KeyTable, Write};
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
@@ -141,9 +141,8 @@ fn is_full(core: &Core, table: &KeyTable) -> bool {
 }
 
 /// The ids of the queues of a topic that have had messages.
-pub(super) fn queue_ids(core: &Core, topic: &str) -> std::ops::Range<i32> {
-    let count = core
-        .view
+pub(super) fn queue_ids(view: &GroupView, topic: &str) -> std::ops::Range<i32> {
+    let count = view
         .with_state(|state| state.topics().get(topic).map_or(0, |it| it.queues.as_slice().len()));
     0..i32::try_from(count).unwrap_or(i32::MAX)
 }
@@ -164,20 +163,20 @@ pub async fn follow_keys(core: Arc<Core>, term: Term) {
 
 /// Updates a topic's key table to the current end of each queue.
 async fn read_keys(core: &Core, topic: &Arc<str>, term: Term) -> Result<(), Failure> {
-    for queue_id in queue_ids(core, topic) {
+    for queue_id in queue_ids(&core.view, topic) {
         let until = core.view.max_offset(topic, queue_id);
         let read_on = |table: &mut KeyTable| table.read_on(&core.view, (topic, queue_id), until);
         let step = || Ok(core.kept_topics.with_table(core, (topic, term), read_on)??);
         while let Some(bytes) = repair_wait::retry(|| ready(step())).await? {
-            pace(core, &core.consuming.catch_up, bytes).await;
+            pace(&core.view, &core.consuming.catch_up, bytes).await;
         }
     }
     Ok(())
 }
 
 /// Throttles after a read, so that sends are not starved.
-async fn pace(core: &Core, turns: &CatchUp, bytes: usize) {
-    let sent = core.view.traffic().put.totals();
+async fn pace(view: &GroupView, turns: &CatchUp, bytes: usize) {
+    let sent = view.traffic().put.totals();
     let turn = (bytes >= PACED_BYTES_MIN).then(|| turns.turn(Instant::now(), sent, bytes, true));
     match turn.flatten() {
         Some(turn) => sleep_until(turn).await,
@@ -211,7 +210,7 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
     let now_ms = core.replica.now_ms();
     let oldest_ms = now_ms.saturating_sub(reserve_ms);
     let (mut offsets, mut popped) = (BTreeMap::new(), None);
-    for queue_id in queue_ids(core, topic) {
+    for queue_id in queue_ids(&core.view, topic) {
         let min = core.view.min_offset(topic, queue_id)?;
         if core.view.store_time(topic, queue_id, min)?.is_none_or(|first_ms| first_ms >= oldest_ms)
         {
@@ -294,7 +293,7 @@ async fn carry_topics(core: &Core, below: Position, term: Term) -> Result<u64, F
         if rules.is_compacted {
             read_keys(core, &topic, term).await?;
         }
-        for queue_id in queue_ids(core, &topic) {
+        for queue_id in queue_ids(&core.view, &topic) {
             bytes +=
                 carry_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
                     .await?;
@@ -343,6 +342,6 @@ pub(super) async fn store(
         .kept_topics
         .carry_turns
         .get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
-    pace(core, turns, read_bytes).await;
+    pace(&core.view, turns, read_bytes).await;
     Ok(())
 }

@@ -30,14 +30,19 @@ use std::sync::Arc;
 use raft_log::{Disk, LogReader, Position};
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_config::BrokerConfig;
-use raftmq_replication::GroupDisks;
-use raftmq_state_machine::{DiskUse, RetentionSettings, SegmentAge, retain_position};
+use raftmq_replication::{GroupDisks, ReplicaHandle};
+use raftmq_state_machine::{
+    DiskUse, GroupView, RetentionSettings, SegmentAge, Write, retain_position,
+};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
 use self::removal::Removal;
 pub use self::tiered::is_on as has_tiers;
 use crate::core::Core;
+use crate::disk::LogDisk;
+use crate::storage::Storage;
+use crate::storage::restored::is_rehearsal;
 
 /// Maximum number of segments that one entry removes. The next entry follows soon.
 const SEGMENTS_AT_ONCE: usize = 10;
@@ -108,7 +113,8 @@ pub async fn run<D: Disk>(
     let mut given_up: Option<Instant> = None;
     let note_use = || {
         // If the log cannot write, the disk counts as full, whatever the file system reports.
-        let used = if log.has_space() { own_use(&core, &used_percent) } else { 100 };
+        let used =
+            if log.has_space() { own_use(&core.config, &core.storage, &used_percent) } else { 100 };
         core.replica.note_disk_use(used);
         core.disk.note_use(used, used >= core.config.disk_space_warning_level_ratio);
         used
@@ -116,7 +122,7 @@ pub async fn run<D: Disk>(
     loop {
         let used = note_use();
         log.set_ahead_at_rest_bytes(idle_preallocation_bytes(disk_bytes, used));
-        log.set_spare_segments_max(spare_segments_max(&core, disk_bytes));
+        log.set_spare_segments_max(spare_segments_max(&core.config, &core.disk, disk_bytes));
         let needed = disks.borrow_and_update().needed_used_percent;
         let log_bytes = log.tail().0.saturating_sub(log.first_position().0);
         let fullest = FullestDisk::of((used, disk_bytes), needed, log_bytes);
@@ -160,7 +166,7 @@ pub async fn run<D: Disk>(
         asked = tokio::select! {
             biased;
             () = core.disk.retention_asked() => true,
-            () = filled(&core, log.tail(), room_bytes), if is_filling => false,
+            () = filled(&core.replica, log.tail(), room_bytes), if is_filling => false,
             () = filled_elsewhere(&mut disks, full_percent), if !is_full => false,
             () = sleep(pause) => false,
         };
@@ -169,10 +175,9 @@ pub async fn run<D: Disk>(
 
 /// How full this member's disk is. Of several disks the emptiest counts, because it gets the next segment. The one with
 /// the indexes counts too when it is so full that sends are refused.
-fn own_use(core: &Core, used_percent: impl Fn(&Path) -> u8) -> u8 {
-    let config = &core.config;
+fn own_use(config: &BrokerConfig, storage: &Storage, used_percent: impl Fn(&Path) -> u8) -> u8 {
     let root = used_percent(&config.store_path_root_dir);
-    let Some(emptiest) = core.storage.writable.iter().map(|dir| used_percent(dir)).min() else {
+    let Some(emptiest) = storage.writable.iter().map(|dir| used_percent(dir)).min() else {
         return root.max(used_percent(&config.store_path_dledger_commit_log));
     };
     let others = root.max(used_percent(&config.store_path_dledger_commit_log));
@@ -204,17 +209,17 @@ fn idle_preallocation_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
 }
 
 /// Returns how many deleted segment files are kept for recycling.
-fn spare_segments_max(core: &Core, disk_bytes: Option<u64>) -> usize {
-    let segment_bytes = core.config.mapped_file_size_commit_log;
+fn spare_segments_max(config: &BrokerConfig, disk: &LogDisk, disk_bytes: Option<u64>) -> usize {
+    let segment_bytes = config.mapped_file_size_commit_log;
     let fitting = disk_bytes.map_or(u64::MAX, |bytes| bytes / SPARES_PER_DISK / segment_bytes);
-    let wanted = if core.disk.is_full() { 0 } else { core.config.log_spare_segments_max };
+    let wanted = if disk.is_full() { 0 } else { config.log_spare_segments_max };
     wanted.min(usize::try_from(fitting).unwrap_or(usize::MAX))
 }
 
 /// Waits until the log has grown by a part of the free space.
-async fn filled(core: &Core, tail: Position, free_bytes: u64) {
+async fn filled(replica: &ReplicaHandle<Write>, tail: Position, free_bytes: u64) {
     let wanted = tail.0.saturating_add((free_bytes / POLL_PER_FREE).max(POLL_BYTES_MIN));
-    let mut status = core.replica.status();
+    let mut status = replica.status();
     if status.wait_for(|status| status.last_position.0 >= wanted).await.is_err() {
         // The member is stopping.
         std::future::pending().await
@@ -251,7 +256,7 @@ async fn poll<D: Disk>(
     };
     let removal = Removal::Delete { is_forced: fullest.used_percent >= forced_percent(core) };
     let Some(position) = removal.below(core, log, choice.position).await else { return false };
-    log_removal(core, &DeletionPlan { position, ..choice }, fullest);
+    log_removal(&core.config, &core.replica, &DeletionPlan { position, ..choice }, fullest);
     true
 }
 
@@ -284,7 +289,7 @@ fn choose<D: Disk>(
     if !disk.is_time && used_percent < settings.max_used_percent {
         return None;
     }
-    let segments = full_segments(core, log);
+    let segments = full_segments(&core.view, &core.config, log);
     let position = retain_position(&segments, now_ms, &settings, disk)?;
     let position = within_archive(core, position, used_percent);
     let choice = DeletionPlan { position, segments, reserved_ms: settings.reserved_ms };
@@ -311,7 +316,7 @@ pub fn reserved_ms(hours: u64) -> i64 {
 /// full the segments are deleted anyway, leaving a gap in the archive.
 fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position {
     mistake!(RetainsUnarchived => return position);
-    if !core.settings().has_archive || core.is_rehearsal() {
+    if !core.settings().has_archive || is_rehearsal(&core.replica) {
         return position;
     }
     let written = core.storage.status.lock().written.clone();
@@ -320,13 +325,18 @@ fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position
     if is_too_full && archived <= core.view.min_position() { position } else { archived }
 }
 
-fn log_removal(core: &Core, choice: &DeletionPlan, fullest: FullestDisk) {
+fn log_removal(
+    config: &BrokerConfig,
+    replica: &ReplicaHandle<Write>,
+    choice: &DeletionPlan,
+    fullest: FullestDisk,
+) {
     let (position, reserved_hours) = (choice.position, choice.reserved_ms / reserved_ms(1));
     let FullestDisk { used_percent, elsewhere, .. } = fullest;
-    let early = is_early(&choice.segments, position, core.replica.now_ms(), choice.reserved_ms);
+    let early = is_early(&choice.segments, position, replica.now_ms(), choice.reserved_ms);
     match early {
         true => tracing::warn!(
-            broker = core.config.broker_name, %position, used_percent, reserved_hours,
+            broker = config.broker_name, %position, used_percent, reserved_hours,
             "{} too full: messages below this position were deleted before \
              fileReservedTime was over; enlarge the disk, or lower fileReservedTime",
             if elsewhere { "the disk of a follower that the group needs is" } else { "the disk is" }
@@ -346,19 +356,23 @@ fn is_early(segments: &[SegmentAge], position: Position, now_ms: i64, reserved_m
 
 /// Returns the sealed segments, oldest first, up to the per-deletion limit. All their entries must be applied, or a
 /// timer or half message not yet in the state would be deleted with its segment.
-fn full_segments<D: Disk>(core: &Core, log: &LogReader<D>) -> Vec<SegmentAge> {
-    let (mut segments, segment_bytes) = (Vec::new(), core.config.mapped_file_size_commit_log);
-    let last = log.segment_start(core.view.max_position());
+fn full_segments<D: Disk>(
+    view: &GroupView,
+    config: &BrokerConfig,
+    log: &LogReader<D>,
+) -> Vec<SegmentAge> {
+    let (mut segments, segment_bytes) = (Vec::new(), config.mapped_file_size_commit_log);
+    let last = log.segment_start(view.max_position());
     let mut end = Position(log.segment_start(log.first_position()).0 + segment_bytes);
     // The log can start only at a boundary snapshot, and a full disk leaves segments without one. Such segments stay
     // after their logical deletion until a later one goes, so they must not count against the limit.
-    let given_up = core.view.with_state(|state| state.local_position());
+    let given_up = view.with_state(|state| state.local_position());
     while end <= given_up && log.snapshots().contains(end).is_ok_and(|has| !has) {
         end.0 += segment_bytes;
     }
     while end <= last && segments.len() < SEGMENTS_AT_ONCE {
         // The next segment's first message is not older than this segment's last.
-        let newest_ms = core.view.stored_ms_from(end, TIME_SEARCH_BYTES).unwrap_or(i64::MAX);
+        let newest_ms = view.stored_ms_from(end, TIME_SEARCH_BYTES).unwrap_or(i64::MAX);
         segments.push(SegmentAge { end, newest_ms });
         end = Position(end.0 + segment_bytes);
     }

@@ -9,10 +9,10 @@ use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::state::TimerProgress;
 use raftmq_state_machine::store::StoreError;
 use raftmq_state_machine::{
-    Advance, Guard, NewMessage, OldTimers, Records, TimersAdvance, WaitingTimer, Write,
+    Advance, GroupView, Guard, NewMessage, OldTimers, Records, TimersAdvance, WaitingTimer, Write,
 };
 
-use crate::core::Core;
+use crate::core::{Core, Identity};
 use crate::delivery::timers::{fetch, may_wait, recalled_until};
 use crate::produce::admission::WritePermit;
 
@@ -25,7 +25,7 @@ const EIGHTHS_MAX: u64 = 7;
 
 /// Rewrites the pending timers below `position`. Returns whether the log may now be deleted up to there.
 pub async fn keep_below(core: &Core, position: Position) -> bool {
-    if !may_wait(core) {
+    if !may_wait(&core.view) {
         return true;
     }
     let kept = keep_all_below(core, position).await;
@@ -62,14 +62,15 @@ async fn store_again(core: &Core, position: Position, old: OldTimers) -> Result<
     let OldTimers { mut read, timers, are_all, .. } = old;
     let mut rest = &timers[..];
     while !rest.is_empty() {
-        let recalled = recalled_until(core, i64::MAX);
+        let recalled = recalled_until(&core.view, i64::MAX);
         let mut advance = TimersAdvance { read, until: read.progress, left: 0, recalled: 0 };
         let (mut messages, mut bytes) = (Vec::new(), 0);
         for timer in rest.iter().take(TIMERS_AT_ONCE) {
             if recalled.contains(&timer.place) {
                 advance.recalled += 1;
             } else {
-                let (copy, more) = copy(core, timer).map_err(|error| error.to_string())?;
+                let (copy, more) =
+                    copy(&core.view, &core.identity, timer).map_err(|error| error.to_string())?;
                 if bytes > 0 && bytes + more > core.config.raft_entry_bytes_max {
                     break;
                 }
@@ -95,11 +96,15 @@ async fn store_again(core: &Core, position: Position, old: OldTimers) -> Result<
 }
 
 /// A copy of a timer for the same queue, and its length.
-fn copy(core: &Core, timer: &WaitingTimer) -> Result<(Records, usize), StoreError> {
-    let stored = fetch(core, timer)?;
+fn copy(
+    view: &GroupView,
+    identity: &Identity,
+    timer: &WaitingTimer,
+) -> Result<(Records, usize), StoreError> {
+    let stored = fetch(view, timer)?;
     let damaged = || StoreError::Damaged { position: timer.place.position };
     let record = RecordView::parse(&stored).map_err(|_| damaged())?;
-    let message = NewMessage::that_waited(&record, &stored, core.identity.address);
+    let message = NewMessage::that_waited(&record, &stored, identity.address);
     let (topic, messages) = (TIMER_TOPIC.into(), smallvec::smallvec![message]);
     Ok((Records { topic, queue_id: timer.queue_id, messages }, stored.len()))
 }

@@ -9,44 +9,45 @@ use std::collections::BTreeMap;
 
 use raft_log::Position;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
+use raftmq_replication::ReplicaHandle;
 use raftmq_state_machine::state::{AckedBatch, GroupQueue, State, level};
 use raftmq_state_machine::store::StoreError;
+use raftmq_state_machine::{GroupView, Write};
 
 use super::kept_topics::queue_ids;
-use crate::core::Core;
 
 /// The position of the oldest message that waits in a delay level.
-pub fn first_delayed(core: &Core) -> Option<Position> {
-    let heads = queue_ids(core, SCHEDULE_TOPIC).map(|queue_id| {
-        position_from(core, SCHEDULE_TOPIC, queue_id, core.view.schedule_next(queue_id))
+pub fn first_delayed(view: &GroupView) -> Option<Position> {
+    let heads = queue_ids(view, SCHEDULE_TOPIC).map(|queue_id| {
+        position_from(view, SCHEDULE_TOPIC, queue_id, view.schedule_next(queue_id))
     });
-    lowest(core, heads)
+    lowest(view, heads)
 }
 
 /// Returns the position of the oldest unacked message in any AMQP queue.
-pub fn first_queued(core: &Core) -> Option<Position> {
-    let held = core.view.with_state(State::held_queues).into_iter();
-    lowest(core, held.map(|(queue, offset)| core.view.position_for_gateway(&queue, offset)))
+pub fn first_queued(view: &GroupView) -> Option<Position> {
+    let held = view.with_state(State::held_queues).into_iter();
+    lowest(view, held.map(|(queue, offset)| view.position_for_gateway(&queue, offset)))
 }
 
 /// The position of the oldest message in flight.
-pub fn first_in_flight(core: &Core) -> Option<Position> {
-    let now_ms = core.replica.now_ms();
-    let queues = core.view.with_state(|state| in_flight(state, now_ms, |_| true));
+pub fn first_in_flight(view: &GroupView, replica: &ReplicaHandle<Write>) -> Option<Position> {
+    let now_ms = replica.now_ms();
+    let queues = view.with_state(|state| in_flight(state, now_ms, |_| true));
     let firsts = queues.iter().flat_map(|((topic, queue_id), offsets)| {
-        let min = match core.view.min_offset(topic, *queue_id) {
+        let min = match view.min_offset(topic, *queue_id) {
             Ok(min) => min,
             Err(error) => return vec![Err(error)],
         };
         let (expired, kept): (Vec<i64>, Vec<i64>) =
             offsets.iter().partition(|offset| **offset < min);
         let expired =
-            expired.into_iter().map(|offset| core.view.expired_position(topic, *queue_id, offset));
+            expired.into_iter().map(|offset| view.expired_position(topic, *queue_id, offset));
         expired
-            .chain(kept.into_iter().min().map(|first| position_from(core, topic, *queue_id, first)))
+            .chain(kept.into_iter().min().map(|first| position_from(view, topic, *queue_id, first)))
             .collect()
     });
-    lowest(core, firsts)
+    lowest(view, firsts)
 }
 
 /// The messages in flight that could not be retried if their queue expired past them.
@@ -84,22 +85,22 @@ fn in_flight(
 
 /// The position of a queue's first message from an offset on.
 fn position_from(
-    core: &Core,
+    view: &GroupView,
     topic: &str,
     queue_id: i32,
     offset: i64,
 ) -> Result<Option<Position>, StoreError> {
-    let (_, units) = core.view.units(topic, queue_id, offset, 1)?;
+    let (_, units) = view.units(topic, queue_id, offset, 1)?;
     Ok(units.first().map(|unit| unit.position))
 }
 
 fn lowest(
-    core: &Core,
+    view: &GroupView,
     positions: impl Iterator<Item = Result<Option<Position>, StoreError>>,
 ) -> Option<Position> {
     let unknown = |error| {
         tracing::warn!(%error, "a waiting message cannot be located");
-        Some(core.view.min_position())
+        Some(view.min_position())
     };
     positions.filter_map(|position| position.unwrap_or_else(unknown)).min()
 }

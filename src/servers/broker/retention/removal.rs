@@ -7,6 +7,7 @@ use tokio::time::{Duration, sleep};
 
 use super::inventory::{LiveDataKind, RequiredTier};
 use crate::core::Core;
+use crate::storage::restored::is_rehearsal;
 use crate::storage::{UploadProgress, read_back};
 
 /// How long deletion on a too-full disk waits for segments to be verified in the archive.
@@ -89,7 +90,7 @@ impl Removal {
     ) -> Result<Option<Position>, LiveDataKind> {
         let is_archived = match self {
             Removal::Offload { .. } => true,
-            Removal::Delete { .. } => core.settings().has_archive && !core.is_rehearsal(),
+            Removal::Delete { .. } => core.settings().has_archive && !is_rehearsal(&core.replica),
             Removal::Expire => false,
         };
         if is_archived {

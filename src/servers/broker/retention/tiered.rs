@@ -56,7 +56,12 @@ fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: FullestDisk, is_time: 
     };
     let disk = DiskUse { used_percent: fullest.used_percent, is_time };
     let by_disk = (is_time || disk.used_percent >= percent).then(|| {
-        retain_position(&full_segments(core, log), core.replica.now_ms(), &settings, disk)
+        retain_position(
+            &full_segments(&core.view, &core.config, log),
+            core.replica.now_ms(),
+            &settings,
+            disk,
+        )
     });
     let (end, segment_bytes) = (core.view.max_position(), core.config.mapped_file_size_commit_log);
     let by_size = match core.config.tiered_store_local_bytes_max {

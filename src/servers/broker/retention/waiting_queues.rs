@@ -83,7 +83,7 @@ pub async fn carry_delayed_below(core: &Core, position: Position) -> Option<Posi
             deliveries: Deliveries::new(first_offset),
         })
     };
-    let levels = Vec::from_iter(queue_ids(core, SCHEDULE_TOPIC).filter_map(level));
+    let levels = Vec::from_iter(queue_ids(&core.view, SCHEDULE_TOPIC).filter_map(level));
     let bytes_max = view.max_position().0.saturating_sub(first.0) / LOG_PER_DELAYED;
     carry_below(core, &levels, first..position, bytes_max).await
 }

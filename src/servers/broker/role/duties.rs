@@ -27,8 +27,11 @@ use crate::delivery::timers;
 use crate::delivery::transactions;
 use crate::gateways::{self, Gateways};
 use crate::group_settings;
+use crate::operate::topic::trace_topic_name;
 use crate::registration::registrar::Registrar;
 use crate::retention::kept_topics;
+use crate::stats::sample::sample_timeline;
+use crate::storage::restored::{check_restore_fence, entry_to_resume};
 
 /// Interval between expiry sweeps. A parked pull may overrun its deadline by this much.
 const SWEEP_PERIOD: Duration = Duration::from_millis(50);
@@ -108,7 +111,7 @@ fn sample(core: &Core) {
     let (traffic, now_ms) = (core.view.traffic(), raftmq_base::clock::now_ms());
     core.stats.sample(now_ms);
     traffic.sample(now_ms);
-    core.sample_timeline(now_ms);
+    sample_timeline(core, now_ms);
     let totals = (traffic.put.totals().messages, traffic.get.totals().messages);
     core.stats.observe_day(now_ms, totals);
     traffic.retain_groups(|counted| {
@@ -175,7 +178,9 @@ async fn after_restore_fence<F: Future<Output = ()>>(
     term: raft_log::Term,
     duty: impl FnOnce(Arc<Core>, raft_log::Term) -> F,
 ) {
-    while core.check_restore_fence().is_err() && core.leads_in(term) {
+    while check_restore_fence(&core.view, &core.config, &core.replica).is_err()
+        && core.leads_in(term)
+    {
         sleep(BOOTSTRAP_RETRY).await;
     }
     duty(core, term).await;
@@ -190,13 +195,13 @@ pub async fn bootstrap(core: impl Deref<Target = Core>, term: raft_log::Term) {
             auto_create_topic_enable: core.settings().auto_create_topic_enable,
             default_topic_queue_nums: core.config.default_topic_queue_nums,
         });
-        topics.extend(core.trace_topic().map(trace_topic));
+        topics.extend(trace_topic_name(&core.config).map(trace_topic));
         let missing = topics.iter().filter(|topic| core.view.topic(&topic.topic_name).is_none());
         let mut commands: Vec<Command> = missing.map(Command::create_topic_if_absent).collect();
         let groups = default_groups();
         let missing = groups.iter().filter(|group| core.view.group(&group.group_name).is_none());
         commands.extend(missing.map(Command::create_group_if_absent));
-        commands.extend(core.entry_to_resume());
+        commands.extend(entry_to_resume(&core.view));
         // All commands are proposed together, so that they share one entry.
         let proposed: Vec<_> = commands.into_iter().map(|command| core.propose(command)).collect();
         let outcomes = futures_util::future::join_all(proposed).await;

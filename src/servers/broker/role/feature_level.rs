@@ -13,9 +13,11 @@
 use std::sync::Arc;
 
 use raft_log::Term;
+use raftmq_config::BrokerConfig;
 use raftmq_protocol::code::response;
 use raftmq_replication::machine::Refusal;
 use raftmq_replication::{MemberName, ReplicaStatus};
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, LEVEL};
 use tokio::time::{Duration, Instant, interval, sleep};
 
@@ -113,7 +115,7 @@ async fn raise(core: &Core, level: u32) -> Result<(), Refusal> {
 pub async fn raise_on_request(core: &Core) -> Outcome {
     let status = core.status.borrow().clone();
     if core.view.level() < LEVEL {
-        if let Some(reason) = obstacle(core, &status) {
+        if let Some(reason) = obstacle(&core.view, &core.config, &status) {
             return Err(Failure::new(response::SYSTEM_ERROR, reason));
         }
         raise(core, known_by_all(&status)).await?;
@@ -124,10 +126,10 @@ pub async fn raise_on_request(core: &Core) -> Outcome {
 }
 
 /// The member that prevents the next level, and what to do about it.
-fn obstacle(core: &Core, status: &ReplicaStatus) -> Option<String> {
-    let next = core.view.level() + 1;
+fn obstacle(view: &GroupView, config: &BrokerConfig, status: &ReplicaStatus) -> Option<String> {
+    let next = view.level() + 1;
     let peer = status.peers.iter().find(|peer| !peer.connected || peer.level < next)?;
-    let configured = core.config.dleger_peers.iter().find(|known| known.raft_id() == peer.id);
+    let configured = config.dleger_peers.iter().find(|known| known.raft_id() == peer.id);
     let name = configured.map_or_else(|| MemberName(peer.id).to_string(), ToString::to_string);
     Some(match peer.connected {
         true => format!("member {name} does not know feature level {next}: upgrade it first"),

@@ -9,6 +9,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::names;
 use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic::TopicConfig;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, EnabledRules, level};
 
 use super::moved::Queue;
@@ -18,8 +19,8 @@ use crate::core::Core;
 use crate::operate::topic;
 use crate::role::feature_level;
 
-fn mapping_of(core: &Core, topic: &str) -> Option<Mapping> {
-    core.view.rules(topic)?.mapping.clone()
+fn mapping_of(view: &GroupView, topic: &str) -> Option<Mapping> {
+    view.rules(topic)?.mapping.clone()
 }
 
 async fn store(
@@ -47,10 +48,10 @@ pub async fn update(
     // Query before taking the lock, so that an unresponsive group blocks no other topic.
     let origins = match is_forced {
         true => Vec::new(),
-        false => arrival::origins(core, &mapping, mapping_of(core, name).as_ref()).await?,
+        false => arrival::origins(core, &mapping, mapping_of(&core.view, name).as_ref()).await?,
     };
     let turn = core.kept_topics.turn.lock().await;
-    let (mut config, mut rules) = topic::changed(core, wanted)?;
+    let (mut config, mut rules) = topic::changed(&core.view, wanted)?;
     arrival::keep_rules(&origins, core.view.topic(name).is_none(), &mut config, &mut rules)?;
     topic::check_settings(core, &config, &rules, principal)?;
     if names::is_retry_topic(name) || names::is_dead_letter_topic(name) || config.has_priorities() {
@@ -58,7 +59,7 @@ pub async fn update(
             "the broker chooses the queues of this topic, so it cannot be static",
         ));
     }
-    match mapping_of(core, name) {
+    match mapping_of(&core.view, name) {
         Some(earlier) => {
             if !is_forced {
                 mapping.check_follows(&earlier).map_err(Failure::invalid)?;
@@ -75,7 +76,7 @@ pub async fn update(
         None => {}
     }
     if !is_forced {
-        topic::refuse_compaction_after_move(core, &config, &mapping)?;
+        topic::refuse_compaction_after_move(&core.view, &config, &mapping)?;
     }
     mapping.check(config.read_queue_nums.min(config.write_queue_nums)).map_err(Failure::invalid)?;
     store(core, &config, rules, &mapping).await?;
@@ -88,7 +89,7 @@ pub async fn update(
 /// Removes earlier physical queues from the mapping once retention has emptied them, so that their groups can be
 /// retired.
 pub async fn shorten_lists(core: &Core, topic: &str) -> Result<(), Failure> {
-    let Some(before) = mapping_of(core, topic) else { return Ok(()) };
+    let Some(before) = mapping_of(&core.view, topic) else { return Ok(()) };
     let mut mapping = before.clone();
     for (queue_id, _) in before.led_queues() {
         let Some(items @ [first, next, ..]) = before.led_items(queue_id) else { continue };
@@ -104,7 +105,7 @@ pub async fn shorten_lists(core: &Core, topic: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let _turn = core.kept_topics.turn.lock().await;
-    match core.view.topic(topic).filter(|_| mapping_of(core, topic) == Some(before)) {
+    match core.view.topic(topic).filter(|_| mapping_of(&core.view, topic) == Some(before)) {
         Some(known) => store(core, &known.config, EnabledRules::default(), &mapping).await,
         None => Ok(()),
     }

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use raftmq_net::remoting::{Language, RemotingCommand, Request};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::{IS_LOGICAL, Item};
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::TopicRules;
 
 pub use self::mapping::{shorten_lists, update};
@@ -63,13 +64,12 @@ fn is_send(code: i32) -> bool {
 }
 
 /// The rules of the static topic and the logical queue that a request names, if it names one.
-fn named_queue(core: &Core, command: &RemotingCommand) -> Option<(Arc<TopicRules>, i32)> {
-    let (topic_field, queue_field) =
-        core.view.has_rules().then(|| fields_of(command.code)).flatten()?;
+fn named_queue(view: &GroupView, command: &RemotingCommand) -> Option<(Arc<TopicRules>, i32)> {
+    let (topic_field, queue_field) = view.has_rules().then(|| fields_of(command.code)).flatten()?;
     let fields = &command.ext_fields;
     let knows_logical =
         command.language == Language::JAVA && command.version >= LOGICAL_FROM_VERSION;
-    let rules = core.view.rules(fields.get(topic_field)?)?;
+    let rules = view.rules(fields.get(topic_field)?)?;
     let is_logical =
         rules.mapping.is_some() && knows_logical && fields.get(IS_LOGICAL) != Some("false");
     let queue_id =
@@ -79,8 +79,8 @@ fn named_queue(core: &Core, command: &RemotingCommand) -> Option<(Arc<TopicRules
 
 /// Rejects a request that has waited at a member which did not know its static topic when the request arrived. Its
 /// logical queue would be taken for a physical one.
-pub fn check_translated(core: &Core, command: &RemotingCommand) -> Result<(), Failure> {
-    match named_queue(core, command) {
+pub fn check_translated(view: &GroupView, command: &RemotingCommand) -> Result<(), Failure> {
+    match named_queue(view, command) {
         Some(_) => Err(Failure::unavailable(
             "this member has only just learned of the static topic; send it again",
         )),
@@ -91,7 +91,7 @@ pub fn check_translated(core: &Core, command: &RemotingCommand) -> Result<(), Fa
 /// Rewrites a request for a logical queue to address one of this group's physical queues. If rewriting is not enough,
 /// leaves the request unchanged for [`serve`].
 pub fn translate(core: &Core, command: &mut RemotingCommand) -> Option<Logical> {
-    let (rules, queue_id) = named_queue(core, command)?;
+    let (rules, queue_id) = named_queue(&core.view, command)?;
     let mapping = rules.mapping.as_ref()?;
     match mapping.led_items(queue_id).filter(|_| core.serving()) {
         Some([only]) if only.logic_offset == 0 => name_item(command, queue_id, only),

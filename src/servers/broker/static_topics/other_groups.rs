@@ -49,8 +49,11 @@ async fn address(core: &Core, topic: &str, broker_name: &str) -> Option<String> 
     if let Some((_, address)) = known.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
         return Some(address.clone());
     }
-    let mut brokers =
-        route_of(core, topic).await.map(|route| route.broker_datas).into_iter().flatten();
+    let mut brokers = route_of(&core.client, &core.registrar, topic)
+        .await
+        .map(|route| route.broker_datas)
+        .into_iter()
+        .flatten();
     // The lowest broker id is the leader's. Failing that, a follower forwards the request.
     let routed = brokers
         .find(|it| it.broker_name == broker_name)

@@ -19,6 +19,7 @@ use tokio::task::JoinHandle;
 use super::metrics;
 use crate::core::Core;
 use crate::error::BrokerError;
+use crate::failover::stays_ready_during_election;
 use crate::monitoring::{self, Answer, Site};
 
 const UNAVAILABLE: &str = "503 Service Unavailable";
@@ -123,7 +124,7 @@ fn unready(status: &ReplicaStatus, core: &Core) -> Option<&'static str> {
         (Role::Recovering, _) => {
             Some("this member may have lost votes or entries and is recovering")
         }
-        _ if core.stays_ready_during_election() => None,
+        _ if stays_ready_during_election(core) => None,
         (_, None) => Some("no leader is known"),
         (Role::Leader, _) if !status.serving => {
             Some("this member was elected and does not serve yet")

@@ -14,17 +14,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
 use raftmq_base::metrics::text::{Labels, Page};
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::Connection;
 use raftmq_protocol::heartbeat::ConsumeType;
 use raftmq_protocol::{names, version};
-use raftmq_replication::{MemberName, ReplicaStatus, Role};
+use raftmq_replication::{MemberName, ReplicaHandle, ReplicaStatus, Role};
 use raftmq_state_machine::state::LEVEL;
 use raftmq_state_machine::traffic::{GroupTraffic, TopicTraffic};
+use raftmq_state_machine::{GroupView, Write};
 
+use crate::clients::Clients;
 use crate::clients::manager::Member;
 use crate::consume::backlog::{self, Progress};
 use crate::core::Core;
 use crate::operate::replication::standbys_behind_ms;
+use crate::operate::topic::is_system_topic;
 
 const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
@@ -38,9 +42,9 @@ pub fn page(core: &Core) -> String {
         ("node_type", "broker"),
         ("node_id", &config.broker_name),
     ]);
-    stored(core, &mut page);
+    stored(&core.view, &core.config, &mut page);
     handed_out(core, &mut page);
-    connections(core, &mut page);
+    connections(&core.clients, &mut page);
     lag(core, &mut page);
     transactions(core, &mut page);
     timers(core, &mut page);
@@ -50,10 +54,10 @@ pub fn page(core: &Core) -> String {
     requests(core, &own, &mut page);
     raft(core, &own, &mut page);
     peers(core, &own, &mut page);
-    dedup(core, &own, &mut page);
-    pipelines::write(core, &own, &mut page);
-    gateways::write(core, &own, &mut page);
-    work(core, &own, &mut page);
+    dedup(&core.view, &own, &mut page);
+    pipelines::write(&core.view, &core.kept_topics, &own, &mut page);
+    gateways::write(&core.view, &core.gateways, &own, &mut page);
+    work(&core.replica, &own, &mut page);
     archive::write(core, &own, &mut page);
     page.finish()
 }
@@ -63,29 +67,29 @@ fn flag(yes: bool) -> &'static str {
 }
 
 /// The type of a topic's messages, from the topic's attribute. Delayed messages wait in a topic of their own.
-fn message_type(core: &Core, topic: &str) -> String {
+fn message_type(view: &GroupView, topic: &str) -> String {
     match topic {
         names::SCHEDULE_TOPIC | names::TIMER_TOPIC => return "delay".to_owned(),
         names::TRANSACTION_HALF_TOPIC => return "transaction".to_owned(),
         _ => {}
     }
-    let known = core.view.topic(topic);
+    let known = view.topic(topic);
     let named = known.and_then(|known| known.config.attributes.get("message.type").cloned());
     named.map_or_else(|| "normal".to_owned(), |name| name.to_ascii_lowercase())
 }
 
-fn stored(core: &Core, page: &mut Page) {
-    let all = core.view.traffic().topics();
+fn stored(view: &GroupView, config: &BrokerConfig, page: &mut Page) {
+    let all = view.traffic().topics();
     let (dead, rest): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|topic| names::is_dead_letter_topic(&topic.topic));
     // Retried messages were already counted when they were first sent.
     let first = rest.into_iter().filter(|topic| !names::is_retry_topic(&topic.topic));
-    let topics: Vec<_> = first.map(|topic| (message_type(core, &topic.topic), topic)).collect();
+    let topics: Vec<_> = first.map(|topic| (message_type(view, &topic.topic), topic)).collect();
     let each = |page: &mut Page, name, help, figure: fn(&TopicTraffic) -> u64| {
         let mut family = page.family(name, Counter, help, &[]);
         for (message_type, traffic) in &topics {
             let topic: &str = &traffic.topic;
-            let is_system = flag(core.is_system_topic(topic));
+            let is_system = flag(is_system_topic(config, topic));
             let labels =
                 [("topic", topic), ("message_type", message_type), ("is_system", is_system)];
             family.sample(&labels, figure(traffic));
@@ -114,7 +118,7 @@ fn stored(core: &Core, page: &mut Page) {
 
 /// The labels of a group in a topic.
 fn group_labels<'a>(core: &Core, group: &'a str, topic: &'a str) -> [(&'static str, &'a str); 4] {
-    let is_system = core.is_system_topic(topic) || names::is_system_group(group);
+    let is_system = is_system_topic(&core.config, topic) || names::is_system_group(group);
     [
         ("consumer_group", group),
         ("topic", topic),
@@ -167,8 +171,8 @@ fn count<'a>(
     counts
 }
 
-fn connections(core: &Core, page: &mut Page) {
-    let producers = core.clients.manager.all_producers();
+fn connections(clients: &Clients, page: &mut Page) {
+    let producers = clients.manager.all_producers();
     let help = "Connections of producers, by language and version.";
     let mut family = page.family("rocketmq_producer_connections", Gauge, help, &[]);
     for ((language, version), connections) in count(producers.values().flatten()) {
@@ -177,8 +181,8 @@ fn connections(core: &Core, page: &mut Page) {
     }
     let help = "Connections of consumers, by group, language and version.";
     let mut family = page.family("rocketmq_consumer_connections", Gauge, help, &[]);
-    for group in core.clients.manager.consumer_groups() {
-        let Some(description) = core.clients.manager.describe_consumers(&group) else { continue };
+    for group in clients.manager.consumer_groups() {
+        let Some(description) = clients.manager.describe_consumers(&group) else { continue };
         for ((language, version), connections) in count(description.members.iter()) {
             let labels = [
                 ("consumer_group", group.as_str()),
@@ -309,8 +313,8 @@ fn transactions(core: &Core, page: &mut Page) {
         .sample(&[], core.stats.rolled_back.totals().messages);
 }
 
-fn dedup(core: &Core, own: Labels<'_>, page: &mut Page) {
-    let figures = core.view.dedup();
+fn dedup(view: &GroupView, own: Labels<'_>, page: &mut Page) {
+    let figures = view.dedup();
     let help = "Messages that were sent again and not stored again, in topics with dedup=true.";
     page.family("raftmq_dedup_copies_total", Counter, help, own).sample(&[], figures.copies);
     let help = "Unique keys in the member's deduplication window.";
@@ -500,8 +504,8 @@ fn peers(core: &Core, own: Labels<'_>, page: &mut Page) {
     }
 }
 
-fn work(core: &Core, own: Labels<'_>, page: &mut Page) {
-    let figures = core.replica.figures();
+fn work(replica: &ReplicaHandle<Write>, own: Labels<'_>, page: &mut Page) {
+    let figures = replica.figures();
     let help = "Duration of a sync of the log to disk.";
     page.family("raftmq_log_sync_seconds", Histogram, help, own).histogram(
         &[],

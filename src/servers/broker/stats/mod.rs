@@ -7,7 +7,7 @@ pub mod exporter;
 #[cfg(not(madsim))]
 mod metrics;
 pub mod named;
-mod sample;
+pub mod sample;
 pub mod store;
 mod stored;
 mod tables;

@@ -10,6 +10,7 @@ use raftmq_base::metrics::history::{Flow, Span, Totals};
 use raftmq_net::remoting::header::StatsHeader;
 use raftmq_protocol::body::{BrokerStatsData, BrokerStatsItem};
 use raftmq_protocol::code::response;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::traffic::Traffic;
 
 use super::tables;
@@ -80,16 +81,14 @@ fn data(flow: &Flow, figure: Figure, now_ms: i64) -> BrokerStatsData {
     }
 }
 
-impl Core {
-    /// Messages stored per second in a topic within the last minute, by this member.
-    pub fn put_tps(&self, topic: &str) -> f64 {
-        self.view.traffic().topic(topic).map_or(0.0, |topic| messages_per_second(&topic.put))
-    }
+/// Messages stored per second in a topic within the last minute, by this member.
+pub fn put_tps(view: &GroupView, topic: &str) -> f64 {
+    view.traffic().topic(topic).map_or(0.0, |topic| messages_per_second(&topic.put))
+}
 
-    /// Messages of a topic that a group pulled per second within the last minute, from this member.
-    pub fn get_tps(&self, group: &str, topic: &str) -> f64 {
-        self.view.traffic().group(group, topic).map_or(0.0, |group| messages_per_second(&group.get))
-    }
+/// Messages of a topic that a group pulled per second within the last minute, from this member.
+pub fn get_tps(view: &GroupView, group: &str, topic: &str) -> f64 {
+    view.traffic().group(group, topic).map_or(0.0, |group| messages_per_second(&group.get))
 }
 
 fn messages_per_second(flow: &Flow) -> f64 {

@@ -2,38 +2,39 @@
 
 use std::sync::Arc;
 
+use raftmq_state_machine::GroupView;
+
 use super::timeline::{POINTS_PER_LAGS, Reading};
 use crate::consume::backlog::{self, Progress};
 use crate::core::Core;
 
-impl Core {
-    /// Adds a sample to the metric history; called every `SAMPLE_PERIOD_MS`.
-    pub fn sample_timeline(&self, now_ms: i64) {
-        let timeline = &self.stats.timeline;
-        if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {
-            let groups = self.view.groups().0.into_iter();
-            let lags = groups.map(|(group, _)| (Arc::clone(&group), self.lag_of(&group))).collect();
-            timeline.lock().add_lags(now_ms, lags);
-        }
-        let (traffic, status) = (self.view.traffic(), self.status.borrow().clone());
-        timeline.lock().add(Reading {
-            at_ms: now_ms,
-            stored: traffic.put.totals().messages,
-            pulled: traffic.get.totals().messages,
-            commit_us: self.replica.figures().commit_us.snapshot(),
-            term: status.term.0,
-            leader: status.leader,
-            is_leader: self.serving(),
-        });
+/// Adds a sample to the metric history; called every `SAMPLE_PERIOD_MS`.
+pub fn sample_timeline(core: &Core, now_ms: i64) {
+    let timeline = &core.stats.timeline;
+    if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {
+        let groups = core.view.groups().0.into_iter();
+        let lags =
+            groups.map(|(group, _)| (Arc::clone(&group), lag_of(&core.view, &group))).collect();
+        timeline.lock().add_lags(now_ms, lags);
     }
+    let (traffic, status) = (core.view.traffic(), core.status.borrow().clone());
+    timeline.lock().add(Reading {
+        at_ms: now_ms,
+        stored: traffic.put.totals().messages,
+        pulled: traffic.get.totals().messages,
+        commit_us: core.replica.figures().commit_us.snapshot(),
+        term: status.term.0,
+        leader: status.leader,
+        is_leader: core.serving(),
+    });
+}
 
-    /// The messages that a group has not consumed. The state is locked for one group at a time, so that entries are
-    /// applied in between.
-    pub(super) fn lag_of(&self, group: &str) -> i64 {
-        self.view.with_state(|state| {
-            let topics = backlog::topics_of(state, group);
-            let queues = topics.iter().flat_map(|topic| Progress::in_topic(state, group, topic));
-            queues.map(|(_, progress)| progress.lag()).fold(0, i64::saturating_add)
-        })
-    }
+/// The messages that a group has not consumed. The state is locked for one group at a time, so that entries are
+/// applied in between.
+pub(super) fn lag_of(view: &GroupView, group: &str) -> i64 {
+    view.with_state(|state| {
+        let topics = backlog::topics_of(state, group);
+        let queues = topics.iter().flat_map(|topic| Progress::in_topic(state, group, topic));
+        queues.map(|(_, progress)| progress.lag()).fold(0, i64::saturating_add)
+    })
 }

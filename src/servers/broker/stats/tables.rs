@@ -9,14 +9,21 @@ use std::collections::BTreeSet;
 use raftmq_protocol::body::ClientConnection;
 use raftmq_protocol::gateway::report;
 use raftmq_protocol::{names, version};
+use raftmq_state_machine::GroupView;
 use serde::Serialize;
 
+use super::named::{get_tps, put_tps};
+use super::sample::lag_of;
 use super::stored;
 use crate::answer::{Outcome, success_json};
+use crate::clients::Clients;
 use crate::clients::heartbeat::client_connection;
 use crate::consume::stuck;
 use crate::core::Core;
+use crate::long_names::whole_topic;
+use crate::operate::topic::is_system_topic;
 use crate::retention::inventory::LiveDataKind;
+use crate::retention::kept_topics::KeptTopics;
 
 /// Maximum number of stuck queues that are listed.
 const STUCK_MAX: usize = 100;
@@ -25,15 +32,17 @@ const STUCK_MAX: usize = 100;
 pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
     Some(match name {
         "TOPIC_TABLE" => success_json(&topics(core)),
-        "GROUP_TABLE" => success_json(&groups(core)),
-        "CLIENT_TABLE" => success_json(&clients(core)),
+        "GROUP_TABLE" => success_json(&groups(&core.view, &core.clients)),
+        "CLIENT_TABLE" => success_json(&clients(&core.view, &core.clients)),
         "INVENTORY_TABLE" => inventory(core),
-        "POP_TABLE" => success_json(&popped(core)),
-        "STAGE_TABLE" => success_json(&stages(core)),
+        "POP_TABLE" => success_json(&popped(&core.view)),
+        "STAGE_TABLE" => success_json(&stages(&core.view)),
         report::TABLE => success_json(&core.gateways.reports()),
         "STUCK_TABLE" => success_json(&stuck(core)),
-        "UNREADABLE_TABLE" => success_json(&stored::unreadable(core, key)),
-        "TOPIC_SIZE" => topic_size(core, &names::kept_topic(key.to_owned())),
+        "UNREADABLE_TABLE" => success_json(&stored::unreadable(&core.view, key)),
+        "TOPIC_SIZE" => {
+            topic_size(&core.view, &core.kept_topics, &names::kept_topic(key.to_owned()))
+        }
         "TIMELINE" => {
             let points = core.stats.timeline.lock().since(key.parse().unwrap_or(0));
             success_json(&points)
@@ -55,20 +64,20 @@ fn inventory(core: &Core) -> Outcome {
 
 /// Returns a topic's bytes, rewritten bytes, key count, live bytes, logical queues, and the number of exactly-once
 /// pipelines that consume it. Columns that do not apply are null.
-fn topic_size(core: &Core, topic: &str) -> Outcome {
-    let rules = core.view.rules(topic).unwrap_or_default();
-    let (keys, live_bytes) = core.kept_topics.sizes().remove(topic).unzip();
+fn topic_size(view: &GroupView, kept_topics: &KeptTopics, topic: &str) -> Outcome {
+    let rules = view.rules(topic).unwrap_or_default();
+    let (keys, live_bytes) = kept_topics.sizes().remove(topic).unzip();
     let logical = rules
         .mapping
         .as_ref()
         .map(|it| Vec::from_iter(it.led_queues().map(|(logical, _)| logical)));
-    let (carried_bytes, pipeline_count) = core.view.with_state(|state| {
+    let (carried_bytes, pipeline_count) = view.with_state(|state| {
         let pipelines = state.done_inputs().pipelines().filter(|it| it.topic == topic);
         let ways = BTreeSet::from_iter(pipelines.map(|it| (&it.group, &it.output_topic)));
         (rules.has_own_retention().then(|| state.kept_queues().carried_bytes(topic)), ways.len())
     });
     success_json(&(
-        stored::size_bytes(core, topic)?,
+        stored::size_bytes(view, topic)?,
         carried_bytes,
         keys,
         live_bytes,
@@ -82,33 +91,34 @@ fn topics(core: &Core) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
     for topic in core.view.topics().0 {
         let (name, config) = (&*topic.name, &topic.config);
-        let is_internal = core.is_system_topic(name)
+        let is_internal = is_system_topic(&core.config, name)
             || names::is_retry_topic(name)
             || names::is_dead_letter_topic(name);
-        let whole = core.whole_topic(name).into_owned();
-        let (queues, stored) = (config.queue_nums(), stored(core, name));
-        rows.push((whole, is_internal, queues, config.perm, stored, core.put_tps(name)));
+        let whole = whole_topic(&core.view, name).into_owned();
+        let (queues, stored) = (config.queue_nums(), stored(&core.view, name));
+        rows.push((whole, is_internal, queues, config.perm, stored, put_tps(&core.view, name)));
     }
     rows
 }
 
 /// Returns one row per group: name, whether internal, consumers, lag, messages per second, dead letters since creation.
-fn groups(core: &Core) -> Vec<impl Serialize> {
+fn groups(view: &GroupView, clients: &Clients) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
-    for (name, _) in core.view.groups().0 {
-        let topics = core.view.topics_of_group(&name);
-        let rate: f64 = topics.iter().map(|topic| core.get_tps(&name, topic)).sum();
-        let dead = stored(core, &names::kept_topic(names::dead_letter_topic(&name)));
-        let (is_internal, members) = (names::is_system_group(&name), consumers(core, &name).len());
-        rows.push((name.to_string(), is_internal, members, core.lag_of(&name), rate, dead));
+    for (name, _) in view.groups().0 {
+        let topics = view.topics_of_group(&name);
+        let rate: f64 = topics.iter().map(|topic| get_tps(view, &name, topic)).sum();
+        let dead = stored(view, &names::kept_topic(names::dead_letter_topic(&name)));
+        let (is_internal, members) =
+            (names::is_system_group(&name), consumers(clients, &name).len());
+        rows.push((name.to_string(), is_internal, members, lag_of(view, &name), rate, dead));
     }
     rows
 }
 
 /// Returns one row per subscription that `setConsumeMode` has set to POP: group, topic, and the number of other
 /// consumers with which each shares its queues.
-fn popped(core: &Core) -> Vec<(String, String, i32)> {
-    core.view.with_state(|state| {
+fn popped(view: &GroupView) -> Vec<(String, String, i32)> {
+    view.with_state(|state| {
         let modes = state.request_modes().iter();
         modes
             .map(|(group, topic, sharing)| (group.to_string(), topic.to_string(), sharing))
@@ -117,8 +127,8 @@ fn popped(core: &Core) -> Vec<(String, String, i32)> {
 }
 
 /// The input and the output topic of each exactly-once stage.
-fn stages(core: &Core) -> BTreeSet<(String, String)> {
-    core.view.with_state(|state| {
+fn stages(view: &GroupView) -> BTreeSet<(String, String)> {
+    view.with_state(|state| {
         state
             .done_inputs()
             .pipelines()
@@ -130,14 +140,14 @@ fn stages(core: &Core) -> BTreeSet<(String, String)> {
 /// Returns one row per stuck queue: group, topic, queue, offset, and seconds stuck.
 fn stuck(core: &Core) -> Vec<impl Serialize> {
     let rows = stuck::look(core).into_iter().take(STUCK_MAX).map(|(queue, offset, time)| {
-        let topic = core.whole_topic(&queue.topic).into_owned();
+        let topic = whole_topic(&core.view, &queue.topic).into_owned();
         (queue.group.to_string(), topic, queue.queue_id, offset, time.as_secs())
     });
     rows.collect()
 }
 
 /// Returns one row per client: id, `consumer` or `producer`, group, address, language, version.
-fn clients(core: &Core) -> Vec<impl Serialize> {
+fn clients(view: &GroupView, clients: &Clients) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
     let mut add = |kind: &'static str, group: &str, clients: Vec<ClientConnection>| {
         for ClientConnection { client_addr, client_id, language, version } in clients {
@@ -145,30 +155,29 @@ fn clients(core: &Core) -> Vec<impl Serialize> {
             rows.push((client_id, kind, group.to_owned(), client_addr, language, version));
         }
     };
-    for (group, _) in core.view.groups().0 {
-        add("consumer", &group, consumers(core, &group));
+    for (group, _) in view.groups().0 {
+        add("consumer", &group, consumers(clients, &group));
     }
-    for (group, members) in core.clients.manager.all_producers() {
-        let own = members.iter().filter(|member| !core.clients.front_ends.has(member.channel.id()));
+    for (group, members) in clients.manager.all_producers() {
+        let own = members.iter().filter(|member| !clients.front_ends.has(member.channel.id()));
         add("producer", &group, own.map(client_connection).collect());
     }
-    for group in core.clients.front_ends.producer_groups() {
-        add("producer", &group, core.clients.front_ends.producers(&group));
+    for group in clients.front_ends.producer_groups() {
+        add("producer", &group, clients.front_ends.producers(&group));
     }
     rows
 }
 
-fn consumers(core: &Core, group: &str) -> Vec<ClientConnection> {
-    let own =
-        core.clients.manager.describe_consumers(group).into_iter().flat_map(|found| found.members);
+fn consumers(clients: &Clients, group: &str) -> Vec<ClientConnection> {
+    let own = clients.manager.describe_consumers(group).into_iter().flat_map(|found| found.members);
     let others =
-        core.clients.front_ends.consumers(group).into_iter().flat_map(|found| found.connection_set);
+        clients.front_ends.consumers(group).into_iter().flat_map(|found| found.connection_set);
     own.map(|member| client_connection(&member)).chain(others).collect()
 }
 
 /// Returns the number of messages ever stored in a topic. Only the on-disk indexes know how many retention has deleted.
-fn stored(core: &Core, topic: &str) -> i64 {
-    core.view.with_state(|state| {
+fn stored(view: &GroupView, topic: &str) -> i64 {
+    view.with_state(|state| {
         let Some(topic) = state.topics().get(topic) else { return 0 };
         let in_queue = |id| topic.queues.next(id).saturating_sub(topic.first_offset(id)).max(0);
         (0..topic.config.queue_nums()).map(in_queue).fold(0, i64::saturating_add)

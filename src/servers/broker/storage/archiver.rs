@@ -15,6 +15,7 @@ use raftmq_replication::ReplicaStatus;
 use raftmq_state_machine::store_timestamp_ms;
 use tokio::time::{Duration, Instant, sleep};
 
+use super::restored::{is_rehearsal, writes_archive};
 use super::{Failure, UploadProgress, identity, note};
 use crate::core::Core;
 use crate::retention::{has_tiers, reserved_ms};
@@ -49,7 +50,7 @@ pub(super) async fn run<D: Disk>(
     let mut role = core.status.clone();
     loop {
         let ReplicaStatus { term, serving: serves, .. } = *role.borrow();
-        let outcome = match core.leads_in(term) && !core.is_rehearsal() {
+        let outcome = match core.leads_in(term) && !is_rehearsal(&core.replica) {
             true => archiver.lead(term).await,
             // A hanging object store must not keep a new leader from reporting the archive's lag.
             false => tokio::select! {
@@ -58,7 +59,7 @@ pub(super) async fn run<D: Disk>(
                 looked = archiver.look() => looked,
             },
         };
-        let (serves, leads) = (core.serving(), core.writes_archive());
+        let (serves, leads) = (core.serving(), writes_archive(&core));
         let is_urgent = outcome.is_err() || has_tiers(&core);
         {
             let mut status = core.storage.status.lock();
@@ -251,7 +252,7 @@ pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
         let reserved_ms = reserved_ms(core.settings().archive_reserved_time_hours.unsigned_abs());
         mistake!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
         if reserved_ms > 0
-            && core.writes_archive()
+            && writes_archive(&core)
             && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await
         {
             core.storage.status.lock().failures += 1;

@@ -8,6 +8,7 @@
 
 use raft_log::History;
 use raftmq_archive::{Archive, ArchiveError, Location, checked};
+use raftmq_config::BrokerConfig;
 use raftmq_state_machine::state::{StoredSetting, level};
 
 use super::Failure;
@@ -43,11 +44,12 @@ pub(super) async fn attach(
         _ => archive.set_identity(Some(history)).await?,
     }
     core.storage.status.lock().is_attached = true;
-    if !locations(core).contains(&own_location(core)) && core.view.level() >= level::GROUP_SETTINGS
+    if !locations(core).contains(&own_location(&core.config))
+        && core.view.level() >= level::GROUP_SETTINGS
     {
         let _turn = core.live.turn.lock().await;
         let all = Vec::from_iter(
-            [own_location(core)].into_iter().chain(locations(core)).take(LOCATIONS_MAX),
+            [own_location(&core.config)].into_iter().chain(locations(core)).take(LOCATIONS_MAX),
         );
         let setting = StoredSetting { value: history.to_string(), file_value: all.join("\n") };
         if let Err(refusal) = core.store_settings([(SEEN_AT.to_owned(), setting)].into()).await {
@@ -60,7 +62,7 @@ pub(super) async fn attach(
 /// Returns whether the group has seen its archive at this member's location.
 pub(super) fn is_expected(core: &Core) -> bool {
     let is_attached = core.storage.status.lock().is_attached;
-    is_attached || locations(core).contains(&own_location(core))
+    is_attached || locations(core).contains(&own_location(&core.config))
 }
 
 /// Returns whether a missing identity object may be created. An earlier version's archive has none, but holds the runs
@@ -81,9 +83,9 @@ fn locations(core: &Core) -> Vec<String> {
     setting.into_iter().flat_map(|it| it.file_value.lines()).map(str::to_owned).collect()
 }
 
-fn own_location(core: &Core) -> String {
-    match core.config.archive_location() {
+fn own_location(config: &BrokerConfig) -> String {
+    match config.archive_location() {
         Some(Location::Bucket(bucket)) => format!("{}/{}", bucket.endpoint, bucket.name),
-        _ => core.config.tiered_store_file_path.display().to_string(),
+        _ => config.tiered_store_file_path.display().to_string(),
     }
 }

@@ -9,7 +9,7 @@ mod members;
 mod read_back;
 mod reindex;
 pub mod report;
-mod restored;
+pub mod restored;
 mod scrub;
 
 use std::collections::BTreeMap;

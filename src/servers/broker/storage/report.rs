@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::Core;
+use raftmq_state_machine::GroupView;
+
+use super::Storage;
+use super::restored::is_rehearsal;
+use crate::core::{Core, Identity};
 
 /// Keys of the runtime information that other members read.
 pub(super) const SEEN_RUNS: &str = "archiveRuns";
@@ -20,14 +24,14 @@ pub fn behind(core: &Core) -> Option<(u64, u64)> {
 }
 
 /// Seconds since this member last read from the archive, or since its start; none without an archive.
-pub fn unseen_seconds(core: &Core) -> Option<u64> {
-    let seen_at = core.storage.status.lock().seen_at.unwrap_or(core.identity.started_at);
-    core.storage.has_archive().then(|| seen_at.elapsed().as_secs())
+pub fn unseen_seconds(identity: &Identity, storage: &Storage) -> Option<u64> {
+    let seen_at = storage.status.lock().seen_at.unwrap_or(identity.started_at);
+    storage.has_archive().then(|| seen_at.elapsed().as_secs())
 }
 
 /// Returns the size of the retained log that exists only in the archive.
-pub fn tiered_bytes(core: &Core) -> u64 {
-    core.view.with_state(|state| state.local_position().0 - state.min_position().0)
+pub fn tiered_bytes(view: &GroupView) -> u64 {
+    view.with_state(|state| state.local_position().0 - state.min_position().0)
 }
 
 /// Returns the storage status fields for `brokerStatus` and `doctor`, omitting those that do not apply.
@@ -42,12 +46,13 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
     let joined = |items: Vec<String>| Some(items.join(",")).filter(|list| !list.is_empty());
     let positive = |number: u64| (number > 0).then(|| number.to_string());
     let (behind, seal) = (behind(core), core.view.with_state(|state| state.seal()));
-    let (tiered, unindexed) = (tiered_bytes(core), core.view.unindexed_bytes());
+    let (tiered, unindexed) = (tiered_bytes(&core.view), core.view.unindexed_bytes());
     let read_failure = match &storage.archive {
         Some((_, cache)) => cache.0.failure().map(|error| error.to_string()),
         None => (tiered > 0).then(|| "its file names no archive".to_owned()),
     };
-    let (is_rehearsal, unseen_s) = (core.is_rehearsal(), unseen_seconds(core));
+    let (is_rehearsal, unseen_s) =
+        (is_rehearsal(&core.replica), unseen_seconds(&core.identity, &core.storage));
     let (serving, status) = (core.serving(), storage.status.lock());
     let is_filling = core.disk.used_percent() >= core.config.disk_space_clean_forcibly_ratio;
     let failures = [&status.archive_failure, &status.read_back_failure, &status.scrub_failure];

@@ -5,7 +5,10 @@
 //! not exist. A temporary write fence therefore blocks new messages and delayed deliveries.
 
 use raft_log::{History, Position};
+use raftmq_config::BrokerConfig;
+use raftmq_replication::ReplicaHandle;
 use raftmq_state_machine::state::Command;
+use raftmq_state_machine::{GroupView, Write};
 
 use crate::answer::Failure;
 use crate::core::Core;
@@ -13,58 +16,63 @@ use crate::core::Core;
 /// How long after a restore an offset past a queue's end is assumed to predate the restore.
 const STALE_OFFSET_WINDOW_MS: i64 = 86_400_000;
 
-impl Core {
-    /// Returns whether the group comes from `raftmq restore --rehearse`. It only reads the archive, which is the real
-    /// group's.
-    pub fn is_rehearsal(&self) -> bool {
-        mistake!(RehearsalWrites => return false);
-        self.replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
-    }
+/// Returns whether the group comes from `raftmq restore --rehearse`. It only reads the archive, which is the real
+/// group's.
+pub fn is_rehearsal(replica: &ReplicaHandle<Write>) -> bool {
+    mistake!(RehearsalWrites => return false);
+    replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
+}
 
-    /// Returns whether this member may change the archive now.
-    pub fn writes_archive(&self) -> bool {
-        self.serving() && !self.is_rehearsal()
-    }
+/// Returns whether this member may change the archive now.
+pub fn writes_archive(core: &Core) -> bool {
+    core.serving() && !is_rehearsal(&core.replica)
+}
 
-    /// Returns the no-op entry that starts the timer of the write fence after a restore, if the log lacks it.
-    pub fn entry_to_resume(&self) -> Option<Command> {
-        let restore = self.view.with_state(|state| state.last_restore())?;
-        restore.resumed_ms.is_none().then(|| Command::retain(Position(0)))
-    }
+/// Returns the no-op entry that starts the timer of the write fence after a restore, if the log lacks it.
+pub fn entry_to_resume(view: &GroupView) -> Option<Command> {
+    let restore = view.with_state(|state| state.last_restore())?;
+    restore.resumed_ms.is_none().then(|| Command::retain(Position(0)))
+}
 
-    /// Rejects a message while the write fence after a restore is active.
-    pub fn check_restore_fence(&self) -> Result<(), Failure> {
-        let Some(restore) = self.view.with_state(|state| state.last_restore()) else {
-            return Ok(());
-        };
-        let now_ms = self.replica.now_ms();
-        let quiet_ms = self.config.restore_quiet_ms;
-        match restore.resumed_ms.unwrap_or(now_ms).saturating_add(quiet_ms) - now_ms {
-            left_ms @ 1.. => Err(Failure::unavailable(format!(
-                "this broker group was restored, and takes messages in {left_ms} ms, when running consumers have \
-                 gone back (restoreQuietMs)"
-            ))),
-            _ => Ok(()),
-        }
+/// Rejects a message while the write fence after a restore is active.
+pub fn check_restore_fence(
+    view: &GroupView,
+    config: &BrokerConfig,
+    replica: &ReplicaHandle<Write>,
+) -> Result<(), Failure> {
+    let Some(restore) = view.with_state(|state| state.last_restore()) else {
+        return Ok(());
+    };
+    let now_ms = replica.now_ms();
+    let quiet_ms = config.restore_quiet_ms;
+    match restore.resumed_ms.unwrap_or(now_ms).saturating_add(quiet_ms) - now_ms {
+        left_ms @ 1.. => Err(Failure::unavailable(format!(
+            "this broker group was restored, and takes messages in {left_ms} ms, when running consumers have \
+             gone back (restoreQuietMs)"
+        ))),
+        _ => Ok(()),
     }
+}
 
-    /// Returns the resume offset for a consumer that is past the end of a queue, if a recent restore explains that.
-    pub fn offset_after_restore(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
-        let restore = self.view.with_state(|state| state.last_restore())?;
-        if restore
-            .resumed_ms
-            .is_some_and(|at_ms| self.replica.now_ms() - at_ms > STALE_OFFSET_WINDOW_MS)
-        {
-            return None;
-        }
-        let offset = self.view.offset_behind(topic, queue_id, Position(restore.position)).ok()?;
-        tracing::warn!(
-            group,
-            topic,
-            queue_id,
-            offset,
-            "a consumer was ahead of the restored queue and goes back"
-        );
-        Some(offset)
+/// Returns the resume offset for a consumer that is past the end of a queue, if a recent restore explains that.
+pub fn offset_after_restore(
+    view: &GroupView,
+    replica: &ReplicaHandle<Write>,
+    group: &str,
+    topic: &str,
+    queue_id: i32,
+) -> Option<i64> {
+    let restore = view.with_state(|state| state.last_restore())?;
+    if restore.resumed_ms.is_some_and(|at_ms| replica.now_ms() - at_ms > STALE_OFFSET_WINDOW_MS) {
+        return None;
     }
+    let offset = view.offset_behind(topic, queue_id, Position(restore.position)).ok()?;
+    tracing::warn!(
+        group,
+        topic,
+        queue_id,
+        offset,
+        "a consumer was ahead of the restored queue and goes back"
+    );
+    Some(offset)
 }

@@ -9,6 +9,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::front_end::IS_LATE;
 use raftmq_protocol::names;
 use raftmq_protocol::pop::{PoppedTopic, ReceiptHandle};
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{AckedBatch, Command, POP_MESSAGES_MAX, State};
 
 use super::target::check_level;
@@ -78,9 +79,9 @@ impl NamedMessage<'_> {
 }
 
 /// Updates `message` to refer to its latest renewed lease. Returns false if it is not in flight.
-pub fn follow_renewals(core: &Core, message: &mut AckedBatch) -> bool {
+pub fn follow_renewals(view: &GroupView, message: &mut AckedBatch) -> bool {
     let [distance] = message.distances[..] else { return false };
-    core.view.with_state(|state| {
+    view.with_state(|state| {
         let queue @ (group, topic, queue_id) = (&*message.group, &*message.topic, message.queue_id);
         let first = state.popped().batch(group, topic, queue_id, message.id());
         if first.is_some_and(|batch| batch.unacked().any(|it| it == distance)) {
@@ -98,7 +99,7 @@ pub fn follow_renewals(core: &Core, message: &mut AckedBatch) -> bool {
 
 /// Acks one message. The response flags an ack that came after the visibility timeout, and so may have had no effect.
 pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcome {
-    check_level(core)?;
+    check_level(&core.view)?;
     let named = NamedMessage {
         group: &asked.consumer_group,
         topic: &asked.topic,
@@ -107,7 +108,7 @@ pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcom
         extra_info: &asked.extra_info,
     };
     let mut message = named.place(core).await?;
-    let is_leased = may_be_renewed && follow_renewals(core, &mut message);
+    let is_leased = may_be_renewed && follow_renewals(&core.view, &mut message);
     acknowledge(core, vec![message]).await?;
     let is_late = !is_leased
         && ReceiptHandle::parse(&asked.extra_info).is_ok_and(|handle| {
@@ -118,7 +119,7 @@ pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcom
 
 /// Acks a batch of messages, skipping those that cannot be in flight.
 pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
-    check_level(core)?;
+    check_level(&core.view)?;
     if body.acks.is_empty() {
         return Err(Failure::new(response::NO_MESSAGE, "the request names no message"));
     }
@@ -127,7 +128,8 @@ pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
         let remark = format!("the request has {count} acks, but at most {BATCHES_MAX} are allowed");
         return Err(Failure::invalid(remark));
     }
-    let places = || body.acks.iter().map(|ack| place(core, ack)).collect::<Result<Vec<_>, _>>();
+    let places =
+        || body.acks.iter().map(|ack| place(&core.view, ack)).collect::<Result<Vec<_>, _>>();
     let mut batches = places()?;
     if batches.iter().any(Option::is_none) {
         // A former leader does not know the topics that its successor has created.
@@ -137,7 +139,7 @@ pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
     acknowledge(core, batches.into_iter().flatten().collect()).await
 }
 
-fn place(core: &Core, ack: &BatchAck) -> Result<Option<AckedBatch>, Failure> {
+fn place(view: &GroupView, ack: &BatchAck) -> Result<Option<AckedBatch>, Failure> {
     let topic = match PoppedTopic::from_digit(&ack.retry) {
         Some(PoppedTopic::Normal) => ack.topic.clone(),
         Some(PoppedTopic::Retry) => names::pop_retry_topic(&ack.consumer_group, &ack.topic),
@@ -147,7 +149,7 @@ fn place(core: &Core, ack: &BatchAck) -> Result<Option<AckedBatch>, Failure> {
         .distances(POP_MESSAGES_MAX)
         .ok_or_else(|| Failure::invalid("b is not a set of bits in Base64"))?;
     let topic = names::kept_topic(topic);
-    let exists = core.view.topic(&topic).is_some() && !distances.is_empty();
+    let exists = view.topic(&topic).is_some() && !distances.is_empty();
     Ok(exists.then(|| AckedBatch {
         group: ack.consumer_group.clone(),
         topic,

@@ -31,7 +31,7 @@ pub async fn change(
     asked: &ChangeInvisibleTimeHeader,
     may_be_renewed: bool,
 ) -> Result<Changed, Failure> {
-    check_level(core)?;
+    check_level(&core.view)?;
     if asked.invisible_ms < 0 {
         let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
         return Err(Failure::invalid(remark));
@@ -41,7 +41,7 @@ pub async fn change(
     let mut message =
         NamedMessage { group, topic, queue_id, offset, extra_info }.place(core).await?;
     if may_be_renewed {
-        follow_renewals(core, &mut message);
+        follow_renewals(&core.view, &mut message);
     }
     let (id, now_ms, invisible_ms) = (message.id(), core.replica.now_ms(), asked.invisible_ms);
     // Strictly later than the previous pop time, so that no two batches of the queue have the same id.

@@ -12,6 +12,7 @@ use std::pin::pin;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::join_all;
 use raftmq_access::Principal;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::PopHeader;
 use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::pop::{PoppedOffsets, PoppedTopic, ReceiptHandle};
@@ -32,6 +33,7 @@ use crate::consume::filter::{Filter, check_allowed};
 use crate::consume::offsets::young_queue;
 use crate::consume::{paced_fetch, retry_owner};
 use crate::core::Core;
+use crate::disk::LogDisk;
 
 /// The `initMode` of a group that starts at the latest offset.
 pub(super) const INIT_AT_END: i32 = 1;
@@ -99,7 +101,7 @@ pub async fn pop(
         );
         return Err(Failure::invalid(remark));
     }
-    let (filter, count) = (check(core, asked)?, message_count(asked.max_msg_nums)?);
+    let (filter, count) = (check(&core.config, asked)?, message_count(asked.max_msg_nums)?);
     let (waiting_pops, deadline) =
         (&core.consuming.popping.waiting, Instant::now() + hold(asked.poll_ms));
     let (mut gone, mut reader) = (pin!(gone), Reader::Waits);
@@ -232,7 +234,7 @@ pub(super) async fn take_from(
 }
 
 /// Validates the POP-specific fields, and returns the filter.
-fn check(core: &Core, asked: &PopHeader) -> Result<Filter, Failure> {
+fn check(config: &BrokerConfig, asked: &PopHeader) -> Result<Filter, Failure> {
     if asked.invisible_ms < 0 {
         let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
         return Err(Failure::invalid(remark));
@@ -240,7 +242,7 @@ fn check(core: &Core, asked: &PopHeader) -> Result<Filter, Failure> {
     let expression = asked.expression.as_deref().filter(|text| !text.is_empty());
     let kind = asked.expression_type.as_deref().filter(|text| !text.is_empty());
     let kind = kind.filter(|_| expression.is_some()).unwrap_or(EXPRESSION_TAG);
-    check_allowed(&core.config, kind)?;
+    check_allowed(config, kind)?;
     Ok(Filter::parse(kind, expression.unwrap_or(SUBSCRIBE_ALL))?)
 }
 
@@ -283,7 +285,7 @@ async fn take<'a>(
     let begin = match committed {
         Some(offset) => offset.clamp(bounds.min, bounds.max),
         None if kind == PoppedTopic::Retry || checked.asked.init_mode != INIT_AT_END => bounds.min,
-        None => young_queue(core, &claim.key)?.unwrap_or(bounds.max),
+        None => young_queue(&core.view, &core.consuming, &claim.key)?.unwrap_or(bounds.max),
     };
     let place = (&**topic, *queue_id, begin);
     let fetched = match paced_fetch::fetch(core, place, limits, checked.filter, reader)? {
@@ -300,7 +302,7 @@ async fn take<'a>(
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
         _ => (Bytes::new(), begin),
     };
-    if is_about_to_be_deleted(core, &records) {
+    if is_about_to_be_deleted(&core.disk, &records) {
         return Ok(Ok(None));
     }
     let offsets = offsets(&records, topic);
@@ -326,7 +328,7 @@ async fn take<'a>(
     let offsets = PoppedOffsets { topic: kind, queue_id, start_offset, offsets, attempts };
     let records = match kind {
         PoppedTopic::Normal => records,
-        PoppedTopic::Retry => renamed(core, &records, &checked.asked.topic, &pop),
+        PoppedTopic::Retry => renamed(&core.config, &records, &checked.asked.topic, &pop),
     };
     Ok(Ok(Some(ClaimedQueue { claim, pop, offsets, records, has_more: until < bounds.max })))
 }
@@ -358,8 +360,8 @@ fn only(stored: Bytes, is_kept: impl Fn(&RecordView<'_>) -> bool) -> Bytes {
 
 /// Returns whether retention is about to delete the first of these records. Retention waits for unacked messages, so a
 /// consumer lagging this far could block it until the disk is full.
-fn is_about_to_be_deleted(core: &Core, stored: &[u8]) -> bool {
-    let below = core.disk.leaving_below().0;
+fn is_about_to_be_deleted(disk: &LogDisk, stored: &[u8]) -> bool {
+    let below = disk.leaving_below().0;
     let first = || records(stored).next().and_then(Result::ok);
     below > 0 && first().is_some_and(|record| record.physical_offset.cast_unsigned() < below)
 }
@@ -381,7 +383,7 @@ fn offsets(mut stored: &[u8], topic: &str) -> Vec<i64> {
 
 /// Rewrites retry messages to carry the topic that the consumer requested. Only the receipt handle says where a message
 /// is stored.
-fn renamed(core: &Core, stored: &Bytes, topic: &str, pop: &PopMessages) -> Bytes {
+fn renamed(config: &BrokerConfig, stored: &Bytes, topic: &str, pop: &PopMessages) -> Bytes {
     let mut out = BytesMut::with_capacity(stored.len() + stored.len() / 4);
     for record in records(stored).map_while(Result::ok) {
         let handle = ReceiptHandle {
@@ -390,7 +392,7 @@ fn renamed(core: &Core, stored: &Bytes, topic: &str, pop: &PopMessages) -> Bytes
             invisible_ms: pop.invisible_ms,
             revive_queue_id: 0,
             topic: PoppedTopic::Retry,
-            broker_name: core.config.broker_name.clone(),
+            broker_name: config.broker_name.clone(),
             queue_id: pop.queue_id,
             queue_offset: Some(record.queue_offset),
         };

@@ -5,6 +5,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_protocol::pop::PoppedTopic;
 use raftmq_protocol::topic::permission;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{POP_MESSAGES_MAX, PoppedInOrder, level};
 use tokio::time::{Duration, Instant};
 
@@ -44,7 +45,7 @@ impl<'a> Target<'a> {
 
     /// Checks that the group may consume from this target.
     pub async fn check(self, core: &Core) -> Result<(), Failure> {
-        check_level(core)?;
+        check_level(&core.view)?;
         let Target { group, topic, queue_id, .. } = self;
         let forbidden = |remark| Failure::new(response::NO_PERMISSION, remark);
         if !permission::is_readable(core.settings().broker_permission) {
@@ -170,8 +171,8 @@ pub fn message_count(max_msg_nums: i32) -> Result<usize, Failure> {
 }
 
 /// Rejects POP until the feature level shows that all members support it.
-pub(super) fn check_level(core: &Core) -> Result<(), Failure> {
-    feature_level::require(core.view.level(), level::POP, "consumption by POP")
+pub(super) fn check_level(view: &GroupView) -> Result<(), Failure> {
+    feature_level::require(view.level(), level::POP, "consumption by POP")
 }
 
 #[cfg(test)]

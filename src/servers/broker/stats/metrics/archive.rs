@@ -26,14 +26,19 @@ pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
     };
     single("raftmq_archive_failures_total", Counter, help, Some(failures));
     let help = "Seconds since this member last read from the archive.";
-    single("raftmq_archive_unseen_seconds", Gauge, help, unseen_seconds(core));
+    single(
+        "raftmq_archive_unseen_seconds",
+        Gauge,
+        help,
+        unseen_seconds(&core.identity, &core.storage),
+    );
     let help = "Missing and damaged objects that were uploaded again.";
     single("raftmq_archive_repairs_total", Counter, help, Some(repairs));
     let help =
         "Segments with a missing or damaged object that cannot be uploaded again (leader only).";
     single("raftmq_archive_damaged_segments", Gauge, help, behind.and(Some(damaged)));
     let help = "Bytes of the kept log that only the archive has.";
-    single("raftmq_tiered_bytes", Gauge, help, Some(tiered_bytes(core)));
+    single("raftmq_tiered_bytes", Gauge, help, Some(tiered_bytes(&core.view)));
     let help = "Bytes of the offloaded log that this member has not indexed yet.";
     single("raftmq_tiered_unindexed_bytes", Gauge, help, Some(core.view.unindexed_bytes()));
     let help = "Memory of the blocks that were fetched from the archive.";

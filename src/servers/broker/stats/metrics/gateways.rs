@@ -4,17 +4,18 @@ use raftmq_base::metrics::text::Kind::{Counter, Gauge};
 use raftmq_base::metrics::text::{Labels, Page};
 use raftmq_protocol::gateway::Gateway;
 use raftmq_protocol::gateway::report::{Queue, Report};
+use raftmq_state_machine::GroupView;
 
-use crate::core::Core;
+use crate::gateways::Gateways;
 
-pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
+pub(super) fn write(view: &GroupView, gateways: &Gateways, own: Labels<'_>, page: &mut Page) {
     let help = "Memory of the state of MQTT or AMQP. Its limit is gatewayStateBytesMax.";
     let mut family = page.family("raftmq_gateway_state_bytes", Gauge, help, own);
     for gateway in Gateway::ALL {
-        let bytes = core.view.with_state(|state| state.rows(gateway).bytes());
+        let bytes = view.with_state(|state| state.rows(gateway).bytes());
         family.sample(&[("protocol", gateway.name())], bytes as u64);
     }
-    let reports = core.gateways.reports();
+    let reports = gateways.reports();
     let mut each = |name, kind, help, figure: fn(&Report) -> u64| {
         let mut family = page.family(name, kind, help, own);
         for report in &reports {

@@ -11,11 +11,13 @@ use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::light_queue::QUEUE_ID;
 use raftmq_protocol::lite_topic;
 use raftmq_protocol::pop::PoppedTopic;
+use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::level;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::subscribe;
 use crate::answer::Failure;
+use crate::consume::Consuming;
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
 use crate::consume::filter::Filter;
@@ -45,7 +47,7 @@ pub async fn pop(
     feature_level::require(core.view.level(), level::LITE_TOPICS, "consumption of lite topics")?;
     let (group, topic) = (&*asked.consumer_group, &*asked.topic);
     Target { group, topic, queue_id: -1, in_order: true }.check(core).await?;
-    subscribe::check(core, topic, &*core.group_or_create(group).await?)?;
+    subscribe::check(&core.view, topic, &*core.group_or_create(group).await?)?;
     let count = message_count(asked.max_msg_num)?;
     if asked.invisible_ms < 0 {
         let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
@@ -77,7 +79,7 @@ pub async fn pop(
         let mut wakeup = pin!(wakeup.notified());
         wakeup.as_mut().enable();
         let pop_time_ms = core.replica.now_ms();
-        let offer = offer(core, asked, pop_time_ms, count);
+        let offer = offer(&core.view, &core.consuming, asked, pop_time_ms, count);
         // Lite topics hold only messages of their parent topic.
         let principal = &Principal::UNRESTRICTED;
         let checked =
@@ -127,8 +129,14 @@ pub async fn pop(
 }
 
 /// Finds up to `most` of the client's lite topics that have messages. The starting topic rotates between calls.
-fn offer(core: &Core, asked: &PopLiteHeader, now_ms: i64, most: usize) -> Offer {
-    let popping = &core.consuming.popping;
+fn offer(
+    view: &GroupView,
+    consuming: &Consuming,
+    asked: &PopLiteHeader,
+    now_ms: i64,
+    most: usize,
+) -> Offer {
+    let popping = &consuming.popping;
     let mut queues =
         popping.lite.queues(&subscribe::subscriber(&asked.consumer_group, &asked.client_id));
     queues.retain(|queue| lite_topic::is_below(queue, &asked.topic));
@@ -137,7 +145,7 @@ fn offer(core: &Core, asked: &PopLiteHeader, now_ms: i64, most: usize) -> Offer 
     let (group, attempt_id) = (&*asked.consumer_group, asked.attempt_id.as_deref());
     let (mut again, mut new, mut free_at_ms) = (Vec::new(), Vec::new(), None::<i64>);
     for some in queues.chunks(SCANNED_AT_ONCE) {
-        core.view.with_state(|state| {
+        view.with_state(|state| {
             for queue in some {
                 let Some(known) = state.light_queues().get(queue) else { continue };
                 if state.offsets().get(group, queue, QUEUE_ID).is_some_and(|at| at >= known.next) {

@@ -10,8 +10,8 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::light_queue::QUEUE_ID;
 use raftmq_protocol::{lite_topic, names};
-use raftmq_state_machine::Boundary;
 use raftmq_state_machine::state::{Command, CommittedOffset, level};
+use raftmq_state_machine::{Boundary, GroupView};
 
 use super::subscriptions::{Evicted, Full, SubscriberRef};
 use crate::answer::Failure;
@@ -69,7 +69,7 @@ async fn one(
             core.view.group(group).unwrap_or_else(|| Arc::new(SubscriptionGroupConfig::new(group)))
         }
     };
-    check(core, topic, &settings)?;
+    check(&core.view, topic, &settings)?;
     let quota = settings.lite_subscriptions_max();
     let wanted =
         if is_addition { subscriptions.count_with(client_id, &queues) } else { queues.len() };
@@ -107,11 +107,11 @@ pub(super) fn subscriber(group: &str, client_id: &str) -> String {
 
 /// Checks that a group may consume the lite topics below `parent`.
 pub(super) fn check(
-    core: &Core,
+    view: &GroupView,
     parent: &str,
     group: &SubscriptionGroupConfig,
 ) -> Result<(), Failure> {
-    let known = core.view.topic(parent).ok_or_else(|| Failure::no_topic(parent))?;
+    let known = view.topic(parent).ok_or_else(|| Failure::no_topic(parent))?;
     if !known.config.has_lite_topics() {
         let remark =
             format!("topic {parent} has no lite topics: its attribute message.type must be LITE");
