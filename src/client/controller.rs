@@ -19,9 +19,7 @@ const ELECTION_LIMIT: Duration = Duration::from_secs(5);
 pub struct ControllerMetadata {
     /// The name of the group.
     pub group: String,
-    /// The id of the leader.
     pub leader_id: String,
-    /// The address of the leader.
     pub leader_address: String,
     /// The addresses of all controllers.
     pub peers: Vec<String>,

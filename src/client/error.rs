@@ -25,7 +25,6 @@ pub enum ClientError {
     Transport {
         /// The address of the peer.
         address: String,
-        /// The error.
         reason: String,
     },
     /// The peer answered with an error.
@@ -33,7 +32,6 @@ pub enum ClientError {
     Refused {
         /// The address of the peer.
         address: String,
-        /// Response code.
         code: i32,
         /// The peer's remark.
         remark: String,

@@ -83,7 +83,6 @@ struct Signals {
 pub struct LiteLoss {
     /// The consumer.
     pub client_id: String,
-    /// The lite topic.
     pub lite_topic: String,
 }
 

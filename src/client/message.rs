@@ -25,9 +25,7 @@ const INFLATED_BYTES_MAX: u64 = 128 << 20;
 /// A message to send.
 #[derive(Debug, Clone, Default)]
 pub struct Message {
-    /// Topic.
     pub topic: String,
-    /// Body.
     pub body: Bytes,
     /// The application's own flag, opaque to brokers.
     pub flag: i32,
@@ -217,7 +215,6 @@ pub struct SendResult {
     pub attempts: u32,
 }
 
-/// A received message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedMessage {
     /// The topic. For a retried message, this is the original topic.
@@ -232,7 +229,6 @@ pub struct ReceivedMessage {
     pub physical_offset: i64,
     /// The application's own flag.
     pub flag: i32,
-    /// System flags.
     pub sys_flag: i32,
     /// Time at which the message was created, by the producer's clock.
     pub born_timestamp_ms: i64,
@@ -294,7 +290,6 @@ impl ReceivedMessage {
         self.properties = properties::without(&self.properties, names).freeze();
     }
 
-    /// The tag of the message.
     pub fn tag(&self) -> Option<&str> {
         self.property(properties::TAGS)
     }

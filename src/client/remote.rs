@@ -72,12 +72,10 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Response code.
     pub fn code(&self) -> i32 {
         self.command.code
     }
 
-    /// The body.
     pub fn body(&self) -> &Bytes {
         &self.command.body
     }

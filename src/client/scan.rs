@@ -47,7 +47,6 @@ impl StretchStatus {
 pub struct Stretch {
     /// Whether there are messages.
     pub status: StretchStatus,
-    /// The messages.
     pub found: Vec<StoredMessage>,
     /// The offset at which the next range begins.
     pub next_offset: i64,

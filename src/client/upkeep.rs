@@ -16,9 +16,7 @@ use super::remote::Ask;
 /// The new offsets of a consumer group.
 #[derive(Debug, Clone, Copy)]
 pub struct ResetOffsets<'a> {
-    /// Group.
     pub group: &'a str,
-    /// Topic.
     pub topic: &'a str,
     /// The time to which the offsets are reset, in milliseconds since 1970; -1 for the end of the queues.
     pub timestamp_ms: i64,

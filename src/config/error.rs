@@ -28,9 +28,7 @@ pub enum Problem {
     /// The key does not take this value.
     #[error("{key}={value} is not valid: expected {expected}{advice}", advice = quote_or_comment_hint(.value))]
     Value {
-        /// The key.
         key: String,
-        /// Its value.
         value: String,
         /// A description of the values that the key takes.
         expected: String,
@@ -38,7 +36,6 @@ pub enum Problem {
     /// A required key is missing.
     #[error("{key} is missing; {fix}")]
     Missing {
-        /// The key.
         key: &'static str,
         /// The suggested fix.
         fix: String,
@@ -48,7 +45,6 @@ pub enum Problem {
     Contradiction {
         /// The key to change.
         key: &'static str,
-        /// Its value.
         value: String,
         /// The key or rule that it contradicts.
         reason: String,

@@ -13,7 +13,6 @@ pub struct IgnoredKeys {
     pub reason: &'static str,
     /// Whether a user may rely on these keys, which warrants a warning.
     pub missed: bool,
-    /// The keys.
     pub keys: &'static [&'static str],
 }
 

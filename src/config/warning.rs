@@ -11,14 +11,12 @@ use super::{KeySpec, Properties};
 pub enum Warning {
     /// The key is unknown, most likely because of a typing error.
     Unknown {
-        /// The key.
         key: String,
         /// The most similar known key.
         similar: Option<&'static str>,
     },
     /// The key belongs to RocketMQ and has no effect here.
     NoEffect {
-        /// The key.
         key: String,
         /// Why it has no effect.
         reason: &'static str,
@@ -26,10 +24,7 @@ pub enum Warning {
         missed: bool,
     },
     /// The key occurs more than once; the last value counts.
-    Duplicate {
-        /// The key.
-        key: String,
-    },
+    Duplicate { key: String },
     /// Delayed messages may outlive the retention time.
     DelayOutlivesMessage {
         /// The longest delay of `messageDelayLevel`, in hours.
@@ -53,20 +48,13 @@ pub enum Warning {
     Alone,
     /// A value is coerced to a different one, as in RocketMQ.
     CountsAs {
-        /// The key.
         key: String,
-        /// Its value.
         value: String,
         /// The value that is used instead.
         counts_as: String,
     },
     /// A string value contains quotes or a trailing comment, which are treated as part of the value.
-    TakenWhole {
-        /// The key.
-        key: String,
-        /// Its value.
-        value: String,
-    },
+    TakenWhole { key: String, value: String },
     /// Messages of `maxMessageSize` are rejected, because `memoryBudgetBytes` is too small for them.
     MessageExceedsFrame {
         /// `maxMessageSize`.

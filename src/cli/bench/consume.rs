@@ -73,7 +73,6 @@ pub(super) struct Pulled {
     pub pulls: u64,
 }
 
-/// Options of pulls.
 #[derive(Clone)]
 pub(super) struct PullOptions {
     pub topic: String,

@@ -24,7 +24,6 @@ pub enum SignInError {
     /// The file cannot be used.
     #[error("{file}: {reason}")]
     File {
-        /// The file.
         file: String,
         /// What is wrong with it.
         reason: String,

@@ -105,7 +105,6 @@ pub enum ConsumeFrom {
 /// Settings of a push consumer.
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
-    /// The consumer group.
     pub group: String,
     /// Topics with their tag expressions: `*`, or `TagA || TagB`. For SQL92 expressions see
     /// [`ConsumerOptions::subscribe_sql`].

@@ -11,7 +11,6 @@ use raftmq_protocol::properties;
 use super::super::consumer::ConsumeResult;
 use super::super::message::{Message, ReceivedMessage, SendResult, SendStatus};
 
-/// Ends a record.
 pub const RECORD_END: char = '\u{2}';
 /// Separates the fields of a record.
 pub const FIELD_END: char = '\u{1}';

@@ -63,7 +63,6 @@ pub struct Caller {
 pub struct Denied {
     /// The response code.
     pub code: i32,
-    /// The reason.
     pub remark: String,
     /// Whether authentication failed, as opposed to authorization.
     pub is_unknown: bool,

@@ -11,14 +11,11 @@ use raftmq_protocol::body::PolicyEntryInfo;
 
 use super::needs::Need;
 
-/// The kind of a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResourceKind {
     /// The cluster, with its brokers and name servers.
     Cluster,
-    /// A namespace.
     Namespace,
-    /// A topic.
     Topic,
     /// A consumer group.
     Group,
@@ -42,7 +39,6 @@ impl ResourceKind {
 /// What can be done to a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
-    /// Every action.
     All,
     /// Sending to a topic.
     Pub,

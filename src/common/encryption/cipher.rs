@@ -22,14 +22,12 @@ const TEXT_FITS: &str = "a text is far below GCM's 64 GiB";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Cipher {
-    /// AES-256-GCM.
     Aes256Gcm = 1,
     /// SM4-GCM, of RFC 8998.
     Sm4Gcm = 2,
 }
 
 impl Cipher {
-    /// All ciphers.
     pub const ALL: [Cipher; 2] = [Cipher::Aes256Gcm, Cipher::Sm4Gcm];
 
     /// The name in configurations and reports.

@@ -21,7 +21,6 @@ pub type Salt = [u8; 16];
 pub struct Seal {
     /// The master key.
     pub key: KeyId,
-    /// The cipher.
     pub cipher: Cipher,
 }
 

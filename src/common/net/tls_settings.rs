@@ -23,7 +23,6 @@ impl CertificateFiles {
         Some(files).filter(|files| !files.certificate.as_os_str().is_empty())
     }
 
-    /// Both files.
     pub fn paths(&self) -> [&PathBuf; 2] {
         [&self.certificate, &self.key]
     }
@@ -87,9 +86,7 @@ pub enum ClientAuth {
 /// The enabled TLS versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TlsProtocols {
-    /// Version 1.2.
     pub v1_2: bool,
-    /// Version 1.3.
     pub v1_3: bool,
 }
 
@@ -115,11 +112,9 @@ pub struct TlsSettings {
 /// TLS settings plus extra options, kept separate because new fields would break callers' struct literals.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TlsRules<Settings = TlsSettings> {
-    /// The settings.
     pub settings: Settings,
     /// Whether to verify that a peer's certificate matches its hostname or address. Has no effect without CAs.
     pub checks_names: bool,
-    /// The passwords of the keys.
     pub key_passwords: KeyPasswords,
 }
 
@@ -167,7 +162,6 @@ pub struct DialSettings {
 pub struct MemberTls {
     /// Whether other members may still speak plain text.
     pub mode: TlsMode,
-    /// This member's certificate.
     pub certificate: CertificateFiles,
     /// The authorities that sign the certificates of members.
     pub authorities: PathBuf,

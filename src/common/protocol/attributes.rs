@@ -31,7 +31,6 @@ enum Values {
     Hours,
 }
 
-/// An attribute.
 #[derive(Debug, Clone, Copy)]
 struct Attribute {
     key: &'static str,
@@ -63,7 +62,6 @@ const BY_AGE: &str = "a lite topic ends when retention has removed its last mess
 const KEEPS_OFFSET: &str = "a group keeps its offset in a lite topic until an operator resets it";
 const NO_LIMIT: i64 = -1;
 
-/// The attributes of topics.
 pub const OF_TOPICS: Attributes = Attributes(&[
     works("message.type", Values::OneOf(MESSAGE_TYPES)),
     works(DEDUP_ATTRIBUTE, Values::Flag),

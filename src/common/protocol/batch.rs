@@ -15,7 +15,6 @@ const FIXED_BYTES: usize = 4 + 4 + 4 + 4 + 4 + 2;
 pub struct BatchElement {
     /// The user's flag.
     pub flag: i32,
-    /// Body.
     pub body: Bytes,
     /// Property string of this message alone.
     pub properties: Bytes,
@@ -35,10 +34,7 @@ pub enum BatchError {
     },
     /// The body holds more messages than one request may carry.
     #[error("a batch holds more than {messages_max} messages")]
-    TooMany {
-        /// The limit.
-        messages_max: usize,
-    },
+    TooMany { messages_max: usize },
 }
 
 /// Splits the body of a batch send into its messages.

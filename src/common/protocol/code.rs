@@ -8,7 +8,6 @@ macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $number:literal,)*) => {
         $($(#[$doc])* pub const $name: i32 = $number;)*
 
-        /// Every code.
         pub const ALL: &[i32] = &[$($number),*];
 
         /// The code's name in RocketMQ's sources.

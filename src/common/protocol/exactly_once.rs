@@ -53,9 +53,7 @@ impl fmt::Display for InputName<'_> {
 /// A message's location before its first retry: `topic:queueId:queueOffset:position:brokerName`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OriginalLocation<'a> {
-    /// The topic.
     pub topic: &'a str,
-    /// The queue.
     pub queue_id: i32,
     /// The offset in the queue.
     pub queue_offset: i64,

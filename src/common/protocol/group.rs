@@ -48,10 +48,8 @@ pub struct SubscriptionGroupConfig {
     /// Minutes after which a message counts as not consumed.
     #[serde(deserialize_with = "lenient::integer32")]
     pub consume_timeout_minute: i32,
-    /// Name.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_name: String,
-    /// Retry policy.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_retry_policy: GroupRetryPolicy,
     /// System flag bits: 1 is RocketMQ's unit flag.
@@ -77,16 +75,13 @@ pub struct SubscriptionGroupConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SimpleSubscription {
-    /// The expression.
     #[serde(deserialize_with = "lenient::null_default")]
     pub expression: String,
     /// `TAG` or `SQL92`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub expression_type: String,
-    /// Topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic: String,
-    /// Version.
     #[serde(deserialize_with = "lenient::integer")]
     pub version: i64,
 }

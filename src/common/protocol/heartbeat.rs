@@ -25,7 +25,6 @@ wire_enum! {
         Actively = 0 "CONSUME_ACTIVELY",
         /// Push, which is a pull loop inside the client.
         Passively = 1 "CONSUME_PASSIVELY",
-        /// Pop.
         Pop = 2 "CONSUME_POP",
     }
     default Passively
@@ -79,10 +78,8 @@ pub struct SubscriptionData {
     /// Version of the subscription. A newer one replaces an older one.
     #[serde(deserialize_with = "lenient::integer")]
     pub sub_version: i64,
-    /// The tags.
     #[serde(deserialize_with = "lenient::null_default")]
     pub tags_set: BTreeSet<String>,
-    /// Topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic: String,
 }
@@ -154,7 +151,6 @@ impl SubscriptionData {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProducerData {
-    /// Name.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_name: String,
 }
@@ -167,7 +163,6 @@ pub struct ConsumerData {
     pub consume_from_where: ConsumeFromWhere,
     /// Push, pull or pop.
     pub consume_type: ConsumeType,
-    /// Name.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_name: String,
     /// Whether each message goes to one member of the group or to all.

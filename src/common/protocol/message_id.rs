@@ -38,7 +38,6 @@ pub struct OffsetMessageIdText {
 }
 
 impl OffsetMessageIdText {
-    /// The text.
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(&self.text[..self.length]).expect("hexadecimal digits are ASCII")
     }

@@ -19,7 +19,6 @@ pub const TRANSACTION_OP_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
 pub const TRANSACTION_GIVEN_UP_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 /// The topic in which messages with a delivery time wait.
 pub const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
-/// Message trace.
 pub const TRACE_TOPIC: &str = "RMQ_SYS_TRACE_TOPIC";
 /// The region of every broker, which clients write into traces.
 pub const REGION: &str = "DefaultRegion";
@@ -89,12 +88,10 @@ pub enum NameError {
         /// `topic` or `group`.
         kind: &'static str,
     },
-    /// Too long.
     #[error("the specified {kind} is longer than {bytes_max} bytes")]
     TooLong {
         /// `topic` or `group`.
         kind: &'static str,
-        /// The limit.
         bytes_max: usize,
     },
     /// The name has a character outside of the allowed set.
@@ -184,7 +181,6 @@ pub fn dead_letter_topic(group: &str) -> String {
     format!("{DEAD_LETTER_PREFIX}{group}")
 }
 
-/// The group of a retry topic.
 pub fn group_of_retry_topic(topic: &str) -> Option<&str> {
     topic.strip_prefix(RETRY_PREFIX)
 }

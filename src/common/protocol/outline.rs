@@ -18,7 +18,6 @@ pub struct Outline<'a> {
     pub queue_id: i32,
     /// Offset within the queue.
     pub queue_offset: i64,
-    /// Topic.
     pub topic: &'a [u8],
     /// Property string.
     pub properties: &'a [u8],

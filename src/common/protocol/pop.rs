@@ -107,9 +107,7 @@ impl fmt::Display for ReceiptHandle {
 /// One queue's messages in a POP response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoppedOffsets {
-    /// The topic.
     pub topic: PoppedTopic,
-    /// The queue.
     pub queue_id: i32,
     /// The start offset in the handles of these messages.
     pub start_offset: i64,

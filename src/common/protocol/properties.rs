@@ -17,7 +17,6 @@ pub const PROPERTIES_BYTES_MAX: usize = i16::MAX as usize;
 
 /// User keys, separated by one blank.
 pub const KEYS: &str = "KEYS";
-/// The tag.
 pub const TAGS: &str = "TAGS";
 /// Whether the producer waits for the store.
 pub const WAIT: &str = "WAIT";
@@ -48,7 +47,6 @@ pub const MAX_RECONSUME_TIMES: &str = "MAX_RECONSUME_TIMES";
 pub const MSG_REGION: &str = "MSG_REGION";
 /// Whether message trace is on.
 pub const TRACE_ON: &str = "TRACE_ON";
-/// Transaction id.
 pub const TRANSACTION_ID: &str = "__transactionId__";
 /// Number of transaction status checks made for a half message.
 pub const TRANSACTION_CHECK_TIMES: &str = "TRANSACTION_CHECK_TIMES";

@@ -16,7 +16,6 @@ pub struct MessageQueue {
     pub broker_name: String,
     /// Number of the queue in the topic on that broker.
     pub queue_id: i32,
-    /// Topic.
     pub topic: String,
 }
 

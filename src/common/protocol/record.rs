@@ -45,12 +45,7 @@ pub enum RecordError {
     },
     /// A length inside the record contradicts the record's length.
     #[error("the {field} of a message record has an impossible length of {length}")]
-    BadLength {
-        /// The field.
-        field: &'static str,
-        /// Its length.
-        length: i64,
-    },
+    BadLength { field: &'static str, length: i64 },
     /// The topic's length does not fit into one byte.
     #[error("a topic of {0} bytes does not fit a message record, which allows 127")]
     TopicTooLong(usize),
@@ -131,7 +126,6 @@ pub struct RecordParts<'a> {
     pub prepared_transaction_offset: i64,
     /// Body, unchanged from the producer.
     pub body: &'a [u8],
-    /// Topic.
     pub topic: &'a str,
     /// Property string.
     pub properties: &'a [u8],
@@ -257,7 +251,6 @@ pub struct RecordView<'a> {
     pub queue_offset: i64,
     /// Position of this record in the log.
     pub physical_offset: i64,
-    /// System flags.
     pub sys_flag: i32,
     /// When the producer created the message.
     pub born_timestamp_ms: i64,
@@ -271,9 +264,7 @@ pub struct RecordView<'a> {
     pub reconsume_times: i32,
     /// Position of the half message of a transaction.
     pub prepared_transaction_offset: i64,
-    /// Body.
     pub body: &'a [u8],
-    /// Topic.
     pub topic: &'a str,
     /// Property string.
     pub properties: &'a [u8],
@@ -351,7 +342,6 @@ impl<'a> RecordView<'a> {
         self.body_crc == 0 || self.body_crc == body_crc(self.body)
     }
 
-    /// One property.
     pub fn property(&self, key: &str) -> Option<&'a str> {
         properties::get(self.properties, key)
     }

@@ -30,7 +30,6 @@ pub struct BrokerData {
     pub cluster: String,
     /// Whether a slave may stand in for the master.
     pub enable_acting_master: bool,
-    /// Zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone_name: Option<String>,
 }
@@ -70,7 +69,6 @@ pub struct QueueData {
     /// Name of the group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub broker_name: String,
-    /// Permission bits.
     pub perm: i32,
     /// Queues consumers see.
     pub read_queue_nums: i32,
@@ -138,7 +136,6 @@ pub struct TopicList {
     /// Address of one broker, in lists of system topics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker_addr: Option<String>,
-    /// The names.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic_list: BTreeSet<String>,
 }

@@ -74,7 +74,6 @@ pub struct Mapping {
     /// The part of the logical broker name that tells sets of clusters apart.
     #[serde(deserialize_with = "lenient::null_default")]
     pub scope: String,
-    /// The topic.
     pub topic: String,
     /// The number of logical queues in all groups.
     pub total_queues: i32,
@@ -99,7 +98,6 @@ pub struct RoutedMapping {
     /// See [`Mapping::scope`].
     #[serde(deserialize_with = "lenient::null_default")]
     pub scope: String,
-    /// The topic.
     pub topic: String,
     /// See [`Mapping::total_queues`].
     pub total_queues: i32,

@@ -77,7 +77,6 @@ pub struct TopicConfig {
     pub read_queue_nums: i32,
     /// One tag or several.
     pub topic_filter_type: TopicFilterType,
-    /// Name.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic_name: String,
     /// [`mod@unit`] bits.

@@ -8,14 +8,12 @@ use crate::{KeySpec, Properties, Warning};
 pub enum Finding {
     /// The key is unknown, most likely because of a typing error.
     Unknown {
-        /// The key.
         key: String,
         /// The most similar known key.
         similar: Option<&'static str>,
     },
     /// The key belongs to RocketMQ and has no effect here.
     NoEffect {
-        /// The key.
         key: String,
         /// Why it has no effect.
         reason: &'static str,
@@ -23,10 +21,7 @@ pub enum Finding {
         missed: bool,
     },
     /// The key occurs more than once; the last value counts.
-    Duplicate {
-        /// The key.
-        key: String,
-    },
+    Duplicate { key: String },
     /// Delayed messages may outlive the retention time.
     DelayOutlivesMessage {
         /// The longest delay of `messageDelayLevel`, in hours.
@@ -58,20 +53,13 @@ pub enum Remark {
     Alone,
     /// A value is coerced to a different one, as in RocketMQ.
     CountsAs {
-        /// The key.
         key: String,
-        /// Its value.
         value: String,
         /// The value that is used instead.
         counts_as: String,
     },
     /// A string value contains quotes or a trailing comment, which are treated as part of the value.
-    TakenWhole {
-        /// The key.
-        key: String,
-        /// Its value.
-        value: String,
-    },
+    TakenWhole { key: String, value: String },
     /// Messages of `maxMessageSize` are rejected, because `memoryBudgetBytes` is too small for them.
     MessageExceedsFrame {
         /// `maxMessageSize`.

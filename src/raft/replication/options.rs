@@ -119,7 +119,6 @@ pub enum StartError {
     /// The address for peers is in use, or does not belong to this machine.
     #[error("cannot listen for peers on {address}: {source}; is another broker running?")]
     Listen {
-        /// The address.
         address: String,
         /// Why it cannot be bound.
         source: std::io::Error,

@@ -26,7 +26,6 @@ pub(super) enum Gate {
     Stopped,
 }
 
-/// Bounds of the queue.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct QueueBounds {
     pub proposals_max: usize,

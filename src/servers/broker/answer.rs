@@ -12,7 +12,6 @@ pub const NOT_LEADER: &str = "raftNotLeader";
 /// A failed request, as reported to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// Response code.
     pub code: i32,
     /// What happened, and what to do about it.
     pub remark: String,

@@ -91,7 +91,6 @@ pub struct Core {
     pub registrar: Arc<Registrar>,
     /// The directories, the archive and the keys.
     pub storage: Storage,
-    /// Counters.
     pub stats: BrokerStats,
     /// The clients that a graceful shutdown waits for.
     pub drain: Drain,

@@ -11,7 +11,6 @@ pub enum BrokerError {
     /// The store directory cannot be used.
     #[error("storePathRootDir {directory}: {source}; create it or make it writable for this user")]
     Directory {
-        /// The directory.
         directory: String,
         /// The error from the system.
         source: std::io::Error,

@@ -34,7 +34,6 @@ pub struct Answer {
     pub status: &'static str,
     /// The `Content-Type` of the body.
     pub content_type: &'static str,
-    /// The body.
     pub body: String,
 }
 

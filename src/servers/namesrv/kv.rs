@@ -20,7 +20,6 @@ pub enum KvError {
     /// The file or its directory cannot be read or written.
     #[error("{path}: {source}; check kvConfigPath and its permissions")]
     Io {
-        /// The file.
         path: PathBuf,
         /// The system's error.
         source: io::Error,
@@ -28,7 +27,6 @@ pub enum KvError {
     /// The file's content is not valid.
     #[error("{path} is not a key-value file: {source}; repair it, or move it away to start empty")]
     Content {
-        /// The file.
         path: PathBuf,
         /// The parse error, with its location.
         source: serde_json::Error,
@@ -65,7 +63,6 @@ impl KvConfig {
             .map_err(|source| KvError::Io { path: path.to_owned(), source })
     }
 
-    /// One value.
     pub fn get(&self, namespace: &str, key: &str) -> Option<&str> {
         self.config_table.get(namespace)?.get(key).map(String::as_str)
     }

@@ -13,7 +13,6 @@ use super::Registration;
 pub struct Mastery {
     /// The name server's incarnation number.
     pub life: u64,
-    /// The broker's name.
     pub broker_name: String,
     /// The term in which the broker claims leadership.
     pub term: Option<i64>,

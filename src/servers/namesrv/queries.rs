@@ -54,7 +54,6 @@ impl RouteTable {
         info
     }
 
-    /// All topics.
     pub fn topics(&self) -> TopicList {
         list(self.topics.keys())
     }

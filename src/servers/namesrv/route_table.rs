@@ -103,7 +103,6 @@ pub enum Outcome {
 /// A broker that was removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Departure {
-    /// The broker's name.
     pub broker_name: String,
     /// The broker's address.
     pub broker_addr: String,

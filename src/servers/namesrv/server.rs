@@ -40,7 +40,6 @@ pub enum NamesrvError {
          bindAddress"
     )]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// The system's error.
         source: std::io::Error,

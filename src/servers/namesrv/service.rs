@@ -69,7 +69,6 @@ pub enum PendingWrite {
 /// A response, with the changes to persist before it is sent.
 #[derive(Debug)]
 pub struct Answer {
-    /// The response.
     pub response: RemotingCommand,
     /// The changes to store first.
     pub keep: Option<PendingWrite>,

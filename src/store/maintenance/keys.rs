@@ -84,7 +84,6 @@ impl<D: Disk> KeyFile<D> {
         Ok(file)
     }
 
-    /// The keys.
     pub fn keys(&self) -> &Arc<Keys> {
         &self.keys
     }

@@ -8,9 +8,7 @@ use std::sync::Arc;
 /// A queue that got messages.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Arrival {
-    /// The topic.
     pub topic: Arc<str>,
-    /// The queue.
     pub queue_id: i32,
     /// Offset that the queue's next message gets.
     pub max_offset: i64,

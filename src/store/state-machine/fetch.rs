@@ -23,7 +23,6 @@ use crate::store::log::{CommittedLog as _, entry_at_or_below};
 /// How much one fetch may return. It returns at least one message, however long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchLimits {
-    /// Messages.
     pub messages: usize,
     /// Bytes of their records.
     pub bytes: usize,
@@ -94,10 +93,8 @@ impl FetchStatus {
     }
 }
 
-/// The result of a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchResult {
-    /// The outcome.
     pub status: FetchStatus,
     /// Records, back to back.
     pub records: Bytes,

@@ -36,7 +36,6 @@ pub enum Boundary {
 /// A search by key.
 #[derive(Debug, Clone, Copy)]
 pub struct KeyQuery<'a> {
-    /// The topic.
     pub topic: &'a str,
     /// A word of `KEYS`, or the unique key.
     pub key: &'a str,

@@ -19,7 +19,6 @@ use crate::store::extent::records_of;
 pub struct Lost {
     /// The topic, or the name of a light queue.
     pub topic: String,
-    /// The queue.
     pub queue_id: i32,
     /// The offsets of the lost messages.
     pub offsets: Range<i64>,

@@ -24,7 +24,6 @@ const DIGESTS_MAX: usize = 64;
 pub struct Mark {
     /// The entry.
     pub index: LogIndex,
-    /// Its term.
     pub term: Term,
     /// Whether this is the first entry of its term.
     pub opens_term: bool,

@@ -29,9 +29,7 @@ use crate::traffic::Traffic;
 /// A topic as request processors see it; cheap to clone.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicRef {
-    /// Its name.
     pub name: Arc<str>,
-    /// Its settings.
     pub config: Arc<TopicConfig>,
     /// The position at which the topic's current incarnation was created.
     pub created_position: Position,

@@ -55,7 +55,6 @@ impl Gathered {
 /// Counters of the messages that were stored in a topic.
 #[derive(Debug)]
 pub struct TopicTraffic {
-    /// The topic.
     pub topic: Arc<str>,
     /// Messages stored.
     pub put: Flow,
@@ -88,7 +87,6 @@ impl TopicTraffic {
 pub struct GroupTraffic {
     /// The consumer group.
     pub group: Arc<str>,
-    /// The topic.
     pub topic: Arc<str>,
     /// Messages that the group pulled.
     pub get: Flow,

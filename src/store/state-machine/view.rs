@@ -119,7 +119,6 @@ impl GroupView {
         self.shared.state.read().topics().count()
     }
 
-    /// Returns the version of the topics.
     pub fn topics_version(&self) -> DataVersion {
         self.shared.state.read().topics().version()
     }

@@ -28,7 +28,6 @@ enum PolicyType {
     Customized,
 }
 
-/// Exponential backoff.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct Exponential {

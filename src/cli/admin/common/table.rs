@@ -3,7 +3,6 @@
 //! Invariant: a value wider than its column shifts the rest to the right and is never truncated, because scripts split
 //! these lines on spaces.
 
-/// A column.
 #[derive(Debug, Clone, Copy)]
 pub struct Column {
     title: &'static str,

@@ -148,7 +148,6 @@ impl Console {
         Ok(Console { listener, address, site })
     }
 
-    /// Returns the console's URL.
     pub fn url(&self) -> String {
         format!("{}://{}/", if self.site.tls.is_some() { "https" } else { "http" }, self.address)
     }

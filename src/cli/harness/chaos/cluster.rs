@@ -60,7 +60,6 @@ fn follow(client: &Client, address: String) -> watch::Receiver<Option<RaftStatus
     status
 }
 
-/// The last line of a log.
 fn last_log_line(log: &Path) -> io::Result<String> {
     let (mut file, mut bytes) = (File::options().read(true).open(log)?, Vec::new());
     file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LOG_TAIL_BYTES)))?;

@@ -33,7 +33,6 @@ pub enum Span {
 /// Cumulative counters of a `Flow`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Totals {
-    /// Messages.
     pub messages: u64,
     /// Message bytes, including storage overhead.
     pub bytes: u64,

@@ -31,7 +31,6 @@ impl Language {
     pub const CPP: Self = Self(1);
     /// Any language without a code.
     pub const OTHER: Self = Self(7);
-    /// Go.
     pub const GO: Self = Self(9);
 
     /// The language with this name in a JSON header.
@@ -92,7 +91,6 @@ pub struct RemotingCommand {
     pub remark: Option<String>,
     /// Named fields.
     pub ext_fields: ExtFields,
-    /// Body.
     pub body: Bytes,
     /// The format in which the header was read, or is to be written.
     pub serialize_type: SerializeType,

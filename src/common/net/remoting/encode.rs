@@ -93,7 +93,6 @@ pub struct HeaderParts<'a> {
     pub version: i32,
     /// Pairs a response with its request.
     pub opaque: i32,
-    /// Flag bits.
     pub flag: i32,
     /// Human-readable message.
     pub remark: Option<&'a str>,

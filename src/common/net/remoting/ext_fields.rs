@@ -20,14 +20,10 @@ const ADDED_CAPACITY_BYTES: usize = 384;
 pub enum FieldError {
     /// A required field is missing.
     #[error("the request lacks the required field `{field}`")]
-    Missing {
-        /// Field name.
-        field: &'static str,
-    },
+    Missing { field: &'static str },
     /// The field's value cannot be read.
     #[error("the field `{field}` is `{value}`, which is not {expected}")]
     Invalid {
-        /// Field name.
         field: &'static str,
         /// Field value, truncated if long.
         value: String,
@@ -178,7 +174,6 @@ impl ExtFields {
         }
     }
 
-    /// Removes a field.
     #[inline]
     pub fn remove(&mut self, key: &str) {
         while let Some(position) = self.position(key) {

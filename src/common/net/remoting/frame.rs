@@ -47,7 +47,6 @@ pub enum FrameError {
     TooLarge {
         /// The length in its length field.
         claimed: i64,
-        /// The limit.
         frame_bytes_max: usize,
     },
     /// The header reaches beyond the frame.

@@ -26,7 +26,6 @@ pub(super) fn buffered(stream: TcpStream) -> Buffered {
 pub enum Stream {
     /// In plain text.
     Plain(TcpStream),
-    /// With TLS.
     Tls(Box<TlsStream<Buffered>>),
 }
 

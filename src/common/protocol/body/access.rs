@@ -74,7 +74,6 @@ pub struct PolicyEntryInfo {
     pub source_ips: Vec<String>,
 }
 
-/// Several users.
 pub type UserList = Vec<UserInfo>;
 /// The ACLs of several users.
 pub type AclList = Vec<AclInfo>;

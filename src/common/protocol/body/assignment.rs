@@ -13,7 +13,6 @@ pub struct QueryAssignmentBody {
     /// The consumer.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
-    /// The consumer's group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consumer_group: String,
     /// `CLUSTERING` or `BROADCASTING`.
@@ -22,7 +21,6 @@ pub struct QueryAssignmentBody {
     /// The name of the consumer's strategy, such as `AVG`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub strategy_name: String,
-    /// The topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic: String,
 }
@@ -57,7 +55,6 @@ impl JsonBody for AssignmentBody {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestModeBody {
-    /// The group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consumer_group: String,
     /// `PULL` or `POP`.
@@ -66,7 +63,6 @@ pub struct RequestModeBody {
     /// In POP mode, the number of other consumers with which a consumer shares its queues. Zero or less means all.
     #[serde(deserialize_with = "lenient::null_default")]
     pub pop_share_queue_num: i32,
-    /// The topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic: String,
 }

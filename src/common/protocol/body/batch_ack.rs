@@ -24,7 +24,6 @@ pub struct BatchAckBody {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BatchAck {
-    /// The consumer group.
     #[serde(rename = "c", alias = "consumerGroup", deserialize_with = "lenient::null_default")]
     pub consumer_group: String,
     /// The topic that the consumer named.
@@ -36,7 +35,6 @@ pub struct BatchAck {
     /// The start offset in the messages' handles.
     #[serde(rename = "so", alias = "startOffset")]
     pub start_offset: i64,
-    /// The queue.
     #[serde(rename = "q", alias = "queueId")]
     pub queue_id: i32,
     /// The `reviveQid` in the messages' handles.

@@ -18,7 +18,6 @@ use crate::queue::MessageQueue;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumerIdList {
-    /// Client ids.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consumer_id_list: Vec<String>,
 }
@@ -34,7 +33,6 @@ pub struct ClientConnection {
     /// `ip:port` from which the client connected.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_addr: String,
-    /// The client's id.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
     /// The client's language, as a name that RocketMQ 4.9 recognizes.
@@ -70,7 +68,6 @@ impl JsonBody for ConsumerConnection {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CheckClientBody {
-    /// The client.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
     /// The client's consumer group.
@@ -160,7 +157,6 @@ impl JsonBody for GroupConfigList {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProducerInfo {
-    /// The producer's id.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
     /// `ip:port` from which the producer connected.
@@ -198,7 +194,6 @@ pub struct LockBatchRequest {
     /// The client's group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consumer_group: String,
-    /// The queues.
     #[serde(deserialize_with = "lenient::null_default")]
     pub mq_set: BTreeSet<MessageQueue>,
     /// Whether the request must not be passed on to other brokers of the group.

@@ -60,7 +60,6 @@ pub struct QueueTimeSpan {
     pub delay_time: i64,
     /// Store time of the last message; -1 if there is none.
     pub max_time_stamp: i64,
-    /// The queue.
     pub message_queue: MessageQueue,
     /// Store time of the first message; -1 if there is none.
     pub min_time_stamp: i64,
@@ -83,13 +82,11 @@ impl JsonBody for ConsumeTimeSpanBody {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SubscriptionBody {
-    /// The group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group: String,
     /// The subscription, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscription_data: Option<SubscriptionData>,
-    /// The topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic: String,
 }

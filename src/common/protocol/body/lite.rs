@@ -25,7 +25,6 @@ wire_enum! {
     pub enum LiteOffsetKind {
         /// One of the constants of [`LiteOffset`].
         Policy = 0 "POLICY",
-        /// An offset.
         Offset = 1 "OFFSET",
         /// A number of messages to rewind from the group's current offset.
         TailN = 2 "TAIL_N",
@@ -42,7 +41,6 @@ pub struct LiteOffset {
     /// What the value means.
     #[serde(rename = "type")]
     pub kind: LiteOffsetKind,
-    /// The value.
     #[serde(deserialize_with = "lenient::integer")]
     pub value: i64,
 }
@@ -62,7 +60,6 @@ impl LiteOffset {
 pub struct LiteSubscription {
     /// What changes.
     pub action: LiteSubscriptionAction,
-    /// The client.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
     /// The consumer group.

@@ -70,7 +70,6 @@ pub struct RegisterBrokerBody {
     /// Obsolete.
     #[serde(deserialize_with = "lenient::null_default")]
     pub filter_server_list: Vec<String>,
-    /// The broker's topics.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic_config_serialize_wrapper: TopicConfigSerializeWrapper,
 }

@@ -60,9 +60,7 @@ impl JsonBody for BrokerReplicasInfo {
 pub struct BrokerMemberGroup {
     /// Addresses by broker id. The leader has id zero.
     pub broker_addrs: BTreeMap<i64, String>,
-    /// Name of the group.
     pub broker_name: String,
-    /// The group's cluster.
     pub cluster: String,
 }
 

@@ -26,7 +26,6 @@ pub struct ConsumerRunningInfo {
     /// Rates by topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub status_table: BTreeMap<String, ConsumeStatus>,
-    /// The consumer's subscriptions.
     #[serde(deserialize_with = "lenient::null_default")]
     pub subscription_set: Vec<SubscriptionData>,
     /// Values that the application adds.

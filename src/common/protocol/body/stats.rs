@@ -221,7 +221,6 @@ impl ResetOffsetBody {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KvTable {
-    /// The entries.
     #[serde(deserialize_with = "lenient::null_default")]
     pub table: BTreeMap<String, String>,
 }

@@ -119,7 +119,6 @@ pub struct EpochEntryCache {
     pub broker_id: i64,
     /// The group.
     pub broker_name: String,
-    /// The cluster.
     pub cluster_name: String,
     /// The terms, oldest first.
     pub epoch_list: Vec<EpochEntry>,
@@ -135,13 +134,11 @@ impl JsonBody for EpochEntryCache {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MessageRequestModeBody {
-    /// The group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consumer_group: String,
     /// `PULL` or `POP`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub mode: String,
-    /// The topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic: String,
 }

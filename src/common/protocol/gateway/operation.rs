@@ -32,7 +32,6 @@ pub enum Operation {
 pub struct QueueName {
     /// The queue's virtual host.
     pub vhost: String,
-    /// The queue's name.
     pub name: String,
 }
 

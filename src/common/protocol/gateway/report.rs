@@ -51,7 +51,6 @@ pub struct Client {
 pub struct Queue {
     /// The AMQP virtual host; empty for MQTT.
     pub virtual_host: String,
-    /// The queue's name.
     pub name: String,
     /// Number of consumers.
     pub consumers: usize,

@@ -17,9 +17,7 @@ pub const AMQP_PREFIX: &str = "amqp:";
 pub enum AmqpResource<'a> {
     /// An entire virtual host.
     Host(&'a str),
-    /// An exchange.
     Exchange(&'a str, &'a str),
-    /// A queue.
     Queue(&'a str, &'a str),
 }
 

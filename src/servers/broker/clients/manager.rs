@@ -138,7 +138,6 @@ impl<C> Default for ConsumerGroup<C> {
 pub struct GroupDescription<C> {
     /// The connected members.
     pub members: Vec<Member<C>>,
-    /// The subscriptions of the group.
     pub subscriptions: BTreeMap<String, Arc<Subscription>>,
     /// Whether the group consumes by push, pull or pop.
     pub consume_type: ConsumeType,
@@ -164,7 +163,6 @@ pub enum SubscriptionLookup {
     NotSubscribed,
     /// The group subscribes to the topic.
     Found {
-        /// The subscription.
         subscription: Arc<Subscription>,
         /// Whether every member consumes every message.
         broadcasting: bool,
@@ -176,7 +174,6 @@ pub enum SubscriptionLookup {
 pub struct Departure {
     /// The consumer group.
     pub group: String,
-    /// The client.
     pub client_id: String,
 }
 

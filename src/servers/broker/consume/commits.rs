@@ -22,9 +22,7 @@ use tokio::time::{Duration, Instant, timeout};
 /// Identifies a consumer offset.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OffsetKey {
-    /// Consumer group.
     pub group: String,
-    /// Topic.
     pub topic: String,
     /// Queue in the topic.
     pub queue_id: i32,
@@ -60,7 +58,6 @@ struct CommitBuffer {
 pub struct Flush {
     /// Offset resets that consumers have adopted. They are written to the log before the commits.
     pub taken: BTreeMap<OffsetKey, i64>,
-    /// The commits.
     pub commits: Vec<(OffsetKey, i64)>,
     replies: Vec<CommitReply>,
     number: u64,

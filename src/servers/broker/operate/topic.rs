@@ -424,7 +424,6 @@ pub fn one(view: &GroupView, topic: &str) -> Outcome {
     success_json(&config)
 }
 
-/// The system topics.
 pub fn system_topics(core: &Core) -> Outcome {
     let table = topic_table(&core.view).topic_config_table;
     let topic_list =

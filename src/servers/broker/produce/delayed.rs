@@ -21,9 +21,7 @@ use crate::core::Core;
 
 /// A topic and queue: a message's destination, or the system queue that holds it until delivery.
 pub struct TopicQueue {
-    /// Topic.
     pub topic: Arc<str>,
-    /// Queue.
     pub queue_id: i32,
 }
 

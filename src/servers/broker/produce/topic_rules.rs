@@ -13,7 +13,6 @@ use crate::retention::kept_topics::KeptTopics;
 /// The logical queue of a send that [`crate::static_topics`] has translated to a physical queue.
 #[derive(Debug, Clone, Copy)]
 pub struct LogicalQueue {
-    /// The logical queue's id.
     pub queue_id: i32,
     /// The logical offset of the physical offset 0; negative in the middle of a move.
     pub logic_offset: i64,

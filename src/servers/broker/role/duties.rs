@@ -43,7 +43,6 @@ const BOOTSTRAP_RETRY: Duration = Duration::from_millis(100);
 pub struct Effects {
     /// The waiting pulls.
     pub long_polling: Arc<LongPolling<Pull>>,
-    /// The waiting pops.
     pub waiting_pops: Arc<WaitingPops>,
     /// The clients that wait for messages of lite topics.
     pub lite: Arc<LiteSubscriptions>,

@@ -417,7 +417,6 @@ impl Mqtt {
         self.wake(id);
     }
 
-    /// Handles a PUBREC.
     pub(crate) fn handle_pubrec(
         &mut self,
         context: &mut Context,

@@ -9,7 +9,6 @@
 pub enum Code {
     /// Never sent: some clients treat it as a malformed response.
     Unspecified = 0,
-    /// Success.
     Ok = 20_000,
     /// The parts of the call have different outcomes.
     MultipleResults = 30_000,

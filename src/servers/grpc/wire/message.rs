@@ -209,7 +209,6 @@ pub struct SystemProperties {
     pub priority: Option<i32>,
 }
 
-/// A message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Message {
     #[prost(message, optional, tag = "1")]

@@ -17,7 +17,6 @@ pub use settings::*;
 pub const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
 
 impl Status {
-    /// Success.
     pub fn ok() -> Status {
         Status::new(Code::Ok, "OK")
     }
@@ -54,13 +53,11 @@ impl Timestamp {
 }
 
 impl Duration {
-    /// From milliseconds.
     pub fn from_ms(ms: i64) -> Duration {
         let Timestamp { seconds, nanos } = Timestamp::from_ms(ms);
         Duration { seconds, nanos }
     }
 
-    /// Milliseconds.
     pub fn to_ms(self) -> i64 {
         Timestamp { seconds: self.seconds, nanos: self.nanos }.to_ms()
     }

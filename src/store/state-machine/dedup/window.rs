@@ -42,7 +42,6 @@ pub struct DedupFigures {
 /// The location of an original message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordLocation {
-    /// Position of the record.
     pub position: Position,
     /// The queue to which the message was sent, even if it is still held in an internal topic.
     pub queue_id: i32,

@@ -53,7 +53,6 @@ pub struct Payload {
     pub record_count: u32,
     /// Distance of the first record from the payload's start.
     pub records_start: usize,
-    /// The records.
     pub records: Bytes,
 }
 

@@ -25,7 +25,6 @@ pub struct AuditRecord {
     /// The address from which the request came.
     #[prost(string, tag = "2")]
     pub address: String,
-    /// The request.
     #[prost(string, tag = "3")]
     pub request: String,
     /// What was changed, such as `Topic:Orders`.

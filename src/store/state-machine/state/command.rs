@@ -225,10 +225,8 @@ pub struct CommittedOffset {
     /// The consumer group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
-    /// The queue.
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
     /// Offset of the next message to consume.
@@ -239,10 +237,8 @@ pub struct CommittedOffset {
 /// See [`Kind::BeginQueue`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BeginQueue {
-    /// The topic.
     #[prost(string, tag = "1")]
     pub topic: String,
-    /// The queue.
     #[prost(int32, tag = "2")]
     pub queue_id: i32,
     /// Offset of its first message.
@@ -256,10 +252,8 @@ pub struct AdvanceMirror {
     /// The name that the mirror gives to the cluster from which it copies.
     #[prost(string, tag = "1")]
     pub origin: String,
-    /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
-    /// The queue.
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
     /// Offset at the origin of the next message to copy.
@@ -312,10 +306,8 @@ pub struct ReleaseLocks {
 /// A queue of this broker group.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct QueueName {
-    /// Its topic.
     #[prost(string, tag = "1")]
     pub topic: String,
-    /// The queue id.
     #[prost(int32, tag = "2")]
     pub queue_id: i32,
 }
@@ -458,10 +450,8 @@ pub struct PopMessages {
     /// The consumer group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
-    /// The queue.
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
     /// The group's committed offset, if it has one.
@@ -470,7 +460,6 @@ pub struct PopMessages {
     /// The group's new committed offset.
     #[prost(int64, tag = "5")]
     pub until: i64,
-    /// The time of the pop.
     #[prost(int64, tag = "6")]
     pub pop_time_ms: i64,
     /// The visibility timeout.
@@ -501,13 +490,10 @@ pub struct AckedBatch {
     /// The consumer group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
-    /// The queue.
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
-    /// The time of the pop.
     #[prost(int64, tag = "4")]
     pub pop_time_ms: i64,
     /// Offset of the first message of the pop.
@@ -538,7 +524,6 @@ pub struct SetRequestMode {
     /// The consumer group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
     /// Set in POP mode: the number of other consumers with which each consumer shares its queues.
@@ -552,7 +537,6 @@ pub struct SetSubscription {
     /// The consumer group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
     /// The group's new subscription to the topic.

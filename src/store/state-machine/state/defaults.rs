@@ -9,7 +9,6 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 /// The settings that determine a new broker group's default topics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultTopics<'a> {
-    /// Name of the cluster.
     pub cluster_name: &'a str,
     /// Name of the broker group.
     pub broker_name: &'a str,

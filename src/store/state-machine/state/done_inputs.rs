@@ -34,7 +34,6 @@ pub struct Pipeline {
     /// The input queue.
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
-    /// The topic of the outputs.
     #[prost(string, tag = "4")]
     pub output_topic: String,
     /// Distinguishes multiple outputs of one input to the same topic.
@@ -45,7 +44,6 @@ pub struct Pipeline {
 /// Inputs of one pipeline.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PipelineInputs {
-    /// The pipeline.
     #[prost(message, required, tag = "1")]
     pub pipeline: Pipeline,
     /// The offsets of the input messages.

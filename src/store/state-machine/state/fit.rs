@@ -26,9 +26,7 @@ pub enum Misfit {
         "it assigns offset {first_offset} of queue {queue_id} of topic {topic}, but {next} is next"
     )]
     Queue {
-        /// The topic.
         topic: Arc<str>,
-        /// The queue.
         queue_id: i32,
         /// The first offset that the entry assigns.
         first_offset: i64,
@@ -37,10 +35,7 @@ pub enum Misfit {
     },
     /// The entry holds messages of a topic that does not exist.
     #[error("it holds messages of topic {topic}, which does not exist there")]
-    Topic {
-        /// The topic.
-        topic: Arc<str>,
-    },
+    Topic { topic: Arc<str> },
     /// The entry's delivery does not start at the delay level's next offset.
     #[error("it delivers {from}..{until} of delay queue {queue_id}, but {next} is next")]
     Schedule {
@@ -56,7 +51,6 @@ pub enum Misfit {
     /// The entry opens an already open transaction, or ends, checks or keeps one that is not open.
     #[error("it expects transaction {transaction} to be {expected}, but it is not")]
     Transaction {
-        /// The transaction.
         transaction: i64,
         /// The transaction status that the entry expected.
         expected: &'static str,

@@ -31,7 +31,6 @@ pub struct ChangeRows {
 /// A row that changes.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Row {
-    /// Its key.
     #[prost(string, tag = "1")]
     pub key: String,
     /// The new value, or `None` to delete the row.

@@ -36,10 +36,8 @@ pub struct CarriedRange {
 /// See [`super::Kind::Carry`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Carry {
-    /// The topic.
     #[prost(string, tag = "1")]
     pub topic: String,
-    /// The queue.
     #[prost(int32, tag = "2")]
     pub queue_id: i32,
     /// The first replaced offset. No existing rewritten range straddles it.
@@ -63,7 +61,6 @@ impl Carry {
 /// See [`super::Kind::Expire`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Expire {
-    /// The topic.
     #[prost(string, tag = "1")]
     pub topic: String,
     /// The topic's creation position, so that a later incarnation is unaffected.

@@ -23,7 +23,6 @@ pub const LOCK_BELIEF_MS: i64 = 30_000;
 /// A client's lock on a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueLock {
-    /// Id of the client.
     pub client_id: Arc<str>,
     /// Lease time of the latest grant or renewal.
     pub granted_ms: i64,

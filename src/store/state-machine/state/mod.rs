@@ -170,7 +170,6 @@ impl State {
         &self.topics
     }
 
-    /// Consumer groups.
     pub fn groups(&self) -> &Groups {
         &self.groups
     }
@@ -190,7 +189,6 @@ impl State {
         &self.schedule
     }
 
-    /// Light queues.
     pub fn light_queues(&self) -> &LightQueues {
         &self.light_queues
     }

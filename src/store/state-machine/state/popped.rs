@@ -26,16 +26,13 @@ pub const POP_MESSAGES_MAX: usize = u32::BITS as usize;
 pub struct GroupQueue {
     /// The consumer group.
     pub group: Arc<str>,
-    /// The topic.
     pub topic: Arc<str>,
-    /// The queue.
     pub queue_id: i32,
 }
 
 /// Identifies a popped batch within its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BatchId {
-    /// The time of the pop.
     pub pop_time_ms: i64,
     /// Offset of the batch's first message.
     pub start_offset: i64,

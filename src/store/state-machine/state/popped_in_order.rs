@@ -19,7 +19,6 @@ use super::snapshot::Key;
 pub struct PoppedInOrder {
     /// The batch's id.
     pub id: BatchId,
-    /// The messages.
     pub(super) batch: PoppedBatch,
     /// An id shared by all retries of one pop. A retry receives the messages even while they are invisible. Empty if
     /// the consumer does not retry pops.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::State;
 
-/// One setting.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct StoredSetting {
     /// The value in effect.

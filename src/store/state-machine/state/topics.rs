@@ -15,10 +15,8 @@ use raftmq_protocol::topic::TopicConfig;
 use super::queues::QueueOffsets;
 use super::topic_rules::EnabledRules;
 
-/// One topic.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Topic {
-    /// Its settings.
     pub config: Arc<TopicConfig>,
     /// Position of the entry that created the topic. Earlier records belong to a previous incarnation.
     pub created_position: Position,

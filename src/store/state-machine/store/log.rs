@@ -15,7 +15,6 @@ use super::StoreError;
 pub struct LogEntry {
     /// Raft index.
     pub index: LogIndex,
-    /// Term.
     pub term: Term,
     /// Position of the entry's header.
     pub position: Position,

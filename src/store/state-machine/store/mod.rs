@@ -22,7 +22,6 @@ pub enum StoreError {
     /// The log cannot be read at a position, because that part was removed or is corrupt.
     #[error("reading the log at {position}: {message}")]
     Log {
-        /// The position.
         position: raft_log::Position,
         /// The log's error message.
         message: String,
@@ -31,10 +30,7 @@ pub enum StoreError {
     #[error(
         "the log at {position} is being fetched from the archive, or is damaged and is being repaired; try again"
     )]
-    Damaged {
-        /// The position.
-        position: raft_log::Position,
-    },
+    Damaged { position: raft_log::Position },
     /// A derived file cannot be read or written. Deleting it is safe.
     #[error("derived file {name}: {message}; it can be deleted and is rebuilt from the log")]
     File {
@@ -54,7 +50,6 @@ pub enum StoreError {
     /// The log holds a record that does not parse.
     #[error("the record at {position} does not parse: {message}")]
     Record {
-        /// The position.
         position: raft_log::Position,
         /// Why it does not parse.
         message: String,

@@ -55,7 +55,6 @@ impl TimersAdvance {
 /// Popped messages whose visibility timeout has expired.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revival {
-    /// The messages.
     pub batches: Vec<AckedBatch>,
     /// Topics that the same entry creates if they do not exist.
     pub create_topics: Vec<Arc<TopicConfig>>,

@@ -44,18 +44,11 @@ pub enum TransactionChange {
         resumes: Option<i64>,
     },
     /// Ends a transaction. The message is the committed one, if there is one.
-    End {
-        /// The transaction.
-        transaction: i64,
-    },
+    End { transaction: i64 },
     /// Keeps a transaction open while its half message is removed. The message is a copy of the half message.
-    Keep {
-        /// The transaction.
-        transaction: i64,
-    },
+    Keep { transaction: i64 },
     /// Records a status check of these transactions. Some may have ended meanwhile.
     Check {
-        /// The transactions.
         transactions: Vec<i64>,
         /// The delay until the next status check.
         check_after_ms: i64,
@@ -67,7 +60,6 @@ pub enum TransactionChange {
 pub struct Input {
     /// The pipeline, which includes the input's queue.
     pub pipeline: Pipeline,
-    /// Its offset.
     pub offset: i64,
     /// The input's log position, which identifies its topic's incarnation.
     pub position: Position,
@@ -88,7 +80,6 @@ pub struct CarryPart {
 
 /// One atomic update by a gateway: row changes and messages.
 pub struct GatewayStep {
-    /// The gateway.
     pub gateway: Gateway,
     /// The term in which the gateway read its rows. They may be stale in a later term.
     pub term: Term,
@@ -100,7 +91,6 @@ pub struct GatewayStep {
     pub ended_queues: BTreeSet<u64>,
 }
 
-/// A message of a gateway.
 pub struct GatewayMessage {
     /// Its topic. The gateways' own topics are created when they are needed.
     pub topic: Arc<str>,
@@ -108,6 +98,5 @@ pub struct GatewayMessage {
     pub spread: u32,
     /// Gateway queues to dispatch the message to, in addition to those that routes match.
     pub queues: Vec<u64>,
-    /// The message.
     pub message: NewMessage,
 }

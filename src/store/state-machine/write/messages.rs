@@ -14,11 +14,9 @@ pub(crate) const OVERHEAD_BYTES: usize = 256;
 /// Messages for one queue, stored in their order.
 #[derive(Clone)]
 pub struct Records {
-    /// The topic.
     pub topic: Arc<str>,
     /// The queue. If negative, the leader picks one of the topic's queues round-robin.
     pub queue_id: i32,
-    /// The messages.
     pub messages: SmallVec<[NewMessage; 1]>,
 }
 
@@ -39,7 +37,6 @@ pub struct NewMessage {
     pub reconsume_times: i32,
     /// Position of the half message of a transaction, zero otherwise.
     pub prepared_transaction_offset: i64,
-    /// Body.
     pub body: Bytes,
     /// Property string.
     pub properties: Bytes,
@@ -48,7 +45,6 @@ pub struct NewMessage {
 /// The offsets and positions at which messages were stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
-    /// The queue.
     pub queue_id: i32,
     /// Queue offset of the first message; the others follow without a gap.
     pub first_queue_offset: i64,

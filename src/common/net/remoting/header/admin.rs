@@ -7,7 +7,6 @@ use super::request_header;
 request_header! {
     /// Request 17: creates or updates a topic.
     pub struct CreateTopicHeader {
-        /// Name.
         topic: String = "topic" required,
         /// Topic whose settings a new one copies; not used.
         default_topic: String = "defaultTopic" (String::new()),
@@ -15,7 +14,6 @@ request_header! {
         read_queue_nums: i32 = "readQueueNums" required,
         /// Queues producers see.
         write_queue_nums: i32 = "writeQueueNums" required,
-        /// Permission bits.
         perm: i32 = "perm" required,
         /// `SINGLE_TAG` or `MULTI_TAG`.
         topic_filter_type: String = "topicFilterType" ("SINGLE_TAG".to_owned()),
@@ -33,7 +31,6 @@ request_header! {
 request_header! {
     /// Requests 202, 215, 300 and 351, which take a topic name.
     pub struct TopicHeader {
-        /// Name.
         topic: String = "topic" required,
     }
 }
@@ -41,7 +38,6 @@ request_header! {
 request_header! {
     /// Request 207: deletes a consumer group.
     pub struct DeleteGroupHeader {
-        /// Name.
         group_name: String = "groupName" required,
         /// Whether to delete the group's offsets too.
         clean_offset: bool = "cleanOffset" (false),
@@ -51,7 +47,6 @@ request_header! {
 request_header! {
     /// Request 352, which takes a group name.
     pub struct GroupHeader {
-        /// Name.
         group: String = "group" required,
     }
 }
@@ -59,7 +54,6 @@ request_header! {
 request_header! {
     /// Request 204, which takes a producer group name.
     pub struct ProducerGroupHeader {
-        /// Name.
         producer_group: String = "producerGroup" required,
     }
 }
@@ -67,7 +61,6 @@ request_header! {
 request_header! {
     /// Request 208: queries a consumer group's progress.
     pub struct ConsumeStatsHeader {
-        /// Group.
         consumer_group: String = "consumerGroup" required,
         /// Only this topic.
         topic: String = "topic" optional,
@@ -79,9 +72,7 @@ request_header! {
 request_header! {
     /// Requests 303 and 345, which take a topic and a consumer group.
     pub struct GroupInTopicHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Group.
         group: String = "group" required,
     }
 }
@@ -89,9 +80,7 @@ request_header! {
 request_header! {
     /// Requests 221 and 223: query the offsets that consumers have reached in a topic.
     pub struct ConsumerStatusHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Group.
         group: String = "group" required,
         /// Only the consumer with this client id.
         client_id: String = "clientAddr" optional,
@@ -101,9 +90,7 @@ request_header! {
 request_header! {
     /// Request 222: resets a consumer group's offsets.
     pub struct ResetOffsetHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Group.
         group: String = "group" required,
         /// Target timestamp in milliseconds, or -1 for the end of the queue.
         timestamp: i64 = "timestamp" required,
@@ -157,9 +144,7 @@ request_header! {
 request_header! {
     /// Request 321: reads index entries (units) of a consume queue.
     pub struct QueryConsumeQueueHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Queue.
         queue_id: i32 = "queueId" required,
         /// Queue offset of the first index entry.
         index: i64 = "index" required,

@@ -10,11 +10,8 @@ use crate::remoting::ext_fields::{ExtFields, FieldError, parse_i32, parse_i64};
 /// The fields of a pull (11 and 361), borrowed from the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PullHeader<'a> {
-    /// Group.
     pub consumer_group: &'a str,
-    /// Topic.
     pub topic: &'a str,
-    /// Queue.
     pub queue_id: i32,
     /// Offset of the first wanted message.
     pub queue_offset: i64,
@@ -173,11 +170,8 @@ impl PullResponseHeader {
 request_header! {
     /// Request 14: queries a consumer group's committed offset.
     pub struct QueryConsumerOffsetHeader {
-        /// Group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic.
         topic: String = "topic" required,
-        /// Queue.
         queue_id: i32 = "queueId" required,
         /// Whether the broker may answer zero when no offset was committed.
         set_zero_if_not_found: bool = "setZeroIfNotFound" optional,
@@ -187,11 +181,8 @@ request_header! {
 request_header! {
     /// Request 15: commits a consumer offset.
     pub struct UpdateConsumerOffsetHeader {
-        /// Group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic.
         topic: String = "topic" required,
-        /// Queue.
         queue_id: i32 = "queueId" required,
         /// Offset of the next message to consume.
         commit_offset: i64 = "commitOffset" required,
@@ -211,9 +202,7 @@ pub enum Boundary {
 request_header! {
     /// Request 29: looks up a queue offset by timestamp.
     pub struct SearchOffsetHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Queue.
         queue_id: i32 = "queueId" required,
         /// Timestamp in milliseconds.
         timestamp: i64 = "timestamp" required,
@@ -234,9 +223,7 @@ impl SearchOffsetHeader {
 request_header! {
     /// Request 30: queries a queue's end offset, which the next message will get.
     pub struct GetMaxOffsetHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Queue.
         queue_id: i32 = "queueId" required,
         /// Only committed messages count.
         committed: bool = "committed" (true),
@@ -246,9 +233,7 @@ request_header! {
 request_header! {
     /// Requests 31 and 32: query the offset or store time of a queue's first message.
     pub struct QueueHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Queue.
         queue_id: i32 = "queueId" required,
     }
 }
@@ -256,9 +241,7 @@ request_header! {
 request_header! {
     /// Request 12: queries messages by key.
     pub struct QueryMessageHeader {
-        /// Topic.
         topic: String = "topic" required,
-        /// Key.
         key: String = "key" required,
         /// Maximal number of messages.
         max_num: i32 = "maxNum" required,
@@ -276,7 +259,6 @@ request_header! {
     pub struct ViewMessageHeader {
         /// Log position of the message.
         offset: i64 = "offset" required,
-        /// Topic.
         topic: String = "topic" optional,
     }
 }
@@ -284,7 +266,6 @@ request_header! {
 request_header! {
     /// Request 35: unregisters a client from its groups.
     pub struct UnregisterClientHeader {
-        /// Client.
         client_id: String = "clientID" required,
         /// Group in which the client was a producer.
         producer_group: String = "producerGroup" optional,
@@ -296,7 +277,6 @@ request_header! {
 request_header! {
     /// Requests 38, 40 and 203, which take a consumer group name.
     pub struct ConsumerGroupHeader {
-        /// Group.
         consumer_group: String = "consumerGroup" required,
     }
 }

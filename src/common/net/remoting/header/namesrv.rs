@@ -11,7 +11,6 @@ request_header! {
         broker_name: String = "brokerName" required,
         /// `ip:port`.
         broker_addr: String = "brokerAddr" required,
-        /// Cluster.
         cluster_name: String = "clusterName" required,
         /// `ip:port` for slaves; not used.
         ha_server_addr: String = "haServerAddr" (String::new()),
@@ -25,7 +24,6 @@ request_header! {
         compressed: bool = "compressed" (false),
         /// CRC-32 of the body, zero for none.
         body_crc32: i32 = "bodyCrc32" (0),
-        /// Zone.
         zone_name: String = "__ZONE_NAME" optional,
         /// The term in which the broker has its role. raftmq's own field.
         raft_term: i64 = "raftTerm" optional,
@@ -39,7 +37,6 @@ request_header! {
         broker_name: String = "brokerName" required,
         /// `ip:port`.
         broker_addr: String = "brokerAddr" required,
-        /// Cluster.
         cluster_name: String = "clusterName" required,
         /// Zero for the leader.
         broker_id: i64 = "brokerId" required,
@@ -51,7 +48,6 @@ request_header! {
 request_header! {
     /// Request 105: queries a topic's route.
     pub struct GetRouteInfoHeader {
-        /// Topic.
         topic: String = "topic" required,
         /// The client reads only quoted integer keys. This program always quotes them.
         accept_standard_json_only: bool = "acceptStandardJsonOnly" optional,
@@ -61,11 +57,8 @@ request_header! {
 request_header! {
     /// Request 100: sets a key-value config entry.
     pub struct PutKvConfigHeader {
-        /// Namespace.
         namespace: String = "namespace" required,
-        /// Key.
         key: String = "key" required,
-        /// Value.
         value: String = "value" required,
     }
 }
@@ -73,9 +66,7 @@ request_header! {
 request_header! {
     /// Requests 101 and 102: get or delete a key-value config entry.
     pub struct KvConfigHeader {
-        /// Namespace.
         namespace: String = "namespace" required,
-        /// Key.
         key: String = "key" required,
     }
 }
@@ -83,7 +74,6 @@ request_header! {
 request_header! {
     /// Request 219: lists the key-value config entries of a namespace.
     pub struct KvNamespaceHeader {
-        /// Namespace.
         namespace: String = "namespace" required,
     }
 }
@@ -99,7 +89,6 @@ request_header! {
 request_header! {
     /// Request 216: deletes a topic's route.
     pub struct DeleteTopicFromNamesrvHeader {
-        /// Topic.
         topic: String = "topic" required,
         /// Only from this cluster's brokers.
         cluster_name: String = "clusterName" optional,
@@ -109,7 +98,6 @@ request_header! {
 request_header! {
     /// Request 224: lists the topics of a cluster.
     pub struct ClusterHeader {
-        /// Name.
         cluster: String = "cluster" required,
     }
 }

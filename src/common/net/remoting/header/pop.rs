@@ -5,9 +5,7 @@ use super::request_header;
 request_header! {
     /// Pops messages (200050).
     pub struct PopHeader {
-        /// Consumer group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic.
         topic: String = "topic" required,
         /// Queue id; negative for all queues.
         queue_id: i32 = "queueId" required,
@@ -21,7 +19,6 @@ request_header! {
         init_mode: i32 = "initMode" (0),
         /// `TAG` or `SQL92`.
         expression_type: String = "expType" optional,
-        /// Filter expression.
         expression: String = "exp" optional,
         /// Whether the queue's messages are consumed in order.
         order: bool = "order" (false),
@@ -33,9 +30,7 @@ request_header! {
 request_header! {
     /// Pops messages of the lite topics to which a client has subscribed (200070).
     pub struct PopLiteHeader {
-        /// The client.
         client_id: String = "clientId" required,
-        /// Consumer group.
         consumer_group: String = "consumerGroup" required,
         /// The parent topic.
         topic: String = "topic" required,
@@ -53,9 +48,7 @@ request_header! {
 request_header! {
     /// Long-polls for new messages without popping them (200054).
     pub struct NotificationHeader {
-        /// Consumer group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic.
         topic: String = "topic" required,
         /// Queue id; negative for all queues.
         queue_id: i32 = "queueId" required,
@@ -71,9 +64,7 @@ request_header! {
 request_header! {
     /// Peeks at the next messages without popping them (200052).
     pub struct PeekHeader {
-        /// Consumer group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic.
         topic: String = "topic" required,
         /// Queue id; negative for all queues.
         queue_id: i32 = "queueId" required,
@@ -85,9 +76,7 @@ request_header! {
 request_header! {
     /// Queries the number of pop requests that are long-polling (200055).
     pub struct PollingInfoHeader {
-        /// Consumer group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic.
         topic: String = "topic" required,
         /// Queue id; negative for pop requests that target all queues.
         queue_id: i32 = "queueId" required,
@@ -97,7 +86,6 @@ request_header! {
 request_header! {
     /// The acknowledgement of a popped message (200051).
     pub struct AckHeader {
-        /// Consumer group.
         consumer_group: String = "consumerGroup" required,
         /// The message's topic.
         topic: String = "topic" required,
@@ -113,7 +101,6 @@ request_header! {
 request_header! {
     /// Changes the visibility timeout of a popped message (200053).
     pub struct ChangeInvisibleTimeHeader {
-        /// Consumer group.
         consumer_group: String = "consumerGroup" required,
         /// The message's topic.
         topic: String = "topic" required,

@@ -16,9 +16,7 @@ request_header! {
         default_topic: String = "defaultTopic" required,
         /// Maximum number of queues of an auto-created topic.
         default_topic_queue_nums: i32 = "defaultTopicQueueNums" required,
-        /// Queue.
         queue_id: i32 = "queueId" required,
-        /// System flags.
         sys_flag: i32 = "sysFlag" required,
         /// When the reply was created.
         born_timestamp_ms: i64 = "bornTimestamp" required,

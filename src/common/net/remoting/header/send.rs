@@ -14,9 +14,7 @@ use crate::remoting::ext_fields::{ExtFields, FieldError, parse_bool, parse_i32, 
 /// The fields of a send, borrowed from the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SendHeader<'a> {
-    /// Group of the producer.
     pub producer_group: &'a str,
-    /// Topic.
     pub topic: &'a str,
     /// Template topic for auto-created topics.
     pub default_topic: &'a str,
@@ -24,7 +22,6 @@ pub struct SendHeader<'a> {
     pub default_topic_queue_nums: i32,
     /// Queue. A negative number lets the broker choose.
     pub queue_id: i32,
-    /// System flags.
     pub sys_flag: i32,
     /// When the producer created the message.
     pub born_timestamp_ms: i64,
@@ -265,7 +262,6 @@ request_header! {
 request_header! {
     /// Request 37: a producer commits or rolls back its half message.
     pub struct EndTransactionHeader {
-        /// Producer group.
         producer_group: String = "producerGroup" required,
         /// Queue offset of the half message, which identifies the transaction.
         transaction: i64 = "tranStateTableOffset" required,
@@ -295,7 +291,6 @@ request_header! {
         transaction_id: String = "transactionId" optional,
         /// Id of the half message.
         offset_msg_id: String = "offsetMsgId" optional,
-        /// The broker's name.
         broker_name: String = "bname" optional,
         /// The producer group to send the check to. Only used between members.
         producer_group: String = "producerGroup" optional,
@@ -323,7 +318,6 @@ request_header! {
 }
 
 request_header! {
-    /// Header of a send response.
     pub struct SendResponseHeader {
         /// Offset message id. For a batch, the ids of all messages, separated by commas.
         msg_id: String = "msgId" required,

@@ -25,7 +25,6 @@ pub struct NamedMessage<'a> {
     pub group: &'a str,
     /// The topic that stores the message.
     pub topic: &'a str,
-    /// The message's queue.
     pub queue_id: i32,
     /// The message's queue offset.
     pub offset: i64,

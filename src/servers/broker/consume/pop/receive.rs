@@ -40,7 +40,6 @@ pub(super) const INIT_AT_END: i32 = 1;
 
 /// The messages delivered by a POP.
 pub struct Popped {
-    /// The time of the POP.
     pub pop_time_ms: i64,
     /// The visibility timeout.
     pub invisible_ms: i64,

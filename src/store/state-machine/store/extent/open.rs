@@ -21,7 +21,6 @@ use crate::state::LIGHT_QUEUE_ID;
 pub struct EntryMark {
     /// The entry's index, zero when no entry begins in the extent.
     pub index: LogIndex,
-    /// The entry's term.
     pub term: Term,
     /// Position of the entry's header.
     pub position: Position,

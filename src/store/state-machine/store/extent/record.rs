@@ -23,9 +23,7 @@ pub struct RecordFacts<'a> {
     pub position: Position,
     /// Length in bytes.
     pub size: u32,
-    /// Topic.
     pub topic: &'a str,
-    /// Queue.
     pub queue_id: i32,
     /// Offset in the queue.
     pub queue_offset: i64,

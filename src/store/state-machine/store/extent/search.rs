@@ -21,7 +21,6 @@ const CACHED_QUEUES: usize = 1 << 14;
 /// A queue of a topic's current incarnation.
 #[derive(Debug, Clone, Copy)]
 pub struct QueueKey<'a> {
-    /// The topic.
     pub topic: &'a str,
     /// The queue; [`LIGHT_QUEUE_ID`] for the light queue that `topic` names.
     pub queue_id: i32,

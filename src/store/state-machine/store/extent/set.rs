@@ -39,7 +39,6 @@ const OPEN_FILES_MAX: usize = 256;
 pub struct ExtentsOptions {
     /// Length of an extent in bytes, at most 4 GiB.
     pub extent_bytes: u64,
-    /// The log.
     pub log: Arc<dyn CommittedLog>,
     /// The directory for the files of closed extents.
     pub files: Arc<dyn DerivedFiles>,

@@ -49,7 +49,6 @@ struct Subscriber {
 
 /// The client that makes a subscription request, and its subscription mode.
 pub struct SubscriberRef<'a> {
-    /// The client.
     pub client_id: &'a str,
     /// The client's consumer group.
     pub group: &'a str,
@@ -61,7 +60,6 @@ pub struct SubscriberRef<'a> {
 
 /// A client that has lost a subscription to another one of its group.
 pub struct Evicted {
-    /// The client.
     pub client_id: Arc<str>,
     /// The light queue of the lite topic.
     pub queue: Arc<str>,
@@ -132,7 +130,6 @@ impl LiteSubscriptions {
         Ok(evicted)
     }
 
-    /// Removes subscriptions.
     pub fn remove(&self, client_id: &str, queues: &[String]) {
         let mut table = self.table.lock();
         for queue in queues {
