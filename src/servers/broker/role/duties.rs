@@ -120,29 +120,59 @@ fn sample(core: &Core) {
     });
 }
 
+/// The part of the status that [`follow_role`] reacts to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct SeenRole {
+    serving: bool,
+    leader: Option<u64>,
+    term: raft_log::Term,
+}
+
+/// What happened between two [`SeenRole`]s.
+#[derive(Debug, PartialEq, Eq)]
+struct RoleChange {
+    stepped_down: bool,
+    began_serving: bool,
+    affects_routes: bool,
+}
+
+impl SeenRole {
+    /// A watch channel keeps only its last value. So a member that serves in both roles has still stepped down in
+    /// between, if the terms differ.
+    fn change_since(self, before: SeenRole) -> RoleChange {
+        let kept_serving = before.serving && self.serving && before.term == self.term;
+        let stepped_down = before.serving && !kept_serving;
+        let began_serving = self.serving && !kept_serving;
+        let affects_routes = stepped_down || began_serving || self.leader != before.leader;
+        RoleChange { stepped_down, began_serving, affects_routes }
+    }
+}
+
 /// Reacts to changes of this member's role.
 pub async fn follow_role(core: Arc<Core>) {
     let mut status = core.status.clone();
     let mut members = core.replica.group_members();
-    let mut before = (false, None, raft_log::Term(0));
+    let mut before = SeenRole { serving: false, leader: None, term: raft_log::Term(0) };
     loop {
         let now = {
             let status = status.borrow_and_update();
-            (status.serving, status.leader, status.term)
+            SeenRole { serving: status.serving, leader: status.leader, term: status.term }
         };
         if now != before {
-            let (serving, leader, term) = now;
-            let (served, led_by, _) = before;
-            if serving != served || leader != led_by {
+            let SeenRole { serving, leader, term } = now;
+            let change = now.change_since(before);
+            if change.affects_routes {
                 tracing::info!(
                     broker = core.config.broker_name, serving, leader = name_of(leader), %term, "role changed"
                 );
                 core.registrar.changed();
             }
-            if served && !serving {
+            if change.stepped_down {
+                // A member that leads again does not name itself as its successor.
+                let leader = leader.filter(|_| !serving);
                 core.consuming.on_step_down(&Refusal::NotLeader { leader });
             }
-            if serving && (!served || term != before.2) {
+            if change.began_serving {
                 tokio::spawn(feature_level::begin(core.clone(), term));
                 tokio::spawn(bootstrap(core.clone(), term));
                 tokio::spawn(group_settings::adopt_files(core.clone(), term));
@@ -213,5 +243,28 @@ pub async fn bootstrap(core: impl Deref<Target = Core>, term: raft_log::Term) {
             return;
         }
         sleep(BOOTSTRAP_RETRY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn role(serving: bool, leader: u64, term: u64) -> SeenRole {
+        SeenRole { serving, leader: Some(leader), term: raft_log::Term(term) }
+    }
+
+    #[test]
+    fn a_leader_seen_serving_in_two_terms_steps_down_and_registers_again() {
+        let expected = RoleChange { stepped_down: true, began_serving: true, affects_routes: true };
+        assert_eq!(role(true, 1, 3).change_since(role(true, 1, 1)), expected);
+    }
+
+    #[test]
+    fn only_a_member_whose_serving_term_ended_steps_down() {
+        assert!(role(false, 2, 2).change_since(role(true, 1, 1)).stepped_down);
+        assert!(!role(true, 1, 1).change_since(role(true, 1, 1)).stepped_down);
+        assert!(!role(true, 1, 2).change_since(role(false, 2, 1)).stepped_down);
+        assert!(!role(false, 2, 2).change_since(role(false, 2, 1)).stepped_down);
     }
 }
