@@ -8,6 +8,7 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+mod log_targets;
 pub mod logging;
 pub mod spare_thread;
 pub mod stop;

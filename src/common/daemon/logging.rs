@@ -15,23 +15,11 @@ use tracing_subscriber::layer::{Layered, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, reload};
 
+use crate::log_targets::with_present_targets;
+
 /// The filter without `RUST_LOG`. Its targets are prefixes, so `raft=warn` alone would also silence the crates of
 /// this program.
 const FILTER: &str = "info,raft=warn,raftmq=info,raft_log=info,sled=warn";
-
-/// The modules that were under `raftmq::` in commit 53e8eb0, by their current path. A module with its own crate needs
-/// no entry.
-const MOVED_MODULES: &[(&str, &[&str])] = &[
-    ("raftmq_base", &["contained", "open_files"]),
-    ("raftmq_net", &["remoting", "spare_port", "tls"]),
-    ("raftmq_engine", &["access", "host", "state", "store"]),
-    ("raftmq_server", &["broker"]),
-    ("raftmq_server::daemon", &["spare_thread", "stop", "watchdog"]),
-    ("raftmq_tools", &["admin", "bench", "console", "import", "mirror", "quickstart"]),
-];
-
-/// The modules of `raftmq_server` in commit 0b3e144 that are now separate crates.
-const FORMER_SERVER_MODULES: [&str; 3] = ["config", "front", "namesrv"];
 
 type Filtered = Layered<EnvFilter, Registry>;
 type Lines = fmt::Layer<Filtered, format::DefaultFields, format::Format, BoxMakeWriter>;
@@ -105,60 +93,5 @@ impl Logging {
             output::remark(format_args!("raftmq: the log stays on standard error: {error}"));
         }
         Ok(())
-    }
-}
-
-/// Translates the targets of a filter that was written for an earlier release.
-fn with_present_targets(filter: &str) -> String {
-    let translated = filter.split(',').map(|directive| {
-        let Some(rest) = directive.strip_prefix("raftmq::") else {
-            return with_former_server_modules(directive);
-        };
-        let module = rest.split([':', '=', '[']).next().unwrap_or_default();
-        match MOVED_MODULES.iter().find(|(_, modules)| modules.contains(&module)) {
-            Some((place, _)) => format!("{place}::{rest}"),
-            None if module == "metrics" => format!("raftmq_server::monitoring{}", level_of(rest)),
-            None => format!("raftmq_{rest}"),
-        }
-    });
-    Vec::from_iter(translated).join(",")
-}
-
-fn with_former_server_modules(directive: &str) -> String {
-    match directive.strip_prefix("raftmq_server") {
-        Some(level) if level == level_of(directive) => {
-            FORMER_SERVER_MODULES.map(|module| format!("raftmq_{module}{level},")).concat()
-                + directive
-        }
-        _ => FORMER_SERVER_MODULES.iter().fold(directive.to_owned(), |directive, module| {
-            directive.replace(&format!("raftmq_server::{module}"), &format!("raftmq_{module}"))
-        }),
-    }
-}
-
-fn level_of(directive: &str) -> &str {
-    directive.rfind('=').map_or("", |at| &directive[at..])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn legacy_log_filters_are_mapped_to_current_module_paths() {
-        for (given, expected) in [
-            ("info,raftmq::broker=debug", "info,raftmq_server::broker=debug"),
-            ("raftmq::replication::owner=trace", "raftmq_replication::owner=trace"),
-            (
-                "raftmq::store::extent,raftmq::stop=off",
-                "raftmq_engine::store::extent,raftmq_server::daemon::stop=off",
-            ),
-            ("raftmq::metrics::http=debug", "raftmq_server::monitoring=debug"),
-            ("raftmq::front,raftmq_server::namesrv::kv=off", "raftmq_front,raftmq_namesrv::kv=off"),
-            ("raftmq_server", "raftmq_config,raftmq_front,raftmq_namesrv,raftmq_server"),
-            ("raftmq=warn,raftmq_net=debug", "raftmq=warn,raftmq_net=debug"),
-        ] {
-            assert_eq!(with_present_targets(given), expected);
-        }
     }
 }
