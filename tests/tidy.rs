@@ -6,6 +6,7 @@
     reason = "a test reads its own source tree"
 )]
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,6 +32,32 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[(
     "thread::sl",
     "the one place where tests ask again: other processes announce nothing",
 )];
+
+/// A crate imports only crates of its own layer and of those before it.
+const LAYERS: &[&str] = &[
+    "raft-log",
+    "src/common",
+    "src/client",
+    "src/raft",
+    "src/config",
+    "src/store",
+    "src/servers",
+    "src/cli",
+];
+
+/// (crates, what they do not import even indirectly). So the large crates build side by side.
+const INDEPENDENT: &[(&str, &[&str])] = &[
+    ("src/raft", &["src/client"]),
+    ("src/config", &["src/client", "src/raft/replication"]),
+    ("src/store", &["src/client"]),
+    ("src/servers/gateways", &["src/common/net", "src/raft"]),
+    ("src/servers/grpc", &["src/raft/replication"]),
+    ("src/servers/namesrv", &["src/raft/replication"]),
+    ("src/cli", &["src/servers/broker"]),
+    ("src/cli/admin", &["src/raft/replication"]),
+    ("src/cli/bench", &["src/raft/replication"]),
+    ("src/cli/mirror", &["src/raft/replication"]),
+];
 
 /// The first line of the programs in tests/api.
 const GENERATED: &str = "// Written by generate.py.";
@@ -91,6 +118,49 @@ fn source_files_named_in_markdown_exist() {
     }
     assert!(named > 20, "found only {named} names: how are they written now?");
     assert!(problems.is_empty(), "\n{problems}");
+}
+
+#[test]
+fn crates_import_only_what_their_layer_allows() {
+    let imports = imports_by_folder();
+    assert!(imports["src/servers/broker"].contains("src/store/state-machine"), "{imports:?}");
+    let layer = |folder: &str| {
+        let found = LAYERS.iter().position(|layer| folder.starts_with(layer));
+        found.unwrap_or_else(|| panic!("{folder} is in no layer"))
+    };
+    for (folder, direct) in &imports {
+        let rules = INDEPENDENT.iter().filter(|(crates, _)| folder.starts_with(crates));
+        let forbidden = Vec::from_iter(rules.flat_map(|(_, forbidden)| *forbidden));
+        let mut pending = Vec::from_iter(direct);
+        while let Some(imported) = pending.pop() {
+            let is_forbidden = forbidden.iter().any(|other| imported.starts_with(**other));
+            assert!(
+                layer(imported) <= layer(folder) && !is_forbidden,
+                "{folder} imports {imported}"
+            );
+            pending.extend(&imports[imported]);
+        }
+    }
+}
+
+/// The product's crates by their folders, each with those that it imports outside its tests.
+fn imports_by_folder() -> BTreeMap<String, BTreeSet<String>> {
+    let manifest = |folder: &str| -> toml::Table {
+        fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap().parse().unwrap()
+    };
+    let workspace = manifest(".");
+    let known = workspace["workspace"]["dependencies"].as_table().unwrap();
+    let folder_of = |name: &String| Some(known.get(name)?.get("path")?.as_str()?.to_owned());
+    let with_imports = |folder: String| {
+        let own = manifest(&folder);
+        let targets =
+            own.get("target").into_iter().flat_map(|all| all.as_table().unwrap().values());
+        let tables = targets.filter_map(|it| it.get("dependencies")).chain([&own["dependencies"]]);
+        let names = tables.flat_map(|table| table.as_table().unwrap().keys());
+        (folder, names.filter_map(folder_of).collect())
+    };
+    let folders = known.keys().filter_map(folder_of);
+    folders.filter(|folder| !folder.starts_with("tests")).map(with_imports).collect()
 }
 
 #[test]
