@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn the_hash_is_deterministic_and_depends_on_seed_and_length() {
-        assert_eq!(hash_bytes(0, b""), hash_bytes(0, b""));
+        assert_eq!(hash_bytes(7, b"order-12345"), 0x3109_42f3_b7b2_a71d, "indexes hold it");
         assert_ne!(hash_bytes(0, b"a"), hash_bytes(0, b"a\0"));
         assert_ne!(hash_bytes(0, b"12345678"), hash_bytes(0, b"123456780"));
         assert_ne!(hash_bytes(1, b"key"), hash_bytes(2, b"key"));

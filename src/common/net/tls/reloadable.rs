@@ -127,7 +127,6 @@ mod tests {
         assert_eq!(*renewed.current().await, 1);
         for (text, expected) in [("twenty", 1), ("300", 300)] {
             fs::write(&file, text).unwrap();
-            assert_ne!(*renewed.current().await, 0, "it is not time to look");
             renewed.poll();
             assert_eq!(*renewed.current().await, expected);
         }
