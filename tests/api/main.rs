@@ -10,3 +10,8 @@ mod release_53e8eb0 {
 mod release_0b3e144 {
     include!("0b3e144.rs");
 }
+
+#[allow(warnings, clippy::all, reason = "generated, and never run")]
+mod release_21ab38e9 {
+    include!("21ab38e9.rs");
+}
