@@ -33,7 +33,7 @@ pub use self::feature_settings::{AMQP_PORT, ARCHIVED_HOURS, DRAIN_MS, MQTT_PORT,
 use self::processes::{start_member, start_name_server};
 pub use self::settings::{PeerConfig, first_configs};
 use crate::coverage::Work;
-use crate::faults::{DamagedPages, Flips};
+use crate::faults::Flips;
 use crate::features::Feature;
 use crate::invariants::Findings;
 use crate::invariants::one_membership::Memberships;
@@ -211,8 +211,6 @@ pub struct Cluster {
     pub findings: Findings,
     /// The bit flips injected into the logs of running members.
     pub flips: Flips,
-    /// The pages that bit rot or read errors have hit.
-    pub damaged_pages: DamagedPages,
     /// The object store that holds the groups' archives.
     pub object_store: Arc<SimStore>,
     /// The timeline of the first group's leaders and of the faults, for the HTML report.
@@ -260,7 +258,6 @@ impl Cluster {
             trace,
             findings,
             flips: Flips::default(),
-            damaged_pages: DamagedPages::default(),
             object_store: SimStore::attach(parameters.seed),
             run_record: RunRecord::new(parameters.members).into(),
             work: Work::default(),

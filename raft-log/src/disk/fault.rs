@@ -183,6 +183,12 @@ impl SimDisk {
         world.fail_sync_at = Some(world.syncs + nth);
     }
 
+    /// Makes the pages durable that had a flipped bit or were unreadable, and whose repair was lost in a failed sync.
+    /// Other lost writes, and repairs that were never synced, stay as they are.
+    pub fn persist_failed_repairs(&self) {
+        self.world().inodes.values_mut().for_each(Inode::persist_failed_repairs);
+    }
+
     /// Makes the next write fail halfway.
     pub fn fail_next_write(&self) {
         self.world().fail_next_write = true;
@@ -208,7 +214,8 @@ impl SimDisk {
                 let Some(moved) = moved else { continue };
                 let name = name_of(&moved);
                 let live = world.inodes[inode].live.clone();
-                let file = Inode { durable: live.clone(), live, ..Inode::default() };
+                let flipped = world.inodes[inode].flipped.clone();
+                let file = Inode { durable: live.clone(), live, flipped, ..Inode::default() };
                 other.inodes.insert(*inode, file);
                 other.names.insert(name.clone(), *inode);
                 other.durable_names.insert(name, *inode);
@@ -279,6 +286,7 @@ impl SimDisk {
         let Some(inode) = world.names.get(path.as_os_str()).copied() else { return false };
         let (file, at) = (world.file(inode), offset as usize);
         let Some(byte) = file.live.get_mut(at) else { return false };
+        file.flipped.push((at, *byte));
         *byte ^= 1 << (bit % 8);
         if let Some(byte) = file.durable.get_mut(at) {
             *byte ^= 1 << (bit % 8);
@@ -316,6 +324,8 @@ impl SimDisk {
 thread_local! {
     /// Injected bug for simulations: partial reads of entries skip checksum verification.
     pub static BELIEVES_FILES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+    /// Injected bug for simulations: the online repair of an entry omits its sync.
+    pub static REPAIRS_WITHOUT_SYNC: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
 /// Holds a lock until dropped or the power goes.

@@ -181,7 +181,13 @@ impl<D: Disk> Shared<D> {
             }
         }
         patchwork.write(&segment)?;
-        self.latch(segment.sync())?;
+        #[cfg(madsim)]
+        let syncs = !crate::fault::REPAIRS_WITHOUT_SYNC.get();
+        #[cfg(not(madsim))]
+        let syncs = true;
+        if syncs {
+            self.latch(segment.sync())?;
+        }
         drop(persist);
         self.table_mut().damaged.hold(position, bytes);
         let waiting = self.table().damaged.waiting(first, last);

@@ -232,11 +232,6 @@ impl Cluster {
         self.unrepaired().iter().any(|flip| flip.member == number && self.holders(flip).is_empty())
     }
 
-    /// Reverts all unrepaired bit flips.
-    pub fn flip_back_all(&self) {
-        self.unrepaired().iter().for_each(|flip| self.flip_back(flip));
-    }
-
     /// Reverts the bit flips that no member can repair, before the checks read the disks.
     pub fn revert_unrepairable_flips(&self) {
         for flip in self.unrepaired().iter().filter(|flip| self.holders(flip).is_empty()) {

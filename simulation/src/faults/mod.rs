@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub use flips::Flips;
 pub use members::{members_request, switch_request};
 pub use nemesis::{heal, inject_faults, inject_storage_faults};
-pub use rot::{DamagedPages, Rot, lose_pages, rot};
+pub use rot::{Rot, lose_pages, rot};
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

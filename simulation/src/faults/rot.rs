@@ -6,11 +6,10 @@
 //! corrupted, because the successor proves that it was durable.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use raft_log::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryKind};
 use raft_log::fault::SimDisk;
-use raft_log::{Disk, DiskFile, Fatal, PAGE_BYTES};
+use raft_log::{Disk, Fatal, PAGE_BYTES};
 
 use crate::cluster::Cluster;
 use crate::dice::Dice;
@@ -26,32 +25,6 @@ impl Rot {
     /// Whether the file has its earlier content again.
     pub fn is_mended(&self, disk: &SimDisk) -> bool {
         disk.content(&self.file).is_some_and(|now| now == self.before)
-    }
-}
-
-/// The pages of sealed segments that were damaged during a run, as (member, file, page number).
-#[derive(Default)]
-pub struct DamagedPages(Mutex<Vec<(usize, PathBuf, u64)>>);
-
-impl DamagedPages {
-    fn all(&self) -> MutexGuard<'_, Vec<(usize, PathBuf, u64)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Cluster {
-    /// Writes the damaged pages from the page cache to the disk. A page that no member repaired stays damaged.
-    pub fn persist_repairs(&self) {
-        for (number, path, page) in self.damaged_pages.all().iter() {
-            let (mut bytes, offset) = ([0; PAGE_BYTES as usize], page * PAGE_BYTES);
-            if let Ok(file) = self.members[*number].machine.disk.open(path)
-                && file.read_at(&mut bytes, offset).is_ok()
-            {
-                file.write_at(&bytes, offset)
-                    .and_then(|()| file.sync_now())
-                    .expect("disk faults have ended");
-            }
-        }
     }
 }
 
@@ -90,7 +63,6 @@ pub fn rot(
             "a bit flips on {name}'s disk: byte {at} of entry {index} at position {position}"
         ));
         assert!(disk.flip_bit(&file, offset + at, dice.below(8) as u32), "the file is that long");
-        cluster.damaged_pages.all().push((number, file.clone(), (offset + at) / PAGE_BYTES));
     }
     if index_too {
         let index = dir.join(format!("{start:020}.index"));
@@ -133,7 +105,6 @@ pub fn lose_pages(
             "{name}'s disk cannot read page {page} of the segment at {start} any more"
         ));
         assert!(disk.lose_page(&segment(start), page * PAGE_BYTES), "the file is that long");
-        cluster.damaged_pages.all().push((number, segment(start), page));
     }
     if index_too {
         disk.lose_page(&dir.join(format!("{start:020}.index")), 0);

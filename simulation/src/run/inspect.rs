@@ -251,17 +251,11 @@ impl Inspector {
         if world.parameters.flush_async {
             return;
         }
-        // A repair whose sync failed is only in the page cache. A member would repeat it after the power loss, but no
-        // process runs now.
-        let has_sync_failed = world.counts.has_struck(Kind::SyncError);
-        if has_sync_failed {
-            world.cluster.persist_repairs();
-        }
         for member in &world.cluster.members {
+            // A repair whose sync failed is only in the page cache. A member would repeat it after the power loss, but
+            // no process runs now.
+            member.machine.disk.persist_failed_repairs();
             member.machine.disk.restart(Loss::All);
-        }
-        if has_sync_failed {
-            world.cluster.flip_back_all();
         }
         for (number, group) in seen.groups.iter_mut().enumerate() {
             group.is_kept(number, world);

@@ -19,6 +19,10 @@ pub(super) struct Inode {
     pub(super) unreadable: BTreeSet<usize>,
     /// Unreadable blocks that have since been fully overwritten, and so can be read from the cache.
     pub(super) rewritten: BTreeSet<usize>,
+    /// The bytes in which a bit was flipped, as (offset, value before the flip).
+    pub(super) flipped: Vec<(usize, u8)>,
+    /// Damaged blocks that are repaired only in the cache, because the repair's sync failed.
+    pub(super) failed_repairs: BTreeSet<usize>,
 }
 
 impl Inode {
@@ -70,6 +74,24 @@ impl Inode {
         self.keep(&dirty);
     }
 
+    /// Marks all sectors clean without making them durable, and records the repairs among them.
+    pub(super) fn fail_sync(&mut self) {
+        let dirty = std::mem::take(&mut self.dirty);
+        let restored = self.flipped.iter().filter(|(at, before)| {
+            self.live.get(*at) == Some(before) && self.durable.get(*at) != Some(before)
+        });
+        let rewritten = self.rewritten.iter().map(|block| block * BLOCK_BYTES);
+        let repaired = restored.map(|(at, _)| *at).chain(rewritten);
+        let failed = repaired.filter(|at| dirty.contains(&(at / SECTOR_BYTES)));
+        self.failed_repairs.extend(failed.map(|at| at / BLOCK_BYTES));
+    }
+
+    pub(super) fn persist_failed_repairs(&mut self) {
+        let each = BLOCK_BYTES / SECTOR_BYTES;
+        let blocks = std::mem::take(&mut self.failed_repairs).into_iter();
+        self.keep(&blocks.flat_map(|block| block * each..(block + 1) * each).collect());
+    }
+
     /// Makes sectors durable; a block all of whose sectors are among them can be read again.
     pub(super) fn keep(&mut self, sectors: &BTreeSet<usize>) {
         for sector in sectors {
@@ -77,6 +99,7 @@ impl Inode {
         }
         let each = BLOCK_BYTES / SECTOR_BYTES;
         let whole = |block: &usize| sectors.range(block * each..(block + 1) * each).count() == each;
+        self.failed_repairs.retain(|block| !whole(block));
         let mended: Vec<usize> =
             self.rewritten.iter().filter(|block| whole(block)).copied().collect();
         for block in mended {
@@ -104,6 +127,7 @@ impl Inode {
         }
         self.dirty.clear();
         self.rewritten.clear();
+        self.failed_repairs.clear();
         self.live = self.durable.clone();
     }
 }

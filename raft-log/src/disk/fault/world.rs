@@ -249,7 +249,7 @@ impl DiskState {
     pub(super) fn sync(&mut self, inode: u64) -> io::Result<()> {
         self.syncs += 1;
         if self.fail_sync_at == Some(self.syncs) {
-            self.file(inode).dirty.clear();
+            self.file(inode).fail_sync();
             return Err(eio());
         }
         self.file(inode).sync();

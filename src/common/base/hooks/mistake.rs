@@ -188,6 +188,8 @@ mistakes! {
     ForgetsUnacknowledged = "forgets-unacknowledged",
     /// Retention deletes messages that are still in an AMQP queue.
     RemovesQueued = "removes-queued",
+    /// A running member repairs a damaged entry, but does not sync it.
+    RepairsWithoutSync = "repairs-without-sync",
 }
 
 thread_local! {
@@ -199,6 +201,7 @@ thread_local! {
 pub fn make(mistake: Option<Mistake>) {
     MADE.set(mistake);
     raft_log::fault::BELIEVES_FILES.set(made(Mistake::ServesUnchecked));
+    raft_log::fault::REPAIRS_WITHOUT_SYNC.set(made(Mistake::RepairsWithoutSync));
 }
 
 /// Returns whether this bug is being injected.
