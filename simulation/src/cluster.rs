@@ -224,6 +224,8 @@ pub struct Cluster {
     dark: AtomicBool,
     /// By group, the position below which retention has removed the log.
     given_up: Mutex<Vec<i64>>,
+    /// By group, the highest end offset of a deleted light queue.
+    deleted_light_ends: parking_lot::Mutex<Vec<i64>>,
 }
 
 impl Cluster {
@@ -261,6 +263,7 @@ impl Cluster {
             object_store: SimStore::attach(parameters.seed),
             run_record: RunRecord::new(parameters.members).into(),
             work: Work::default(),
+            deleted_light_ends: vec![0; parameters.groups].into(),
             parameters,
             name_server_up,
             dark: AtomicBool::new(false),
@@ -292,15 +295,24 @@ impl Cluster {
     /// The position below which retention has removed a group's log. It is remembered here, because the member
     /// that removed the log may have ended since, or have lost its disk.
     pub fn given_up(&self, group: usize) -> i64 {
-        self.members.iter().for_each(|member| self.record_retention(member));
+        self.members.iter().for_each(|member| self.record_removals(member));
         self.retention_positions()[group]
     }
 
-    fn record_retention(&self, member: &Member) {
+    /// The highest end offset of the light queues that a group has deleted, or 0. Remembered like [`Self::given_up`].
+    pub fn deleted_light_end(&self, group: usize) -> i64 {
+        self.members.iter().for_each(|member| self.record_removals(member));
+        self.deleted_light_ends.lock()[group]
+    }
+
+    fn record_removals(&self, member: &Member) {
         for (group, most) in self.retention_positions().iter_mut().enumerate() {
             let Some(live) = member.live(group) else { continue };
             let position = i64::try_from(live.view.min_position().0).unwrap_or(i64::MAX);
             *most = position.max(*most);
+            let end = live.view.with_state(|state| state.light_queues().begin());
+            let mut ends = self.deleted_light_ends.lock();
+            ends[group] = end.max(ends[group]);
         }
     }
 
@@ -355,7 +367,7 @@ impl Cluster {
     }
 
     fn end_process(&self, member: &Member) {
-        self.record_retention(member);
+        self.record_removals(member);
         if member.running() != Running::Down {
             Handle::current().kill(member.node);
         }
@@ -560,7 +572,7 @@ async fn watch_processes(cluster: Arc<Cluster>) {
         sleep(WATCH).await;
         keep_chronicle(&cluster);
         for (number, member) in cluster.members.iter().enumerate() {
-            cluster.record_retention(member);
+            cluster.record_removals(member);
             let name = &member.machine.name;
             let doomed = member.doomed.load(Ordering::Relaxed);
             if doomed && member.machine.disk.is_powered_off() {

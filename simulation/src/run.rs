@@ -449,6 +449,7 @@ impl World {
             let with = LiteTopicWorkload {
                 parameters: Arc::clone(&self.parameters),
                 history: self.history.clone(),
+                cluster: Arc::clone(&self.cluster),
                 messages: self.chats.clone(),
                 acknowledged: Arc::default(),
                 first_stored: Arc::default(),

@@ -19,9 +19,8 @@ use tokio::time::{Instant, sleep};
 
 use super::message;
 use crate::clients;
-use crate::cluster::client_address;
+use crate::cluster::{Cluster, client_address};
 use crate::dice::Dice;
-use crate::features::Feature;
 use crate::history::History;
 use crate::invariants::Findings;
 use crate::invariants::one_courier::PopTracker;
@@ -53,6 +52,8 @@ type FirstStored = Arc<Mutex<BTreeMap<(usize, &'static str), u64>>>;
 pub struct LiteTopicWorkload {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
+    /// Knows which light queues were deleted.
+    pub cluster: Arc<Cluster>,
     /// Signals the clients when to finish.
     pub history: History,
     /// The messages and their leases.
@@ -241,8 +242,7 @@ impl LiteTopicWorkload {
     fn may_begin_queue(&self, group: usize, message: &LiteDelivery) -> bool {
         let first = self.first_stored.lock().unwrap_or_else(PoisonError::into_inner);
         let mut earlier = first.iter().filter(|(_, number)| **number < message.number);
-        (self.parameters.tenants
-            || [Feature::Amqp, Feature::Mqtt].iter().any(|it| self.parameters.has(*it)))
+        message.offset <= self.cluster.deleted_light_end(group)
             && !earlier.any(|((at, name), _)| *at == group && message.queue.ends_with(name))
     }
 
@@ -250,7 +250,7 @@ impl LiteTopicWorkload {
     fn is_in_order(&self, group: usize, heard: &[LiteDelivery]) {
         const ORDER: &str = "the messages of a lite topic come in order, and none is passed over";
         let mut tried = self.tried();
-        // A new lite topic starts above the offsets of all deleted light queues. Tenants and gateways delete some.
+        // A new lite topic starts above the offsets of all deleted light queues.
         for message in heard.iter().filter(|message| self.may_begin_queue(group, message)) {
             tried.extend((0..message.offset).map(|at| (group, message.queue.clone(), at)));
         }
