@@ -54,10 +54,10 @@ features! {
     Transactions = "transactions", Follows(|it| it.transactions);
     Timers = "timers", Follows(|it| it.timers);
     Delays = "delays", Follows(|it| it.delayed_one_in > 0);
-    Pop = "pop", Follows(|it| it.couriers + it.listeners > 0);
+    Pop = "pop", Follows(|it| it.pop_consumers + it.lite_consumers > 0);
     LightQueues = "light-queues", Follows(|it| it.light_queues);
     QueueLocks = "queue-locks", Follows(|it| it.lockers + it.in_order > 0);
-    Deletions = "deletions", Follows(|it| it.tenants);
+    Deletions = "deletions", Follows(|it| it.deletions);
     AsyncFlush = "async-flush", Follows(|it| it.flush_async);
     GroupAddress = "group-address", Follows(|it| it.more_settings.contains("groupAddress"));
     Members = "members", Follows(Parameters::changes_members);

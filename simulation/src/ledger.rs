@@ -13,7 +13,7 @@ use raftmq_state_machine::state::{Kind, payload};
 use raftmq_state_machine::store::log::LogEntry;
 
 use crate::invariants::Findings;
-use crate::invariants::kept_long_enough::TOLERANCE_MS;
+use crate::invariants::retention_time::TOLERANCE_MS;
 use crate::workload::message;
 
 /// The name of the check that readers get their messages.

@@ -63,10 +63,10 @@ pub struct Parameters {
     /// Whether the broker randomly takes rare but legal code paths.
     pub buggify: bool,
     /// `ASYNC_FLUSH`: sends are acknowledged before they are on disks. They can be lost only if a majority
-    /// loses power at once. That happens at the end of a run at most; see `ends_dark`.
+    /// loses power at once. That happens at the end of a run at most; see `ends_in_power_loss`.
     pub flush_async: bool,
     /// Whether the run ends with all machines losing power, and their page caches, at once.
-    pub ends_dark: bool,
+    pub ends_in_power_loss: bool,
     /// Messages are removed when they are an hour old by the group's clock.
     pub retention: bool,
     /// The disks are always so full that logs keep little more than their last segment. So snapshots are
@@ -95,13 +95,13 @@ pub struct Parameters {
     /// Whether one producer sends to light queues.
     pub light_queues: bool,
     /// The number of POP consumers, which ack each message individually.
-    pub couriers: usize,
+    pub pop_consumers: usize,
     /// The number of consumers of lite topics.
-    pub listeners: usize,
+    pub lite_consumers: usize,
     /// Whether a client sends each message several times to a deduplicating topic.
     pub copies: bool,
     /// Whether a client deletes its topics and its group, and creates them again.
-    pub tenants: bool,
+    pub deletions: bool,
     /// Whether a topic changes several times a second.
     pub restless: bool,
     /// The thresholds that are lowered from their production values.
@@ -218,8 +218,8 @@ impl Parameters {
         let may_meet_epilogue = seed >= FIRST_FRESH && groups == 1 && !faults.iter().any(of_all);
         let flush_async = Dice::of(seed, "flush").one_in(8)
             || may_meet_epilogue && Dice::of(seed, "flush before an epilogue").one_in(3);
-        let may_end_dark = flush_async && faults.iter().any(of_all);
-        let ends_dark = may_end_dark && !Dice::of(seed, "dark").one_in(4);
+        let may_end_in_power_loss = flush_async && faults.iter().any(of_all);
+        let ends_in_power_loss = may_end_in_power_loss && !Dice::of(seed, "dark").one_in(4);
         let survived = |kind: &Kind| {
             let takes_copy = matches!(kind, Kind::FullDisk | Kind::LostDisk | Kind::OlderCopy);
             let of_all = of_all(kind);
@@ -247,7 +247,7 @@ impl Parameters {
             apply_lag_ms: dice.pick(&[0, 0, 20, 300]),
             buggify: !Dice::of(seed, "choices").one_in(3),
             flush_async,
-            ends_dark,
+            ends_in_power_loss,
             retention: dice.one_in(2) && !keeps_all,
             lean,
             body_bytes_max: dice.pick(&[64, 256, 1 << 10, 4 << 10]),
@@ -262,12 +262,12 @@ impl Parameters {
             copies: Dice::of(seed, "sent again").one_in(3),
             timers: Dice::of(seed, "timers").one_in(2),
             light_queues: !is_kept && Dice::of(seed, "light queues").one_in(3),
-            couriers: Dice::of(seed, "couriers").pick(&[0, 1, 2]),
-            listeners: match is_kept {
+            pop_consumers: Dice::of(seed, "couriers").pick(&[0, 1, 2]),
+            lite_consumers: match is_kept {
                 true => 0,
                 false => Dice::of(seed, "listeners").pick(&[0, 0, 1, 2]),
             },
-            tenants: !is_kept && Dice::of(seed, "tenants").one_in(2),
+            deletions: !is_kept && Dice::of(seed, "tenants").one_in(2),
             restless,
             thresholds: if is_kept {
                 Vec::new()
@@ -313,7 +313,11 @@ impl Parameters {
         }
         parameters.flips = !is_kept && parameters.damages_logs();
         // Not with diverged states, which could not be detected on a sole survivor.
-        if groups == 1 && !ends_dark && !is_kept && !parameters.faults.contains(&Kind::FalseState) {
+        if groups == 1
+            && !ends_in_power_loss
+            && !is_kept
+            && !parameters.faults.contains(&Kind::FalseState)
+        {
             use Kind::{LateFounder, Recovery, WrongFiles};
             let kinds = [WrongFiles, WrongFiles, WrongFiles, Recovery, Recovery, LateFounder];
             parameters.epilogue = Some(Dice::of(seed, "kind of epilogue").pick(&kinds));
@@ -390,7 +394,7 @@ impl Parameters {
             faults: Vec::new(),
             buggify: false,
             flush_async: false,
-            ends_dark: false,
+            ends_in_power_loss: false,
             retention: false,
             lean: false,
             delayed_one_in: 0,
@@ -403,9 +407,9 @@ impl Parameters {
             copies: false,
             timers: false,
             light_queues: false,
-            couriers: 0,
-            listeners: 0,
-            tenants: false,
+            pop_consumers: 0,
+            lite_consumers: 0,
+            deletions: false,
             restless: false,
             thresholds: Vec::new(),
             register_period_ms: USUAL_REGISTRATION_MS.0,
@@ -456,7 +460,7 @@ impl fmt::Display for Parameters {
             self.groups,
             self.members,
             if self.buggify { "odd" } else { "usual" },
-            match (self.flush_async, self.ends_dark) {
+            match (self.flush_async, self.ends_in_power_loss) {
                 (true, true) => "later and dark in the end",
                 (true, false) => "later",
                 _ => "first",
@@ -489,9 +493,9 @@ impl fmt::Display for Parameters {
             if self.copies { "some" } else { "none" },
             if self.timers { "some" } else { "none" },
             if self.light_queues { "some" } else { "none" },
-            self.couriers,
-            self.listeners,
-            if self.tenants { "some" } else { "none" },
+            self.pop_consumers,
+            self.lite_consumers,
+            if self.deletions { "some" } else { "none" },
             if self.restless { "restless" } else { "calm" },
             self.thresholds,
             self.send_pause_ms,

@@ -2,11 +2,11 @@
 //!
 //! Invariant: every run terminates. Either the cluster meets all deadlines, or a violation reports which one it missed.
 
-mod dark;
 mod epilogue;
 mod inspect;
 mod liveness;
 mod read_back;
+mod total_power_loss;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,16 +21,16 @@ use crate::cluster::{self, Cluster, NAME_SERVER};
 use crate::dice::Dice;
 use crate::faults::{self, Counts};
 use crate::history::{History, Outcome};
-use crate::invariants::kept_topics::KeptTopics;
+use crate::invariants::durable_topics::DurableTopics;
+use crate::invariants::exclusive_locks::ExclusiveLocks;
 use crate::invariants::light_queues::LightQueues;
-use crate::invariants::new_life::TopicIncarnations;
 use crate::invariants::no_gap::NoGap;
-use crate::invariants::one_courier::PopTracker;
-use crate::invariants::one_holder::OneHolder;
-use crate::invariants::one_outcome::Ledger;
+use crate::invariants::pop_leases::PopTracker;
 use crate::invariants::quorum_durable::QuorumDurable;
 use crate::invariants::stored_once::AckedLocations;
-use crate::invariants::timely::Reminders;
+use crate::invariants::timer_delivery::TimerTracker;
+use crate::invariants::topic_incarnations::TopicIncarnations;
+use crate::invariants::transaction_outcomes::TransactionOutcomes;
 use crate::invariants::{Finding, Findings, has_route};
 use crate::machine::Flaw;
 use crate::parameters::Parameters;
@@ -40,11 +40,12 @@ use crate::sweep::CHOICE;
 use crate::trace::{Trace, Verbosity};
 use crate::workload::shared::{Clients, Shared};
 use crate::workload::{
-    Consume, Consumers, DuplicateWorkload, Kind as ConsumerKind, LightQueueWorkload,
-    LiteTopicWorkload, Lock, OffsetWorkload, Operate, PopWorkload, Produce, ResetWorkload,
-    RetentionPositions, Tenant, TimerWorkload, TransactionWorkload, carry, chat, commit_offsets,
-    keep_changing, listen, lock_queues, operate, pay, post, produce, read, remind, repeat, sense,
-    set_back,
+    ConsumerWorkload, Consumers, DuplicateWorkload, Kind as ConsumerKind, LightQueueWorkload,
+    LiteTopicWorkload, OffsetWorkload, OperatorWorkload, PopWorkload, ProducerWorkload,
+    QueueLockWorkload, RecreationWorkload, ResetWorkload, RetentionPositions, TimerWorkload,
+    TransactionWorkload, commit_offsets, consume_by_pop, consume_lite, keep_changing, lock_queues,
+    operate, produce, read_light, reset_offsets, send_duplicates, send_for_pop, send_light,
+    send_lite, send_timers, send_transactions,
 };
 use inspect::Inspector;
 pub use liveness::RecoveryTimes;
@@ -164,15 +165,15 @@ struct World {
     findings: Findings,
     history: History,
     /// The changes of topics, by group.
-    topics: Vec<KeptTopics>,
+    topics: Vec<DurableTopics>,
     /// The messages of the topic that is deleted and created again, by group.
     lives: Vec<TopicIncarnations>,
     no_gap: NoGap,
-    ledger: Ledger,
+    outcomes: TransactionOutcomes,
     told: AckedLocations,
-    reminders: Reminders,
-    parcels: PopTracker,
-    chats: PopTracker,
+    timers: TimerTracker,
+    pop_messages: PopTracker,
+    lite_messages: PopTracker,
     light_queues: LightQueues,
     shared: Arc<Shared>,
     counts: Counts,
@@ -212,14 +213,14 @@ async fn whole(
     }
     let mut took = RecoveryTimes::default();
     let mut left = None;
-    if world.findings.is_empty() && world.parameters.ends_dark {
+    if world.findings.is_empty() && world.parameters.ends_in_power_loss {
         left = world.total_power_loss(&inspector, &mut took).await;
     } else if world.findings.is_empty() {
         world.liveness_phase(&inspector, &mut took).await;
     }
     // From here on the checks read the disks too, and their calls must not trigger a planned loss of power.
     world.cluster.members.iter().for_each(|member| member.machine.disk.keep_power());
-    if world.findings.is_empty() && !world.parameters.ends_dark {
+    if world.findings.is_empty() && !world.parameters.ends_in_power_loss {
         inspector.judge_shared_topics(&world).await;
     }
     if world.findings.is_empty() {
@@ -282,14 +283,14 @@ impl World {
         let consuming: Vec<NodeId> =
             (0..kinds.len()).map(|number| client("consumer", 3, number)).collect();
         let findings = Findings::default();
-        let topics = (0..parameters.groups).map(|_| KeptTopics::default()).collect();
+        let topics = (0..parameters.groups).map(|_| DurableTopics::default()).collect();
         let clients = [producers.clone(), consuming.clone()].concat();
         let cluster =
             Cluster::start(Arc::clone(&parameters), &clients, trace.clone(), findings.clone());
         let history = History::default();
         let (no_gap, members) = (NoGap::default(), Arc::clone(&cluster));
         let given_up: RetentionPositions = Arc::new(move |group| members.given_up(group));
-        let consumers = Consumers::new(&consuming, |number| Consume {
+        let consumers = Consumers::new(&consuming, |number| ConsumerWorkload {
             number,
             kind: kinds[number],
             no_gap: no_gap.clone(),
@@ -309,11 +310,11 @@ impl World {
             history,
             topics,
             no_gap,
-            ledger: Ledger::default(),
+            outcomes: TransactionOutcomes::default(),
             told: AckedLocations::default(),
-            reminders: Reminders::default(),
-            parcels: PopTracker::default(),
-            chats: PopTracker::default(),
+            timers: TimerTracker::default(),
+            pop_messages: PopTracker::default(),
+            lite_messages: PopTracker::default(),
             light_queues: LightQueues::default(),
             counts: Counts::default(),
             cluster,
@@ -337,7 +338,7 @@ impl World {
         let durable: Vec<QuorumDurable> =
             (0..self.parameters.groups).map(|group| self.quorum_durable(group)).collect();
         for (number, &node) in self.producers.iter().enumerate() {
-            let with = Produce {
+            let with = ProducerWorkload {
                 number,
                 parameters: Arc::clone(&self.parameters),
                 name_server: NAME_SERVER.to_owned(),
@@ -361,7 +362,7 @@ impl World {
                 findings: self.findings.clone(),
             };
             drop(operator.spawn(commit_offsets(with)));
-            let with = Operate {
+            let with = OperatorWorkload {
                 group,
                 parameters: Arc::clone(&self.parameters),
                 trace: self.trace.clone(),
@@ -371,9 +372,14 @@ impl World {
             if self.parameters.restless {
                 drop(operator.spawn(keep_changing(with)));
             }
-            if self.parameters.tenants {
+            if self.parameters.deletions {
                 let (cluster, lives) = (Arc::clone(&self.cluster), self.lives[group].clone());
-                drop(operator.spawn(Tenant::run(group, cluster, self.history.clone(), lives)));
+                drop(operator.spawn(RecreationWorkload::run(
+                    group,
+                    cluster,
+                    self.history.clone(),
+                    lives,
+                )));
             }
             if self.parameters.copies {
                 let with = DuplicateWorkload {
@@ -383,10 +389,10 @@ impl World {
                     history: self.history.clone(),
                     trace: self.trace.clone(),
                 };
-                drop(operator.spawn(repeat(with)));
+                drop(operator.spawn(send_duplicates(with)));
             }
-            let set_back_at_work = self.parameters.in_order + self.parameters.polled > 0;
-            if self.parameters.resets && set_back_at_work {
+            let has_groups_to_reset = self.parameters.in_order + self.parameters.polled > 0;
+            if self.parameters.resets && has_groups_to_reset {
                 let with = ResetWorkload {
                     parameters: Arc::clone(&self.parameters),
                     group,
@@ -394,7 +400,7 @@ impl World {
                     history: self.history.clone(),
                     no_gap: self.no_gap.clone(),
                 };
-                drop(operator.spawn(set_back(with)));
+                drop(operator.spawn(reset_offsets(with)));
             }
         }
         if !self.parameters.features.is_empty() {
@@ -406,19 +412,19 @@ impl World {
                 parameters: Arc::clone(&self.parameters),
                 name_server: NAME_SERVER.to_owned(),
                 history: self.history.clone(),
-                ledger: self.ledger.clone(),
+                outcomes: self.outcomes.clone(),
                 trace: self.trace.clone(),
             };
-            drop(operator.spawn(pay(with)));
+            drop(operator.spawn(send_transactions(with)));
         }
         if self.parameters.timers {
             let with = TimerWorkload {
                 parameters: Arc::clone(&self.parameters),
                 history: self.history.clone(),
-                reminders: self.reminders.clone(),
+                timers: self.timers.clone(),
                 trace: self.trace.clone(),
             };
-            drop(operator.spawn(remind(with)));
+            drop(operator.spawn(send_timers(with)));
         }
         if self.parameters.light_queues {
             let with = LightQueueWorkload {
@@ -428,37 +434,37 @@ impl World {
                 findings: self.findings.clone(),
                 trace: self.trace.clone(),
             };
-            drop(operator.spawn(sense(with.clone())));
-            drop(operator.spawn(read(with)));
+            drop(operator.spawn(send_light(with.clone())));
+            drop(operator.spawn(read_light(with)));
         }
-        if self.parameters.couriers > 0 {
+        if self.parameters.pop_consumers > 0 {
             let with = PopWorkload {
                 parameters: Arc::clone(&self.parameters),
                 name_server: NAME_SERVER.to_owned(),
                 history: self.history.clone(),
-                parcels: self.parcels.clone(),
+                pop_messages: self.pop_messages.clone(),
                 findings: self.findings.clone(),
                 trace: self.trace.clone(),
             };
-            drop(operator.spawn(post(with.clone())));
-            for courier in 0..self.parameters.couriers {
-                drop(operator.spawn(carry(with.clone(), courier)));
+            drop(operator.spawn(send_for_pop(with.clone())));
+            for index in 0..self.parameters.pop_consumers {
+                drop(operator.spawn(consume_by_pop(with.clone(), index)));
             }
         }
-        if self.parameters.listeners > 0 {
+        if self.parameters.lite_consumers > 0 {
             let with = LiteTopicWorkload {
                 parameters: Arc::clone(&self.parameters),
                 history: self.history.clone(),
                 cluster: Arc::clone(&self.cluster),
-                messages: self.chats.clone(),
+                messages: self.lite_messages.clone(),
                 acknowledged: Arc::default(),
                 first_stored: Arc::default(),
                 findings: self.findings.clone(),
                 trace: self.trace.clone(),
             };
-            drop(operator.spawn(chat(with.clone())));
-            for listener in 0..self.parameters.listeners {
-                drop(operator.spawn(listen(with.clone(), listener)));
+            drop(operator.spawn(send_lite(with.clone())));
+            for listener in 0..self.parameters.lite_consumers {
+                drop(operator.spawn(consume_lite(with.clone(), listener)));
             }
         }
     }
@@ -471,10 +477,10 @@ impl World {
     }
 
     fn start_lockers(&self, node: &madsim::runtime::NodeHandle) {
-        let holders = OneHolder::default();
+        let holders = ExclusiveLocks::default();
         for group in 0..self.parameters.groups {
             for number in 0..self.parameters.lockers {
-                let with = Lock {
+                let with = QueueLockWorkload {
                     number,
                     group,
                     parameters: Arc::clone(&self.parameters),

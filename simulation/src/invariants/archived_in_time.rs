@@ -6,7 +6,7 @@ use raftmq_archive::Archive;
 use raftmq_state_machine::state::{Kind, payload};
 use raftmq_state_machine::store::log::LogEntry;
 
-use super::kept_long_enough::TOLERANCE_MS;
+use super::retention_time::TOLERANCE_MS;
 use crate::cluster::{Cluster, group_name};
 use crate::features::Feature;
 

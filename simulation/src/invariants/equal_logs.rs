@@ -20,7 +20,7 @@ use raftmq_state_machine::state::{LIGHT_QUEUE_ID, QueueRun, State, payload};
 use raftmq_state_machine::store::decrypting::decrypt_payload;
 use raftmq_state_machine::store::log::{CommittedLog, LogEntry};
 
-use super::ordered_time::OrderedTime;
+use super::monotonic_timestamps::MonotonicTimestamps;
 use super::{Findings, checked_when_due};
 use crate::machine::keys;
 
@@ -195,7 +195,7 @@ impl EqualLogs {
         findings: &Findings,
     ) -> (Vec<Stored>, i64, State) {
         let (mut state, mut stored) = (State::default(), Vec::new());
-        let mut time = OrderedTime::default();
+        let mut time = MonotonicTimestamps::default();
         for (entry, seal) in self.entries.iter().zip(&self.seals) {
             seal.iter().for_each(|seal| state.note_seal(*seal));
             match apply(&mut state, entry, &mut stored, findings) {

@@ -3,41 +3,41 @@
 //! Invariant: a check examines what a run left behind (disks, histories, states), never a member's report that
 //! something was done. It only adds findings.
 
+pub mod accurate_timestamps;
 pub mod answered_when_full;
 pub mod archived_in_time;
 pub mod bounded_memory;
 pub mod checked_when_due;
+pub mod consumer_retries;
 pub mod delayed_once;
 pub mod derived_files;
+pub mod durable_offsets;
+pub mod durable_topics;
 pub mod durable_votes;
 pub mod equal_logs;
 pub mod equal_state;
+pub mod exclusive_locks;
 pub mod has_route;
-pub mod honest_progress;
-pub mod kept_long_enough;
-pub mod kept_progress;
-pub mod kept_topics;
 pub mod light_queues;
-pub mod new_life;
+pub mod monotonic_timestamps;
 pub mod newest_registration;
+pub mod no_false_disk_loss;
 pub mod no_gap;
-pub mod not_mistaken;
-pub mod nothing_plain;
-pub mod one_courier;
-pub mod one_history;
-pub mod one_holder;
+pub mod no_plaintext;
+pub mod no_split_brain;
+pub mod offsets_after_delivery;
 pub mod one_leader;
 pub mod one_membership;
-pub mod one_outcome;
-pub mod ordered_time;
+pub mod pop_leases;
 pub mod quorum_durable;
 pub mod readable;
+pub mod retention_time;
 pub mod retired_keys;
-pub mod right_time;
 pub mod sent_bytes;
 pub mod stored_once;
-pub mod taken_back;
-pub mod timely;
+pub mod timer_delivery;
+pub mod topic_incarnations;
+pub mod transaction_outcomes;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -13,35 +13,36 @@ use raftmq_state_machine::state::State;
 use tokio::time::sleep;
 
 use super::World;
-use super::dark::SurvivingLogs;
+use super::total_power_loss::SurvivingLogs;
 use crate::cluster::{self, Cluster, Member};
 use crate::faults::Kind;
 use crate::features::Feature;
 use crate::history::Queue;
 use crate::invariants::Findings;
+use crate::invariants::accurate_timestamps;
 use crate::invariants::archived_in_time;
 use crate::invariants::bounded_memory;
+use crate::invariants::consumer_retries::RetryCheck;
 use crate::invariants::delayed_once;
 use crate::invariants::derived_files;
 use crate::invariants::durable_votes::DurableVotes;
 use crate::invariants::equal_logs::{EqualLogs, Stored};
 use crate::invariants::equal_state::EqualState;
-use crate::invariants::honest_progress;
 use crate::invariants::newest_registration::NewestRegistration;
-use crate::invariants::not_mistaken;
+use crate::invariants::no_false_disk_loss;
+use crate::invariants::offsets_after_delivery;
 use crate::invariants::one_leader::OneLeader;
-use crate::invariants::one_outcome::in_topic;
 use crate::invariants::readable::{self, ReadFailure};
 use crate::invariants::retired_keys;
-use crate::invariants::right_time;
 use crate::invariants::sent_bytes;
-use crate::invariants::taken_back::RetryCheck;
-use crate::invariants::timely::DeliveredTimer;
-use crate::invariants::{kept_long_enough, nothing_plain};
+use crate::invariants::timer_delivery::DeliveredTimer;
+use crate::invariants::transaction_outcomes::in_topic;
+use crate::invariants::{no_plaintext, retention_time};
 use crate::machine::segments;
 use crate::oracle::{self, LoggedMessage};
 use crate::workload::{
-    CHATS, CONSUMER_GROUP, CREW, PARCELS, PAYMENTS, RECEIPTS, REMINDERS, TASKS, TOPIC, message,
+    CONSUMER_GROUP, DEDUP_TOPIC, LITE_PARENT_TOPIC, POP_TOPIC, RECREATED_GROUP, RECREATED_TOPIC,
+    TIMER_WORKLOAD_TOPIC, TOPIC, TRANSACTION_TOPIC, message,
 };
 
 const READABLE: &str = "a stopped member's log can be opened";
@@ -189,15 +190,15 @@ impl Inspector {
     /// Examines the stopped members' disks, and checks the clients' history against them.
     pub(super) fn examine(&self, world: &World, left: Option<&SurvivingLogs>) {
         self.examine_storage(world);
-        if world.parameters.ends_dark {
+        if world.parameters.ends_in_power_loss {
             return self.examine_left(world, left);
         }
         let mut seen = self.seen();
-        let (mut placed, mut given_up, mut paid) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut placed, mut given_up, mut committed) = (Vec::new(), Vec::new(), Vec::new());
         let elapsed_ms = world.trace.elapsed().as_millis() as i64;
         let began_ms = raftmq_base::clock::now_ms() - elapsed_ms;
-        let mut reminded = Vec::new();
-        let (mut removed_parcels, mut removed_chats) = (BTreeSet::new(), BTreeSet::new());
+        let mut delivered_timers = Vec::new();
+        let (mut removed_pop, mut removed_lite) = (BTreeSet::new(), BTreeSet::new());
         let mut progress = BTreeMap::new();
         for (number, group) in seen.groups.iter_mut().enumerate() {
             group.on_disks(number, world, READABLE);
@@ -206,48 +207,48 @@ impl Inspector {
             given_up.push(below);
             let sends = world.history.sends(world.trace.elapsed());
             if !world.counts.has_struck(Kind::ClockJump) {
-                right_time::judge(number, &stored, &sends, began_ms, &world.findings);
+                accurate_timestamps::judge(number, &stored, &sends, began_ms, &world.findings);
             }
             let levels_ms = world.parameters.delay_levels_s.map(|seconds| seconds as i64 * 1_000);
             let bytes_max = world.parameters.body_bytes_max;
             let number_of = |body: &[u8]| message::number_of(body, bytes_max);
-            paid.extend(in_topic(&stored, PAYMENTS).map(number_of));
+            committed.extend(in_topic(&stored, TRANSACTION_TOPIC).map(number_of));
             let removed = &stored[..stored.partition_point(|record| record.position < below)];
-            removed_parcels.extend(in_topic(removed, PARCELS).filter_map(number_of));
-            removed_chats.extend(in_topic(removed, CHATS).filter_map(number_of));
-            let receipts = stored.iter().filter(|record| record.topic == RECEIPTS);
+            removed_pop.extend(in_topic(removed, POP_TOPIC).filter_map(number_of));
+            removed_lite.extend(in_topic(removed, LITE_PARENT_TOPIC).filter_map(number_of));
+            let deduplicated = stored.iter().filter(|record| record.topic == DEDUP_TOPIC);
             // Deduplication covers only the part of the log that is on local disks.
             let local = state.local_position().0.cast_signed();
-            world.told.judge(number, receipts, number_of, local, &world.findings);
+            world.told.judge(number, deduplicated, number_of, local, &world.findings);
             world.light_queues.judge(number, &stored, number_of, below, &world.findings);
-            let reminders = stored.iter().filter(|record| record.topic == REMINDERS);
-            reminded.extend(reminders.map(|record| DeliveredTimer {
+            let timers = stored.iter().filter(|record| record.topic == TIMER_WORKLOAD_TOPIC);
+            delivered_timers.extend(timers.map(|record| DeliveredTimer {
                 number: number_of(&record.body),
                 store_timestamp_ms: record.store_timestamp_ms,
             }));
-            kept_long_enough::judge(group.equal_logs.entries(), &world.parameters, &world.findings);
+            retention_time::judge(group.equal_logs.entries(), &world.parameters, &world.findings);
             sent_bytes::judge(group.equal_logs.entries(), bytes_max, &world.findings);
             let delayed = delayed_once::Delayed {
                 stored: &stored,
-                deleted: &[TASKS, &retry_topic(CREW)],
+                deleted: &[RECREATED_TOPIC, &retry_topic(RECREATED_GROUP)],
                 levels_ms,
                 schedule: state.schedule(),
                 number_of: &number_of,
             };
             delayed.judge(number, &sends, &world.findings);
-            taken_back(number, &stored, below, &state, world);
+            consumer_retries(number, &stored, below, &state, world);
             let reached = state.offsets().progress(CONSUMER_GROUP, TOPIC).into_iter().flatten();
             progress.extend(reached.map(|(id, at)| (Queue { group: number, id: *id }, *at)));
         }
         let sends = world.history.sends(world.trace.elapsed());
         let deliveries = world.history.deliveries();
         oracle::judge(&sends, &deliveries, &placed, &given_up, &world.findings);
-        honest_progress::judge(&progress, &placed, &deliveries, &given_up, &world.findings);
+        offsets_after_delivery::judge(&progress, &placed, &deliveries, &given_up, &world.findings);
         world.no_gap.judge(&placed, &world.findings);
-        world.ledger.judge(&paid, &world.findings);
-        world.reminders.judge(&reminded, &world.findings);
-        world.parcels.judge(&removed_parcels, &world.findings);
-        world.chats.judge(&removed_chats, &world.findings);
+        world.outcomes.judge(&committed, &world.findings);
+        world.timers.judge(&delivered_timers, &world.findings);
+        world.pop_messages.judge(&removed_pop, &world.findings);
+        world.lite_messages.judge(&removed_lite, &world.findings);
         if world.parameters.flush_async {
             return;
         }
@@ -287,7 +288,7 @@ impl Inspector {
             .filter(|(_, is_there)| *is_there)
             .for_each(|(feature, _)| cluster.work.did(*feature));
         if world.parameters.has(Feature::Encryption) {
-            nothing_plain::check(cluster);
+            no_plaintext::check(cluster);
         }
         for (number, group) in self.seen().groups.iter().enumerate() {
             archived_in_time::judge_pruning(cluster, number);
@@ -357,7 +358,7 @@ impl Group {
             let name = &member.machine.name;
             let Some(status) = member.status(group) else { continue };
             self.one_leader.seen(&status, findings);
-            not_mistaken::seen(&member.machine, group, &status, findings);
+            no_false_disk_loss::seen(&member.machine, group, &status, findings);
             let disks = cluster.members.iter();
             let disks = disks.map(|member| (&member.machine, member.log_dirs[group].as_path()));
             self.durable_votes.seen(&status, disks, &cluster.memberships, findings);
@@ -402,7 +403,7 @@ fn is_repairing(world: &World) -> bool {
 }
 
 /// Checks what became of the messages that consumers sent back.
-fn taken_back(group: usize, stored: &[Stored], given_up: i64, state: &State, world: &World) {
+fn consumer_retries(group: usize, stored: &[Stored], given_up: i64, state: &State, world: &World) {
     let (retry, dead) = (retry_topic(CONSUMER_GROUP), dead_letter_topic(CONSUMER_GROUP));
     let progress =
         |topic| state.offsets().progress(CONSUMER_GROUP, topic).cloned().unwrap_or_default();

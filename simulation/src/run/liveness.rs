@@ -21,12 +21,12 @@ use super::World;
 use super::inspect::Inspector;
 use crate::cluster::{self, Live, Member, Running};
 use crate::history::{Outcome, Queue, Send};
-use crate::invariants::new_life::SERVED;
+use crate::invariants::topic_incarnations::SERVED;
 use crate::ledger;
 use crate::parameters::Parameters;
 use crate::workload::{
-    CHATS, CONSUMER_GROUP, COURIERS, IN_ORDER_GROUP, LISTENERS, PARCELS, POLLED_GROUP, TASKS,
-    TOPIC, make_topic,
+    CONSUMER_GROUP, IN_ORDER_GROUP, LITE_GROUP, LITE_PARENT_TOPIC, POLLED_GROUP, POP_GROUP,
+    POP_TOPIC, RECREATED_TOPIC, TOPIC, make_topic,
 };
 
 const LEADER: &str = "a majority elects a leader";
@@ -142,10 +142,16 @@ pub(super) async fn settles(
 ) -> Option<()> {
     drains(world, DRAINS, false).await?;
     let Parameters {
-        delayed_one_in, attempts_max, transactions, timers, couriers, listeners, ..
+        delayed_one_in,
+        attempts_max,
+        transactions,
+        timers,
+        pop_consumers,
+        lite_consumers,
+        ..
     } = *world.parameters;
     let shares_topics = !world.parameters.features.is_empty();
-    let pops = couriers + listeners > 0 || world.parameters.tenants || shares_topics;
+    let pops = pop_consumers + lite_consumers > 0 || world.parameters.deletions || shares_topics;
     // Only time-dependent deliveries need synchronized clocks. All other messages must arrive regardless of clock skew.
     if delayed_one_in > 0 || attempts_max.is_some() || transactions || timers || pops {
         synchronize_clocks(world);
@@ -219,12 +225,12 @@ async fn drains(world: &World, invariant: &'static str, with_delayed: bool) -> O
 async fn tenants_get_all(world: &World) -> Option<Duration> {
     let owed = |group: usize| {
         let leader = world.cluster.leader(group).map(|number| &world.cluster.members[number]);
-        let topic = leader.and_then(|leader| leader.live(group)?.view.topic(TASKS));
-        let Some(topic) = topic else { return Some(format!("no leader has {TASKS}")) };
+        let topic = leader.and_then(|leader| leader.live(group)?.view.topic(RECREATED_TOPIC));
+        let Some(topic) = topic else { return Some(format!("no leader has {RECREATED_TOPIC}")) };
         let created = topic.created_position.0.cast_signed();
         world.lives[group].owed(created.max(world.cluster.given_up(group)))
     };
-    let groups = if world.parameters.tenants { world.parameters.groups } else { 0 };
+    let groups = if world.parameters.deletions { world.parameters.groups } else { 0 };
     within(world, DRAIN_LIMIT, SERVED, || (0..groups).find_map(owed)).await
 }
 
@@ -283,18 +289,18 @@ fn outstanding_in(world: &World, group: usize) -> Option<String> {
 
 /// Describes the messages that POP consumers have not acked yet.
 fn outstanding_pops(world: &World, view: &GroupView) -> Option<String> {
-    if world.parameters.couriers + world.parameters.listeners == 0 {
+    if world.parameters.pop_consumers + world.parameters.lite_consumers == 0 {
         return None;
     }
     let in_flight: usize = view.with_state(|state| state.popped().queues().map(|of| of.1).sum());
     if in_flight > 0 {
         return Some(format!("{in_flight} popped messages are in flight"));
     }
-    let prefix = lite_topic::queue(CHATS, "");
+    let prefix = lite_topic::queue(LITE_PARENT_TOPIC, "");
     let unheard = view.with_state(|state| {
         let mut queues = state.light_queues().with_prefix(&prefix);
         let unheard = queues.find(|queue| {
-            let reached = state.offsets().get(LISTENERS, queue, QUEUE_ID).unwrap_or(0);
+            let reached = state.offsets().get(LITE_GROUP, queue, QUEUE_ID).unwrap_or(0);
             reached < state.light_queues().next_offset(queue)
         });
         unheard.cloned()
@@ -303,9 +309,9 @@ fn outstanding_pops(world: &World, view: &GroupView) -> Option<String> {
         return Some(format!("{queue} is not consumed to its end"));
     }
     let queues_of = |topic: &str| view.topic(topic).map_or(0, |topic| topic.config.read_queue_nums);
-    [PARCELS.to_owned(), pop_retry_topic(COURIERS, PARCELS)].iter().find_map(|topic| {
+    [POP_TOPIC.to_owned(), pop_retry_topic(POP_GROUP, POP_TOPIC)].iter().find_map(|topic| {
         (0..queues_of(topic)).find_map(|queue| {
-            let reached = view.offset(COURIERS, topic, queue).unwrap_or(0);
+            let reached = view.offset(POP_GROUP, topic, queue).unwrap_or(0);
             let end = view.max_offset(topic, queue);
             (reached < end).then(|| format!("{topic} {queue} is popped up to {reached} of {end}"))
         })

@@ -95,7 +95,7 @@ pub const ALL: &[Scenario] = &[
         question: "A topic and a group are deleted and created again, and another topic changes all the time: \
                    what is served, and does the route stay?",
         parameters: |seed| Parameters {
-            tenants: true,
+            deletions: true,
             restless: true,
             thresholds: vec![(Threshold::ListedTopics, 1)],
             register_period_ms: RESTLESS_REGISTRATION_MS.0,

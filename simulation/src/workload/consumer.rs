@@ -9,7 +9,7 @@ use raftmq_client::{ConsumeFrom, ConsumeResult, ConsumerOptions, PushConsumer};
 
 use tokio::sync::Notify;
 
-use super::{CONSUMER_GROUP, IN_ORDER_GROUP, TOPIC, client_options, message, polled};
+use super::{CONSUMER_GROUP, IN_ORDER_GROUP, TOPIC, client_options, message, polling_consumer};
 use crate::clients;
 use crate::cluster::group_of;
 use crate::dice::Dice;
@@ -36,7 +36,7 @@ pub type RetentionPositions = Arc<dyn Fn(usize) -> i64 + Send + Sync>;
 
 /// The context of a consumer.
 #[derive(Clone)]
-pub struct Consume {
+pub struct ConsumerWorkload {
     /// The number of the consumer.
     pub number: usize,
     /// The kind of the consumer.
@@ -58,15 +58,15 @@ pub struct Consume {
 }
 
 /// Consumes until it is asked to stop, then unregisters.
-pub async fn consume(with: Consume, stop: &Notify) {
+pub async fn consume(with: ConsumerWorkload, stop: &Notify) {
     match with.kind {
         Kind::Concurrent => consume_concurrently(with, stop).await,
         Kind::InOrder => consume_in_order(with, stop).await,
-        Kind::Polled => polled::poll(with, stop).await,
+        Kind::Polled => polling_consumer::poll(with, stop).await,
     }
 }
 
-async fn consume_concurrently(with: Consume, stop: &Notify) {
+async fn consume_concurrently(with: ConsumerWorkload, stop: &Notify) {
     let options = client_options(&with.name_server, &format!("consumer-{}", with.number));
     let Ok(client) = clients::start(options).await else { return };
     let mut options = ConsumerOptions::new(CONSUMER_GROUP).subscribe(TOPIC, "*");
@@ -94,7 +94,7 @@ async fn consume_concurrently(with: Consume, stop: &Notify) {
 }
 
 /// Runs an orderly consumer. A message that is to be retried blocks the later messages of its queue.
-async fn consume_in_order(with: Consume, stop: &Notify) {
+async fn consume_in_order(with: ConsumerWorkload, stop: &Notify) {
     let name = format!("in-order-{}", with.number);
     let Ok(client) = clients::start(client_options(&with.name_server, &name)).await else { return };
     let mut options = ConsumerOptions::new(IN_ORDER_GROUP).subscribe(TOPIC, "*");
@@ -123,7 +123,7 @@ async fn consume_in_order(with: Consume, stop: &Notify) {
 }
 
 /// Chooses the listener's result for a message after `attempt` failed attempts.
-fn answer(with: &Consume, attempt: i32, dice: &mut Dice) -> ConsumeResult {
+fn answer(with: &ConsumerWorkload, attempt: i32, dice: &mut Dice) -> ConsumeResult {
     use ConsumeResult::{GiveUp, Later, LaterAtLevel, Success};
     let sends_back = with.parameters.attempts_max.is_some();
     let fails = dice.one_in(match (sends_back, attempt) {
@@ -141,7 +141,7 @@ fn answer(with: &Consume, attempt: i32, dice: &mut Dice) -> ConsumeResult {
 
 /// Returns a message's queue and number. Reports a violation if either cannot be determined.
 pub(super) fn place_of(
-    with: &Consume,
+    with: &ConsumerWorkload,
     received: &raftmq_client::ReceivedMessage,
 ) -> Option<(Queue, u64)> {
     let queue = group_of(&received.broker_name).map(|group| Queue { group, id: received.queue_id });
@@ -158,7 +158,7 @@ pub(super) fn place_of(
     Some((queue, number))
 }
 
-fn note(with: &Consume, received: &raftmq_client::ReceivedMessage, answer: ConsumeResult) {
+fn note(with: &ConsumerWorkload, received: &raftmq_client::ReceivedMessage, answer: ConsumeResult) {
     let Some((queue, number)) = place_of(with, received) else { return };
     with.trace.note(format_args!(
         "consumer {}: {number} from {queue}:{}, attempt {}: {answer:?}",

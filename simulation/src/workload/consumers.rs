@@ -10,7 +10,7 @@ use madsim::task::NodeId;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use super::consumer::{Consume, consume};
+use super::consumer::{ConsumerWorkload, consume};
 use crate::cluster::Running;
 
 /// The timeout for a consumer's graceful shutdown.
@@ -19,7 +19,7 @@ const STOP_LIMIT: Duration = Duration::from_secs(15);
 /// One consumer's process.
 struct Process {
     node: NodeId,
-    with: Consume,
+    with: ConsumerWorkload,
     running: Mutex<Running>,
     life: Mutex<Life>,
 }
@@ -55,7 +55,7 @@ pub struct Consumers {
 
 impl Consumers {
     /// Creates consumers on these nodes, without starting them.
-    pub fn new(nodes: &[NodeId], with: impl Fn(usize) -> Consume) -> Consumers {
+    pub fn new(nodes: &[NodeId], with: impl Fn(usize) -> ConsumerWorkload) -> Consumers {
         let process = |(number, &node): (usize, &NodeId)| Process {
             node,
             with: with(number),

@@ -13,7 +13,7 @@ use super::{TOPIC, part};
 use crate::clients;
 use crate::cluster::{self, client_address};
 use crate::dice::Dice;
-use crate::invariants::kept_topics::KeptTopics;
+use crate::invariants::durable_topics::DurableTopics;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -39,7 +39,7 @@ pub async fn transfer_leader(group: usize, asked: usize, target: Option<usize>) 
 
 /// The context of the operator client.
 #[derive(Clone)]
-pub struct Operate {
+pub struct OperatorWorkload {
     /// The broker group whose topics the operator changes.
     pub group: usize,
     /// The run's parameters.
@@ -47,11 +47,11 @@ pub struct Operate {
     /// The events of the run.
     pub trace: Trace,
     /// The expected state of the topics.
-    pub topics: KeptTopics,
+    pub topics: DurableTopics,
 }
 
 /// Creates, changes and deletes topics for ever.
-pub async fn operate(with: Operate) {
+pub async fn operate(with: OperatorWorkload) {
     let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("operator", with.group));
     loop {
@@ -86,7 +86,7 @@ pub async fn make_topic(group: usize, members: usize, queues: i32) {
 }
 
 /// Changes a topic for ever, more often than brokers register.
-pub async fn keep_changing(with: Operate) {
+pub async fn keep_changing(with: OperatorWorkload) {
     let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("restless", with.group));
     for queues in (1..=QUEUES_MAX as i32).cycle() {

@@ -21,7 +21,7 @@ use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The context of a producer.
-pub struct Produce {
+pub struct ProducerWorkload {
     /// The number of the producer.
     pub number: usize,
     /// The run's parameters.
@@ -39,8 +39,8 @@ pub struct Produce {
 }
 
 /// Sends until it is told to stop.
-pub async fn produce(with: Produce) {
-    let Produce { number, parameters, .. } = &with;
+pub async fn produce(with: ProducerWorkload) {
+    let ProducerWorkload { number, parameters, .. } = &with;
     let mut dice = Dice::of(parameters.seed, &format!("producer {number}"));
     let mut delays = Dice::of(parameters.seed, &format!("delays of producer {number}"));
     let Some(producer) = start(&with).await else { return };
@@ -59,7 +59,7 @@ pub async fn produce(with: Produce) {
     producer.shutdown().await;
 }
 
-async fn start(with: &Produce) -> Option<Producer> {
+async fn start(with: &ProducerWorkload) -> Option<Producer> {
     let options = client_options(&with.name_server, &format!("producer-{}", with.number));
     let client = clients::start(options).await.ok()?;
     let mut options = ProducerOptions::new(PRODUCER_GROUP);
@@ -68,7 +68,7 @@ async fn start(with: &Produce) -> Option<Producer> {
     Producer::start(&client, options).ok()
 }
 
-fn new_message(with: &Produce) -> (u64, Message) {
+fn new_message(with: &ProducerWorkload) -> (u64, Message) {
     let number = with.history.next_message();
     let body = message::body(number, with.parameters.body_bytes_max);
     (number, Message::new(TOPIC, body))
@@ -81,7 +81,7 @@ fn delay_level(parameters: &Parameters, dice: &mut Dice) -> Option<u32> {
     delayed.then(|| u32::try_from(dice.between(1, levels)).expect("levels are few"))
 }
 
-async fn one(with: &Produce, producer: &Producer, delay_level: Option<u32>) {
+async fn one(with: &ProducerWorkload, producer: &Producer, delay_level: Option<u32>) {
     let (number, mut message) = new_message(with);
     if let Some(level) = delay_level {
         message = message.with_delay_level(level);
@@ -91,7 +91,7 @@ async fn one(with: &Produce, producer: &Producer, delay_level: Option<u32>) {
     settle(with, &[number], called, &result, delay_level);
 }
 
-async fn batch(with: &Produce, producer: &Producer, count: u64) {
+async fn batch(with: &ProducerWorkload, producer: &Producer, count: u64) {
     let (numbers, messages): (Vec<u64>, Vec<Message>) =
         (0..count).map(|_| new_message(with)).unzip();
     let called = with.trace.elapsed();
@@ -100,7 +100,7 @@ async fn batch(with: &Produce, producer: &Producer, count: u64) {
 }
 
 /// Sends a message that the client itself must refuse.
-async fn refused(with: &Produce, producer: &Producer) {
+async fn refused(with: &ProducerWorkload, producer: &Producer) {
     let (number, message) = new_message(with);
     let called = with.trace.elapsed();
     let message = Message::new("no spaces allowed", message.body);
@@ -110,7 +110,7 @@ async fn refused(with: &Produce, producer: &Producer) {
 
 /// Records the outcome of a send call. The messages of a batch have consecutive offsets.
 fn settle(
-    with: &Produce,
+    with: &ProducerWorkload,
     numbers: &[u64],
     called: Duration,
     result: &Result<SendResult, ClientError>,

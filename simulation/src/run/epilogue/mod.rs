@@ -2,11 +2,11 @@
 //! operator makes a mistake, recovers or restores the group, or deletes everything. No other fault is injected
 //! meanwhile.
 //!
-//! A client, the witness, continuously sends to every machine. The group's log is what its members apply. Machines with
+//! The pinned producer continuously sends to every machine. The group's log is what its members apply. Machines with
 //! a different log (strangers) are excluded until their disks are wiped.
 //!
 //! Invariant: this phase ends with all machines as members of one group, whose log holds every acknowledged send of the
-//! witness client.
+//! pinned producer client.
 
 mod between_restores;
 mod cleanup;
@@ -32,9 +32,9 @@ use crate::clients;
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
 use crate::faults::{self, Kind};
-use crate::invariants::one_history::WitnessAcks;
+use crate::invariants::no_split_brain::PinnedProducerAcks;
+use crate::workload::send_pinned;
 use crate::workload::shared::Clients;
-use crate::workload::witness;
 
 /// The only broker group: runs with this final phase have just one.
 const GROUP: usize = 0;
@@ -54,9 +54,9 @@ struct Epilogue<'a> {
     world: &'a World,
     cluster: &'a Arc<Cluster>,
     inspector: &'a Inspector,
-    /// The node of the witness client and the operator. No fault isolates it.
+    /// The node of the pinned producer client and the operator. No fault isolates it.
     client: NodeHandle,
-    witnessed: WitnessAcks,
+    pinned_acks: PinnedProducerAcks,
     dice: Dice,
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn play(kind: Kind, world: &World, inspector: &Inspector) {
         cluster: &world.cluster,
         inspector,
         client: Handle::current().create_node().name("witness").ip(ip).build(),
-        witnessed: WitnessAcks::default(),
+        pinned_acks: PinnedProducerAcks::default(),
         dice: Dice::of(world.parameters.seed, "epilogue"),
     };
     world.counts.struck(kind);
@@ -89,8 +89,8 @@ impl Epilogue<'_> {
         self.inspector.seen().strangers = Some(Machines::new());
         self.cluster.start_name_server_again();
         for number in &all {
-            let (cluster, witnessed) = (Arc::clone(self.cluster), self.witnessed.clone());
-            drop(self.client.spawn(witness(cluster, GROUP, *number, witnessed)));
+            let (cluster, pinned_acks) = (Arc::clone(self.cluster), self.pinned_acks.clone());
+            drop(self.client.spawn(send_pinned(cluster, GROUP, *number, pinned_acks)));
         }
         if kind == Kind::Cleanup {
             self.cluster.edit_files(|file| file.tiered_storage_level = TieredStorageLevel::Disable);
@@ -202,9 +202,9 @@ impl Epilogue<'_> {
 
     /// Waits until one of these machines is the leader and a new send is acknowledged.
     async fn acknowledges(&self, among: &Machines) -> Option<usize> {
-        let (began, before) = (Instant::now(), self.witnessed.count());
+        let (began, before) = (Instant::now(), self.pinned_acks.count());
         while began.elapsed() < STEP_LIMIT && self.world.findings.is_empty() {
-            if let Some(leader) = self.leader(among).filter(|_| self.witnessed.count() > before) {
+            if let Some(leader) = self.leader(among).filter(|_| self.pinned_acks.count() > before) {
                 return Some(leader);
             }
             sleep(liveness::POLL_INTERVAL).await;
@@ -250,12 +250,12 @@ impl Epilogue<'_> {
         false
     }
 
-    /// Checks that the group's log holds every acknowledged send of the witness client.
+    /// Checks that the group's log holds every acknowledged send of the pinned producer client.
     fn judge(&self) -> Option<()> {
         let (mut seen, findings) = (self.inspector.seen(), &self.world.findings);
         seen.look(self.cluster, findings);
         let entries = seen.groups[GROUP].equal_logs.entries();
-        self.witnessed.judge(entries, self.world.parameters.body_bytes_max, findings);
+        self.pinned_acks.judge(entries, self.world.parameters.body_bytes_max, findings);
         findings.is_empty().then_some(())
     }
 
@@ -264,6 +264,6 @@ impl Epilogue<'_> {
         let mut seen = self.inspector.seen();
         let group = &mut seen.groups[GROUP];
         group.equal_state.truncate_after(index);
-        self.witnessed.give_up_from(group.equal_logs.truncate_after(index));
+        self.pinned_acks.give_up_from(group.equal_logs.truncate_after(index));
     }
 }

@@ -16,7 +16,7 @@ use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL, STEP
 use crate::cluster::PeerConfig;
 use crate::features::Feature;
 use crate::object_store::{Health, flipped};
-use crate::workload::{WITNESS_TOPIC, message};
+use crate::workload::{PINNED_TOPIC, message};
 
 const GOES_BACK: &str = "a consumer that ran through a restore goes back to its committed offset";
 const CONSUMERS: &str = "witnesses";
@@ -40,14 +40,14 @@ impl Epilogue<'_> {
     }
 
     pub(super) async fn commit_first_offset(&self) -> Option<()> {
-        self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, WITNESS_TOPIC, 0), 0).await)
+        self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, PINNED_TOPIC, 0), 0).await)
             .await?;
         Some(())
     }
 
     /// Pulls beyond the committed offset, like a consumer that kept running, and checks that the broker moves it back.
     pub(super) async fn judge_consumer(&self) -> Option<()> {
-        let pull = message::pull(CONSUMERS, WITNESS_TOPIC, 0, 1);
+        let pull = message::pull(CONSUMERS, PINNED_TOPIC, 0, 1);
         let codes = [response::PULL_OFFSET_MOVED, response::PULL_NOT_FOUND];
         let answer = self
             .operate(async move |clients| clients.retry_request(GROUP, pull, &codes).await)

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
 use crate::cluster::PeerConfig;
-use crate::invariants::one_history::SPLICED;
+use crate::invariants::no_split_brain::SPLICED;
 
 /// Longer than machines wait before they bootstrap a group.
 const FOUNDING: Duration = Duration::from_secs(7);
@@ -76,7 +76,7 @@ impl Epilogue<'_> {
     async fn bootstrap_another(&mut self, others: &Machines, kept: &Machines) -> Option<()> {
         self.cut_off(others, true);
         self.set_strangers(others);
-        self.witnessed.distrust(others);
+        self.pinned_acks.distrust(others);
         self.start(others);
         sleep(FOUNDING).await;
         if self.leader(others).is_none() {
@@ -91,7 +91,7 @@ impl Epilogue<'_> {
         if !restarts {
             sleep(REGISTERED).await;
         }
-        self.witnessed.distrust(&Machines::new());
+        self.pinned_acks.distrust(&Machines::new());
         self.change_members(kept, &self.all(), TRYING).await;
         sleep(QUIET).await;
         let follows = |number: &usize| {

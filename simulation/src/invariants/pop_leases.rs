@@ -33,8 +33,8 @@ impl PopTracker {
 
     fn change(&self, number: u64, change: impl FnOnce(&mut TrackedPop)) {
         let number = usize::try_from(number).expect("messages are few");
-        if let Some(parcel) = self.inner().get_mut(number) {
-            change(parcel);
+        if let Some(message) = self.inner().get_mut(number) {
+            change(message);
         }
     }
 
@@ -47,17 +47,17 @@ impl PopTracker {
 
     /// A send was acknowledged.
     pub fn is_stored(&self, number: u64) {
-        self.change(number, |parcel| parcel.is_stored = true);
+        self.change(number, |message| message.is_stored = true);
     }
 
     /// Records and checks a delivery, with the start and end time of its lease.
     pub fn is_given(&self, number: u64, (from_ms, until_ms): (i64, i64), findings: &Findings) {
-        self.change(number, |parcel| {
+        self.change(number, |message| {
             // Compare pop times, because a pop response may reach its consumer late.
-            if parcel.acknowledged_ms.is_some_and(|acknowledged_ms| from_ms > acknowledged_ms) {
+            if message.acknowledged_ms.is_some_and(|acknowledged_ms| from_ms > acknowledged_ms) {
                 findings.report(DONE, format!("parcel {number} came at {from_ms}"));
             }
-            let other = parcel.held_ms.iter().find(|held| from_ms < held.1 && held.0 < until_ms);
+            let other = message.held_ms.iter().find(|held| from_ms < held.1 && held.0 < until_ms);
             if let Some((other_from_ms, other_until_ms)) = other {
                 let what = format!(
                     "parcel {number} was given out from {from_ms} to {until_ms}, and to another consumer from \
@@ -65,14 +65,14 @@ impl PopTracker {
                 );
                 findings.report(ONE, what);
             }
-            parcel.held_ms.push((from_ms, until_ms));
+            message.held_ms.push((from_ms, until_ms));
         });
     }
 
     /// Changes the end of the lease that started at `from_ms`.
     pub fn is_held(&self, number: u64, from_ms: i64, until_ms: i64) {
-        self.change(number, |parcel| {
-            if let Some(held) = parcel.held_ms.iter_mut().find(|held| held.0 == from_ms) {
+        self.change(number, |message| {
+            if let Some(held) = message.held_ms.iter_mut().find(|held| held.0 == from_ms) {
                 held.1 = until_ms;
             }
         });
@@ -80,13 +80,15 @@ impl PopTracker {
 
     /// Records that the delivery popped at `from_ms` was acked within its visibility timeout.
     pub fn is_acknowledged(&self, number: u64, from_ms: i64) {
-        self.change(number, |parcel| parcel.acknowledged_ms = Some(from_ms));
+        self.change(number, |message| message.acknowledged_ms = Some(from_ms));
     }
 
     /// Reports messages that were never delivered, except those that retention has `removed`.
     pub fn judge(&self, removed: &BTreeSet<u64>, findings: &Findings) {
-        for (number, parcel) in self.inner().iter().enumerate() {
-            if parcel.is_stored && parcel.held_ms.is_empty() && !removed.contains(&(number as u64))
+        for (number, message) in self.inner().iter().enumerate() {
+            if message.is_stored
+                && message.held_ms.is_empty()
+                && !removed.contains(&(number as u64))
             {
                 findings.report(COMES, format!("parcel {number} never came"));
             }
@@ -100,26 +102,26 @@ mod tests {
 
     #[test]
     fn checker_flags_pop_messages_leased_twice_redelivered_after_ack_or_lost() {
-        let parcels = PopTracker::default();
-        let (first, second) = (parcels.posts(), parcels.posts());
+        let pop_messages = PopTracker::default();
+        let (first, second) = (pop_messages.posts(), pop_messages.posts());
         let found = |act: &dyn Fn(&Findings)| {
             let findings = Findings::default();
             act(&findings);
             findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
         };
-        assert!(found(&|findings| parcels.is_given(first, (10, 20), findings)).is_empty());
-        assert!(found(&|findings| parcels.is_given(first, (20, 30), findings)).is_empty());
-        assert_eq!(found(&|findings| parcels.is_given(first, (29, 39), findings)), [ONE]);
-        parcels.is_held(first, 29, 50);
-        assert_eq!(found(&|findings| parcels.is_given(first, (49, 60), findings)), [ONE]);
-        parcels.is_acknowledged(first, 29);
-        assert_eq!(found(&|findings| parcels.is_given(first, (70, 80), findings)), [DONE]);
+        assert!(found(&|findings| pop_messages.is_given(first, (10, 20), findings)).is_empty());
+        assert!(found(&|findings| pop_messages.is_given(first, (20, 30), findings)).is_empty());
+        assert_eq!(found(&|findings| pop_messages.is_given(first, (29, 39), findings)), [ONE]);
+        pop_messages.is_held(first, 29, 50);
+        assert_eq!(found(&|findings| pop_messages.is_given(first, (49, 60), findings)), [ONE]);
+        pop_messages.is_acknowledged(first, 29);
+        assert_eq!(found(&|findings| pop_messages.is_given(first, (70, 80), findings)), [DONE]);
         assert!(
-            found(&|findings| parcels.judge(&[first].into(), findings)).is_empty(),
+            found(&|findings| pop_messages.judge(&[first].into(), findings)).is_empty(),
             "it was not stored"
         );
-        parcels.is_stored(second);
-        assert_eq!(found(&|findings| parcels.judge(&[first].into(), findings)), [COMES]);
-        assert!(found(&|findings| parcels.judge(&[second].into(), findings)).is_empty());
+        pop_messages.is_stored(second);
+        assert_eq!(found(&|findings| pop_messages.judge(&[first].into(), findings)), [COMES]);
+        assert!(found(&|findings| pop_messages.judge(&[second].into(), findings)).is_empty());
     }
 }

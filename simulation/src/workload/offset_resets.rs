@@ -36,7 +36,7 @@ pub struct ResetWorkload {
 }
 
 /// Resets consumer offsets at random intervals until the fault phase ends.
-pub async fn set_back(with: ResetWorkload) {
+pub async fn reset_offsets(with: ResetWorkload) {
     let Parameters { seed, in_order, polled, queues, members, .. } = *with.parameters;
     let groups = [(IN_ORDER_GROUP, in_order), (POLLED_GROUP, polled)];
     let groups = groups.into_iter().filter(|(_, consumers)| *consumers > 0);

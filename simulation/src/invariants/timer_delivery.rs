@@ -24,7 +24,7 @@ pub enum Recall {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Reminder {
+struct Timer {
     due_ms: i64,
     is_stored: bool,
     recall: Recall,
@@ -32,8 +32,8 @@ struct Reminder {
 
 /// The messages of a run that have a delivery time, by number; clones share them.
 #[derive(Clone, Default)]
-pub struct Reminders {
-    inner: Arc<Mutex<Vec<Reminder>>>,
+pub struct TimerTracker {
+    inner: Arc<Mutex<Vec<Timer>>>,
 }
 
 /// A delivered timer message.
@@ -45,12 +45,12 @@ pub struct DeliveredTimer {
     pub store_timestamp_ms: i64,
 }
 
-impl Reminders {
-    fn inner(&self) -> MutexGuard<'_, Vec<Reminder>> {
+impl TimerTracker {
+    fn inner(&self) -> MutexGuard<'_, Vec<Timer>> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, number: u64, change: impl FnOnce(&mut Reminder)) {
+    fn change(&self, number: u64, change: impl FnOnce(&mut Timer)) {
         let number = usize::try_from(number).expect("messages are few");
         change(&mut self.inner()[number]);
     }
@@ -58,18 +58,18 @@ impl Reminders {
     /// Records a timer message that is about to be sent. Returns its number.
     pub fn asks(&self, due_ms: i64) -> u64 {
         let mut inner = self.inner();
-        inner.push(Reminder { due_ms, ..Reminder::default() });
+        inner.push(Timer { due_ms, ..Timer::default() });
         inner.len() as u64 - 1
     }
 
     /// A send was acknowledged.
     pub fn is_stored(&self, number: u64) {
-        self.change(number, |reminder| reminder.is_stored = true);
+        self.change(number, |timer| timer.is_stored = true);
     }
 
     /// Updates a message's recall status.
     pub fn recalls(&self, number: u64, recall: Recall) {
-        self.change(number, |reminder| reminder.recall = recall);
+        self.change(number, |timer| timer.recall = recall);
     }
 
     /// Compares the scheduled messages with the delivered ones.
@@ -78,23 +78,23 @@ impl Reminders {
         let inner = self.inner();
         for DeliveredTimer { number, store_timestamp_ms } in came {
             let number = number.and_then(|number| usize::try_from(number).ok());
-            let Some((number, reminder)) = number.and_then(|n| Some((n, inner.get(n)?))) else {
+            let Some((number, timer)) = number.and_then(|n| Some((n, inner.get(n)?))) else {
                 findings.report(ONCE, "there is one that nobody sent".to_owned());
                 continue;
             };
             *times.entry(number).or_default() += 1;
-            if *store_timestamp_ms < reminder.due_ms {
-                let early_ms = reminder.due_ms - store_timestamp_ms;
+            if *store_timestamp_ms < timer.due_ms {
+                let early_ms = timer.due_ms - store_timestamp_ms;
                 findings.report(EARLY, format!("reminder {number} came {early_ms} ms early"));
             }
         }
-        for (number, reminder) in inner.iter().enumerate() {
+        for (number, timer) in inner.iter().enumerate() {
             let times = times.get(&number).copied().unwrap_or(0);
-            let must_come = reminder.is_stored && reminder.recall == Recall::Never;
+            let must_come = timer.is_stored && timer.recall == Recall::Never;
             if times > 1 || (times == 0 && must_come) {
                 findings.report(ONCE, format!("reminder {number} came {times} times"));
             }
-            if times > 0 && reminder.recall == Recall::Acknowledged {
+            if times > 0 && timer.recall == Recall::Acknowledged {
                 findings.report(RECALLED, format!("reminder {number} came"));
             }
         }
@@ -107,18 +107,18 @@ mod tests {
 
     #[test]
     fn checker_flags_duplicate_early_missing_or_recalled_timer_deliveries() {
-        let reminders = Reminders::default();
-        let stored = reminders.asks(1_000);
-        reminders.is_stored(stored);
-        let recalled = reminders.asks(1_000);
-        reminders.is_stored(recalled);
-        reminders.recalls(recalled, Recall::Acknowledged);
-        let unknown = reminders.asks(1_000);
+        let timers = TimerTracker::default();
+        let stored = timers.asks(1_000);
+        timers.is_stored(stored);
+        let recalled = timers.asks(1_000);
+        timers.is_stored(recalled);
+        timers.recalls(recalled, Recall::Acknowledged);
+        let unknown = timers.asks(1_000);
         let found = |numbers: &[u64], store_timestamp_ms| {
             let findings = Findings::default();
             let came =
                 numbers.iter().map(|n| DeliveredTimer { number: Some(*n), store_timestamp_ms });
-            reminders.judge(&came.collect::<Vec<_>>(), &findings);
+            timers.judge(&came.collect::<Vec<_>>(), &findings);
             findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
         };
         assert!(found(&[stored], 1_000).is_empty());

@@ -1,4 +1,4 @@
-//! The witness: a client that sends to one fixed machine and ignores routes, like a producer with a stale route.
+//! The pinned producer sends to one fixed machine and ignores routes, like a producer with a stale route.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,26 +10,31 @@ use tokio::time::sleep;
 use super::message;
 use crate::clients;
 use crate::cluster::{Cluster, client_address};
-use crate::invariants::one_history::{AckedSend, WitnessAcks};
+use crate::invariants::no_split_brain::{AckedSend, PinnedProducerAcks};
 
-/// The topic of the witness client's messages.
-pub const WITNESS_TOPIC: &str = "testimony";
+/// The topic of the pinned producer client's messages.
+pub const PINNED_TOPIC: &str = "testimony";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between sends. Short, because a split-brain group may serve only briefly.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends one message after the other, for ever.
-pub async fn witness(cluster: Arc<Cluster>, group: usize, machine: usize, witnessed: WitnessAcks) {
+pub async fn send_pinned(
+    cluster: Arc<Cluster>,
+    group: usize,
+    machine: usize,
+    pinned_acks: PinnedProducerAcks,
+) {
     let (client, address) = (clients::remoting(), client_address(group, machine));
     loop {
-        let (number, counts) = witnessed.sends(machine);
+        let (number, counts) = pinned_acks.sends(machine);
         let body = message::body(number, cluster.parameters.body_bytes_max);
-        let command = message::request("witnesses", WITNESS_TOPIC, PropertiesBuilder::new(), body);
+        let command = message::request("witnesses", PINNED_TOPIC, PropertiesBuilder::new(), body);
         let answer = client.invoke(&address, command, REQUEST_TIMEOUT).await.ok();
         if let Some(answer) = answer.filter(|answer| answer.code == response::SUCCESS && counts) {
             let position = message::position_in(&answer);
             cluster.trace.note(format_args!("witness: n{machine} has {number} at {position}"));
-            witnessed.is_told(AckedSend { number, machine, position });
+            pinned_acks.is_told(AckedSend { number, machine, position });
         }
         sleep(PAUSE).await;
     }

@@ -24,13 +24,13 @@ use crate::clients;
 use crate::cluster::{Cluster, client_address};
 use crate::dice::Dice;
 use crate::history::History;
-use crate::invariants::new_life::TopicIncarnations;
 use crate::invariants::sent_bytes::DELIVERED;
+use crate::invariants::topic_incarnations::TopicIncarnations;
 
 /// The topic.
-pub const TASKS: &str = "tasks";
+pub const RECREATED_TOPIC: &str = "tasks";
 /// The consumer group.
-pub const CREW: &str = "crew";
+pub const RECREATED_GROUP: &str = "crew";
 /// The target light queues, in runs that enable them. The second is deleted together with its parent topic.
 const BOARDS: &str = "%LMQ%board,%LMQ%$tasks$board";
 const QUEUES_MAX: i32 = 4;
@@ -42,7 +42,7 @@ const LAST_SENDS: usize = 4;
 const CALM_PAUSE: Duration = Duration::from_millis(500);
 
 /// The client of one broker group.
-pub struct Tenant {
+pub struct RecreationWorkload {
     group: usize,
     cluster: Arc<Cluster>,
     lives: TopicIncarnations,
@@ -52,7 +52,7 @@ pub struct Tenant {
     last: Option<(i32, i64, i64)>,
 }
 
-impl Tenant {
+impl RecreationWorkload {
     /// Runs random operations until the fault phase ends, and then consumes the remaining messages.
     pub async fn run(
         group: usize,
@@ -62,7 +62,7 @@ impl Tenant {
     ) {
         let dice = Dice::of(cluster.parameters.seed, &part("tenant", group));
         let client = clients::remoting();
-        let mut tenant = Tenant { group, cluster, lives, client, dice, last: None };
+        let mut tenant = RecreationWorkload { group, cluster, lives, client, dice, last: None };
         while !history.is_calm() {
             match tenant.dice.below(20) {
                 0 => tenant.change().await,
@@ -79,7 +79,7 @@ impl Tenant {
         tenant.lives.has_sent_all();
         loop {
             // Recreate the topic, because an unacknowledged deletion may still take effect.
-            tenant.call(ask(TASKS, Some(QUEUES_MAX))).await;
+            tenant.call(ask(RECREATED_TOPIC, Some(QUEUES_MAX))).await;
             while tenant.pop(true).await {}
             sleep(CALM_PAUSE).await;
         }
@@ -105,36 +105,39 @@ impl Tenant {
         let queues = self.dice.between(1, QUEUES_MAX as u64) as i32;
         match self.dice.below(8) {
             0 | 1 => {
-                if self.delete(TASKS).await {
+                if self.delete(RECREATED_TOPIC).await {
                     let members = self.cluster.members.iter();
                     let lives = members.filter_map(|member| member.live(self.group));
                     let applied = lives.map(|live| live.view.applied().0).max();
                     self.lives.has_ended(applied.unwrap_or(u64::MAX));
                 }
                 if self.dice.one_in(2) {
-                    self.call(ask(TASKS, Some(queues))).await;
+                    self.call(ask(RECREATED_TOPIC, Some(queues))).await;
                 }
             }
             2 | 3 => {
                 let cleans = self.dice.one_in(3);
                 self.cluster
                     .trace
-                    .note(format_args!("tenant: deletes {CREW}, offsets too: {cleans}"));
+                    .note(format_args!("tenant: deletes {RECREATED_GROUP}, offsets too: {cleans}"));
                 let command = RemotingCommand::request(request::DELETE_SUBSCRIPTIONGROUP)
-                    .with_ext("groupName", CREW)
+                    .with_ext("groupName", RECREATED_GROUP)
                     .with_ext("cleanOffset", cleans);
                 self.call(command).await;
                 if self.dice.one_in(2) {
                     let command =
                         RemotingCommand::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
-                    self.call(command.with_body(SubscriptionGroupConfig::new(CREW).encode())).await;
+                    self.call(
+                        command.with_body(SubscriptionGroupConfig::new(RECREATED_GROUP).encode()),
+                    )
+                    .await;
                 }
             }
-            4 => drop(self.delete(&retry_topic(CREW)).await),
-            5 => drop(self.delete(&dead_letter_topic(CREW)).await),
+            4 => drop(self.delete(&retry_topic(RECREATED_GROUP)).await),
+            5 => drop(self.delete(&dead_letter_topic(RECREATED_GROUP)).await),
             _ => {
                 self.cluster.trace.note(format_args!("tenant: asks for {queues} queues"));
-                self.call(ask(TASKS, Some(queues))).await;
+                self.call(ask(RECREATED_TOPIC, Some(queues))).await;
             }
         }
     }
@@ -156,7 +159,9 @@ impl Tenant {
             properties.put(DELAY, "1");
         }
         let body = message::body(number, parameters.body_bytes_max);
-        let Some(answer) = self.call(message::request(CREW, TASKS, properties, body)).await else {
+        let Some(answer) =
+            self.call(message::request(RECREATED_GROUP, RECREATED_TOPIC, properties, body)).await
+        else {
             return;
         };
         let field = |name| answer.ext_fields.get(name).expect("the answer to a send has it");
@@ -175,14 +180,14 @@ impl Tenant {
     async fn send_back(&mut self) {
         let Some((.., position)) = self.last else { return };
         let delay_level = self.dice.pick(&[-1, 1]);
-        self.call(message::send_back(CREW, position, delay_level)).await;
+        self.call(message::send_back(RECREATED_GROUP, position, delay_level)).await;
     }
 
     /// Pulls a little before the last message, as a consumer would that has not noticed a deletion.
     async fn pull(&mut self) {
         let Some((queue_id, offset, _)) = self.last else { return };
         let back = self.dice.between(0, 4).cast_signed();
-        let command = message::pull("onlookers", TASKS, queue_id, (offset - back).max(0));
+        let command = message::pull("onlookers", RECREATED_TOPIC, queue_id, (offset - back).max(0));
         let member = self.dice.below(self.cluster.members.len());
         let before = self.cluster.members[member].live(self.group);
         let applied = before.as_ref().map_or(0, |live| live.view.applied().0);
@@ -199,8 +204,8 @@ impl Tenant {
     /// Pops, and acknowledges all messages or only some. Returns whether there were any.
     async fn pop(&mut self, acknowledges_all: bool) -> bool {
         let command = RemotingCommand::request(request::POP_MESSAGE)
-            .with_ext("consumerGroup", CREW)
-            .with_ext("topic", TASKS)
+            .with_ext("consumerGroup", RECREATED_GROUP)
+            .with_ext("topic", RECREATED_TOPIC)
             .with_ext("queueId", -1)
             .with_ext("maxMsgNums", 4)
             .with_ext("invisibleTime", INVISIBLE_MS)
@@ -214,12 +219,14 @@ impl Tenant {
             let (queue_id, offset) = (record.queue_id, record.queue_offset);
             // Only a redelivered message carries its receipt handle.
             let (topic, handle) = match record.property(POP_CK) {
-                Some(handle) => (pop_retry_topic(CREW, TASKS), handle.to_owned()),
+                Some(handle) => {
+                    (pop_retry_topic(RECREATED_GROUP, RECREATED_TOPIC), handle.to_owned())
+                }
                 None => {
                     let start = *starts.entry(queue_id).or_insert(offset);
                     let handle =
                         format!("{start} {popped_at_ms} {INVISIBLE_MS} 0 0 b {queue_id} {offset}");
-                    (TASKS.to_owned(), handle)
+                    (RECREATED_TOPIC.to_owned(), handle)
                 }
             };
             if !acknowledges_all && self.dice.one_in(3) {
@@ -227,7 +234,7 @@ impl Tenant {
             }
             self.lives.is_consumed(number);
             let command = RemotingCommand::request(request::ACK_MESSAGE)
-                .with_ext("consumerGroup", CREW)
+                .with_ext("consumerGroup", RECREATED_GROUP)
                 .with_ext("topic", topic.as_str())
                 .with_ext("queueId", queue_id)
                 .with_ext("extraInfo", handle)

@@ -24,11 +24,11 @@ struct Topic {
 
 /// The expected state of the topics. Clones share it.
 #[derive(Clone, Default)]
-pub struct KeptTopics {
+pub struct DurableTopics {
     topics: Arc<Mutex<BTreeMap<String, Topic>>>,
 }
 
-impl KeptTopics {
+impl DurableTopics {
     fn change(&self, topic: &str, change: impl FnOnce(&mut Topic)) {
         let mut topics = self.topics.lock().unwrap_or_else(PoisonError::into_inner);
         change(topics.entry(topic.to_owned()).or_default());
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn checker_flags_the_loss_of_an_acknowledged_topic_change() {
-        let (findings, check) = (Findings::default(), KeptTopics::default());
+        let (findings, check) = (Findings::default(), DurableTopics::default());
         check.asked("a", Some(4));
         check.judge(&State::default(), &findings);
         assert!(findings.is_empty(), "it may never have arrived");

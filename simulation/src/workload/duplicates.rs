@@ -25,7 +25,7 @@ use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The deduplicating topic.
-pub const RECEIPTS: &str = "receipts";
+pub const DEDUP_TOPIC: &str = "receipts";
 const QUEUES: usize = 3;
 const READ_AND_WRITE: i64 = 6;
 /// The request timeout.
@@ -50,7 +50,7 @@ pub struct DuplicateWorkload {
 }
 
 /// Sends duplicates until the fault phase ends.
-pub async fn repeat(with: DuplicateWorkload) {
+pub async fn send_duplicates(with: DuplicateWorkload) {
     let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("repeater", with.group));
     let members = with.parameters.members;
@@ -89,7 +89,7 @@ async fn send(
         let mut command = RemotingCommand::request(request::SEND_MESSAGE);
         for (name, value) in [
             ("producerGroup", "repeaters"),
-            ("topic", RECEIPTS),
+            ("topic", DEDUP_TOPIC),
             ("defaultTopic", "TBW102"),
             ("properties", &properties),
             ("batch", if is_batch { "true" } else { "false" }),
@@ -147,7 +147,7 @@ fn content(numbers: &Range<u64>, bytes_max: u64) -> (Bytes, String) {
 
 async fn make_topic(client: &RemotingClient, member: &str) -> bool {
     let mut command = RemotingCommand::request(request::UPDATE_AND_CREATE_TOPIC);
-    command.ext_fields.insert("topic", RECEIPTS);
+    command.ext_fields.insert("topic", DEDUP_TOPIC);
     command.ext_fields.insert("readQueueNums", QUEUES);
     command.ext_fields.insert("writeQueueNums", QUEUES);
     command.ext_fields.insert("perm", READ_AND_WRITE);

@@ -16,7 +16,7 @@ use super::{TOPIC, part};
 use crate::clients;
 use crate::dice::Dice;
 use crate::invariants::Findings;
-use crate::invariants::kept_progress::KeptProgress;
+use crate::invariants::durable_offsets::DurableOffsets;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -45,7 +45,7 @@ pub async fn commit_offsets(with: OffsetWorkload) {
     let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("bookkeeper", with.group));
     let mut resets = Dice::of(with.parameters.seed, &part("resets", with.group));
-    let mut progress = KeptProgress::default();
+    let mut progress = DurableOffsets::default();
     while !create_group(&client, &dice.pick(&with.members)).await {
         sleep(Duration::from_millis(200)).await;
     }
@@ -86,7 +86,7 @@ async fn reset_or_pull(
     with: &OffsetWorkload,
     client: &RemotingClient,
     dice: &mut Dice,
-    progress: &mut KeptProgress,
+    progress: &mut DurableOffsets,
 ) {
     let member = dice.pick(&with.members);
     match (dice.below(12), progress.stands_at()) {

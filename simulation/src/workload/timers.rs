@@ -13,12 +13,12 @@ use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
-use crate::invariants::timely::{Recall, Reminders};
+use crate::invariants::timer_delivery::{Recall, TimerTracker};
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The topic of the timer messages.
-pub const REMINDERS: &str = "reminders";
+pub const TIMER_WORKLOAD_TOPIC: &str = "reminders";
 /// The maximum delivery delay.
 const AHEAD_MAX_MS: u64 = 8_000;
 /// The request timeout.
@@ -31,13 +31,13 @@ pub struct TimerWorkload {
     /// Signals the producer when to stop.
     pub history: History,
     /// The scheduled messages and their recalls.
-    pub reminders: Reminders,
+    pub timers: TimerTracker,
     /// The run's events.
     pub trace: Trace,
 }
 
 /// Sends timer messages sequentially until the fault phase ends.
-pub async fn remind(with: TimerWorkload) {
+pub async fn send_timers(with: TimerWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "reminder");
     let remoting = clients::remoting();
     while !with.history.is_calm() {
@@ -46,13 +46,13 @@ pub async fn remind(with: TimerWorkload) {
         let ahead_ms = dice.between(1, AHEAD_MAX_MS).cast_signed();
         let due_ms = raftmq_base::clock::now_ms() + ahead_ms;
         // Record the message first: until the response arrives, it may or may not be stored.
-        let number = with.reminders.asks(due_ms);
+        let number = with.timers.asks(due_ms);
         let command = command(&with.parameters, number, due_ms);
         let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await.ok();
         let stored = answer.filter(|answer| answer.code == response::SUCCESS);
         with.trace.note(format_args!("reminder {number}: stored {}", stored.is_some()));
         if let Some(answer) = stored {
-            with.reminders.is_stored(number);
+            with.timers.is_stored(number);
             let handle = answer.ext_fields.get("recallHandle").map(str::to_owned);
             if let Some(handle) = handle.filter(|_| dice.one_in(3)) {
                 sleep(Duration::from_millis(dice.between(0, AHEAD_MAX_MS / 2))).await;
@@ -70,14 +70,14 @@ async fn recall(
     number: u64,
     handle: &str,
 ) {
-    with.reminders.recalls(number, Recall::Unknown);
+    with.timers.recalls(number, Recall::Unknown);
     let mut command = RemotingCommand::request(request::RECALL_MESSAGE);
-    command.ext_fields.insert("topic", REMINDERS);
+    command.ext_fields.insert("topic", TIMER_WORKLOAD_TOPIC);
     command.ext_fields.insert("recallHandle", handle);
     let answer = remoting.invoke(address, command, REQUEST_TIMEOUT).await;
     let recalled = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
     if recalled {
-        with.reminders.recalls(number, Recall::Acknowledged);
+        with.timers.recalls(number, Recall::Acknowledged);
     }
     with.trace.note(format_args!("reminder {number}: recalled {recalled}"));
 }
@@ -87,5 +87,5 @@ fn command(parameters: &Parameters, number: u64, due_ms: i64) -> RemotingCommand
     properties.put(UNIQ_KEY, &format!("reminder-{number}"));
     properties.put(TIMER_DELIVER_MS, &due_ms.to_string());
     let body = message::body(number, parameters.body_bytes_max);
-    message::request("reminders", REMINDERS, properties, body)
+    message::request("reminders", TIMER_WORKLOAD_TOPIC, properties, body)
 }

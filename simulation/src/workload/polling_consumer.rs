@@ -7,7 +7,7 @@ use std::time::Duration;
 use raftmq_client::{ConsumeFrom, LitePullConsumer, LitePullOptions};
 use tokio::sync::Notify;
 
-use super::consumer::{Consume, place_of};
+use super::consumer::{ConsumerWorkload, place_of};
 use super::{POLLED_GROUP, TOPIC, client_options};
 use crate::clients;
 use crate::dice::Dice;
@@ -15,7 +15,7 @@ use crate::dice::Dice;
 const POLL: Duration = Duration::from_millis(500);
 
 /// Polls until it is asked to stop, then unregisters.
-pub async fn poll(with: Consume, stop: &Notify) {
+pub async fn poll(with: ConsumerWorkload, stop: &Notify) {
     let name = format!("poller-{}", with.number);
     let Ok(client) = clients::start(client_options(&with.name_server, &name)).await else { return };
     let mut dice = Dice::of(with.parameters.seed, &name);

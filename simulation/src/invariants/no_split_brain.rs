@@ -11,7 +11,7 @@ use raftmq_state_machine::state::payload;
 use raftmq_state_machine::store::log::LogEntry;
 
 use super::Findings;
-use crate::workload::{WITNESS_TOPIC, message};
+use crate::workload::{PINNED_TOPIC, message};
 
 const ONE_GROUP: &str = "no second group acknowledges a send";
 /// The name of the check that a member with another group's log does not take part.
@@ -36,13 +36,13 @@ struct Observed {
     distrusted: BTreeSet<usize>,
 }
 
-/// The acks received by the witness, a client that sends to every machine. Clones share them.
+/// The acks received by the pinned producer, a client that sends to every machine. Clones share them.
 #[derive(Clone, Default)]
-pub struct WitnessAcks {
+pub struct PinnedProducerAcks {
     known: Arc<Mutex<Observed>>,
 }
 
-impl WitnessAcks {
+impl PinnedProducerAcks {
     fn known(&self) -> MutexGuard<'_, Observed> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -79,7 +79,7 @@ impl WitnessAcks {
         let mut stored = BTreeMap::new();
         for parsed in entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok()) {
             let all = records(&parsed.records).map_while(Result::ok);
-            for record in all.filter(|record| record.topic == WITNESS_TOPIC) {
+            for record in all.filter(|record| record.topic == PINNED_TOPIC) {
                 stored.insert(
                     record.physical_offset,
                     message::number_of(record.body, body_bytes_max),
@@ -103,13 +103,13 @@ mod tests {
 
     #[test]
     fn checker_flags_a_lost_acknowledged_send_unless_deliberately_discarded() {
-        let (witnessed, findings) = (WitnessAcks::default(), Findings::default());
-        witnessed.is_told(AckedSend { number: 1, machine: 0, position: 100 });
-        witnessed.give_up_from(101);
-        witnessed.judge(&[], 64, &findings);
+        let (pinned_acks, findings) = (PinnedProducerAcks::default(), Findings::default());
+        pinned_acks.is_told(AckedSend { number: 1, machine: 0, position: 100 });
+        pinned_acks.give_up_from(101);
+        pinned_acks.judge(&[], 64, &findings);
         assert_eq!(findings.all().len(), 1);
-        witnessed.give_up_from(100);
-        witnessed.judge(&[], 64, &findings);
+        pinned_acks.give_up_from(100);
+        pinned_acks.judge(&[], 64, &findings);
         assert_eq!(findings.all().len(), 1);
     }
 }

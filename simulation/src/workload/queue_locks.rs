@@ -22,7 +22,7 @@ use crate::cluster::{client_address, group_name};
 use crate::dice::Dice;
 use crate::history::Queue;
 use crate::invariants::Findings;
-use crate::invariants::one_holder::OneHolder;
+use crate::invariants::exclusive_locks::ExclusiveLocks;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -31,7 +31,7 @@ const GROUP: &str = "in-order";
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// The context of a queue-locking client.
-pub struct Lock {
+pub struct QueueLockWorkload {
     /// The client's number within its broker group.
     pub number: usize,
     /// The broker group whose queues the client locks.
@@ -41,20 +41,20 @@ pub struct Lock {
     /// The events of the run.
     pub trace: Trace,
     /// The holders of all locks.
-    pub holders: OneHolder,
+    pub holders: ExclusiveLocks,
     /// Collects violations, such as a lock with two holders.
     pub findings: Findings,
 }
 
 /// One incarnation of a queue-locking client, with its own client id.
 struct Client<'a> {
-    with: &'a Lock,
+    with: &'a QueueLockWorkload,
     id: String,
     remoting: RemotingClient,
 }
 
 /// Locks and releases queues for ever.
-pub async fn lock_queues(with: Lock) {
+pub async fn lock_queues(with: QueueLockWorkload) {
     let name = format!("locker {}", with.number);
     let mut dice = Dice::of(with.parameters.seed, &part(&name, with.group));
     for life in 0.. {
@@ -96,7 +96,7 @@ impl Client<'_> {
         let (trace, group) = (&self.with.trace, self.with.group);
         let held = locked.iter().map(|queue| Queue { group, id: queue.queue_id }).collect();
         trace.note(format_args!("{} holds {locked:?}", self.id));
-        let Lock { holders, findings, .. } = self.with;
+        let QueueLockWorkload { holders, findings, .. } = self.with;
         holders.told(&self.id, (queues, &held), trace.elapsed(), findings);
     }
 

@@ -6,11 +6,11 @@ const INVARIANT: &str = "store timestamps never go back";
 
 /// The newest timestamp so far.
 #[derive(Debug, Default)]
-pub struct OrderedTime {
+pub struct MonotonicTimestamps {
     newest_ms: i64,
 }
 
-impl OrderedTime {
+impl MonotonicTimestamps {
     /// Checks the timestamp of the next entry.
     pub fn seen(&mut self, index: u64, store_timestamp_ms: i64, findings: &Findings) {
         if store_timestamp_ms < self.newest_ms {
@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn checker_flags_a_timestamp_that_goes_backwards() {
-        let (findings, mut check) = (Findings::default(), OrderedTime::default());
+        let (findings, mut check) = (Findings::default(), MonotonicTimestamps::default());
         check.seen(1, 5, &findings);
         check.seen(2, 5, &findings);
         assert!(findings.is_empty());

@@ -23,11 +23,11 @@ struct Inner {
 
 /// The outcomes of a run's local transactions. Clones share them.
 #[derive(Clone, Default)]
-pub struct Ledger {
+pub struct TransactionOutcomes {
     inner: Arc<Mutex<Inner>>,
 }
 
-impl Ledger {
+impl TransactionOutcomes {
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -84,14 +84,14 @@ mod tests {
 
     #[test]
     fn checker_flags_duplicate_lost_or_rolled_back_transactional_messages() {
-        let ledger = Ledger::default();
-        ledger.ends("a".to_owned(), 1, TransactionState::Commit);
-        ledger.ends("b".to_owned(), 2, TransactionState::Rollback);
-        assert_eq!(ledger.ended("b"), TransactionState::Rollback);
-        assert_eq!(ledger.ended("c"), TransactionState::Rollback, "it never began");
+        let outcomes = TransactionOutcomes::default();
+        outcomes.ends("a".to_owned(), 1, TransactionState::Commit);
+        outcomes.ends("b".to_owned(), 2, TransactionState::Rollback);
+        assert_eq!(outcomes.ended("b"), TransactionState::Rollback);
+        assert_eq!(outcomes.ended("c"), TransactionState::Rollback, "it never began");
         let found = |numbers: &[Option<u64>]| {
             let findings = Findings::default();
-            ledger.judge(numbers, &findings);
+            outcomes.judge(numbers, &findings);
             findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
         };
         assert!(found(&[Some(1)]).is_empty());

@@ -20,11 +20,11 @@ type Holders = BTreeMap<Queue, BTreeMap<String, Duration>>;
 
 /// The locks on which clients rely. Clones share them.
 #[derive(Clone, Default)]
-pub struct OneHolder {
+pub struct ExclusiveLocks {
     holders: Arc<Mutex<Holders>>,
 }
 
-impl OneHolder {
+impl ExclusiveLocks {
     fn holders(&self) -> MutexGuard<'_, Holders> {
         self.holders.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn checker_flags_two_clients_holding_the_same_queue_lock() {
-        let (check, findings) = (OneHolder::default(), Findings::default());
+        let (check, findings) = (ExclusiveLocks::default(), Findings::default());
         let queues = BTreeSet::from([Queue { group: 0, id: 1 }]);
         let told = |client: &str, at_s: u64, has: bool| {
             let held = if has { queues.clone() } else { BTreeSet::new() };

@@ -28,7 +28,7 @@ enum Reset {
 
 /// Tracks which consumer offsets are valid for one queue.
 #[derive(Debug, Default)]
-pub struct KeptProgress {
+pub struct DurableOffsets {
     /// The offset that was acknowledged or read last.
     known: i64,
     /// The highest offset that was committed, with any outcome.
@@ -42,7 +42,7 @@ pub struct KeptProgress {
     unknown_resets: BTreeSet<i64>,
 }
 
-impl KeptProgress {
+impl DurableOffsets {
     /// The next offset to commit.
     pub fn report(&mut self) -> i64 {
         self.highest += 1;
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn checker_flags_a_consumer_offset_that_regresses_or_was_never_committed() {
-        let (findings, mut check) = (Findings::default(), KeptProgress::default());
+        let (findings, mut check) = (Findings::default(), DurableOffsets::default());
         let (one, two) = (check.report(), check.report());
         check.acknowledged(one);
         check.read(one, &findings);
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn checker_allows_an_unacknowledged_offset_commit_to_apply_late() {
-        let (findings, mut check) = (Findings::default(), KeptProgress::default());
+        let (findings, mut check) = (Findings::default(), DurableOffsets::default());
         let (one, two) = (check.report(), check.report());
         check.acknowledged(two);
         check.read(one, &findings);
@@ -162,8 +162,8 @@ mod tests {
 
     /// Offsets up to five are committed, then the group is reset to `to`. `is_known` says whether the reset is
     /// acknowledged.
-    fn reset(to: i64, is_known: bool) -> KeptProgress {
-        let mut check = KeptProgress::default();
+    fn reset(to: i64, is_known: bool) -> DurableOffsets {
+        let mut check = DurableOffsets::default();
         for _ in 0..5 {
             let next = check.report();
             check.acknowledged(next);

@@ -20,7 +20,7 @@ use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The topic of the messages.
-pub const READINGS: &str = "readings";
+pub const LIGHT_PARENT_TOPIC: &str = "readings";
 /// The light queues.
 pub const LIGHT_QUEUES: [&str; 4] = ["%LMQ%all", "%LMQ%north", "%LMQ%south", "%LMQ%seldom"];
 /// The time limit of a request.
@@ -42,7 +42,7 @@ pub struct LightQueueWorkload {
 }
 
 /// Sends messages sequentially until the fault phase ends.
-pub async fn sense(with: LightQueueWorkload) {
+pub async fn send_light(with: LightQueueWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "sensor");
     let remoting = clients::remoting();
     while !with.history.is_calm() {
@@ -59,7 +59,7 @@ pub async fn sense(with: LightQueueWorkload) {
         properties.put(UNIQ_KEY, &format!("reading-{number}"));
         properties.put(INNER_MULTI_DISPATCH, &queues.join(","));
         let body = message::body(number, with.parameters.body_bytes_max);
-        let command = message::request("sensors", READINGS, properties, body);
+        let command = message::request("sensors", LIGHT_PARENT_TOPIC, properties, body);
         let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await;
         let is_stored = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
         if is_stored {
@@ -71,7 +71,7 @@ pub async fn sense(with: LightQueueWorkload) {
 }
 
 /// Reads one light queue after the other, each from where it stopped, until the run ends.
-pub async fn read(with: LightQueueWorkload) {
+pub async fn read_light(with: LightQueueWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "reader");
     let remoting = clients::remoting();
     let mut next = vec![[0; LIGHT_QUEUES.len()]; with.parameters.groups];

@@ -23,15 +23,15 @@ use crate::cluster::{Cluster, client_address};
 use crate::dice::Dice;
 use crate::history::History;
 use crate::invariants::Findings;
-use crate::invariants::one_courier::PopTracker;
+use crate::invariants::pop_leases::PopTracker;
 use crate::invariants::sent_bytes::DELIVERED;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The parent topic.
-pub const CHATS: &str = "chats";
+pub const LITE_PARENT_TOPIC: &str = "chats";
 /// The group of the consumers.
-pub const LISTENERS: &str = "listeners";
+pub const LITE_GROUP: &str = "listeners";
 /// The lite topics.
 const LITE_TOPICS: [&str; 3] = ["ann", "bob", "eve"];
 /// The visibility timeout.
@@ -76,7 +76,7 @@ struct LiteDelivery {
 }
 
 /// Creates the parent topic in each group, and sends messages sequentially until the fault phase ends.
-pub async fn chat(with: LiteTopicWorkload) {
+pub async fn send_lite(with: LiteTopicWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "chat");
     let remoting = clients::remoting();
     let (groups, members) = (with.parameters.groups, with.parameters.members);
@@ -95,7 +95,7 @@ pub async fn chat(with: LiteTopicWorkload) {
         let name = dice.pick(&LITE_TOPICS);
         properties.put(LITE_TOPIC, name);
         let body = message::body(number, with.parameters.body_bytes_max);
-        let command = message::request("chat", CHATS, properties, body);
+        let command = message::request("chat", LITE_PARENT_TOPIC, properties, body);
         let answer = remoting.invoke(&address, command, REQUEST_TIMEOUT).await;
         let is_stored = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
         if is_stored {
@@ -110,7 +110,7 @@ pub async fn chat(with: LiteTopicWorkload) {
 
 fn create() -> RemotingCommand {
     RemotingCommand::request(request::UPDATE_AND_CREATE_TOPIC)
-        .with_ext("topic", CHATS)
+        .with_ext("topic", LITE_PARENT_TOPIC)
         .with_ext("readQueueNums", 4)
         .with_ext("writeQueueNums", 4)
         .with_ext("perm", 6)
@@ -118,7 +118,7 @@ fn create() -> RemotingCommand {
 }
 
 /// Consumes from one group after the other until the run ends.
-pub async fn listen(with: LiteTopicWorkload, listener: usize) {
+pub async fn consume_lite(with: LiteTopicWorkload, listener: usize) {
     let name = format!("listener-{listener}");
     let mut dice = Dice::of(with.parameters.seed, &name);
     let remoting = clients::remoting();
@@ -183,8 +183,8 @@ async fn subscribe(
     let change = LiteSubscription {
         action: LiteSubscriptionAction::CompleteAdd,
         client_id: client_id.to_owned(),
-        group: LISTENERS.to_owned(),
-        topic: CHATS.to_owned(),
+        group: LITE_GROUP.to_owned(),
+        topic: LITE_PARENT_TOPIC.to_owned(),
         lite_topic_set: LITE_TOPICS.map(str::to_owned).to_vec(),
         offset_option: None,
     };
@@ -200,8 +200,8 @@ async fn subscribe(
 fn pop(client_id: &str) -> RemotingCommand {
     RemotingCommand::request(request::POP_LITE_MESSAGE)
         .with_ext("clientId", client_id)
-        .with_ext("consumerGroup", LISTENERS)
-        .with_ext("topic", CHATS)
+        .with_ext("consumerGroup", LITE_GROUP)
+        .with_ext("topic", LITE_PARENT_TOPIC)
         .with_ext("maxMsgNum", 8)
         .with_ext("invisibleTime", INVISIBLE.as_millis() as u64)
         .with_ext("pollTime", POLL.as_millis() as u64)
@@ -211,7 +211,7 @@ fn acknowledge(message: &LiteDelivery, popped_at_ms: i64) -> RemotingCommand {
     let LiteDelivery { queue, offset, .. } = message;
     let handle = format!("{offset} {popped_at_ms} {} 999 0 b 0 {offset}", INVISIBLE.as_millis());
     RemotingCommand::request(request::ACK_MESSAGE)
-        .with_ext("consumerGroup", LISTENERS)
+        .with_ext("consumerGroup", LITE_GROUP)
         .with_ext("topic", queue.as_str())
         .with_ext("queueId", light_queue::QUEUE_ID)
         .with_ext("extraInfo", handle)
@@ -222,7 +222,7 @@ fn read(with: &LiteTopicWorkload, body: &[u8]) -> Vec<LiteDelivery> {
     let heard = records(body).map_while(Result::ok).filter_map(|record| {
         let number = message::number_of(record.body, with.parameters.body_bytes_max);
         let place = light_queue::places(record.properties).next();
-        let place = place.filter(|(queue, _)| lite_topic::is_below(queue, CHATS));
+        let place = place.filter(|(queue, _)| lite_topic::is_below(queue, LITE_PARENT_TOPIC));
         let (Some(number), Some((queue, offset))) = (number, place) else {
             let what = format!("a listener was given {record:?}");
             with.findings.report(DELIVERED, what);

@@ -15,12 +15,12 @@ use super::{client_options, message};
 use crate::clients;
 use crate::dice::Dice;
 use crate::history::History;
-use crate::invariants::one_outcome::Ledger;
+use crate::invariants::transaction_outcomes::TransactionOutcomes;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The topic of the messages.
-pub const PAYMENTS: &str = "payments";
+pub const TRANSACTION_TOPIC: &str = "payments";
 const GROUP: &str = "payers";
 
 /// The context of the transactional producer.
@@ -32,13 +32,13 @@ pub struct TransactionWorkload {
     /// Tells the producer when to stop.
     pub history: History,
     /// The outcomes of the producer's local transactions.
-    pub ledger: Ledger,
+    pub outcomes: TransactionOutcomes,
     /// The events of the run.
     pub trace: Trace,
 }
 
 /// Runs transactions sequentially until the fault phase ends.
-pub async fn pay(with: TransactionWorkload) {
+pub async fn send_transactions(with: TransactionWorkload) {
     let mut dice = Dice::of(with.parameters.seed, "payer");
     let Ok(client) = clients::start(client_options(&with.name_server, "payer")).await else {
         return;
@@ -46,27 +46,27 @@ pub async fn pay(with: TransactionWorkload) {
     let mut options = ProducerOptions::new(GROUP);
     options.send_timeout = Duration::from_secs(8);
     options.attempt_timeout = Duration::from_secs(2);
-    let ledger = with.ledger.clone();
+    let outcomes = with.outcomes.clone();
     let check = move |message: ReceivedMessage| {
-        let state = ledger.ended(&message.message_id());
+        let state = outcomes.ended(&message.message_id());
         async move { state }
     };
     let Ok(producer) = TransactionProducer::start(&client, options, check) else { return };
     while !with.history.is_calm() {
-        let number = with.ledger.next();
+        let number = with.outcomes.next();
         let body = message::body(number, with.parameters.body_bytes_max);
         let state = dice.pick(&[TransactionState::Commit, TransactionState::Rollback]);
         let says_so = !dice.one_in(3);
-        let ledger = &with.ledger;
-        let message = Message::new(PAYMENTS, body);
+        let outcomes = &with.outcomes;
+        let message = Message::new(TRANSACTION_TOPIC, body);
         let execute = async |sent: SendResult| {
-            ledger.ends(sent.message_id, number, state);
+            outcomes.ends(sent.message_id, number, state);
             if says_so { state } else { TransactionState::Unknown }
         };
         match producer.send(&message, execute).await {
-            Ok(paid) => with.trace.note(format_args!(
+            Ok(committed) => with.trace.note(format_args!(
                 "payment {number}: {state:?}, known to the broker: {}",
-                paid.is_ended
+                committed.is_ended
             )),
             Err(error) => with.trace.note(format_args!("payment {number}: {error}")),
         }
