@@ -31,7 +31,7 @@ use tokio::time::{sleep, timeout};
 
 pub use self::feature_settings::{AMQP_PORT, ARCHIVED_HOURS, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
 use self::processes::{start_member, start_name_server};
-pub use self::settings::{PeerConfig, first_configs};
+pub use self::settings::{PeerConfig, broker_settings, first_configs};
 use crate::coverage::Work;
 use crate::faults::Flips;
 use crate::features::Feature;

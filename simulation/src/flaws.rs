@@ -55,14 +55,14 @@ pub fn find_flaws(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<Exi
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn noted_seeds() -> io::Result<String> {
+pub fn noted_seeds() -> io::Result<String> {
     let named =
         |error: io::Error| io::Error::new(error.kind(), format!("{NOTED_SEEDS_FILE}: {error}"));
     std::fs::read_to_string(NOTED_SEEDS_FILE).map_err(named)
 }
 
 /// Returns the seed that `flaw_seeds.txt` lists for this injected bug.
-fn noted_seed<'a>(noted: &'a str, name: &str) -> Option<&'a str> {
+pub fn noted_seed<'a>(noted: &'a str, name: &str) -> Option<&'a str> {
     let mut pairs = noted.lines().filter_map(|line| line.split_once(' '));
     pairs.find_map(|(noted, seed)| (noted == name).then_some(seed))
 }
@@ -92,21 +92,4 @@ fn finding(program: &Path, flaw: Flaw, seed: &str) -> io::Result<Option<String>>
     let found = printed.lines().find_map(|line| line.strip_prefix(FOUND));
     let invariant = found.and_then(|found| Some(found.split_once(": ")?.0.to_owned()));
     Ok(Some(invariant.unwrap_or_else(|| format!("the process ended with {}", output.status))))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn recorded_seeds_cover_exactly_the_injected_bugs() {
-        let noted = noted_seeds().unwrap();
-        let unknown = noted.lines().filter(|line| {
-            let name = line.split(' ').next().unwrap_or_default();
-            Flaw::named(name).is_none()
-        });
-        assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&str>::new());
-        let missing = Flaw::all().filter(|flaw| noted_seed(&noted, flaw.name()).is_none());
-        assert_eq!(missing.map(Flaw::name).collect::<Vec<_>>(), Vec::<&str>::new());
-    }
 }

@@ -21,7 +21,7 @@ pub const DELIVERED: &str = "an acknowledged message is delivered, or removed by
 /// The name of the check that expired messages are gone.
 pub const HIDDEN: &str = "an expired or deleted message is not readable";
 const READABLE: &str = "a message stays readable until a rule removes it";
-const STORED_ONCE: &str = "a message with a dedup key, an input or QoS 2 is stored once";
+pub const STORED_ONCE: &str = "a message with a dedup key, an input or QoS 2 is stored once";
 const ROLLED_BACK: &str = "a rolled-back message is in no topic";
 const GIVEN_ONCE: &str = "a gateway marks what it delivers again";
 const IN_TIME: &str = "a topic's messages do not expire before their time";
@@ -83,12 +83,12 @@ struct Message {
 }
 
 #[derive(Debug)]
-struct Record {
-    number: u64,
-    position: u64,
-    stored_ms: i64,
-    key: Option<String>,
-    is_tombstone: bool,
+pub struct Record {
+    pub number: u64,
+    pub position: u64,
+    pub stored_ms: i64,
+    pub key: Option<String>,
+    pub is_tombstone: bool,
 }
 
 #[derive(Default)]
@@ -100,19 +100,19 @@ struct Queue {
 }
 
 #[derive(Default)]
-struct Log {
+pub struct Log {
     followed: usize,
-    retained: u64,
+    pub retained: u64,
     offloaded: u64,
     /// The topics that the operator has configured in this group. A topic that a producer has created has no rules.
-    configured: BTreeMap<&'static str, Configured>,
+    pub configured: BTreeMap<&'static str, Configured>,
 }
 
 /// The log position and retention position at which a topic's rules were set.
 #[derive(Clone, Copy)]
-struct Configured {
-    position: u64,
-    retained: u64,
+pub struct Configured {
+    pub position: u64,
+    pub retained: u64,
 }
 
 /// The expected state of every message in the shared topics.
@@ -121,10 +121,10 @@ pub struct Ledger {
     topics: BTreeMap<&'static str, RetentionPolicy>,
     body_bytes_max: u64,
     has_wrong_clocks: bool,
-    findings: Findings,
+    pub findings: Findings,
     messages: Vec<Message>,
     queues: BTreeMap<QueueId, Queue>,
-    logs: BTreeMap<usize, Log>,
+    pub logs: BTreeMap<usize, Log>,
 }
 
 impl Ledger {
@@ -248,7 +248,7 @@ impl Ledger {
         self.place(id, stored.queue_offset, record);
     }
 
-    fn place(&mut self, id: QueueId, offset: i64, record: Record) {
+    pub fn place(&mut self, id: QueueId, offset: i64, record: Record) {
         let (log, number) = (&*self.logs.entry(id.0).or_default(), record.number);
         let message = &mut self.messages[number as usize];
         let is_surplus = match message.copies {
@@ -373,73 +373,6 @@ impl Ledger {
                     format!("{member}, {id:?}, {keeps:?}: {given:?} at {offset}, for {record:?}");
                 return self.findings.report(invariant, what);
             }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const ID: QueueId = (0, "plant", 0);
-
-    /// Builds a ledger with two acknowledged messages that share a key and lie below the retention position.
-    fn retained(keeps: RetentionPolicy, reader: Reader) -> Ledger {
-        let mut ledger = Ledger::new([(ID.1, keeps)].into(), 0, false, Findings::default());
-        for offset in 0..2 {
-            let number = ledger.enter(ID.1, AllowedCopies::One, [reader].into());
-            ledger.acknowledged(number);
-            assert!(ledger.owed().is_some(), "it is not in the log");
-            let key = Some("key".to_owned());
-            ledger.place(
-                ID,
-                offset,
-                Record { number, position: 0, stored_ms: 0, key, is_tombstone: false },
-            );
-        }
-        let log = ledger.logs.entry(0).or_default();
-        log.configured.insert(ID.1, Configured { position: 0, retained: 0 });
-        log.retained = 1;
-        ledger
-    }
-
-    #[test]
-    fn the_ledger_requires_delivery_while_a_topic_or_queue_retains_the_message() {
-        for (keeps, reader, first_owed) in [
-            (RetentionPolicy::AsTheLog, Reader::Puller, None),
-            (RetentionPolicy::AsTheLog, Reader::Queue("work"), Some("0")),
-            (RetentionPolicy::ForEver, Reader::Puller, Some("0")),
-            (RetentionPolicy::NewestOfEachKey, Reader::Puller, Some("1")),
-        ] {
-            let owed = retained(keeps, reader).owed();
-            assert_eq!(owed.as_ref().map(|text| &text[..1]), first_owed, "{keeps:?}, {reader:?}");
-        }
-    }
-
-    #[test]
-    fn the_ledger_applies_default_retention_to_an_auto_created_topic() {
-        let mut ledger = retained(RetentionPolicy::ForEver, Reader::Puller);
-        ledger.logs.entry(0).or_default().configured.clear();
-        assert_eq!(ledger.owed(), None);
-    }
-
-    #[test]
-    fn the_ledger_flags_a_copy_in_a_second_broker_group_as_a_duplicate() {
-        let mut ledger = retained(RetentionPolicy::AsTheLog, Reader::Puller);
-        let copy = Record { number: 0, position: 0, stored_ms: 0, key: None, is_tombstone: false };
-        ledger.place((1, ID.1, 0), 0, copy);
-        assert_eq!(
-            Vec::from_iter(ledger.findings.all().iter().map(|it| it.invariant)),
-            [STORED_ONCE]
-        );
-    }
-
-    #[test]
-    fn the_ledger_flags_compaction_that_keeps_an_old_value_but_not_the_newest() {
-        for (offset, is_right) in [(1, true), (0, false)] {
-            let ledger = retained(RetentionPolicy::NewestOfEachKey, Reader::Puller);
-            ledger.judge_read("n0", ID, &[(offset, Some(offset as u64))].into(), 2);
-            assert_eq!(ledger.findings.is_empty(), is_right);
         }
     }
 }

@@ -15,7 +15,7 @@ pub const STORY: &str = "the story:";
 /// The line printed after a run's diagnostic record.
 pub const END: &str = "what it came to:";
 /// The number of last events that are kept in full.
-const LAST_EVENTS: usize = 2_000;
+pub const LAST_EVENTS: usize = 2_000;
 
 #[derive(Default)]
 struct Inner {
@@ -90,21 +90,4 @@ pub fn again(arguments: &str) -> String {
     let text = output.and_then(|output| String::from_utf8(output.stdout).ok());
     let commit = text.as_deref().map(str::trim).filter(|text| !text.is_empty());
     format!("cargo sim -- {arguments}  # at {}", commit.unwrap_or("unknown"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_run_log_keeps_all_key_events_but_only_the_latest_detail_events() {
-        let record = Record::default();
-        record.add(Duration::ZERO, "power goes".to_owned(), true);
-        (0..LAST_EVENTS).for_each(|n| record.add(Duration::ZERO, format!("event {n};"), false));
-        let text = record.to_string();
-        assert_eq!(text.matches("power goes").count(), 1, "told, and no more among the last");
-        assert!(text.contains("event 0;") && text.contains(&format!("event {};", LAST_EVENTS - 1)));
-        record.add(Duration::ZERO, "one more".to_owned(), false);
-        assert!(!record.to_string().contains("event 0;"));
-    }
 }

@@ -128,7 +128,7 @@ impl Sweep {
 
 /// The record of a run: what it wrote to standard error, its output, and the command that repeats it. A process
 /// that was killed could not print that command itself.
-fn kept(output: &str, errors: &str, again: &str) -> String {
+pub fn kept(output: &str, errors: &str, again: &str) -> String {
     let output = output.trim_end();
     let last = output.lines().last().unwrap_or_default();
     let missing = if last.starts_with("cargo sim") { "" } else { again };
@@ -140,7 +140,7 @@ fn kept(output: &str, errors: &str, again: &str) -> String {
 }
 
 /// Returns a run's diagnostic record without the lengthy timeline and events.
-fn short(kept: &str) -> String {
+pub fn short(kept: &str) -> String {
     let end = kept.find(record::END);
     let story = kept.find(record::STORY).filter(|story| end.is_some_and(|end| *story < end));
     match (story, end) {
@@ -248,22 +248,5 @@ impl Totals {
         for seed in &self.failed {
             print::line(format_args!("cargo sim -- --seed {seed}{options}"));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_saved_failure_log_ends_with_the_replay_command_even_after_a_kill() {
-        let again = "cargo sim -- --seed 3  # at unknown";
-        let output =
-            format!("seed 3\n{}\nlong\n{}\nFOUND it\n{again}\n", record::STORY, record::END);
-        assert_eq!(kept(&output, "", again), output);
-        assert_eq!(kept("seed 3\n", "killed\n", again), format!("killed\nseed 3\n{again}\n"));
-        assert!(!short(&output).contains("long"));
-        assert!(short(&output).ends_with(again) && short(&output).starts_with("seed 3"));
-        assert_eq!(short("seed 3\n"), "seed 3");
     }
 }

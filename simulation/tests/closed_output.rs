@@ -1,7 +1,5 @@
 //! On a broken output pipe the simulation exits quietly, and does not report success.
 
-#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
-
 use std::process::{Command, Stdio};
 
 #[test]

@@ -1,7 +1,5 @@
 //! The same seed gives the same trace in two processes.
 
-#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
-
 use std::process::Command;
 
 /// The last line that the simulation prints with these arguments.

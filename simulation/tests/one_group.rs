@@ -1,8 +1,6 @@
 //! One group, and a producer that follows routes like RocketMQ's Java client. No send may fail when members shut down
 //! or crash, and a retired group keeps rejecting sends across leader changes.
 
-#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,8 +1,6 @@
 //! A user is deleted while one member cannot learn of the deletion. That member must stop serving the user within the
 //! time documented in docs/security.md, and must not resume after a restart.
 
-#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
-
 use std::time::Duration;
 
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, signature};

@@ -1,7 +1,5 @@
 //! Every scenario passes all checks, and members detect a rolled-back disk.
 
-#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
-
 use std::process::Command;
 
 /// The output of the simulation with these arguments, and whether every check held.

@@ -1,7 +1,5 @@
 //! The model's call sequences pass under faults, and are deterministic.
 
-#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
-
 use std::process::Command;
 
 fn played(sequences: &str) -> String {

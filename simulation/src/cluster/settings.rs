@@ -40,7 +40,7 @@ pub struct PeerConfig {
 
 impl PeerConfig {
     /// Returns a machine's initial settings: those of a bootstrap member, or of a machine that waits to be added.
-    pub(super) fn first(parameters: &Parameters, number: usize) -> PeerConfig {
+    pub fn first(parameters: &Parameters, number: usize) -> PeerConfig {
         let peers = (0..parameters.founders()).chain([number]).collect();
         PeerConfig { peers, joins: number >= parameters.founders() }
     }
@@ -68,7 +68,7 @@ pub fn first_configs(parameters: &Parameters) -> Result<Vec<BrokerConfig>, Confi
     (0..parameters.members).map(|number| BrokerConfig::from_text(&text(number))).collect()
 }
 
-pub(super) fn broker_settings(
+pub fn broker_settings(
     parameters: &Parameters,
     group: usize,
     number: usize,

@@ -14,10 +14,10 @@ use super::Findings;
 use super::equal_logs::Stored;
 use crate::history::{ConsumeCounts, Queue};
 
-const COVERED: &str = "progress covers only what was consumed or taken back";
-const TOO_OFTEN: &str = "a message is taken back as often as it was sent back";
-const DEAD: &str = "a message is dead after its last attempt or when it was given up";
-const BEYOND: &str = "no message has more attempts than allowed";
+pub const COVERED: &str = "progress covers only what was consumed or taken back";
+pub const TOO_OFTEN: &str = "a message is taken back as often as it was sent back";
+pub const DEAD: &str = "a message is dead after its last attempt or when it was given up";
+pub const BEYOND: &str = "no message has more attempts than allowed";
 const OTHER: &str = "what comes again is what was sent back";
 
 /// The data of one group to compare.
@@ -117,69 +117,5 @@ impl RetryCheck<'_> {
         if *retried > 0 && last {
             findings.report(BEYOND, format!("{name}: {retried} follow"));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use raftmq_protocol::names::SCHEDULE_TOPIC;
-
-    use super::*;
-
-    fn record(topic: &str, position: i64, reconsume_times: i32) -> Stored {
-        Stored {
-            topic: topic.to_owned(),
-            queue_id: 0,
-            offset: 0,
-            position,
-            store_timestamp_ms: 0,
-            reconsume_times,
-            delay_level: (topic == SCHEDULE_TOPIC).then_some(1),
-            waits_for: (topic == SCHEDULE_TOPIC).then(|| ("r".to_owned(), 0)),
-            origin: (topic != "t").then_some(1),
-            light_places: Vec::new(),
-            body: Vec::new(),
-        }
-    }
-
-    fn found(stored: &[Stored], answers: ConsumeCounts, given_up: i64) -> Vec<&'static str> {
-        let (findings, answers) = (Findings::default(), BTreeMap::from([((0, 1), answers)]));
-        let progress = [BTreeMap::from([(0, 1)]), BTreeMap::new()];
-        let (topics, attempts_max) = (["t", "r", "d"], 1);
-        let check = RetryCheck {
-            group: 0,
-            stored,
-            topics,
-            progress,
-            answers: &answers,
-            attempts_max,
-            given_up,
-        };
-        check.judge(&findings);
-        findings.all().iter().map(|finding| finding.invariant).collect()
-    }
-
-    #[test]
-    fn checker_flags_missing_or_excess_consumer_retries() {
-        let (first, again) = (record("t", 1, 0), record(SCHEDULE_TOPIC, 2, 1));
-        let answers = |consumed, later, given_up| ConsumeCounts { consumed, later, given_up };
-        assert!(found(std::slice::from_ref(&first), answers(1, 0, 0), 0).is_empty());
-        assert_eq!(found(std::slice::from_ref(&first), answers(0, 1, 0), 0), [COVERED]);
-        assert!(found(std::slice::from_ref(&first), answers(0, 0, 0), 2).is_empty());
-        assert!(found(&[first.clone(), again.clone()], answers(0, 1, 0), 0).is_empty());
-        let twice = [first.clone(), again.clone(), record(SCHEDULE_TOPIC, 3, 1)];
-        assert_eq!(found(&twice, answers(0, 1, 0), 0), [TOO_OFTEN]);
-        assert!(found(&twice, answers(0, 2, 0), 0).is_empty());
-    }
-
-    #[test]
-    fn checker_flags_premature_dead_letters_and_retries_over_the_limit() {
-        let first = record("t", 1, 0);
-        let answers = |later, given_up| ConsumeCounts { consumed: 0, later, given_up };
-        let dead = [first.clone(), record("d", 2, 1)];
-        assert!(found(&dead, answers(0, 1), 0).is_empty());
-        assert_eq!(found(&dead, answers(1, 0), 0), [DEAD]);
-        let beyond = [first, record(SCHEDULE_TOPIC, 2, 1), record(SCHEDULE_TOPIC, 3, 2)];
-        assert_eq!(found(&beyond, answers(1, 0), 0), [TOO_OFTEN, BEYOND]);
     }
 }

@@ -100,27 +100,8 @@ async fn ask(
 }
 
 /// Returns whether a route lists a group's queues, and this address as the group's leader.
-fn leads_to(route: &TopicRouteData, name: &str, address: &str) -> bool {
+pub fn leads_to(route: &TopicRouteData, name: &str, address: &str) -> bool {
     let mut brokers = route.broker_datas.iter();
     brokers.any(|broker| broker.broker_name == name && broker.master() == Some(address))
         && route.queue_datas.iter().any(|queues| queues.broker_name == name)
-}
-
-#[cfg(test)]
-mod tests {
-    use raftmq_protocol::route::{BrokerData, MASTER_ID, QueueData};
-
-    use super::*;
-
-    #[test]
-    fn checker_flags_a_route_without_queues_or_with_the_wrong_leader() {
-        let broker_addrs = [(MASTER_ID, "here".to_owned())].into();
-        let broker =
-            BrokerData { broker_name: "a".to_owned(), broker_addrs, ..BrokerData::default() };
-        let mut route = TopicRouteData { broker_datas: vec![broker], ..TopicRouteData::default() };
-        assert!(!leads_to(&route, "a", "here"));
-        route.queue_datas.push(QueueData { broker_name: "a".to_owned(), ..QueueData::default() });
-        assert!(leads_to(&route, "a", "here"));
-        assert!(!leads_to(&route, "a", "there") && !leads_to(&route, "b", "here"));
-    }
 }

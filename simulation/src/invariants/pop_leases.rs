@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::Findings;
 
-const ONE: &str = "a popped message is with one consumer at a time";
-const DONE: &str = "a popped message does not come again after its acknowledgement";
-const COMES: &str = "every message is popped";
+pub const ONE: &str = "a popped message is with one consumer at a time";
+pub const DONE: &str = "a popped message does not come again after its acknowledgement";
+pub const COMES: &str = "every message is popped";
 
 #[derive(Debug, Clone, Default)]
 struct TrackedPop {
@@ -93,35 +93,5 @@ impl PopTracker {
                 findings.report(COMES, format!("parcel {number} never came"));
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn checker_flags_pop_messages_leased_twice_redelivered_after_ack_or_lost() {
-        let pop_messages = PopTracker::default();
-        let (first, second) = (pop_messages.posts(), pop_messages.posts());
-        let found = |act: &dyn Fn(&Findings)| {
-            let findings = Findings::default();
-            act(&findings);
-            findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
-        };
-        assert!(found(&|findings| pop_messages.is_given(first, (10, 20), findings)).is_empty());
-        assert!(found(&|findings| pop_messages.is_given(first, (20, 30), findings)).is_empty());
-        assert_eq!(found(&|findings| pop_messages.is_given(first, (29, 39), findings)), [ONE]);
-        pop_messages.is_held(first, 29, 50);
-        assert_eq!(found(&|findings| pop_messages.is_given(first, (49, 60), findings)), [ONE]);
-        pop_messages.is_acknowledged(first, 29);
-        assert_eq!(found(&|findings| pop_messages.is_given(first, (70, 80), findings)), [DONE]);
-        assert!(
-            found(&|findings| pop_messages.judge(&[first].into(), findings)).is_empty(),
-            "it was not stored"
-        );
-        pop_messages.is_stored(second);
-        assert_eq!(found(&|findings| pop_messages.judge(&[first].into(), findings)), [COMES]);
-        assert!(found(&|findings| pop_messages.judge(&[second].into(), findings)).is_empty());
     }
 }

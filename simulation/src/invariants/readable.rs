@@ -31,10 +31,10 @@ pub enum ReadFailure {
 
 /// A record of the log.
 #[derive(Debug, PartialEq, Eq)]
-struct Record {
-    offset: i64,
-    position: u64,
-    bytes: Bytes,
+pub struct Record {
+    pub offset: i64,
+    pub position: u64,
+    pub bytes: Bytes,
 }
 
 /// Records by topic and queue id. The queues of a deleted topic stay, but are empty.
@@ -164,7 +164,7 @@ fn read_queue(
 }
 
 /// Matches the bytes fetched from `offset` against the expected records. Returns the remaining records.
-fn behind<'a>(
+pub fn behind<'a>(
     mut left: &'a [Record],
     offset: i64,
     mut given: &[u8],
@@ -184,21 +184,4 @@ fn behind<'a>(
         left = later;
     }
     Ok(left)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn checker_flags_reads_with_wrong_bytes_wrong_offsets_or_extra_messages() {
-        let record =
-            |offset, bytes| Record { offset, position: 0, bytes: Bytes::from_static(bytes) };
-        let queue = [record(5, b"one"), record(6, b"two")];
-        assert_eq!(behind(&queue, 5, b"one"), Ok(&queue[1..]));
-        assert_eq!(behind(&queue, 5, b"onetwo"), Ok(&queue[2..]));
-        assert!(behind(&queue, 5, b"onetwO").is_err());
-        assert!(behind(&queue, 4, b"one").is_err());
-        assert!(behind(&queue, 5, b"onetwothree").is_err());
-    }
 }

@@ -11,8 +11,8 @@ use raftmq_client::TransactionState;
 use super::Findings;
 use super::equal_logs::Stored;
 
-const ONCE: &str = "what a transaction committed is stored once, and what it rolled back never";
-const LOST: &str = "what a transaction committed is stored";
+pub const ONCE: &str = "what a transaction committed is stored once, and what it rolled back never";
+pub const LOST: &str = "what a transaction committed is stored";
 
 #[derive(Default)]
 struct Inner {
@@ -76,28 +76,4 @@ impl TransactionOutcomes {
 /// The messages of a topic.
 pub fn in_topic<'a>(stored: &'a [Stored], topic: &'a str) -> impl Iterator<Item = &'a [u8]> {
     stored.iter().filter(move |record| record.topic == topic).map(|record| &*record.body)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn checker_flags_duplicate_lost_or_rolled_back_transactional_messages() {
-        let outcomes = TransactionOutcomes::default();
-        outcomes.ends("a".to_owned(), 1, TransactionState::Commit);
-        outcomes.ends("b".to_owned(), 2, TransactionState::Rollback);
-        assert_eq!(outcomes.ended("b"), TransactionState::Rollback);
-        assert_eq!(outcomes.ended("c"), TransactionState::Rollback, "it never began");
-        let found = |numbers: &[Option<u64>]| {
-            let findings = Findings::default();
-            outcomes.judge(numbers, &findings);
-            findings.all().iter().map(|finding| finding.invariant).collect::<Vec<_>>()
-        };
-        assert!(found(&[Some(1)]).is_empty());
-        assert_eq!(found(&[]), [LOST]);
-        assert_eq!(found(&[Some(1), Some(1)]), [ONCE]);
-        assert_eq!(found(&[Some(1), Some(2)]), [ONCE]);
-        assert_eq!(found(&[Some(1), None]), [ONCE]);
-    }
 }

@@ -12,7 +12,7 @@
 //! Invariant: there are no false positives, whatever happened to sends with an unknown outcome. The check takes O(n log
 //! n) time.
 
-mod total_order;
+pub mod total_order;
 
 use crate::history::Queue;
 

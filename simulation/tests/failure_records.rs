@@ -1,8 +1,6 @@
 //! A seed sweep saves a record of each failed seed: parameters, timeline, violations, and finally the command that
 //! reproduces the run.
 
-#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
-
 use std::path::Path;
 use std::process::Command;
 
