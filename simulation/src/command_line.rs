@@ -12,6 +12,7 @@ use raftmq_scenario::page::Page;
 use raftmq_scenario::{Scenario, quoted};
 use simulation::features::Features;
 use simulation::flaws::find_flaws;
+use simulation::found;
 use simulation::machine::Flaw;
 use simulation::parameters::Parameters;
 use simulation::print;
@@ -46,6 +47,12 @@ struct Arguments {
     /// Use these features instead of the seed's random choice: comma-separated names, or `none`.
     #[arg(long, value_name = "NAMES", conflicts_with_all = ["scenario", "sequences", "flaws"])]
     features: Option<Features>,
+    /// Use the parameters that tests/found.txt stores for --seed, instead of drawing them.
+    #[arg(long, conflicts_with_all = ["scenario", "file", "seeds", "sequences", "flaws", "features"])]
+    found: bool,
+    /// Print the parameters of --seed as an entry for tests/found.txt, with this description of the bug, and exit.
+    #[arg(long, value_name = "BUG", conflicts_with_all = ["scenario", "file", "seeds", "sequences", "flaws", "flaw"])]
+    entry: Option<String>,
     /// Start no further seed after this many minutes.
     #[arg(long)]
     minutes: Option<f64>,
@@ -120,6 +127,10 @@ pub fn main() -> ExitCode {
         Ok(chosen) => chosen,
         Err(code) => return code,
     };
+    if let Some(bug) = &arguments.entry {
+        print::line(format_args!("\n# {bug}\n{}", found::entry(&parameters)));
+        return ExitCode::SUCCESS;
+    }
     let again = format!("{named}--seed {}{}", arguments.seed, options(&arguments));
     let is_scenario = !matches!(plan, Plan::Swarm);
     if is_scenario {
@@ -159,11 +170,16 @@ fn choose(arguments: &Arguments) -> Result<SelectedRun, ExitCode> {
             .and_then(|it| from_file(it, named, seed))
             .map_err(print::failure);
     }
+    if arguments.found {
+        let parameters = found::of(seed).map_err(print::failure)?;
+        let (title, named) = (format!("Regression seed {seed}"), "--found ".to_owned());
+        return Ok(SelectedRun { title, named, parameters, plan: Plan::Swarm });
+    }
     let Some(name) = &arguments.scenario else {
         let features = arguments.features.clone().unwrap_or_else(|| Features::of(seed));
         let parameters = Parameters::without_features(seed).with(&features);
         let missing = features.missing_in(&parameters);
-        if arguments.features.is_some() && !missing.is_empty() {
+        if arguments.features.is_some() && arguments.entry.is_none() && !missing.is_empty() {
             print::line(format_args!("left out, because this run lacks what they need: {missing}"));
         }
         return Ok(SelectedRun {

@@ -38,6 +38,8 @@ pub mod features;
 #[cfg(madsim)]
 pub mod flaws;
 #[cfg(madsim)]
+pub mod found;
+#[cfg(madsim)]
 pub mod history;
 #[cfg(madsim)]
 pub mod invariants;

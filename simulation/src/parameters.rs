@@ -5,7 +5,6 @@
 //! Invariant: the same seed gives the same parameters, and they are printed before the run begins.
 
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use raftmq_base::hooks::threshold::Threshold;
@@ -17,11 +16,8 @@ use crate::machine::{DiskSpeed, Flaw};
 
 /// At this disk use groups remove old segments whatever their age, but refuse no sends yet.
 pub const LEAN_USED_PERCENT: u8 = 87;
-/// The frozen range of the regression seeds in `tests/found.rs`, except the first. These seeds exclude later additions,
-/// so that they keep the runs that found their bugs.
-const KEPT: RangeInclusive<u64> = 10_000..=999_999;
-/// The first seed to use when searching for new bugs. Lower seeds omit some random choices, so that regression seeds
-/// stay unchanged.
+/// The first seed to use when searching for new bugs. Lower seeds omit one random choice, which would change the runs
+/// of `flaw_seeds.txt`.
 const FIRST_FRESH: u64 = 3_000_000;
 
 /// The registration interval and broker expiry for runs with frequent topic changes. The production values exceed a
@@ -226,8 +222,7 @@ impl Parameters {
             (!flush_async || !of_all) && (!keeps_all || !takes_copy)
         };
         let lean = Dice::of(seed, "full disks").one_in(5) && !keeps_all;
-        let is_kept = KEPT.contains(&seed);
-        let restless = !is_kept && Dice::of(seed, "restless").one_in(3);
+        let restless = Dice::of(seed, "restless").one_in(3);
         let (register_period_ms, broker_expiry_ms) =
             if restless { RESTLESS_REGISTRATION_MS } else { USUAL_REGISTRATION_MS };
         let mut parameters = Parameters {
@@ -261,19 +256,12 @@ impl Parameters {
             transactions: Dice::of(seed, "transactions").one_in(2),
             copies: Dice::of(seed, "sent again").one_in(3),
             timers: Dice::of(seed, "timers").one_in(2),
-            light_queues: !is_kept && Dice::of(seed, "light queues").one_in(3),
+            light_queues: Dice::of(seed, "light queues").one_in(3),
             pop_consumers: Dice::of(seed, "couriers").pick(&[0, 1, 2]),
-            lite_consumers: match is_kept {
-                true => 0,
-                false => Dice::of(seed, "listeners").pick(&[0, 0, 1, 2]),
-            },
-            deletions: !is_kept && Dice::of(seed, "tenants").one_in(2),
+            lite_consumers: Dice::of(seed, "listeners").pick(&[0, 0, 1, 2]),
+            deletions: Dice::of(seed, "tenants").one_in(2),
             restless,
-            thresholds: if is_kept {
-                Vec::new()
-            } else {
-                lowered_thresholds(seed, segment_bytes as usize)
-            },
+            thresholds: lowered_thresholds(seed, segment_bytes as usize),
             register_period_ms,
             broker_expiry_ms,
             flips: false,
@@ -300,7 +288,7 @@ impl Parameters {
         if begins_later && (lean || Dice::of(seed, "snapshots").one_in(2)) {
             parameters.faults.push(Kind::UnreadableSnapshot);
         }
-        let may_change = groups == 1 && !flush_async && !is_kept;
+        let may_change = groups == 1 && !flush_async;
         if may_change && Dice::of(seed, "members").one_in(3) {
             parameters.members = 5;
             parameters.faults.retain(|kind| !kind.needs_fixed_members());
@@ -311,13 +299,9 @@ impl Parameters {
             // addresses.
             parameters.more_settings = "groupAddress=10.0.9.1:10911\n";
         }
-        parameters.flips = !is_kept && parameters.damages_logs();
+        parameters.flips = parameters.damages_logs();
         // Not with diverged states, which could not be detected on a sole survivor.
-        if groups == 1
-            && !ends_in_power_loss
-            && !is_kept
-            && !parameters.faults.contains(&Kind::FalseState)
-        {
+        if groups == 1 && !ends_in_power_loss && !parameters.faults.contains(&Kind::FalseState) {
             use Kind::{LateFounder, Recovery, WrongFiles};
             let kinds = [WrongFiles, WrongFiles, WrongFiles, Recovery, Recovery, LateFounder];
             parameters.epilogue = Some(Dice::of(seed, "kind of epilogue").pick(&kinds));

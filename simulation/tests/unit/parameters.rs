@@ -1,6 +1,7 @@
 //! Tests of `parameters`.
 
 use simulation::faults::Kind;
+use simulation::found;
 use simulation::parameters::Parameters;
 
 #[test]
@@ -18,5 +19,26 @@ fn every_fault_kind_is_enabled_by_some_seed() {
         // These two are drawn only together with the features that they need.
         let seeds = if matches!(kind, Kind::Restore | Kind::Cleanup) { 150 } else { 50 };
         assert!((0..seeds).any(has_it), "{kind:?}");
+    }
+}
+
+#[test]
+fn drawn_parameters_round_trip_through_a_regression_entry() {
+    for parameters in (0..500).map(Parameters::of) {
+        assert_eq!(found::parse(&found::entry(&parameters)), Ok(vec![parameters]));
+    }
+}
+
+#[test]
+fn a_regression_entry_takes_no_parameter_from_its_seed() {
+    let runs = found::parse("seed=1\n\n# A comment.\nseed=2 timers").unwrap();
+    assert_eq!(runs[1], Parameters { seed: 2, timers: true, ..runs[0].clone() });
+    assert!(runs[0].features.is_empty() && runs[0].faults.is_empty());
+}
+
+#[test]
+fn an_invalid_or_duplicate_regression_entry_is_rejected() {
+    for text in ["timers", "seed=1 timer", "seed=1 groups", "seed=1 faults=fire", "seed=1 seed=1"] {
+        assert!(found::parse(text).is_err(), "{text}");
     }
 }
