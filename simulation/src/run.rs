@@ -52,6 +52,8 @@ pub use liveness::RecoveryTimes;
 
 /// The longest virtual time of a run. A run that takes longer hangs.
 const VIRTUAL_LIMIT: Duration = Duration::from_secs(3_600);
+/// The stack of a run. Unoptimised code copies large futures on it. Only the used part takes memory.
+const STACK_BYTES: usize = 64 << 20;
 /// The longest time for a producer to stop.
 const PRODUCERS_STOP: Duration = Duration::from_secs(30);
 /// The time by which the network has delivered all requests sent during the faults.
@@ -154,8 +156,8 @@ pub(crate) fn on_own_thread<T: Send + 'static>(
         runtime.set_time_limit(VIRTUAL_LIMIT);
         runtime.block_on(run())
     };
-    #[allow(clippy::disallowed_methods, reason = "the runtime wants a thread of its own")]
-    std::thread::spawn(body).join()
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+    thread.spawn(body).expect("the host can start a thread").join()
 }
 
 /// Everything that belongs to a run.
