@@ -2,6 +2,7 @@
 
 mod coverage;
 mod entropy;
+mod failed_repairs;
 mod feature_settings;
 mod flaws;
 mod history;
