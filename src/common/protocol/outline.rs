@@ -119,7 +119,9 @@ mod tests {
         }
 
         #[test]
-        fn a_partial_parse_of_a_corrupt_record_never_panics_or_contradicts_the_full_parse(at in any::<usize>(), byte in any::<u8>()) {
+        fn a_partial_parse_of_a_corrupt_record_never_panics_or_contradicts_the_full_parse(
+            at in any::<usize>(), byte in any::<u8>()
+        ) {
             let mut record = record("10.0.0.9:1", "10.0.0.1:2", false, b"hello", b"A\x011\x02");
             let at = at % record.len();
             record[at] = byte;

@@ -286,7 +286,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn message_properties_round_trip(entries in prop::collection::vec(("[a-zA-Z_]{1,8}", "[^\u{1}\u{2}]{1,20}"), 0..10)) {
+        fn message_properties_round_trip(
+            entries in prop::collection::vec(("[a-zA-Z_]{1,8}", "[^\u{1}\u{2}]{1,20}"), 0..10)
+        ) {
             let mut builder = PropertiesBuilder::new();
             for (key, value) in &entries {
                 builder.put(key, value);

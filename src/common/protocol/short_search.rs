@@ -34,7 +34,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn short_byte_search_agrees_with_memchr(bytes in prop::collection::vec(prop_oneof![0..12u8, 0x7F..0x84u8, any::<u8>()], 0..40)) {
+        fn short_byte_search_agrees_with_memchr(
+            bytes in prop::collection::vec(prop_oneof![0..12u8, 0x7F..0x84u8, any::<u8>()], 0..40)
+        ) {
             prop_assert_eq!(super::find(&bytes, [2]), memchr::memchr(2, &bytes));
             prop_assert_eq!(super::find(&bytes, [1, 2]), memchr::memchr2(1, 2, &bytes));
         }

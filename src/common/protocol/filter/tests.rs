@@ -97,7 +97,9 @@ fn word() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn the_filter_never_panics_on_arbitrary_text(text in any::<String>(), properties in prop::collection::vec(0u8..99, 0..60)) {
+    fn the_filter_never_panics_on_arbitrary_text(
+        text in any::<String>(), properties in prop::collection::vec(0u8..99, 0..60)
+    ) {
         outcome(&text, &properties);
     }
 

@@ -1,8 +1,8 @@
 //! Members compare their states, so that a member with a damaged state does not act for the group.
 //!
 //! The log is identical on all members and determines the state. One member's state may still diverge through corrupt
-//! derived files or memory. All members record a state digest after the same entries ([`raftmq_state_machine::Mark`]), and
-//! each requests the others' digests. A new leader does this before it serves.
+//! derived files or memory. All members record a state digest after the same entries ([`raftmq_state_machine::Mark`]),
+//! and each requests the others' digests. A new leader does this before it serves.
 //!
 //! Invariant: each member judges only its own state. It rebuilds its state from the log if a majority has another
 //! state, or if the leader has another state and there is no majority. A message from another member can only make

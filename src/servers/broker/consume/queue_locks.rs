@@ -1,7 +1,7 @@
 //! Grants, renews and releases the queue locks of ordered consumers, and frees the locks of dead holders.
 //!
-//! The locks are replicated state, see [`raftmq_state_machine::state::Locks`]. This file only decides whether a holder is gone
-//! before its lease has ended. The leader judges that by its connections:
+//! The locks are replicated state, see [`raftmq_state_machine::state::Locks`]. This file only decides whether a holder
+//! is gone before its lease has ended. The leader judges that by its connections:
 //! - The holder unregistered, or its connection closed and the holder did not return within `queueLockReturnMs`. Its
 //!   locks are freed at once, and its group is told to rebalance.
 //! - The leader has no connection of the holder, and the lock was granted so long ago that the holder itself no

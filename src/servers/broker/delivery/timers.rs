@@ -1,8 +1,8 @@
 //! Delivers timer messages (those scheduled for a specific time) when they are due.
 //!
 //! The leader holds the next few seconds' timers in memory ([`Timeline`]). The due ones become one entry, which also
-//! advances the delivery cursor ([`raftmq_state_machine::TimersAdvance`]). Commits are slow on a busy machine, so entries are
-//! pipelined: each starts where the previous in-flight one ends.
+//! advances the delivery cursor ([`raftmq_state_machine::TimersAdvance`]). Commits are slow on a busy machine, so
+//! entries are pipelined: each starts where the previous in-flight one ends.
 //!
 //! Invariant: a timer fires exactly once, and never before its time by a majority of the members' clocks. Failed reads
 //! or writes are retried.

@@ -353,7 +353,9 @@ impl From<Command> for Step {
 
 proptest! {
     #[test]
-    fn state_is_deterministic_across_snapshots_and_incremental_checkpoints(steps in prop::collection::vec(step(), 0..60)) {
+    fn state_is_deterministic_across_snapshots_and_incremental_checkpoints(
+        steps in prop::collection::vec(step(), 0..60)
+    ) {
         let (mut state, mut other) = (State::default(), State::default());
         let mut kept: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
         for (i, step) in steps.into_iter().enumerate() {

@@ -1,8 +1,8 @@
 //! Consumption by POP: a consumer asks any queue for messages, and acknowledges each of them.
 //!
-//! In-flight messages are replicated state ([`raftmq_state_machine::state::Popped`]), so visibility timeouts and acks survive
-//! a failover. The leader selects the next messages, proposes their delivery, and responds only after that entry is
-//! applied.
+//! In-flight messages are replicated state ([`raftmq_state_machine::state::Popped`]), so visibility timeouts and acks
+//! survive a failover. The leader selects the next messages, proposes their delivery, and responds only after that
+//! entry is applied.
 //!
 //! Invariant: a message leaves the broker only when every later leader knows that it is in flight.
 
