@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crate::support::accounts::{self, Rights};
 use crate::support::cluster::{Cluster, GRPC_PORT};
-use crate::support::official::{play, prepared, suites};
+use crate::support::official::{self, play, prepared, suites};
 
 const JAVA_CASES: usize = 14;
 const PYTHON_CASES: usize = 18;
@@ -54,7 +54,7 @@ fn java_client_5_2_2_sends_consumes_and_survives_a_failover() {
         Connects::ToOneOfSeveral,
         |directory, endpoints| {
             let class_path = format!("{0}/suite.jar:{0}/lib/*", home.display());
-            let mut command = Command::new("java");
+            let mut command = official::jvm();
             command.arg(format!("-Duser.home={}", directory.display()));
             command.args([
                 "-Xmx256m",

@@ -24,11 +24,16 @@ fn measured_rounds() -> Option<usize> {
     std::env::var("RAFTMQ_ONE_GROUP_ROUNDS").ok().map(|rounds| rounds.parse().unwrap())
 }
 
+/// Like [`ROUTE_LIFE`], for the clients of [`clients`]. Only a measurement leaves them their default period.
+fn route_life() -> Duration {
+    if measured_rounds().is_some() { ROUTE_LIFE } else { Duration::from_secs(12) }
+}
+
 /// Starts the clients and returns them by topic. Each topic deduplicates.
 fn clients(cluster: &Cluster) -> Vec<(&'static str, SteadyClients)> {
     let mut programs = vec![("Java550", "8", SteadyClients::java("5.5.0", cluster))];
     if measured_rounds().is_none() {
-        programs[0].2.envs([PATIENT]);
+        programs[0].2.envs([PATIENT, ("STEADY_ROUTE_MS", "10000")]);
     } else {
         programs.push(("Java498", "8", SteadyClients::java("4.9.8", cluster)));
         for (topic, queues) in [("Go8", "8"), ("Go2", "2")] {
@@ -37,7 +42,7 @@ fn clients(cluster: &Cluster) -> Vec<(&'static str, SteadyClients)> {
             programs.push((topic, queues, go));
         }
         let home = official::prepared("v5-java", &["java", "mvn"]);
-        let mut grpc = Command::new("java");
+        let mut grpc = official::jvm();
         grpc.arg(format!("-Duser.home={}", cluster.directory().display()));
         grpc.args(["-Xmx256m", "-cp", &format!("{0}/suite.jar:{0}/lib/*", home.display())]);
         let endpoints = Vec::from_iter(cluster.grpc_addresses().iter().map(ToString::to_string));
@@ -74,14 +79,15 @@ fn bring_back(cluster: &mut Cluster, member: usize) {
 
 #[test]
 fn no_send_fails_when_the_leader_shuts_down_gracefully() {
-    let mut cluster = Cluster::start_with(&format!("{SHIPPED_DRAIN}grpcServerPort={GRPC_PORT}"));
+    let drain = if measured_rounds().is_some() { SHIPPED_DRAIN } else { "drainTimeoutMs=15000\n" };
+    let mut cluster = Cluster::start_with(&format!("{drain}grpcServerPort={GRPC_PORT}"));
     let clients = clients(&cluster);
     for _ in 0..measured_rounds().unwrap_or(1) {
         let (leader, _) = cluster.await_leader(None);
         let began = Instant::now();
         cluster.process_mut(leader).terminate();
         assert!(cluster.process_mut(leader).wait().success());
-        assert!(began.elapsed() >= ROUTE_LIFE, "it has not waited for its clients");
+        assert!(began.elapsed() >= route_life(), "it has not waited for its clients");
         bring_back(&mut cluster, leader);
     }
     assert_eq!(finish("orderly stop", clients).of("failed"), 0);
@@ -104,7 +110,7 @@ fn no_send_fails_when_the_leader_is_killed() {
         assert_eq!(clients[0].1.ask("queues"), queues, "keys keep their queues under other names");
         // Delay the restart: the member would forward requests, and mask how clients behave with a stale route.
         poll::until("all routes are new", LIMIT, || {
-            (killed_at.elapsed() >= ROUTE_LIFE).then_some(())
+            (killed_at.elapsed() >= route_life()).then_some(())
         });
         bring_back(&mut cluster, leader);
     }

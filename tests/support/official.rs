@@ -36,6 +36,16 @@ pub const JAVA_TLS: (&str, &str) = ("JDK_JAVA_OPTIONS", "-Dtls.enable=true");
 /// The heap of a Java program that keeps few messages.
 const HEAP_MIB: usize = 256;
 
+/// The `java` command. Its optimising compiler costs a short run more than it saves, so only the measurements, which
+/// use release builds, have it.
+pub fn jvm() -> Command {
+    let mut command = Command::new("java");
+    if cfg!(debug_assertions) {
+        command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
+    }
+    command
+}
+
 /// A program of the Java suite at `home`. The client's files go into `directory`.
 pub fn java(home: &Path, program: &str, directory: &Path, name_servers: &str) -> Command {
     java_within(HEAP_MIB, home, program, directory, name_servers)
@@ -49,7 +59,7 @@ pub fn java_within(
     directory: &Path,
     name_servers: &str,
 ) -> Command {
-    let mut command = Command::new("java");
+    let mut command = jvm();
     command.arg(format!("-Duser.home={}", directory.display())).current_dir(directory);
     command.arg(format!("-Djava.io.tmpdir={}", directory.display()));
     let class_path = format!("{0}/official.jar:{0}/lib/*", home.display());

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-const PAUSE: Duration = Duration::from_millis(5);
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Polls until `ask` returns a value. On timeout, panics with `what` in the message.
 pub fn until<T>(what: &str, limit: Duration, ask: impl FnMut() -> Option<T>) -> T {
@@ -13,11 +14,13 @@ pub fn until<T>(what: &str, limit: Duration, ask: impl FnMut() -> Option<T>) -> 
 pub fn until_or_none<T>(limit: Duration, mut ask: impl FnMut() -> Option<T>) -> Option<T> {
     let start = Instant::now();
     loop {
+        let asked_at = Instant::now();
         let answer = ask();
         if answer.is_some() || start.elapsed() >= limit {
             return answer;
         }
-        std::thread::sleep(PAUSE);
+        // Many polls start a process. Back to back, they would take a core from the servers that they wait for.
+        std::thread::sleep((3 * asked_at.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 

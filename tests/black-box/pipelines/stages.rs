@@ -46,7 +46,7 @@ fn command(cluster: &Cluster, kind: &str) -> Command {
             let home = official::prepared("v5-java", &["java", "mvn"]);
             let endpoints =
                 Vec::from_iter(cluster.grpc_addresses().iter().map(ToString::to_string));
-            command = Command::new("java");
+            command = official::jvm();
             command.arg(format!("-Duser.home={}", directory.display()));
             command.args(["-Xmx256m", "-cp", &format!("{0}/suite.jar:{0}/lib/*", home.display())]);
             command.args(["org.raftmq.official.V5Stage", &endpoints.join(";")]);
