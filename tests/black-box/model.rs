@@ -12,6 +12,8 @@ use crate::support::cluster::{Cluster, GRPC_PORT};
 const SEEDS: Range<u64> = 0..300;
 /// Slow enough for a debug build beside other tests. The longest sequence then waits for about a minute.
 const SPACING_MS: i64 = 150;
+/// On a busy machine, further sequences wait. Otherwise they would pile up until calls time out.
+const AT_ONCE_MAX: usize = 64;
 /// Minimum number of model cases that the seeds must cover. Fewer means that calls no longer get responses.
 const CASES_MIN: usize = 60;
 
@@ -36,7 +38,7 @@ fn play(settings: &str) -> Cluster {
     let (sockets, setup) = (Sockets::default(), Setup::new(cluster.name_servers(), grpc));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let sweep = Sweep::new(&sockets, &setup);
-    let summary = runtime.block_on(sweep.run(SEEDS, SEEDS.count(), SPACING_MS, |_, _| {}));
+    let summary = runtime.block_on(sweep.run(SEEDS, AT_ONCE_MAX, SPACING_MS, |_, _| {}));
     println!("{summary}");
     for finding in summary.findings.values() {
         let seed = finding.example.seed;
