@@ -26,13 +26,14 @@ use crate::support::wire::{Record, SUCCESS, Wire};
 use serde_json::{Value, json};
 
 /// The stores of earlier versions, each with the feature level of its group.
-const ARCHIVES: [(&str, u64); 6] = [
+const ARCHIVES: [(&str, u64); 7] = [
     ("store-format-1.tar.gz", 0),
     ("store-level-2.tar.gz", 2),
     ("store-level-3.tar.gz", 3),
     ("store-level-4.tar.gz", 4),
     ("store-level-6.tar.gz", 6),
     ("store-level-12.tar.gz", 12),
+    ("store-level-13.tar.gz", 13),
 ];
 /// From this feature level on, a store has an open transaction and a timer.
 const LEVEL_OF_TRANSACTIONS: u64 = 2;
@@ -145,10 +146,12 @@ fn keep(variable: &str, folder: &Path, directories: &[&str]) {
 }
 
 #[test]
-fn a_store_of_the_last_release_with_every_feature_is_readable() {
-    let folder = tempfile::tempdir().unwrap();
-    tar(&["-xzf", fixtures().join("features-level-12.tar.gz").to_str().unwrap()], folder.path());
-    with_every_feature(built(), folder.path(), Leader::check);
+fn stores_of_releases_with_every_feature_are_readable() {
+    for archive in ["features-level-12.tar.gz", "features-level-13.tar.gz"] {
+        let folder = tempfile::tempdir().unwrap();
+        tar(&["-xzf", fixtures().join(archive).to_str().unwrap()], folder.path());
+        with_every_feature(built(), folder.path(), Leader::check);
+    }
 }
 
 #[test]
