@@ -164,7 +164,7 @@ fn imports_by_folder() -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn the_source_check_reports_each_kind_of_violation() {
+fn the_source_lint_reports_missing_headers_dbg_macros_and_overlong_lines_and_files() {
     let mut problems = String::new();
     let long = "x".repeat(LINE_CHARACTERS_MAX + 1);
     check_rust_file("a.rs", &format!("fn a() {{ dbg{}1); }}\n// {long}\n", "!("), &mut problems);

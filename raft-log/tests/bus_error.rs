@@ -228,7 +228,7 @@ fn invalid_records_of_unreadable_pages_are_ignored() {
 }
 
 #[test]
-fn an_unreadable_list_of_unreadable_pages_is_deleted() {
+fn the_bad_page_list_file_is_deleted_at_startup_if_it_is_unreadable() {
     let disk = filled();
     let note = note_on(&disk, b"page 1 4096 4096 00000000000000000000\n");
     assert!(disk.lose_page(&note, 0));
@@ -271,7 +271,7 @@ fn the_repair_of_an_unreadable_page_survives_power_loss_at_every_call() {
 }
 
 #[test]
-fn derived_files_with_unreadable_pages_are_deleted() {
+fn rebuildable_files_with_unreadable_disk_pages_are_deleted() {
     let disk = SimDisk::new();
     let dir = Path::new(SIM_DIR);
     for name in ["sound", "lost"] {

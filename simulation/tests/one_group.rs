@@ -170,7 +170,7 @@ fn connection_draining_and_broker_aliases_prevent_failed_sends_on_failover() {
 }
 
 #[test]
-fn the_route_has_a_master_throughout_a_planned_stop() {
+fn the_topic_route_always_has_a_master_during_a_graceful_leader_shutdown() {
     for seed in 0..4 {
         with_group(seed, DRAIN, move |cluster, mut producer| async move {
             let leader = cluster.leader(0).unwrap();
@@ -188,7 +188,7 @@ fn the_route_has_a_master_throughout_a_planned_stop() {
 }
 
 #[test]
-fn a_retired_group_still_rejects_sends_after_failover_and_power_loss() {
+fn a_decommissioned_broker_group_still_rejects_sends_after_failover_and_power_loss() {
     let set = |is_retired: bool| {
         RemotingCommand::request(request::SET_RETIRED).with_ext("retired", is_retired)
     };
@@ -217,7 +217,7 @@ fn a_retired_group_still_rejects_sends_after_failover_and_power_loss() {
 }
 
 #[test]
-fn a_split_vote_costs_no_election_timeout() {
+fn a_split_vote_is_resolved_without_waiting_for_an_election_timeout() {
     const SLOW_ELECTIONS: &str = "raftElectionTimeoutMs=5000\n";
     for seed in 0..4 {
         with_group(seed, SLOW_ELECTIONS, move |cluster, _| async move {
@@ -240,7 +240,7 @@ fn a_split_vote_costs_no_election_timeout() {
 }
 
 #[test]
-fn a_split_vote_after_a_silent_leader_costs_no_second_timeout() {
+fn a_split_vote_after_leader_isolation_is_resolved_without_a_second_election_timeout() {
     let election = |seed| {
         with_group(seed, "raftElectionTimeoutMs=1000\n", move |cluster, _| async move {
             cluster.network.set_latency_ms((40, 41));
@@ -264,7 +264,7 @@ fn a_split_vote_after_a_silent_leader_costs_no_second_timeout() {
 }
 
 #[test]
-fn a_leader_cut_off_from_the_name_server_hands_over_once_unless_all_members_are() {
+fn a_leader_transfers_leadership_if_it_alone_cannot_reach_the_name_server() {
     for seed in 0..3 {
         with_group(seed, "preferredLeaderId=n0\n", move |cluster, mut producer| async move {
             let term = || cluster.members[0].status(0).unwrap().term.0;

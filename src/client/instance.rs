@@ -416,7 +416,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_unit_name_is_appended_to_the_client_id() {
+    fn the_unit_name_client_option_is_appended_to_the_client_id() {
         let mut options = ClientOptions::new("a:9876").with_instance_name("one");
         assert_eq!(client_id("h@7", &options), "h@7@one");
         options.unit_name = Some("north".to_owned());

@@ -363,7 +363,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn properties_are_encoded_once_each() {
+    fn encoded_message_properties_have_no_duplicate_keys() {
         let message = Message::new("T", "b").with_tag("A").with_key("k").with_tag("B");
         let text = message.encode_properties("ID").unwrap();
         assert_eq!(text, "UNIQ_KEY\u{1}ID\u{2}WAIT\u{1}true\u{2}KEYS\u{1}k\u{2}TAGS\u{1}B\u{2}");
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_keeps_the_id_that_it_was_given() {
+    fn a_message_id_is_generated_only_if_the_application_set_none() {
         let new = || "new".to_owned();
         let message = Message::new("T", "b");
         assert_eq!(message.unique_id_or(new), "new");
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_is_inflated_only_up_to_the_limit() {
+    fn decompressing_a_message_body_fails_above_the_size_limit() {
         let body = deflated(&[7; 1000]);
         let record = record(sysflag::COMPRESSED, &body);
         assert_eq!(inflate(&record, 1000).unwrap(), [7; 1000][..]);

@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_without_leader_is_sent_to_only_if_there_is_no_other() {
+    fn a_producer_skips_leaderless_broker_groups_unless_all_are_leaderless() {
         let route =
             TopicRoute::new("T", data(&[("a", &[(1, "h:2")]), ("b", &[(0, "h:1")])]), false, 1);
         assert!(route.publish.iter().all(|queue| queue.broker_name == "b"));

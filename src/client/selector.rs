@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_broker_is_avoided_while_there_is_another() {
+    fn queue_selection_avoids_a_failed_broker_unless_it_is_the_only_broker() {
         let queues = [queue("a", 0), queue("a", 1), queue("b", 0)];
         let selector = RoundRobin::default();
         for _ in 0..10 {

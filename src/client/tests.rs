@@ -226,7 +226,7 @@ async fn a_send_times_out_with_a_no_leader_error_if_no_leader_is_elected() {
 }
 
 #[tokio::test]
-async fn an_illegal_message_is_not_tried_twice() {
+async fn a_producer_does_not_retry_a_send_rejected_with_message_illegal() {
     let attempts = Arc::new(Mutex::new(0));
     let counted = attempts.clone();
     let broker = server(move |command| {

@@ -64,7 +64,7 @@ mod tests {
     const USUAL: Duration = Duration::from_secs(5);
 
     #[test]
-    fn a_timed_out_server_is_skipped_and_the_others_get_the_minimum_timeout() {
+    fn an_exhausted_timeout_budget_skips_timed_out_servers_but_still_tries_others() {
         let patience = TimeoutBudget::new(TOTAL);
         assert_eq!(patience.with("a", USUAL).unwrap(), TOTAL);
         assert_eq!(
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn renewing_the_timeout_budget_retries_timed_out_servers() {
+    fn resetting_the_client_timeout_budget_allows_requests_to_timed_out_servers() {
         let patience = TimeoutBudget::new(TOTAL);
         patience.record_timeout("a", TOTAL);
         patience.renew();

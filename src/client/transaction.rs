@@ -328,7 +328,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_running_transaction_is_tracked_by_its_latest_message_id_until_it_ends() {
+    fn a_producer_tracks_an_open_transaction_only_by_its_latest_message_id() {
         let ids = Arc::new(RunningIds::default());
         let (one, other) = (ids.begin(), ids.begin());
         one.set_message_id("a");

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_that_cannot_be_disabled_warns_when_set_to_false_in_the_config() {
+    fn a_switch_for_an_always_on_feature_set_to_false_gives_a_config_warning() {
         let warns = |line| {
             let is_missed = |it: &Warning| matches!(it, Warning::NoEffect { missed: true, .. });
             read(line).1.iter().any(is_missed)

@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_repeated_keys() {
+    fn the_properties_parser_reports_duplicate_keys() {
         let properties = Properties::parse("a=1\nb=1\na=2").unwrap();
         assert_eq!(properties.duplicates(), ["a"]);
     }

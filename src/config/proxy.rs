@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proxy_needs_name_servers_and_nothing_else() {
+    fn a_proxy_config_requires_only_the_name_server_address() {
         let config = ProxyConfig::from_text("namesrvAddr=a:9876;b:9876").unwrap();
         assert_eq!((config.namesrv_addr.len(), config.grpc_server_port), (2, 8081));
         let missing = ProxyConfig::from_text("").unwrap_err().to_string();

@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_values_say_what_was_expected() {
+    fn errors_for_invalid_config_values_state_the_allowed_values() {
         assert!(Hours::parse("24").unwrap_err().contains("00 to 23"));
         assert!(FlushDiskType::parse("sync").unwrap_err().contains("SYNC_FLUSH"));
         assert!(bool::parse("yes").is_err());

@@ -169,7 +169,7 @@ mod tests {
     use crate::Configuration as _;
 
     #[test]
-    fn extra_store_paths_get_a_member_subfolder_and_do_not_move_the_primary_directory() {
+    fn additional_commit_log_paths_get_a_per_broker_subdirectory() {
         let (usual, a, b) = ("/store/dledger-n0", "/a/dledger-g-n0", "/b/dledger-g-n0");
         for (lines, first, writable, read_only) in [
             ("storePathCommitLog=/store/commitlog", usual, &[usual][..], &[][..]),

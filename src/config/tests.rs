@@ -117,7 +117,7 @@ fn every_default_parses_and_is_within_its_allowed_range() {
 }
 
 #[test]
-fn a_joining_member_needs_peers_and_may_prefer_a_removed_leader() {
+fn a_config_for_joining_a_group_needs_peers_and_ignores_unknown_preferred_leaders() {
     let joining =
         |lines: &str| BrokerConfig::from_text(&with(&format!("raftJoinsGroup=true\n{lines}")));
     assert_eq!(joining("preferredLeaderId=n9;n1").unwrap().preferred_raft_ids(), [2]);
@@ -152,7 +152,7 @@ fn a_small_segment_or_memory_budget_lowers_dependent_size_limits() {
 }
 
 #[test]
-fn unset_disk_ratios_are_derived_from_the_configured_ones() {
+fn unset_disk_usage_thresholds_are_adjusted_to_stay_in_order_with_configured_ones() {
     let cases = [
         ("", (75, 85, 90)),
         ("diskMaxUsedSpaceRatio=95", (95, 95, 99)),
@@ -195,7 +195,7 @@ fn out_of_range_config_values_are_coerced_as_in_rocketmq() {
 }
 
 #[test]
-fn the_memory_budget_is_divided_and_never_exceeded() {
+fn buffer_size_limits_sum_to_at_most_the_configured_memory_budget() {
     let lines = [
         "",
         "memoryBudgetBytes=33554432",
@@ -430,7 +430,7 @@ fn every_documented_key_is_read_by_code() {
 }
 
 #[test]
-fn keys_marked_group_wide_match_the_replicated_settings() {
+fn config_keys_declared_group_wide_are_exactly_the_replicated_settings() {
     let mut stored = group::GroupSettings::of(&BrokerConfig::from_text("").unwrap()).texts();
     stored.remove(group::HAS_ARCHIVE);
     let keys = BrokerConfig::KEYS.iter().map(|spec| spec.key);
@@ -547,7 +547,7 @@ fn the_generated_reference_configs_are_up_to_date() {
 }
 
 #[test]
-fn every_port_key_is_a_per_member_setting() {
+fn every_port_config_key_is_declared_as_a_per_broker_setting() {
     for spec in BrokerConfig::keys().iter().filter(|spec| spec.key.ends_with("Port")) {
         assert!(KeyTrait::Member.applies_to(spec.key), "{}", spec.key);
     }
@@ -567,7 +567,7 @@ fn a_store_path_with_semicolons_is_rejected_unless_it_exists() {
 
 /// This test compiles only while [`Finding`] has exactly the variants of the first release, which programs match on.
 #[test]
-fn the_public_finding_enum_keeps_its_released_variants() {
+fn the_public_config_warning_enum_stays_backward_compatible() {
     let kind = |finding| match finding {
         Finding::Unknown { key: _, similar: _ } => "unknown",
         Finding::NoEffect { key: _, reason: _, missed: _ } => "no effect",

@@ -142,7 +142,7 @@ fn admin_finds_a_trace_only_for_a_message_sent_with_tracing() {
 }
 
 #[test]
-fn update_topic_puts_the_order_and_unit_flags_into_the_route() {
+fn the_topic_route_shows_the_sys_flag_and_order_config_set_by_admin_update_topic() {
     let cluster = start();
     let update = ["updateTopic", "-c", "RaftCluster", "-t", "UnitTopic", "-w", "2"];
     let flags = ["-u", "true", "-s", "true", "-o", "true"];
@@ -216,7 +216,7 @@ fn admin_creates_resets_clones_and_deletes_consumer_groups() {
 }
 
 #[test]
-fn settings_and_permissions_are_shown_and_changed() {
+fn admin_shows_and_updates_broker_config_and_write_permission() {
     let cluster = start();
     let leader = cluster.address(cluster.await_leader(None).0).to_string();
     let status = cluster.admin(&["brokerStatus", "-b", &leader]);
@@ -405,7 +405,7 @@ fn metadata_export_and_import_preserve_queue_counts_across_broker_groups() {
 }
 
 #[test]
-fn transfer_leader_reports_a_target_that_already_leads_is_unknown_or_is_down() {
+fn transfer_leader_explains_when_the_target_is_already_leader_unknown_or_down() {
     let mut cluster = Cluster::start();
     let (leader, _) = cluster.await_leader(None);
     let transfer = |to: usize| {

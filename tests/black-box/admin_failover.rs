@@ -48,7 +48,7 @@ struct Clients {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_command_hangs_while_a_node_is_dead_or_paused() {
+async fn no_admin_command_hangs_while_a_node_is_dead_or_paused() {
     let mut nodes = Nodes::start_with("");
     let name_servers = nodes.name_servers();
     nodes.create_topic(TOPIC, "2");

@@ -96,7 +96,7 @@ fn consumers_connected_to_different_followers_join_the_same_group() {
 }
 
 #[test]
-fn a_consumer_that_commits_without_pulling_is_rebalanced() {
+fn an_offset_commit_on_a_new_connection_without_a_pull_triggers_a_consumer_rebalance() {
     let (cluster, [leader, ..]) = start(BALANCED);
     let mut former = cluster.connect(leader);
     join(&mut former, "one");

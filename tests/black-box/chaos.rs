@@ -75,7 +75,7 @@ fn shell(script: &str, dir: &Path) {
 }
 
 #[test]
-fn chaos_injects_each_fault_without_touching_production_paths_or_addresses() {
+fn the_chaos_tool_injects_faults_without_touching_production_paths_or_addresses() {
     let (production, server) =
         (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let (dir, address) = (production.path().display(), server.local_addr().unwrap());

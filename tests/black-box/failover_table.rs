@@ -73,7 +73,7 @@ fn play_faults(home: &Path, variables: &[(&str, &str)]) -> Rounds {
 }
 
 #[test]
-fn all_nodes_are_replaced_while_leaders_die() {
+fn all_nodes_are_replaced_under_client_load_without_message_loss() {
     let home = official::prepared_java();
     let mut fleet = Fleet::found(&GROUPS, 3);
     for side in SIDES {
@@ -97,7 +97,7 @@ fn all_nodes_are_replaced_while_leaders_die() {
 }
 
 #[test]
-fn stock_producers_fail_no_send_when_the_site_is_switched() {
+fn stock_producers_see_no_send_failure_when_the_site_is_switched_to_the_standby_site() {
     let home = official::prepared_java();
     let times = std::env::var("RAFTMQ_FAILOVERS").map_or(1, |times| times.parse().unwrap());
     let mut fleet = Fleet::found(&GROUPS, 3);

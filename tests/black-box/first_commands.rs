@@ -31,7 +31,7 @@ fn body(wire: &mut Wire, code: i32) -> Value {
 }
 
 #[test]
-fn a_rocketmq_broker_conf_starts_a_single_broker_with_tool_readable_status() {
+fn a_rocketmq_broker_conf_starts_a_working_single_node_broker() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     // The Raft port is the client port + 1.

@@ -109,7 +109,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn new_members_configured_with_the_future_membership_bootstrap_no_second_group() {
+fn replacement_nodes_listed_as_initial_peers_do_not_bootstrap_a_second_raft_group() {
     let (mut fleet, acknowledged) = served(3);
     // Without a name server, the rejection by n0 is the only sign that the group exists.
     let settings = founders(&fleet, &[0, 3, 4]) + "namesrvAddr=\n";
@@ -266,7 +266,7 @@ fn recovery_picks_the_most_up_to_date_survivor_and_lets_empty_members_join() {
 }
 
 #[test]
-fn an_empty_member_that_learns_of_a_recovery_from_the_name_server_can_be_added() {
+fn a_wiped_node_is_not_fenced_and_can_rejoin_after_forced_quorum_recovery() {
     let (mut fleet, acknowledged) = served(3);
     fleet.kill(1);
     lose_disk(&mut fleet, 0);
@@ -292,7 +292,7 @@ fn an_empty_member_that_learns_of_a_recovery_from_the_name_server_can_be_added()
 }
 
 #[test]
-fn a_group_rolled_back_to_backups_gets_routes_despite_its_lower_term() {
+fn a_raft_group_restored_from_backups_serves_clients_despite_its_lower_term() {
     let (mut fleet, acknowledged) = served(3);
     let backup = |fleet: &Fleet, machine| store(fleet, machine).with_extension("backup");
     (0..3).for_each(|machine| fleet.kill(machine));

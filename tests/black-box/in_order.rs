@@ -28,7 +28,7 @@ struct Delivery {
 }
 
 #[test]
-fn order_survives_the_death_of_a_consumer_and_of_the_leader_of_its_queues() {
+fn consumption_stays_ordered_when_a_consumer_and_the_leader_are_killed_together() {
     let home = official::prepared_java();
     let mut nodes = Nodes::start_with("");
     nodes.create_topic(TOPIC, &QUEUES_EACH.to_string());

@@ -113,7 +113,7 @@ fn inspect_reports_a_corrupt_entry_and_lists_the_remaining_messages() {
 }
 
 #[test]
-fn inspect_lost_after_fails_unless_the_log_covers_the_recovery_point() {
+fn inspect_refuses_to_export_lost_messages_from_an_index_outside_the_stored_log() {
     let (_folder, store) = unpacked(&fixtures().join("store-level-4.tar.gz"));
     let last = objects(&inspect(&store, "--entries -o json")).pop().unwrap();
     let [term, index] = ["term", "index"].map(|key| last[key].as_u64().unwrap());

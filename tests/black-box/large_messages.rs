@@ -29,7 +29,7 @@ async fn pulled(client: &Client, group: &str) -> ReceivedMessage {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_of_32_mib_is_on_every_member() {
+async fn a_32_mib_message_is_replicated_and_readable_after_failover() {
     let mut cluster = Cluster::start_with(&format!("maxMessageSize={BODY_BYTES}\n"));
     let client = Client::start(ClientOptions::new(&cluster.name_servers())).await.unwrap();
     let mut options = ProducerOptions::new("large");

@@ -44,7 +44,7 @@ fn numbers(wire: &mut Wire, queue: &str) -> Vec<usize> {
 }
 
 #[test]
-fn light_queues_stay_complete_on_every_member_across_failovers() {
+fn lmq_queues_lose_no_message_on_any_replica_across_failovers() {
     let mut cluster = Cluster::start_with(SETTINGS);
     let (mut leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, 3).unwrap();

@@ -9,7 +9,7 @@ use crate::support::cluster::built;
 use crate::support::official::{prepared, say};
 
 #[test]
-fn histories_with_every_fault_are_linearizable() {
+fn client_operations_stay_linearizable_under_fault_injection() {
     prepare();
     // The program removes its files unless it fails.
     let (code, printed) = run(check().args(["-histories", "6", "-clusters", "2"]));

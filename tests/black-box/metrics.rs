@@ -289,7 +289,7 @@ fn the_next_leader_tells_of_itself(cluster: &mut Cluster, deposed: usize, term: 
 }
 
 #[test]
-fn startup_fails_with_the_address_of_a_metrics_port_in_use() {
+fn a_metrics_port_in_use_fails_broker_startup_and_the_error_names_the_address() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let directory = tempfile::tempdir().unwrap();

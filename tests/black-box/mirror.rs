@@ -214,7 +214,7 @@ fn two_way_mirroring_does_not_loop_and_offset_sync_skips_no_unconsumed_message()
 }
 
 #[test]
-fn invalid_mirror_copies_are_rejected_or_detected_by_compare() {
+fn the_mirror_target_rejects_corrupt_records_and_the_compare_tool_finds_mismatches() {
     let sites = Sites::start("", "");
     let unnamed = sites.command(&[]).output().unwrap();
     assert!(String::from_utf8_lossy(&unnamed.stderr).contains("--from-name"), "{unnamed:?}");
@@ -349,7 +349,7 @@ fn a_mirrored_offset_does_not_advance_past_an_unacked_popped_message() {
 }
 
 #[test]
-fn the_mirror_reports_exactly_once_and_two_way_compacted_topics_as_incomplete() {
+fn the_mirror_warns_when_it_cannot_fully_replicate_an_exactly_once_or_compacted_topic() {
     let sites = Sites::start("", "");
     let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
     sites.east.admin(&[
@@ -407,7 +407,7 @@ fn the_mirror_target_deduplicates_sends_against_mirrored_messages() {
 }
 
 #[test]
-fn the_mirror_parks_a_message_with_oversized_properties_and_continues() {
+fn the_mirror_diverts_a_message_with_oversized_properties_to_a_side_topic_and_continues() {
     let sites = Sites::start("", "brokerPermission=4\n");
     let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
     let mirror = sites.mirror(&[]);

@@ -228,7 +228,7 @@ fn mqadmin_lists_broker_aliases_without_double_counting_queues_or_messages() {
 }
 
 #[test]
-fn a_killed_member_resets_its_connections_and_a_stopped_one_closes_them() {
+fn clients_see_a_tcp_reset_when_a_broker_is_killed_and_eof_on_graceful_shutdown() {
     let mut cluster = Cluster::start();
     let mut clients = [0, 1].map(|member| cluster.connect(member));
     for client in &mut clients {

@@ -44,7 +44,7 @@ fn cargo_packages_contain_exactly_the_expected_files() {
 }
 
 #[test]
-fn the_client_builds_without_the_broker_and_the_simulation_without_tools() {
+fn the_client_crate_has_no_server_dependencies_and_the_simulator_no_cli_dependency() {
     let dependencies = |folder: &str, package: &str| {
         let mut tree = Command::new(env!("CARGO"));
         tree.args([

@@ -280,7 +280,7 @@ fn no_popped_message_is_lost_or_redelivered_early_across_failovers() {
 }
 
 #[test]
-fn the_pop_checker_classifies_losses_and_early_or_post_ack_redeliveries() {
+fn the_pop_history_checker_detects_lost_messages_and_early_or_post_ack_redelivery() {
     let given = |pop_time_ms: i64, acked_ms| Given {
         pop_time_ms,
         hidden_until_ms: pop_time_ms + INVISIBLE_MS,

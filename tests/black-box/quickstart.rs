@@ -93,7 +93,7 @@ fn a_quickstart_that_is_killed_leaves_no_process_behind() {
 }
 
 #[test]
-fn doctor_warns_of_an_unauthenticated_quickstart_on_all_addresses() {
+fn admin_doctor_warns_when_quickstart_listens_on_all_interfaces_without_authentication() {
     let directory = tempfile::tempdir().unwrap();
     let ports = HeldPorts::with_steps(&STEPS);
     let base = ports.numbers()[0];

@@ -128,7 +128,7 @@ async fn in_order(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn orderly_consumers_keep_order_across_rebalances_and_dead_letter_failures() {
+async fn orderly_consumers_keep_order_across_rebalances_and_send_failing_messages_to_the_dlq() {
     const TOPIC: &str = "RustInOrder";
     const AHEAD: usize = 20;
     let cluster = Cluster::start();

@@ -8,7 +8,7 @@ use crate::support::cluster::Cluster;
 const ORDERS: usize = 300;
 
 #[test]
-fn messages_are_found_by_text_expression_and_time_and_are_exported_whole() {
+fn message_search_filters_by_text_sql_or_time_and_exports_complete_messages() {
     let cluster = Cluster::start();
     cluster.admin(&["updateTopic", "-c", "RaftCluster", "-t", "Orders", "-r", "3", "-w", "3"]);
     // Long enough that the client compresses the body.

@@ -55,7 +55,7 @@ fn send(port: u16) -> i64 {
 }
 
 #[test]
-fn the_vip_port_serves_until_another_broker_is_configured_to_use_it() {
+fn a_broker_releases_its_vip_channel_port_when_another_broker_needs_to_listen_on_it() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let ports = HeldPorts::with_steps(&[2, 3, 4]);

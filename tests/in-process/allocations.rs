@@ -32,7 +32,7 @@ const WINDOW: usize = 4_000;
 const ROUNDS: usize = 5;
 
 #[tokio::test]
-async fn a_send_allocates_three_times() {
+async fn the_broker_makes_three_heap_allocations_per_send() {
     let cluster = cluster::Cluster::start(1, "").await;
     let address = &cluster.node(cluster.leader().await).address;
     ask::Ask::new().send_in_the_end(address, "Orders", "creates the topic").await;

@@ -21,7 +21,7 @@ async fn until_all_show(cluster: &Cluster, line: &str) {
 }
 
 #[tokio::test]
-async fn a_runtime_setting_applies_to_all_members_until_all_config_files_change() {
+async fn a_runtime_config_update_overrides_config_files_until_every_members_file_is_changed() {
     let mut cluster = Cluster::start_with(3, "", "fileReservedTime=500").await;
     cluster.restart_with(0, "fileReservedTime=1\n").await;
     until_all_show(&cluster, "fileReservedTime=500").await;

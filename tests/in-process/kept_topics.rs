@@ -100,7 +100,7 @@ async fn compacted_and_long_retention_topics_survive_segment_removal_and_failove
 }
 
 #[tokio::test]
-async fn send_back_and_exactly_once_output_work_after_log_cleaning_moves_a_message() {
+async fn send_back_and_exactly_once_sends_find_a_message_relocated_by_log_cleaning() {
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let cluster = Cluster::start_on(
         machine,

@@ -150,7 +150,7 @@ async fn a_transaction_of_a_deleted_topic_can_only_be_rolled_back() {
 }
 
 #[tokio::test]
-async fn a_topic_that_shrinks_and_grows_hides_no_message() {
+async fn reducing_and_restoring_a_topics_queue_count_loses_no_message() {
     let broker = Broker::start().await;
     broker.send(1, "stored", "").await;
     broker.send(1, "delayed", "DELAY\u{1}1\u{2}").await;

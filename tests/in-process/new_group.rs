@@ -10,7 +10,7 @@ use super::ask::{Ask, send_command};
 use super::cluster::{Cluster, LIMIT};
 
 #[tokio::test]
-async fn a_new_group_raises_its_feature_level_despite_early_sends_and_restarts() {
+async fn a_new_cluster_enables_timer_messages_despite_sends_and_restarts_during_bootstrap() {
     let (mut cluster, ask) = (Cluster::start_some(2, 3).await, Ask::new());
     let leader = cluster.leader().await;
     ask.send_in_the_end(&cluster.node(leader).address, "Orders", "early").await;
@@ -28,7 +28,7 @@ async fn a_new_group_raises_its_feature_level_despite_early_sends_and_restarts()
 }
 
 #[tokio::test]
-async fn group_bootstrap_waits_for_the_route_settle_time_of_a_new_name_server() {
+async fn a_new_cluster_elects_no_leader_during_the_name_servers_startup_grace_period() {
     let (directory, started) = (tempfile::tempdir().unwrap(), Instant::now());
     let kept = directory.path().join("kvConfig.json");
     let text = format!(

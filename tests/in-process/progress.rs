@@ -250,7 +250,7 @@ async fn a_stale_commit_from_a_second_consumer_does_not_undo_an_offset_reset() {
 }
 
 #[tokio::test]
-async fn a_reset_to_an_offset_that_was_just_committed_moves_a_running_consumer() {
+async fn an_offset_reset_rewinds_a_running_consumer_even_if_it_equals_the_committed_offset() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (consumer, operator) = (Ask::new(), Ask::new());

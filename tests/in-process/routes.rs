@@ -75,7 +75,7 @@ async fn routed_members(ask: &Ask, name_server: &str, topic: &str) -> usize {
 }
 
 #[tokio::test]
-async fn routes_follow_the_leader() {
+async fn name_server_routes_point_to_the_new_leader_after_failover() {
     let (_server, name_server, _directory) = name_server().await;
     let mut cluster = Cluster::start(3, &name_server).await;
     let ask = Ask::new();
@@ -101,7 +101,7 @@ async fn routes_follow_the_leader() {
 }
 
 #[tokio::test]
-async fn a_new_topic_among_many_is_routed_at_once_and_after_failover() {
+async fn with_many_topics_a_new_topics_route_appears_immediately_and_survives_failover() {
     let (server, name_server, directory) = name_server().await;
     let mut cluster = Cluster::start(3, &name_server).await;
     let ask = Ask::new();
@@ -137,7 +137,7 @@ async fn a_new_topic_among_many_is_routed_at_once_and_after_failover() {
 }
 
 #[tokio::test]
-async fn all_members_stay_in_the_routes_while_many_topics_change_without_a_pause() {
+async fn continuous_topic_updates_do_not_expire_broker_registrations_at_the_name_server() {
     const SILENCE_MAX: Duration = Duration::from_secs(5);
     let lines = format!(
         "brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval=100\n",

@@ -37,7 +37,7 @@ async fn stored_messages_get_the_msg_region_property() {
 }
 
 #[tokio::test]
-async fn the_trace_topic_is_the_one_that_is_configured() {
+async fn the_trace_topic_is_created_with_the_configured_name_unless_disabled() {
     for (lines, known, unknown) in [
         ("", "RMQ_SYS_TRACE_TOPIC", "Traces"),
         ("msgTraceTopicName=Traces", "Traces", "RMQ_SYS_TRACE_TOPIC"),

@@ -31,7 +31,7 @@ async fn a_republished_message_is_stored_without_its_pop_receipt_handle() {
 }
 
 #[tokio::test]
-async fn a_topic_with_an_attribute_that_has_no_effect_is_not_created() {
+async fn topic_creation_rejects_unknown_unsupported_or_invalid_attributes() {
     let (cluster, ask) = (Cluster::start(1, "").await, Ask::new());
     let at = &cluster.node(cluster.leader().await).address;
     for (change, code) in [

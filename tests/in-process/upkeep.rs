@@ -88,7 +88,7 @@ async fn ha_status_and_epoch_cache_requests_report_raft_replication() {
 }
 
 #[tokio::test]
-async fn maintenance_requests_succeed_or_are_rejected_with_a_reason() {
+async fn admin_cleanup_and_config_requests_succeed_and_invalid_ones_get_an_error_message() {
     let cluster = Cluster::start(1, "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

@@ -60,7 +60,7 @@ async fn consume(ask: &Ask, at: &str, group: &str, queue: &str) {
 }
 
 #[tokio::test]
-async fn a_new_consumer_group_starts_at_offset_zero_only_in_recent_queues() {
+async fn a_new_consumer_group_starts_at_offset_zero_only_if_the_queue_has_no_old_messages() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

@@ -119,7 +119,7 @@ mod tests {
     static BUDGET: Budget<Reader> = Budget::new();
 
     #[test]
-    fn the_budget_evicts_readers_that_were_not_recently_used() {
+    fn the_open_file_and_mmap_limiter_evicts_readers_not_recently_used() {
         let readers: Vec<Arc<Reader>> = (0..10).map(|_| Arc::default()).collect();
         for reader in &readers {
             *reader.lent.lock().unwrap() = Some(BUDGET.take_slot(Arc::downgrade(reader)));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn eviction_terminates_when_no_slot_can_be_freed() {
+    fn open_file_eviction_gives_up_when_every_handle_is_busy() {
         static BUSY: Budget<Busy> = Budget::new();
         struct Busy;
         impl Borrower for Busy {

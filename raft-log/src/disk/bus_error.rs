@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sigbus_line_buffer_formats_numbers_and_truncates_overflow() {
+    fn the_sigbus_handlers_message_buffer_formats_numbers_and_truncates_long_text() {
         let mut line = Line::new();
         line.push(b"a ").number(0).push(b" ").number(usize::MAX);
         assert_eq!(line.bytes(), format!("a 0 {}", usize::MAX).as_bytes());

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_freed_after_its_last_reader() {
+    fn a_deleted_files_disk_space_is_freed_only_after_its_last_reader_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let (disk, path) = (RealDisk::new(), dir.path().join("segment"));
         let (file, watched) = watched_file(&path);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn deletion_throttling_shrinks_with_the_backlog_and_stops_on_a_full_disk() {
+    fn file_deletion_pauses_less_with_a_large_backlog_and_not_at_all_on_a_full_disk() {
         assert_eq!(pause(1 << 30, 100 << 30), PAUSE_MAX);
         assert_eq!(pause(30_000 * STEP_BYTES, 100 << 30), Duration::from_millis(1));
         assert_eq!(pause(1 << 30, 1 << 20), Duration::ZERO);

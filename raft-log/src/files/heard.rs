@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn log_progress_claims_stay_ordered_across_truncation_by_a_new_leader() {
+    fn a_peers_reported_log_progress_does_not_regress_when_a_new_leader_truncates_it() {
         let story = [
             Claim::of(3, 2, 90),
             Claim::of(3, 3, 91),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_peer_gets_the_highest_log_claim_of_its_earlier_processes_only() {
+    fn the_highest_term_and_index_a_peer_reported_before_its_restart_are_remembered() {
         let mut heard = Heard::default();
         heard.note(7, claim(2, 10));
         heard.note(7, claim(2, 30));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peer_claims_file_round_trips_and_detects_corruption() {
+    fn the_peer_log_progress_file_round_trips_and_detects_corruption() {
         let mut all = HeardOf::new();
         assert_eq!(heard_claims(encode(&all).as_bytes()), Some(all.clone()));
         let heard =

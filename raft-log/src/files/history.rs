@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_history_file_has_a_stable_format_and_rejects_corruption() {
+    fn the_log_lineage_file_has_a_stable_format_and_rejects_corruption() {
         let record = HistoryRecord { unnamed_members: [1, 3].into(), ..recovered() };
         let text = record.encode();
         let lines = "raftmq history, format 1\nstate=committed\n\
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_history_supersedes_only_its_ancestors() {
+    fn a_log_lineage_created_by_recovery_supersedes_its_ancestors_but_not_a_sibling() {
         let first = History::founded(1);
         let second = History::successor_of(Some(&first), 2);
         let third = History::successor_of(Some(&second), 3);
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn the_later_restore_supersedes_the_earlier_and_a_rehearsal_supersedes_neither() {
+    fn a_later_backup_restore_supersedes_an_earlier_one_unless_it_is_a_test_restore() {
         let first = History::founded(1);
         let after = |former: &History, id, time_ms| {
             History::successor_of(Some(former), id).begun_at(time_ms)
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn the_history_file_is_updated_atomically_under_power_loss() {
+    fn the_log_lineage_file_is_updated_atomically_under_power_loss() {
         let old = HistoryRecord::new(HistoryState::Proposed, History::founded(7));
         for call in 1.. {
             let (disk, dir) = (SimDisk::new(), Path::new("/log"));

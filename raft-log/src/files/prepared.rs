@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_fill_starts_after_the_entries_already_written() {
+    fn segment_zero_fill_starts_after_the_entries_already_written() {
         let prepared = Prepared::new(10);
         assert_eq!(extended(&prepared, Allocate, 100), Some(10..100));
         prepared.claim(10..40);

@@ -40,7 +40,7 @@ mod tests {
     use crate::disk::fault::SimDisk;
 
     #[test]
-    fn concurrent_releases_of_the_disk_reserve_succeed() {
+    fn two_threads_can_delete_the_disk_space_reserve_file_concurrently() {
         let (disk, dir) = (SimDisk::new(), Path::new("/"));
         let race = || {
             for _ in 0..20_000 {

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_recovery_stage_round_trips_and_corruption_is_detected() {
+    fn a_members_recovery_state_encoding_round_trips_and_detects_corruption() {
         let past = Past { term: 7, last_term: 6, last_index: u64::MAX };
         for standing in [
             Standing::New,

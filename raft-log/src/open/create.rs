@@ -107,7 +107,7 @@ mod tests {
     use crate::fault::SimDisk;
 
     #[test]
-    fn the_first_voters_can_be_corrected_until_the_log_has_an_entry() {
+    fn the_initial_raft_voter_set_can_be_changed_only_while_the_log_is_empty() {
         let disk = SimDisk::new();
         let open = |voters: &[u64]| {
             let mut options = LogOptions::new("c", "g", "n0", voters.to_vec());

@@ -58,7 +58,7 @@ fn assert_reads_what_is_stored(disk: &SimDisk, log: &Log<SimDisk>) {
 }
 
 #[test]
-fn any_part_of_a_segment_is_read_as_it_is_stored() {
+fn reading_any_byte_range_of_a_segment_returns_the_stored_bytes() {
     let disk = SimDisk::new();
     let log = filled(&disk, Path::new(DIR));
     assert_reads_what_is_stored(&disk, &log);
@@ -70,7 +70,7 @@ fn any_part_of_a_segment_is_read_as_it_is_stored() {
 }
 
 #[test]
-fn a_bit_that_flips_before_or_after_a_first_read_is_noticed() {
+fn a_log_read_detects_a_payload_bit_flip_even_if_the_entry_was_read_before() {
     for index in 2..=SIZES.len() as u64 {
         let payload = entry(index, 1).data;
         let places = [0, 1_023, 1_024, 4_095, 4_096, 17_000, payload.len() - 1];
@@ -99,7 +99,7 @@ fn a_bit_that_flips_before_or_after_a_first_read_is_noticed() {
 }
 
 #[test]
-fn any_damaged_byte_of_a_header_is_noticed() {
+fn a_log_read_detects_corruption_in_any_byte_of_the_entry_header() {
     for before in 1..=ENTRY_HEADER_BYTES {
         let disk = SimDisk::new();
         let log = filled(&disk, Path::new(DIR));

@@ -114,7 +114,7 @@ fn power_loss_while_draining_a_disk_loses_no_entries() {
 }
 
 #[test]
-fn a_missing_or_foreign_directory_is_refused_and_nothing_is_changed() {
+fn opening_a_log_fails_if_a_data_directory_is_missing_or_belongs_to_another_member() {
     let refusal = |disk: &SimDisk, directories: &Directories| {
         let before = disk.contents();
         let error = attach(disk, directories).err().unwrap();
@@ -138,7 +138,7 @@ fn a_missing_or_foreign_directory_is_refused_and_nothing_is_changed() {
 }
 
 #[test]
-fn opening_another_members_log_fails_without_touching_a_new_directory() {
+fn opening_another_members_log_fails_and_leaves_a_newly_added_data_directory_untouched() {
     let (disk, new) = (filled(), directories(&["/d"], &[]));
     let before = disk.contents();
     let refused = SpreadDisk::attach(disk.clone(), &new, &options("n1"), Box::new(|_| 0));

@@ -104,7 +104,7 @@ fn terms(log: &Log<SimDisk>) -> Vec<u64> {
 }
 
 #[test]
-fn entries_are_replaced_on_a_full_disk() {
+fn conflicting_raft_entries_can_be_overwritten_on_a_full_disk() {
     let (mut replaced, mut waited) = (0, 0);
     for room_bytes in (0..4 * SEGMENT_BYTES_MIN).step_by(4096) {
         for is_read in [false, true] {
@@ -245,7 +245,7 @@ fn installing_a_snapshot_on_a_full_disk_survives_power_loss() {
 }
 
 #[test]
-fn a_log_is_opened_without_room_for_its_index_files() {
+fn a_log_opens_on_a_full_disk_and_rebuilds_missing_index_files_once_space_is_freed() {
     let disk = SimDisk::new();
     let mut log = open(&disk);
     fill(&mut log).unwrap();

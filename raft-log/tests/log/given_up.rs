@@ -228,7 +228,7 @@ fn take_back(disk: &SimDisk, shown: u64) -> Result<(), LogError> {
 }
 
 #[test]
-fn a_committed_conflict_in_a_shorter_peer_log_truncates_the_corrupt_suffix() {
+fn a_corrupt_local_log_is_truncated_where_it_conflicts_with_a_peers_committed_entry() {
     for hurt in FURTHER_ON {
         for shown in [SHARED + 1, SHARED + 5] {
             let disk = left_behind();
@@ -279,7 +279,7 @@ fn repair_at_rest(disk: &SimDisk, peer: &Log<SimDisk>) -> Result<(), LogError> {
 }
 
 #[test]
-fn a_newer_term_from_an_idle_peer_truncates_the_corrupt_divergent_suffix() {
+fn a_corrupt_divergent_local_log_is_truncated_if_a_peers_log_ends_in_a_newer_term() {
     let peer = gone_on(SHARED + 1);
     for hurt in AROUND_THE_LAST {
         let disk = left_behind();
@@ -308,7 +308,7 @@ fn a_newer_term_from_an_idle_peer_truncates_the_corrupt_divergent_suffix() {
 }
 
 #[test]
-fn a_matching_or_uncommitted_peer_entry_does_not_justify_truncation() {
+fn repair_does_not_truncate_the_local_log_for_a_matching_or_uncommitted_peer_entry() {
     let disk = left_behind();
     flip_again(&disk, SHARED + 9, 17);
     let log = damaged(&disk);

@@ -190,7 +190,7 @@ fn a_corrupt_entry_that_may_be_committed_is_not_replaced_by_a_conflicting_one() 
 }
 
 #[test]
-fn rescanning_a_suspect_but_intact_segment_changes_no_file() {
+fn rescanning_an_intact_segment_for_suspected_corruption_changes_no_file() {
     let disk = filled("n0");
     drop(open(&disk, "n0"));
     let before = disk.contents();
@@ -203,7 +203,7 @@ fn rescanning_a_suspect_but_intact_segment_changes_no_file() {
 }
 
 #[test]
-fn a_suspect_segments_index_distinguishes_corruption_from_a_torn_tail() {
+fn a_segment_rescan_uses_the_index_file_to_distinguish_corruption_from_a_torn_tail() {
     let disk = left_behind();
     let index = last_of_sealed() - 2;
     let doubted = Some(open(&disk, "n0").reader().position_of(LogIndex(index)).unwrap());

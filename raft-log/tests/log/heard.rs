@@ -15,7 +15,7 @@ fn heard(term: u64) -> HeardOf {
 }
 
 #[test]
-fn the_peer_claims_file_is_updated_atomically_under_power_loss() {
+fn the_peer_log_progress_file_is_updated_atomically_under_power_loss() {
     let mut changed_at = None;
     for call in 1..=12 {
         let disk = SimDisk::new();
@@ -41,7 +41,7 @@ fn the_peer_claims_file_is_updated_atomically_under_power_loss() {
 }
 
 #[test]
-fn corruption_or_a_full_disk_is_not_fatal_for_the_peer_claims_file() {
+fn a_corrupt_or_unwritable_peer_log_progress_file_is_not_a_fatal_error() {
     let disk = SimDisk::new();
     let log = open(&disk);
     log.heard_file().store(&heard(1)).wait().unwrap();

@@ -133,7 +133,7 @@ fn replacing_a_conflicting_suffix_does_not_change_slices_held_by_readers() {
 }
 
 #[test]
-fn the_hard_state_survives_and_the_commit_is_bounded_by_the_log() {
+fn reopening_a_log_keeps_term_and_vote_and_clamps_the_commit_index_to_the_last_entry() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     assert_eq!(log.initial_state().unwrap().conf_state.voters, [1, 2, 3]);
@@ -293,7 +293,7 @@ fn a_raft_read_that_fails_on_corruption_invokes_the_failure_callback() {
 }
 
 #[test]
-fn a_read_crosses_into_the_next_segment_before_the_padding_is_written() {
+fn a_log_read_spans_two_segments_while_the_segment_rollover_is_still_unflushed() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     log.append(&[entry(1, 1, vec![1; 40_000])]).unwrap();

@@ -282,7 +282,7 @@ fn restarting_a_corrupt_log_from_a_later_snapshot_survives_power_loss() {
 }
 
 #[test]
-fn repair_rejects_a_snapshot_that_does_not_chain_to_an_intact_local_entry() {
+fn log_repair_rejects_a_peer_snapshot_that_cannot_be_verified_against_local_entries() {
     let third = IN_THE_THIRD[0].1;
     let first = first_of(&filled("n0"), 3);
     let disk = filled_from(0);
@@ -425,7 +425,7 @@ const UNREADABLE: &[Hurt] = &[
 ];
 
 #[test]
-fn a_snapshot_install_with_an_unreadable_marker_completes_and_forces_recovery() {
+fn an_interrupted_snapshot_install_completes_even_if_its_marker_file_is_unreadable() {
     let start = Position(5 * SEGMENT_BYTES_MIN);
     let (index, term) = (donated().get_metadata().index, donated().get_metadata().term);
     let mut seen = 0;
@@ -446,7 +446,7 @@ fn a_snapshot_install_with_an_unreadable_marker_completes_and_forces_recovery() 
 }
 
 #[test]
-fn an_unreadable_install_marker_uses_the_newest_snapshot_or_fails_if_it_is_stale() {
+fn resuming_a_snapshot_install_with_an_unreadable_marker_file_rejects_a_stale_snapshot() {
     let disk = (1..).find_map(with_marker).unwrap();
     let snapshot = Path::new(DIR).join(format!("{:020}.snapshot", 5 * SEGMENT_BYTES_MIN));
     UNREADABLE[1](&disk);

@@ -81,7 +81,7 @@ fn a_full_segment_is_identical_in_a_recycled_file_and_a_new_one() {
 }
 
 #[test]
-fn startup_zeroes_a_recycled_file_to_its_high_water_mark_or_else_to_its_end() {
+fn startup_zeroes_a_recycled_segments_whole_tail_only_if_its_high_water_mark_is_corrupt() {
     let (disk, log) = retained(2);
     let last = log.last_index();
     drop(log);
@@ -98,7 +98,7 @@ fn startup_zeroes_a_recycled_file_to_its_high_water_mark_or_else_to_its_end() {
 }
 
 #[test]
-fn stale_entries_in_place_of_durable_ones_are_reported_as_corrupt() {
+fn a_lost_write_that_exposes_old_entries_in_a_recycled_segment_is_reported_as_corrupt() {
     let (disk, log) = retained(2);
     drop(log);
     // As if the disk had lost the writes: entries that are whole, but of an earlier position.
@@ -108,7 +108,7 @@ fn stale_entries_in_place_of_durable_ones_are_reported_as_corrupt() {
 }
 
 #[test]
-fn a_newer_format_version_is_ignored_in_stale_data_but_rejected_in_the_trailer() {
+fn a_recycled_segment_rejects_a_newer_format_in_its_trailer_but_not_in_leftover_data() {
     let (disk, log) = retained(2);
     let (last, tail) = (log.last_index(), log.tail().0 % SEGMENT);
     drop(log);
@@ -127,7 +127,7 @@ fn a_newer_format_version_is_ignored_in_stale_data_but_rejected_in_the_trailer()
 }
 
 #[test]
-fn spare_segment_files_are_deleted_over_the_limit_and_at_startup() {
+fn segment_files_kept_for_reuse_are_deleted_when_too_many_and_at_startup() {
     let (disk, dir) = (SimDisk::new(), Path::new(DIR));
     let spares = || disk.list(dir).unwrap().iter().filter(|name| name.contains("spare")).count();
     let mut log = open(&disk, dir, 3);

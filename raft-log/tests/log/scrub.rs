@@ -142,7 +142,7 @@ fn an_unreadable_page_is_rewritten_once_all_its_entries_are_fetched() {
 }
 
 #[test]
-fn repairing_one_entry_of_an_unreadable_page_lists_the_others_as_missing() {
+fn repairing_one_entry_of_an_unreadable_page_queues_its_other_entries_for_repair() {
     let disk = filled();
     let (path, offset) = place(&open(&disk), 50);
     assert!(disk.lose_page(&path, offset));

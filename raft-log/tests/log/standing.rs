@@ -10,7 +10,7 @@ use raft_log::{Log, LogOptions, Past, SEGMENT_BYTES_MIN, Standing};
 use crate::support::empty::{open, options};
 
 #[test]
-fn the_recovery_stage_starts_as_new_and_each_change_survives_power_loss() {
+fn each_change_of_a_members_recovery_state_survives_power_loss() {
     let past = Past { term: 3, last_term: 2, last_index: 70 };
     let steps = [
         Standing::New,
@@ -49,7 +49,7 @@ fn the_recovery_stage_is_updated_atomically_under_power_loss() {
 }
 
 #[test]
-fn a_directory_whose_creation_was_cut_short_is_new_at_the_next_start() {
+fn a_log_directory_whose_creation_was_interrupted_by_power_loss_opens_as_a_new_log() {
     for call in 1..=30 {
         let disk = SimDisk::new();
         disk.power_off_at_call(call);
@@ -117,7 +117,7 @@ fn acks_before_fsync_force_recovery_after_a_reboot_but_not_a_process_restart() {
 }
 
 #[test]
-fn a_member_stays_a_voter_after_a_reboot_once_its_unsynced_flag_is_cleared() {
+fn a_member_that_stopped_acking_before_fsync_is_still_a_voter_after_a_reboot() {
     let disk = SimDisk::new();
     let mut log = open_in("first", &disk);
     log.set_standing(Standing::Voter).unwrap();
@@ -144,7 +144,7 @@ fn an_unknown_or_corrupt_boot_id_forces_recovery_after_unsynced_acks() {
 }
 
 #[test]
-fn a_crash_at_startup_does_not_hide_possible_loss_of_unsynced_acks() {
+fn a_member_that_acked_before_fsync_still_needs_recovery_after_a_second_power_loss() {
     for call in 1..=16 {
         let disk = SimDisk::new();
         let mut log = open_in("first", &disk);

@@ -54,7 +54,7 @@ fn intact(disk: &SimDisk) -> Vec<u64> {
 }
 
 #[test]
-fn offline_inspection_reports_an_intact_log_as_written() {
+fn offline_inspection_of_an_intact_log_finds_every_entry_and_no_corruption() {
     let (disk, _) = filled();
     for depth in [Depth::End, Depth::All] {
         let shown = overview(&disk, depth);

@@ -4,7 +4,7 @@ use simulation::coverage::Pairs;
 use simulation::features::Feature;
 
 #[test]
-fn coverage_counts_feature_pairs_and_omits_mutually_exclusive_ones() {
+fn simulation_coverage_counts_feature_pairs_and_omits_mutually_exclusive_ones() {
     let mut pairs = Pairs::default();
     pairs.take("terms=2 work:mqtt=5 work:tiers=1");
     pairs.take("terms=2 work:mqtt=5");

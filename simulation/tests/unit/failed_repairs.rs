@@ -28,11 +28,11 @@ fn surviving_writes(has_failed_sync: bool) -> [bool; 3] {
 }
 
 #[test]
-fn a_failed_sync_excuses_repairs_but_no_other_writes() {
+fn the_simulated_disk_can_persist_page_repairs_but_no_other_writes_of_a_failed_fsync() {
     assert_eq!(surviving_writes(true), [true, true, false]);
 }
 
 #[test]
-fn a_repair_that_was_never_synced_is_not_excused() {
+fn the_simulated_disk_drops_a_page_repair_on_power_loss_if_fsync_was_never_called() {
     assert_eq!(surviving_writes(false), [false; 3]);
 }

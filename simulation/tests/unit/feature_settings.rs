@@ -43,7 +43,7 @@ const NOT_DRAWN: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn each_config_key_is_randomized_or_excluded_with_a_reason() {
+fn every_broker_config_key_is_randomized_by_the_simulator_or_explicitly_excluded() {
     let mut drawn = BTreeSet::new();
     for parameters in (0..150).map(Parameters::of) {
         let text = broker_settings(&parameters, 0, 0, &PeerConfig::first(&parameters, 0));

@@ -4,7 +4,7 @@ use simulation::flaws::{noted_seed, noted_seeds};
 use simulation::machine::Flaw;
 
 #[test]
-fn recorded_seeds_cover_exactly_the_injected_bugs() {
+fn every_injected_bug_has_a_recorded_simulation_seed_and_no_unknown_bug_has_one() {
     let noted = noted_seeds().unwrap();
     let unknown = noted.lines().filter(|line| {
         let name = line.split(' ').next().unwrap_or_default();

@@ -9,7 +9,7 @@ fn send(message: u64, outcome: Outcome) -> Send {
 }
 
 #[test]
-fn an_acknowledged_send_is_tracked_as_pending_until_delivered() {
+fn the_simulator_tracks_an_acknowledged_send_as_pending_until_it_is_delivered() {
     let history = History::default();
     let queue = Queue { group: 0, id: 0 };
     let delivery = |message| Delivery { message, queue, offset: 0, position: 0 };

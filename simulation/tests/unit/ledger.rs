@@ -28,7 +28,7 @@ fn retained(keeps: RetentionPolicy, reader: Reader) -> Ledger {
 }
 
 #[test]
-fn the_ledger_requires_delivery_while_a_topic_or_queue_retains_the_message() {
+fn checker_requires_delivery_of_a_message_as_long_as_its_topic_or_queue_retains_it() {
     for (keeps, reader, first_owed) in [
         (RetentionPolicy::AsTheLog, Reader::Puller, None),
         (RetentionPolicy::AsTheLog, Reader::Queue("work"), Some("0")),
@@ -41,14 +41,14 @@ fn the_ledger_requires_delivery_while_a_topic_or_queue_retains_the_message() {
 }
 
 #[test]
-fn the_ledger_applies_default_retention_to_an_auto_created_topic() {
+fn checker_assumes_default_retention_for_an_auto_created_topic() {
     let mut ledger = retained(RetentionPolicy::ForEver, Reader::Puller);
     ledger.logs.entry(0).or_default().configured.clear();
     assert_eq!(ledger.owed(), None);
 }
 
 #[test]
-fn the_ledger_flags_a_copy_in_a_second_broker_group_as_a_duplicate() {
+fn checker_flags_a_message_stored_in_two_broker_groups_as_a_duplicate() {
     let mut ledger = retained(RetentionPolicy::AsTheLog, Reader::Puller);
     let copy = Record { number: 0, position: 0, stored_ms: 0, key: None, is_tombstone: false };
     ledger.place((1, ID.1, 0), 0, copy);
@@ -56,7 +56,7 @@ fn the_ledger_flags_a_copy_in_a_second_broker_group_as_a_duplicate() {
 }
 
 #[test]
-fn the_ledger_flags_compaction_that_keeps_an_old_value_but_not_the_newest() {
+fn checker_flags_compaction_that_keeps_a_keys_old_value_but_drops_the_newest() {
     for (offset, is_right) in [(1, true), (0, false)] {
         let ledger = retained(RetentionPolicy::NewestOfEachKey, Reader::Puller);
         ledger.judge_read("n0", ID, &[(offset, Some(offset as u64))].into(), 2);

@@ -3,7 +3,7 @@
 use simulation::workload::message::{body, number_of};
 
 #[test]
-fn a_message_number_round_trips_through_its_body_and_altered_bodies_are_rejected() {
+fn a_simulated_message_body_decodes_to_its_sequence_number_unless_altered() {
     for number in [0, 1, 77, u64::MAX] {
         let mut bytes = body(number, 300);
         assert_eq!(number_of(&bytes, 300), Some(number));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use simulation::record::{LAST_EVENTS, Record};
 
 #[test]
-fn the_run_log_keeps_all_key_events_but_only_the_latest_detail_events() {
+fn the_simulation_trace_keeps_all_major_events_but_only_the_latest_minor_ones() {
     let record = Record::default();
     record.add(Duration::ZERO, "power goes".to_owned(), true);
     (0..LAST_EVENTS).for_each(|n| record.add(Duration::ZERO, format!("event {n};"), false));

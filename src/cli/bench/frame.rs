@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patched_frame_template_is_a_valid_send_request() {
+    fn the_benchmark_frame_template_produces_valid_send_requests() {
         let template = SendTemplate::new("T", "broker-a", 11, None, b"hello");
         let mut out = BytesMut::new();
         template.write(&mut out, 7, 1_700_000_000_123, UniqueId { run: 0xAB, sequence: 1 });
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timed_message_id_is_unique_and_round_trips_its_send_time() {
+    fn a_benchmark_message_id_is_unique_and_round_trips_its_send_time() {
         let begun = Duration::from_micros(3_600_000_123);
         let id = |connection, number| UniqueId::timed(7, begun, connection, number);
         let mut text = [0u8; 32];

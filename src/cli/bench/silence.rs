@@ -100,7 +100,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[tokio::test]
-    async fn a_pause_counts_as_a_stall_only_with_requests_in_flight() {
+    async fn the_benchmark_counts_a_response_gap_as_a_stall_only_with_requests_in_flight() {
         let start = Instant::now();
         let mut watch = StallDetector::new("a", "h:1", start);
         assert_eq!(watch.heard(start + 10 * MS, start + 5 * MS), None);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leader_change_is_reported_even_after_a_short_stall() {
+    async fn the_benchmark_reports_a_leader_change_even_if_sends_stall_only_briefly() {
         let start = Instant::now();
         let mut watch = StallDetector::new("a", "h:1", start);
         watch.heard(start + 10 * MS, start);

@@ -158,7 +158,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_offset_is_translated_to_the_first_message_that_was_not_consumed(
+        fn mirroring_maps_a_consumer_offset_to_the_first_unconsumed_target_message(
             steps in prop::collection::vec((0..2usize, prop::bool::weighted(0.3)), 0..300),
             consumed: prop::sample::Index,
         ) {
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn offset_translation_skips_a_gap_but_not_the_next_message() {
+    fn mirror_offset_translation_skips_missing_offsets_but_no_unconsumed_message() {
         let mut ledgers = Ledgers::default();
         [0, 3, 4].into_iter().for_each(|offset| ledgers.target.note(offset, Some(offset)));
         ledgers.target.note_gap(1..3);

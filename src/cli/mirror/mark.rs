@@ -104,7 +104,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn mirroring_a_retry_message_strips_its_source_position_property() {
+    fn mirroring_a_retry_message_strips_the_property_with_its_original_queue_offset() {
         let copy = marked(
             &queue("%RETRY%g"),
             &record(7, b"RAFTMQ_FIRST_PLACE\x01t:0:0:9:a\x02KEYS\x01k"),

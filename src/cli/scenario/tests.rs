@@ -45,7 +45,7 @@ fn scenario_file_errors_give_the_line_number_and_advice() {
 }
 
 #[test]
-fn a_machine_heals_only_when_its_last_overlapping_fault_ends() {
+fn overlapping_injected_faults_keep_a_node_partitioned_until_the_last_one_ends() {
     let rows = "{ at = '2s', do = 'silence', on = 'n1', for = '4s' },
                 { at = '1s', do = 'partition', on = 'follower', for = '2s' },
                 { at = '2s', do = 'kill', on = 'follower' },";
@@ -91,7 +91,7 @@ fn scenarios_ignore_paths_and_addresses_in_a_users_broker_config() {
 }
 
 #[test]
-fn a_send_outage_lasting_to_the_end_of_a_run_counts_against_the_pause_limit() {
+fn a_fault_scenario_fails_if_a_send_outage_still_ongoing_at_its_end_is_too_long() {
     let scenario = Scenario { longest_pause: Some(seconds(2)), ..Scenario::default() };
     let mut run_record = RunRecord::new(3);
     [5, 7].into_iter().for_each(|at_s| run_record.count_send(seconds(at_s), true));

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn every_queue_has_exactly_one_owner() {
+    fn queue_allocation_assigns_every_queue_to_exactly_one_consumer() {
         for members in 1..=7 {
             let names: Vec<String> = (0..members).map(|m| format!("client-{m}")).collect();
             for count in 0..=20 {

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_name_that_is_empty_or_a_path_is_rejected() {
+    fn the_local_offset_store_rejects_an_empty_or_path_like_client_instance_name() {
         let folder = tempfile::tempdir().unwrap();
         for wrong in ["", "..", "a/b"] {
             assert!(LocalOffsets::open(folder.path(), wrong, "g").is_err(), "{wrong:?}");

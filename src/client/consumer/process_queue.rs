@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_pulled_or_consumed_twice_is_counted_once() {
+    fn the_consumer_buffer_counts_the_bytes_of_a_message_pulled_twice_only_once() {
         let mut queue = ProcessQueue::new(0, None);
         queue.pulled([(0, 5)].into_iter(), 1);
         queue.pulled([(0, 5)].into_iter(), 1);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_start_offset_is_committed_if_no_offset_is_stored() {
+    fn a_consumer_commits_its_starting_offset_if_the_queue_has_no_committed_offset() {
         assert_eq!(ProcessQueue::new(7, None).to_commit(), Some(7));
     }
 }

@@ -121,7 +121,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[tokio::test(start_paused = true)]
-    async fn rates_are_those_of_the_last_minute_and_failures_those_of_the_last_hour() {
+    async fn consumer_stats_report_rates_over_one_minute_and_failures_over_one_hour() {
         let rates = Rates::new();
         assert_eq!(rates.status(), ConsumeStatus::default());
         advance(Duration::from_secs(20)).await;

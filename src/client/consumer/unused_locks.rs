@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unused_queue_locks_are_released_when_the_queue_is_reassigned() {
+    fn a_consumer_unlocks_a_queue_that_is_reassigned_before_consumption_starts() {
         let queue = |topic: &str, queue_id| MessageQueue {
             topic: topic.to_owned(),
             broker_name: "a".to_owned(),

@@ -226,7 +226,7 @@ mod tests {
     use crate::policy::{Action, Resource, ResourceKind};
 
     #[test]
-    fn an_account_round_trips() {
+    fn an_acl_account_round_trips_with_its_rules() {
         let mut account = Account::new(Secret::new("s"), false);
         assert_eq!(Account::decode(&account.encode("u")).unwrap(), account);
         account.is_enabled = false;

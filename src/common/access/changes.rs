@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_is_added_replaced_and_removed_by_its_resource() {
+    fn adding_and_removing_acl_rules_by_resource_is_idempotent() {
         let account = create_user("u", &user("one")).unwrap();
         let two = add_rules(&account, &rules(&["Topic:a", "Topic:b"], None)).unwrap();
         assert_eq!(add_rules(&two, &rules(&["Topic:a"], Some("Custom"))).unwrap(), two);

@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_mqtt_filter_grant_applies_unless_a_deny_rule_is_at_least_as_specific() {
+    fn an_mqtt_acl_allow_rule_applies_unless_a_deny_rule_is_at_least_as_specific() {
         let own = "Topic:fleet/${clientId}/# Pub Allow";
         for (rules, client_id, topic, name, is_allowed) in [
             (&[own][..], "7", "fleet", "fleet/7/speed", true),
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_cannot_match_is_refused() {
+    fn an_acl_rule_with_a_malformed_mqtt_or_amqp_resource_is_rejected() {
         let is_valid =
             |name: &str| validate(&account(&[&format!("Topic:{name} Pub Deny")]).custom[0]).is_ok();
         for name in [
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn users_have_equal_rights_only_with_the_same_nonempty_untemplated_rules() {
+    fn user_rights_compare_equal_only_for_the_same_nonempty_acl_without_placeholders() {
         let (a, b, personal) =
             ("Topic:a Pub Allow", "Topic:b Pub Allow", "Topic:a/${username} Pub Allow");
         assert!(have_same_rights(&account(&[a, b]), &account(&[b, a])));

@@ -331,7 +331,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_grant_on_a_dlq_system_topic_or_light_queue_must_name_it_explicitly() {
+    fn an_explicit_acl_grant_on_an_internal_topic_allows_reading_its_messages() {
         let light = "INNER_MULTI_DISPATCH=%LMQ%a;INNER_MULTI_QUEUE_OFFSET=0;";
         for (rule, topic, properties, is_read) in [
             ("Topic:%DLQ%g Sub Allow", "%DLQ%g", "RETRY_TOPIC=Pay;", true),

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_descriptor_limit_keeps_a_reserve_that_clients_cannot_use() {
+    fn client_connections_cannot_use_the_reserved_file_descriptors() {
         for (limit, kept) in [(64, 32), (256, 96), (1024, 256), (65_536, 1024), (u64::MAX, 1024)] {
             let files = OpenFiles::limited_to(limit);
             assert_eq!(files.kept(), kept, "of {limit}");

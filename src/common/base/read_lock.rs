@@ -131,14 +131,14 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "recursive read")]
-    fn two_borrows_in_one_statement_panic_as_a_recursive_read_lock() {
+    fn borrowing_a_watch_channel_twice_at_once_panics_as_a_recursive_read_lock() {
         let pair = Watched::from(watch::channel(1..2).1);
         let _both = (pair.borrow().start, pair.borrow().end);
     }
 
     #[tokio::test]
     #[should_panic(expected = "recursive read")]
-    async fn a_borrow_in_a_wait_predicate_panics_as_a_recursive_read_lock() {
+    async fn borrowing_a_watch_channel_in_its_wait_predicate_panics_as_a_recursive_lock() {
         let number = Watched::from(watch::channel(1).1);
         let _ = number.clone().wait_for(|_| *number.borrow() == 1).await;
     }

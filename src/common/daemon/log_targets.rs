@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_filter_with_present_targets_is_unchanged() {
+    fn a_log_filter_without_legacy_module_names_is_not_rewritten() {
         let filter = "[span]=off,info,raft=warn,raftmq=warn,raftmq_net=debug,raftmq_broker::role";
         assert_eq!(with_present_targets(filter), filter);
     }

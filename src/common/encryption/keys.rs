@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_key_unwraps_older_keys_but_not_the_reverse() {
+    fn the_newest_encryption_key_can_read_old_data_but_an_old_key_cannot_read_new_data() {
         let member = keys(&line(1), &[]);
         let oldest = member.encrypt(seal(&member, AES), 1, b"old").unwrap();
         for number in 1..=5 {
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_file_allows_comments_and_crlf_and_an_invalid_one_keeps_the_loaded_keys() {
+    fn reloading_an_invalid_encryption_key_file_fails_and_keeps_the_loaded_keys() {
         let text = format!("# new\r\n  {}\r\n\r\n{}", "Ab".repeat(32), line(1));
         let keys = keys(&text, &[]);
         let before = (keys.current(), keys.known());
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn reloading_a_key_file_never_exposes_the_active_key_to_another_key() {
+    fn a_key_file_reload_never_lets_a_retired_or_unrelated_key_unwrap_the_active_key() {
         let [old, new] = [1, 2].map(|number| seal(&keys(&line(number), &[]), AES));
         let member = keys(&(line(1) + &line(2)), &[]);
         member.follow(old, []);

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_pending_access_check_exhausts_the_budget_until_it_completes() {
+    fn access_checks_are_rejected_while_a_pending_one_exhausts_their_memory_budget() {
         let (questions, small) = (Questions::default(), RemotingCommand::request(105));
         let large = small.clone().with_body(vec![0; 40 << 20]);
         let room = questions.take(&large);

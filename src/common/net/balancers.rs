@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_listed_balancer_may_omit_the_proxy_header_or_client_address() {
+    async fn a_trusted_load_balancer_may_omit_the_proxy_protocol_header_or_client_address() {
         for own in [&b"PRI * HTTP/2.0"[..], b"AMQP", b"\0\0\0\x08", b""] {
             assert_eq!(seen("127.0.0.1", own).await.unwrap(), ("127.0.0.1".into(), own.into()));
         }

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_body_of_a_message_is_not_read_as_json() {
+    fn json_request_limits_do_not_apply_to_message_bodies() {
         let with = |code| RemotingCommand::request(code).with_body("{}".repeat(100_000));
         assert_eq!(check(&with(request::SEND_MESSAGE_V2)), Ok(()));
         assert_eq!(check(&with(request::LOCK_BATCH_MQ)), Err(JsonOverLimit::Containers.into()));

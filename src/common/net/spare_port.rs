@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_configured_listener_takes_over_its_port_from_an_optional_listener() {
+    async fn a_default_listener_releases_its_port_to_an_explicitly_configured_listener() {
         let unasked = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = unasked.local_addr().unwrap();
         let calls = Calls::for_port(address.port()).unwrap();

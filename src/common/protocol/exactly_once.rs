@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exactly_once_input_name_round_trips_and_malformed_ones_are_rejected() {
+    fn an_exactly_once_source_message_reference_round_trips_and_is_validated() {
         let name = InputName { group: "g", broker_name: "b", position: 7, message_id: "a:1" };
         assert_eq!(InputName::parse(&name.to_string()), Some(name));
         for wrong in ["", "g:b:7", "g:b:7:", "g::7:id", "g:b:-7:id", "b:7:id", "g:b:null:id"] {

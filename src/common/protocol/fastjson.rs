@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nested_json_object_keys_are_rejected_before_escaping_expands_them() {
+    fn fastjson_with_deeply_nested_objects_as_map_keys_is_rejected() {
         let body = format!(r#"{}"a":1}}{}"#, "{".repeat(30), ":1}".repeat(29));
         assert_eq!(normalize(body.as_bytes()), Err(2));
     }

@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn expressions_without_a_tag_are_refused() {
+    fn a_tag_subscription_consisting_only_of_separators_is_rejected() {
         assert!(SubscriptionData::from_tags("T", "||", 0).is_err());
         assert_eq!(SubscriptionData::from_tags("T", "", 0).unwrap().sub_string, "*");
     }

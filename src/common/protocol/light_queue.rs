@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn message_properties_record_the_offset_in_each_light_queue() {
+    fn multi_dispatch_properties_record_the_offset_in_each_target_queue() {
         let message = naming("%LMQ%a,%LMQ%b%c d");
         let queues: Vec<&str> = wanted(&message).unwrap().unwrap().collect();
         assert_eq!(queues, ["%LMQ%a", "%LMQ%b%c d"]);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_or_duplicate_light_queue_names_are_rejected() {
+    fn invalid_or_duplicate_multi_dispatch_queue_names_are_rejected() {
         for name in
             ["Orders", "%LMQ%", "", "%LMQ%a/b", "%LMQ%a\n", &format!("%LMQ%{}", "a".repeat(251))]
         {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn light_queue_offsets_always_fit_the_properties_of_an_accepted_message() {
+    fn multi_dispatch_is_rejected_if_queue_offsets_could_exceed_the_properties_size_limit() {
         let many = |count: usize| {
             let names: Vec<String> = (0..count).map(|number| format!("%LMQ%{number}")).collect();
             naming(&names.join(","))
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_dead_letter_and_system_topics_have_no_light_queues() {
+    fn retry_dead_letter_and_delay_topics_do_not_support_multi_queue_dispatch() {
         assert!(has_light_queues("Orders"));
         for topic in ["%RETRY%g", "%DLQ%g", names::SCHEDULE_TOPIC, names::TIMER_TOPIC] {
             assert!(!has_light_queues(topic), "{topic}");

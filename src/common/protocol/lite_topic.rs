@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lite_topic_has_a_light_queue_of_its_own() {
+    fn a_lite_topics_queue_name_round_trips_its_parent_topic_and_own_name() {
         let own = queue("Chats", "session-7");
         assert_eq!(own, "%LMQ%$Chats$session-7");
         assert_eq!(parts(&own), Some(("Chats", "session-7")));

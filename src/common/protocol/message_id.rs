@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offset_id_has_the_documented_form() {
+    fn an_offset_message_id_encodes_store_host_and_offset_as_hex() {
         let id = OffsetMessageId { store_host: "10.0.0.1:10911".parse().unwrap(), offset: 0x123 };
         assert_eq!(id.to_string(), "0A00000100002A9F0000000000000123");
         assert_eq!(OffsetMessageId::decode("0A00000100002A9F0000000000000123"), Ok(id));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn unique_ids_differ_and_have_the_usual_length() {
+    fn generated_message_ids_are_distinct_and_32_characters_long() {
         let generator = UniqueIdGenerator::new("10.0.0.1".parse().unwrap(), 31_337, 7);
         let first = generator.next(1_700_000_000_000);
         let second = generator.next(1_700_000_000_000);

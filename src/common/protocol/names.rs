@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_reply_and_system_names_are_recognized() {
+    fn retry_reply_and_system_topics_are_recognized_by_name() {
         assert_eq!(group_of_retry_topic("%RETRY%NS%g"), Some("NS%g"));
         assert_eq!(group_of_retry_topic("%DLQ%g"), None);
         assert!(is_system_topic(TIMER_TOPIC));

@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn mapped_v4_addresses_are_stored_as_v4() {
+    fn a_record_stores_an_ipv4_mapped_ipv6_host_as_ipv4() {
         let mut parts = sample(b"x", "T", b"");
         parts.born_host = "[::ffff:10.0.0.9]:5555".parse().unwrap();
         let mut out = BytesMut::new();

@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn expressions_split_at_double_bars() {
+    fn tag_expressions_are_split_at_the_or_operator_and_trimmed() {
         let tags: Vec<_> = split_expression("TagA || TagB||  ||TagC ").collect();
         assert_eq!(tags, ["TagA", "TagB", "TagC"]);
     }

@@ -61,7 +61,7 @@ mod tests {
     const DAY_MS: i64 = 86_400_000;
 
     #[test]
-    fn a_timer_due_time_round_trips_through_queue_id_and_tag() {
+    fn a_delivery_time_encoded_as_timer_queue_id_and_tag_code_round_trips() {
         for near_ms in [0, 1_000, NOW_MS] {
             for ahead_ms in [-400 * DAY_MS, -1, 0, 1, 999, 3_600_000, 12 * DAY_MS, 400 * DAY_MS] {
                 let due = near_ms + ahead_ms;
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_range_lists_each_timer_queue_once() {
+    fn a_time_range_maps_to_timer_wheel_slots_without_duplicates() {
         let slot_ms = 1 << SLOT_BITS;
         let queues = |from_ms, until_ms| queues_of(from_ms, until_ms).collect::<Vec<_>>();
         assert_eq!(queues(slot_ms - 1, slot_ms - 1), [0]);

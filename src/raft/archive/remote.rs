@@ -276,7 +276,7 @@ mod tests {
 
     #[tokio::test]
     #[allow(clippy::disallowed_methods, reason = "another program writes this file")]
-    async fn renewed_credentials_are_read() {
+    async fn the_s3_client_reloads_rotated_credentials_from_their_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let write = |token: &str| {
             let keys = "aws_access_key_id = a\r\naws_secret_access_key=s\r\naws_session_token";

@@ -158,7 +158,7 @@ async fn an_interrupted_upload_leaves_a_log_prefix_and_can_resume() {
 }
 
 #[tokio::test]
-async fn a_divergent_log_with_the_same_history_id_is_archived_separately() {
+async fn archiving_a_diverged_log_creates_a_second_copy_instead_of_overwriting() {
     let (_, archive) = in_memory();
     copy(&archive, &log_of(0), 50).await.unwrap();
     copy(&archive, &log_of(1), 60).await.unwrap();
@@ -199,7 +199,7 @@ async fn a_truncated_corrupt_or_swapped_archive_object_is_named_in_the_error() {
 }
 
 #[tokio::test]
-async fn interrupted_pruning_keeps_the_segments_needed_to_restore_to_the_cutoff() {
+async fn interrupted_archive_pruning_can_be_retried_without_losing_retained_entries() {
     let ((store, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, ENTRIES).await.unwrap();
     let (whole, all) = (store.0.lock().clone(), entries(&log));
@@ -221,7 +221,7 @@ async fn interrupted_pruning_keeps_the_segments_needed_to_restore_to_the_cutoff(
 }
 
 #[tokio::test]
-async fn a_small_block_cache_serves_every_entry_except_those_of_a_lost_block() {
+async fn the_archive_cache_serves_all_entries_of_intact_blocks_within_its_memory_limit() {
     let ((store, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, ENTRIES).await.unwrap();
     let head = archive.heads().await.unwrap().remove(0);
@@ -255,7 +255,7 @@ async fn a_small_block_cache_serves_every_entry_except_those_of_a_lost_block() {
 }
 
 #[tokio::test]
-async fn a_request_prefetches_as_many_blocks_as_its_share_of_the_cache_holds() {
+async fn archive_prefetch_is_limited_to_a_fraction_of_the_block_cache() {
     let ((_, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, ENTRIES).await.unwrap();
     let head = archive.heads().await.unwrap().remove(0);
@@ -285,7 +285,7 @@ async fn chosen(archive: &Archive, target: Target) -> Result<Vec<u64>, RunChoice
 }
 
 #[tokio::test]
-async fn restore_picks_the_history_covering_the_target_and_rejects_ambiguous_overlaps() {
+async fn restore_picks_the_archived_log_covering_the_restore_point_or_fails_if_ambiguous() {
     for (second, target, expected) in [
         (restored_at(25), Target::Last, Ok(vec![8])),
         (restored_at(25), Target::Time(15), Ok(vec![7])),
@@ -307,7 +307,7 @@ async fn restore_picks_the_history_covering_the_target_and_rejects_ambiguous_ove
 }
 
 #[tokio::test]
-async fn restore_does_not_fall_back_to_an_old_history_if_the_newest_is_corrupt() {
+async fn restore_does_not_fall_back_to_an_older_archived_log_if_the_newest_is_corrupt() {
     let ((store, archive), second) = (in_memory(), restored_at(25));
     copy(&archive, &log_of(0), 20).await.unwrap();
     copy_as(&second, &archive, &log_of(1), 30).await.unwrap();
@@ -331,7 +331,7 @@ async fn restore_does_not_fall_back_to_an_old_history_if_the_newest_is_corrupt()
 }
 
 #[tokio::test]
-async fn a_superseded_archive_does_not_block_pruning_of_its_successor() {
+async fn a_log_archived_before_a_restore_does_not_block_pruning_of_the_new_log() {
     let ((_, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, 20).await.unwrap();
     copy_as(&restored_at(25), &archive, &log, ENTRIES).await.unwrap();

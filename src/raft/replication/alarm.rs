@@ -68,7 +68,7 @@ mod tests {
     const STEP: Duration = Duration::from_millis(100);
 
     #[tokio::test(start_paused = true)]
-    async fn an_alarm_fires_at_its_most_recently_set_deadline() {
+    async fn a_resettable_timer_fires_at_its_most_recently_set_deadline() {
         let begin = Instant::now();
         let mut alarm = Alarm::new();
         alarm.at(begin).await;
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_alarm_fires_even_if_its_task_exhausted_the_tokio_coop_budget() {
+    async fn a_resettable_timer_fires_even_if_its_task_exhausted_the_tokio_coop_budget() {
         let begin = Instant::now();
         let mut alarm = Alarm::new();
         let wait = async {
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_alarm_wakes_the_task_that_polled_it_last() {
+    async fn a_resettable_timer_wakes_the_task_that_polled_it_last() {
         let begin = Instant::now();
         let mut alarm = Alarm::new();
         assert!(timeout(STEP, alarm.at(begin + 3 * STEP)).await.is_err());

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_exchanges_voters_and_standbys_and_can_be_taken_back_or_reversed() {
+    fn a_switch_to_the_standby_site_swaps_voters_and_learners_and_is_reversible() {
         assert!(!two_sites().is_changing());
         assert_eq!(standby(4, "d:1").begin(&two_sites(), |_| true), Ok(None));
         let learning = begun(&two_sites(), &switch(&[4, 5]));
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_former_members_are_forgotten() {
+    fn a_full_member_address_table_evicts_the_oldest_removed_members() {
         let replace = |current: GroupMembers, id: u64| {
             next_step(&next_step(&begun(&current, &change(&[(id + 1, "c:1")], &[id]))))
         };

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_time_jumps_only_after_three_of_five_clocks_are_sampled_ahead() {
+    fn leader_timestamps_jump_forward_only_when_a_majority_of_member_clocks_are_ahead() {
         let mut options = ReplicaOptions::new("c", "g", 1, Listen::Address(String::new()));
         options.peers = (2..=5).map(|id| (id, format!("n{id}:1"))).collect();
         let members = raft_log::GroupMembers::first((1..=5).collect(), options.peers.clone());

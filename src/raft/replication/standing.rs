@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_member_awaits_all_peers_and_targets_the_most_advanced_log() {
+    fn a_wiped_member_awaits_all_peers_and_recovers_up_to_the_most_up_to_date_log() {
         let voter = |term, last_term, last| report(StandingKind::Voter, term, last_term, last);
         let one = reports(&[(2, voter(7, 7, 50))]);
         assert_eq!(
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_lost_entries_no_peer_has_recovers_in_a_later_term() {
+    fn a_recovering_member_bumps_its_term_if_no_peer_has_the_entries_it_lost() {
         let voter = || report(StandingKind::Voter, 7, 7, 50);
         let heard = reports(&[(2, voter()), (3, voter())]);
         let term_after = |term, index| {
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_member_ignores_standbys_when_choosing_its_recovery_target() {
+    fn a_wiped_member_recovers_up_to_the_voters_last_index_and_ignores_learners() {
         let mut group = group_of(4);
         (group.version, group.voters, group.goal, group.standbys) =
             (1, [1, 2].into(), [1, 2].into(), [3, 4].into());

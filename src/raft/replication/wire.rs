@@ -637,7 +637,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decoded_payload_is_a_slice_of_the_frame() {
+    fn decoding_a_raft_message_does_not_copy_entry_payloads() {
         let mut message = eraftpb::Message::default();
         message.set_entries(vec![entry(1, vec![5; 5000])].into());
         let (frame, _) = frame_of(message);

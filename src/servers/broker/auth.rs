@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proxied_clients_are_identified_individually_for_limits() {
+    fn quotas_identify_a_proxied_request_by_its_original_user_not_the_proxy() {
         let from = IpAddr::from([10, 0, 0, 1]);
         let asked_by_ann = || RemotingCommand::request(310).with_ext(ASKED_BY, "ann");
         let super_user = Account::new(Secret::new("secret"), true);

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_sharing_a_disk_are_counted() {
+    fn brokers_count_as_sharing_a_disk_only_if_their_stores_are_on_one_file_system() {
         let here = tempfile::tempdir().unwrap();
         let config = |directory: &Path| {
             let group = "dLegerGroup=g\nbrokerName=g\ndLegerPeers=n0-h:1\ndLegerSelfId=n0";

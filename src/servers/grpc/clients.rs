@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_client_report_to_brokers_is_truncated_to_its_size_limit() {
+    async fn the_list_of_grpc_clients_sent_to_brokers_is_truncated_to_its_size_limit() {
         let clients = Clients::default();
         for number in 0..3_000 {
             let client_id = format!("client {number} {}", "\u{1}".repeat(100));

@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_unary_request_is_one_whole_message_within_the_limit() {
+    async fn a_unary_grpc_request_is_rejected_if_oversized_or_not_exactly_one_message() {
         let read = async |body: &'static str| {
             unary_request(Body::new(body.to_owned()), 2).await.map_err(|it| it.code())
         };
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_unary_response_is_one_frame_and_a_status() {
+    async fn a_unary_grpc_response_has_one_length_prefixed_message_and_an_ok_trailer() {
         let (head, body) = unary_response(Bytes::from("ab")).into_parts();
         assert_eq!(head.headers[CONTENT_TYPE], "application/grpc");
         let body = body.collect().await.unwrap();

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn client_errors_map_to_status_codes_and_timeouts_use_the_last_error() {
+    fn broker_request_errors_map_to_grpc_status_codes() {
         let code = |error: ClientError| Status::from(error).code;
         let refused = |code| ClientError::Refused { address: "a".into(), code, remark: "".into() };
         let late = |last| ClientError::Budget {

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn broker_aliases_survive_leader_loss_and_are_updated_by_the_new_leader() {
+    fn read_only_broker_aliases_in_routes_survive_leader_loss_and_update_on_failover() {
         let mut table = group_of_three();
         assert_eq!(route(&table, "T"), ["a h:1 4/4", "a@2 h:2 0/4", "a@3 h:3 0/4"]);
         table.unregister("a", "h:1");
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn ordered_and_transactional_topics_get_no_broker_aliases() {
+    fn routes_of_ordered_and_transactional_topics_list_no_read_only_broker_aliases() {
         let plain = TopicConfig::new("T", 4, 6);
         let of_type = |kind: &str| TopicConfig {
             attributes: [("message.type".to_owned(), kind.to_owned())].into(),
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn broker_aliases_appear_in_the_broker_table_but_not_the_cluster_table() {
+    fn cluster_info_lists_broker_name_aliases_as_brokers_but_not_as_cluster_members() {
         let table = group_of_three();
         let mut info = table.cluster_info();
         table.list_aliases(&mut info);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn internal_topics_and_topics_on_two_broker_groups_get_no_aliases() {
+    fn routes_of_internal_or_multi_broker_topics_list_no_read_only_broker_aliases() {
         let mut table = group_of_three();
         for topic in ["%RETRY%g", "TBW102"] {
             assert_eq!(route(&table, topic), ["a h:1 4/4"]);

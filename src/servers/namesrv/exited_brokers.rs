@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn broker_exit_reports_survive_disconnects_and_are_bounded_by_age_and_count() {
+    fn the_name_server_keeps_broker_exit_reasons_up_to_an_age_and_count_limit() {
         let (mut ended, reason) = (ExitedBrokers::default(), "é".repeat(REASON_BYTES_MAX));
         let words = ExitReport { member: 1, exit_code: 3, reason };
         ended.record_exit_report(0, ("a".into(), "h:0".into()), words);

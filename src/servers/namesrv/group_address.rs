@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn routes_give_clients_the_group_address_and_tools_the_member_addresses() {
+    fn routes_give_clients_a_raft_groups_shared_address_and_admin_tools_each_members() {
         let (mut table, members) = (RouteTable::new(1_000), "0=h:1 2=h:2");
         for (broker_id, at) in [(0, "h:1"), (2, "h:2")] {
             let (broker_name, broker_addr) = ("a".to_owned(), at.to_owned());

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unrelated_group_with_the_same_name_is_fenced_until_the_first_unregisters() {
+    fn a_second_raft_group_with_the_same_broker_name_is_fenced_until_the_first_leaves() {
         let (first, second, mut server) = (History::founded(1), History::founded(2), Server::new());
         assert_eq!(server.lead("one:1", 7, of(&first)), None);
         assert_eq!(server.lead("two:1", 9, of(&second)), Some(first));
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_raft_group_is_routed_at_once_and_fences_its_predecessor() {
+    fn the_name_server_routes_to_a_replacement_raft_group_at_once_and_fences_the_old_one() {
         for old in [Some(History::founded(1)), None] {
             let (new, mut server) = (History::successor_of(old.as_ref(), 2), Server::new());
             let of_old = HistoryClaim { history: old, set_back_from: None };
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_with_a_lower_term_is_accepted_only_with_proof_of_a_rollback() {
+    fn the_name_server_accepts_a_lower_leader_term_only_if_rolled_back_from_the_current() {
         let (history, mut server) = (History::founded(1), Server::new());
         let set_back = |term| HistoryClaim { set_back_from: Some(term), ..of(&history) };
         server.lead("one:1", 7, of(&history));
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_exists_only_if_another_member_registered_with_a_nonzero_term() {
+    fn the_name_server_reports_a_raft_group_as_existing_only_if_a_peer_has_a_nonzero_term() {
         let mut server = Server::new();
         server.lead("one:1", 0, HistoryClaim::default());
         assert!(!server.0.group_exists(&server.1, &registration("two:1", 0)));

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn the_route_settle_time_counts_down_from_name_server_startup() {
+    fn the_name_servers_wait_for_broker_registrations_counts_down_from_startup() {
         let config = NamesrvConfig::from_text("").unwrap();
         let settle_remaining_ms =
             |now_ms| Readiness::new(1_000).settle_remaining_ms(now_ms, &config);
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn need_wait_for_service_delays_serving_by_45_seconds() {
+    fn the_need_wait_for_service_setting_delays_name_server_readiness_by_45_seconds() {
         let config = NamesrvConfig::from_text("needWaitForService=true").unwrap();
         let readiness = Readiness::new(0);
         assert!(!readiness.serves(44_999, &config));

@@ -126,7 +126,7 @@ fn a_late_follower_registration_does_not_unseat_the_leader() {
 }
 
 #[test]
-fn a_leader_that_stepped_down_in_its_own_term_leaves_id_zero_empty() {
+fn a_route_has_no_master_after_the_leader_reregisters_as_follower_in_the_same_term() {
     play(
         "reg A 0 3 1
          reg A 1 3 1
@@ -220,7 +220,7 @@ fn a_broker_registration_expires_unless_heartbeats_refresh_it() {
 }
 
 #[test]
-fn unregistering_removes_the_address_whatever_its_id() {
+fn unregistering_removes_a_leader_or_follower_from_the_route_table_by_address() {
     play(
         "reg A 0 3 1
          reg B 2 3 2
@@ -267,7 +267,7 @@ fn brokers_without_raft_terms_follow_rocketmq_registration_rules() {
 }
 
 #[test]
-fn only_the_current_leaders_registration_updates_topic_queues() {
+fn the_name_server_takes_topic_configs_only_from_the_current_leader() {
     let mut table = RouteTable::new(120_000);
     table.register(0, leading("A", 3, 1, &[("T", 6)]));
     let route = table.route("T").unwrap();
@@ -286,7 +286,7 @@ fn only_the_current_leaders_registration_updates_topic_queues() {
 }
 
 #[test]
-fn a_topic_missing_from_a_registration_is_deleted_only_on_request() {
+fn the_name_server_drops_topics_a_broker_stops_listing_only_with_the_delete_flag() {
     let mut table = RouteTable::new(120_000);
     table.register(0, leading("A", 3, 1, &[("T", 6), ("U", 6)]));
     table.register(0, leading("A", 3, 2, &[("T", 6)]));
@@ -314,7 +314,7 @@ fn write_permission_stays_wiped_until_the_topic_data_version_changes() {
 }
 
 #[test]
-fn topic_lists_are_filtered_by_cluster_and_unit_flags() {
+fn name_server_topic_lists_are_filtered_by_cluster_and_topic_sys_flag() {
     let mut table = RouteTable::new(120_000);
     table.register(0, leading("A", 1, 1, &[("T", 6)]));
     let mut other = leading("X", 1, 1, &[("U", 6)]);

@@ -105,7 +105,7 @@ async fn brokers_register_and_clients_find_the_leader() {
 }
 
 #[tokio::test]
-async fn a_new_leader_takes_id_zero_and_the_old_one_cannot_take_it_back() {
+async fn a_new_leader_becomes_the_routes_master_and_the_old_leader_cannot_displace_it() {
     let ns = start("").await;
     let broker = client();
     ask(&broker, &ns.addr, registration("10.0.0.1:1", 0, 3, &["T"])).await;
@@ -121,7 +121,7 @@ async fn a_new_leader_takes_id_zero_and_the_old_one_cannot_take_it_back() {
 }
 
 #[tokio::test]
-async fn a_broker_whose_connection_closes_is_gone_at_once() {
+async fn the_name_server_removes_a_broker_from_routes_when_its_connection_closes() {
     let ns = start("").await;
     let (leader, follower, principal) = (client(), client(), client());
     ask(&leader, &ns.addr, registration("10.0.0.1:1", 0, 3, &["T"])).await;
@@ -159,7 +159,7 @@ async fn a_broker_leaves_the_routes_on_heartbeat_timeout_or_unregistration() {
 }
 
 #[tokio::test]
-async fn name_servers_are_independent() {
+async fn a_name_server_keeps_serving_routes_when_another_shuts_down() {
     let (one, other) = (start("").await, start("").await);
     let broker = client();
     for addr in [&one.addr, &other.addr] {

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_index_without_a_digest_is_accepted_only_within_the_kept_digest_history() {
+    fn state_digest_history_answers_unknown_for_log_indexes_outside_its_range() {
         let marks = DigestHistory::default();
         let digest = StateDigest { pieces: 1, sum: 2 };
         let note = |index| {

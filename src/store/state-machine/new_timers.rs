@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_earliest_due_time_of_timers_added_since_a_read_is_tracked() {
+    fn the_new_timer_tracker_knows_the_earliest_due_time_after_a_given_offset() {
         let due_ms = [50, 20, 40, 30, 60, 60, 45];
         let mut timers = NewTimers::behind(100);
         due_ms.iter().for_each(|due_ms| timers.add(*due_ms));

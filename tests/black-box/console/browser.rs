@@ -104,7 +104,7 @@ fn every_console_page_works_in_a_browser_and_shows_a_failover() {
 }
 
 #[test]
-fn a_brokers_console_lets_users_sign_in_and_ends_with_the_broker() {
+fn the_embedded_web_console_supports_login_and_stops_when_its_broker_is_killed() {
     let browser = Browser::prepared();
     let files = tempfile::tempdir().unwrap();
     let authority = Authority::new(files.path(), "authority");
@@ -122,7 +122,7 @@ fn a_brokers_console_lets_users_sign_in_and_ends_with_the_broker() {
 }
 
 #[test]
-fn ten_thousand_topics_and_groups_are_searched_and_sorted() {
+fn the_web_console_searches_and_sorts_ten_thousand_topics_and_consumer_groups() {
     let browser = Browser::prepared();
     let (cluster, held) = (Cluster::start(), HeldPorts::new(1));
     let mut wire = cluster.connect(cluster.await_leader(None).0);

@@ -70,7 +70,7 @@ fn open_transactions(nodes: &Nodes) -> usize {
 }
 
 #[test]
-fn no_message_is_lost_early_late_or_twice_while_leaders_die() {
+fn no_message_is_lost_early_late_or_duplicated_across_leader_kills() {
     let mut nodes = Nodes::start_with(SETTINGS);
     let queues = QUEUES.to_string();
     nodes.create_topic(transactions::TOPIC, &queues);

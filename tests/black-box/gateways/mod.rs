@@ -201,7 +201,7 @@ fn an_oversized_or_wrong_protocol_frame_closes_only_its_own_connection() {
 }
 
 #[test]
-fn many_clients_of_one_follower_get_a_large_message_at_once() {
+fn a_1_mib_mqtt_message_reaches_all_100_subscribers_connected_to_a_follower() {
     let cluster = start("");
     let (address, payload) = (cluster.mqtt_addresses()[follower(&cluster)], "m".repeat(1 << 20));
     let mut devices = Vec::from_iter((0..100).map(|_| mqtt_at(address, Connect::default())));

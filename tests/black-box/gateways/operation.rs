@@ -129,12 +129,12 @@ fn without_extensions(name_server: String) -> SocketAddr {
 }
 
 #[test]
-fn a_group_without_a_gateway_rejects_messages_for_another_groups_mqtt_clients() {
+fn a_broker_rejects_sends_to_mqtt_clients_when_another_raft_group_runs_the_gateway() {
     refuses_for_another_group(Fleet::found(&["a", "b"], 1));
 }
 
 #[test]
-fn a_group_discovers_another_groups_gateway_without_name_server_extensions() {
+fn a_broker_discovers_another_raft_groups_mqtt_gateway_via_a_plain_name_server() {
     let fleet = Fleet::found(&["a", "b"], 1);
     let file = fleet.directory().join("n0-b.conf");
     let lines = std::fs::read_to_string(&file).unwrap();

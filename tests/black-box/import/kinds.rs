@@ -95,7 +95,7 @@ fn timer(due_ms: i64) -> String {
 }
 
 #[test]
-fn import_fails_on_mid_log_corruption_and_end_at_counts_the_dropped_messages() {
+fn import_rejects_a_corrupt_commit_log_unless_configured_to_stop_at_the_corruption() {
     let mut master = Master::new();
     let positions = master.send_many(1_000);
     let (stores, log) = (master.stop(), master.stores.path(LOG));
@@ -116,7 +116,7 @@ fn import_fails_on_mid_log_corruption_and_end_at_counts_the_dropped_messages() {
 }
 
 #[test]
-fn import_fails_on_a_corrupt_last_timer_that_the_consume_queue_references() {
+fn import_fails_on_a_corrupt_final_timer_message_only_if_a_consume_queue_indexes_it() {
     let mut master = Master::new();
     master.send_many(1);
     let position = master.send(TIMERS, "reminder", &timer(NOW_MS + 60_000));

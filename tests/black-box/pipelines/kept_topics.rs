@@ -27,7 +27,7 @@ fn short_topic_retention_expires_only_that_topics_messages() {
 }
 
 #[test]
-fn a_full_compacted_topic_takes_only_updates_and_deletions() {
+fn a_compacted_topic_at_its_size_limit_rejects_new_keys_but_accepts_updates_and_deletes() {
     let cluster = start("compactionLiveBytesMax=1048576\n");
     order(&cluster, "updateTopic -t State -r 1 -w 1 -a +cleanup.policy=COMPACTION");
     let (mut wire, value, mut keys) = (leader(&cluster), "x".repeat(200_000), 0..);

@@ -81,7 +81,7 @@ fn pull(wire: &mut Wire, offset: i64) -> (i32, i64) {
 }
 
 #[test]
-fn an_offset_reset_spans_a_static_queue_move_and_skips_no_backlog() {
+fn an_offset_reset_skips_no_backlog_after_a_static_topic_queue_moves_between_brokers() {
     let (_fleet, [ref mut a, ref mut b]) = two_groups();
     map(a, "a", "Orders", None, "").succeeded().unwrap();
     for _ in 0..10 {

@@ -48,7 +48,7 @@ fn assert_refused(answer: &Answer, part: &str) {
 }
 
 #[test]
-fn invalid_or_over_quota_exactly_once_outputs_are_rejected_and_not_stored() {
+fn invalid_or_over_quota_exactly_once_sends_are_rejected_and_not_stored() {
     let cluster = with_topics("exactlyOnceBytesMax=1048576\n");
     let mut wire = leader(&cluster);
     let name = input(&mut wire);
@@ -92,7 +92,7 @@ fn invalid_or_over_quota_exactly_once_outputs_are_rejected_and_not_stored() {
 }
 
 #[test]
-fn outputs_of_a_retried_input_are_deduplicated_until_an_offset_reset() {
+fn exactly_once_sends_for_a_redelivered_message_are_deduplicated_until_an_offset_reset() {
     let mut cluster = with_topics("");
     let mut wire = leader(&cluster);
     let name = input(&mut wire);
@@ -133,7 +133,7 @@ fn an_explicit_dedup_key_takes_precedence_over_the_message_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_rust_client_stores_outputs_exactly_once_when_the_input_is_redelivered() {
+async fn a_rust_consume_transform_produce_loop_stores_no_duplicates_on_redelivery() {
     let cluster = with_topics("");
     input(&mut leader(&cluster));
     let client = Client::start(ClientOptions::new(&cluster.name_servers())).await.unwrap();
@@ -159,7 +159,7 @@ async fn the_rust_client_stores_outputs_exactly_once_when_the_input_is_redeliver
 }
 
 #[test]
-fn a_retired_group_accepts_exactly_once_outputs_and_reports_retained_topics() {
+fn a_retired_broker_group_rejects_plain_sends_but_accepts_exactly_once_pipeline_sends() {
     let cluster = with_topics("drainTimeoutMs=0\n");
     let wire = &mut leader(&cluster);
     for (topic, attribute) in

@@ -54,7 +54,7 @@ fn the_runbooks_for_enabling_authentication_and_rotating_secrets_work() {
 }
 
 #[test]
-fn tls_is_switched_on_and_a_certificate_is_replaced() {
+fn the_runbooks_for_enabling_tls_and_rotating_a_certificate_work() {
     let mut site = Site::open(built());
     let [authority, certificate] = blocks("security.md", "# Certificates");
     site.run(&format!("{authority}{certificate}"));
@@ -100,7 +100,7 @@ fn the_runbook_for_enabling_tls_between_members_works() {
 }
 
 #[test]
-fn a_machine_is_replaced_and_a_lost_majority_is_recovered() {
+fn the_runbooks_for_replacing_a_machine_and_recovering_from_quorum_loss_work() {
     let mut site = Site::open(built());
     let address = site.free_address();
     site.names.push(("host3:40911".to_owned(), address));

@@ -85,7 +85,7 @@ fn an_isolated_follower_rejects_pulls_once_its_acls_may_be_stale() {
 }
 
 #[test]
-fn a_super_user_of_an_unsecured_group_has_no_privileges_at_name_server_or_proxy() {
+fn name_server_and_proxy_do_not_trust_a_super_user_created_on_a_broker_with_auth_off() {
     let mut site = site(1, &[]);
     let open = SETTINGS.replace("Enabled=true", "Enabled=false");
     site.start_member(
@@ -162,7 +162,7 @@ fn a_producer_with_a_revoked_acl_gets_no_transaction_checks() {
 }
 
 #[test]
-fn consume_directly_checks_the_consumers_acl_and_strips_the_admin_signature() {
+fn consume_message_directly_enforces_the_consumers_acl_and_leaks_no_admin_signature() {
     let site = site(1, &["-r Topic:News,Group:g -a Sub"]);
     let (mut operator, mut consumer) = (Remoting::to(site.broker(0)), Remoting::to(site.broker(0)));
     let heartbeat = json!({"clientID": "c", "consumerDataSet": [{"groupName": "g"}]}).to_string();
@@ -185,7 +185,7 @@ fn consume_directly_checks_the_consumers_acl_and_strips_the_admin_signature() {
 }
 
 #[test]
-fn retrying_a_republished_message_needs_permission_only_for_its_new_topic() {
+fn a_stale_retry_topic_property_does_not_make_the_acl_deny_a_consumer_retry() {
     let site = site(1, &["-r Topic:News,Group:g -a Sub"]);
     let mut broker = Remoting::to(site.broker(0));
     let sent_on = sending("News", &properties(&[("RETRY_TOPIC", "Pay")]));
@@ -225,7 +225,7 @@ fn control_characters_of_a_message_do_not_reach_the_terminal() {
 /// Marking an input as processed suppresses its real output, so it requires permission to consume the input in that
 /// group.
 #[test]
-fn an_exactly_once_output_requires_permission_to_consume_its_input() {
+fn an_exactly_once_send_requires_consume_permission_on_its_source_message() {
     let site = site(1, &["-r Topic:News,Group:g -a Pub,Sub"]);
     ["g", "other"]
         .iter()

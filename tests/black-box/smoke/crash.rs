@@ -12,7 +12,7 @@ const ROUNDS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn when_all_three_are_killed_under_load_everything_acknowledged_is_read_back() {
+fn killing_all_three_brokers_under_load_loses_no_acknowledged_message() {
     let mut cluster = Cluster::start();
     let (mut leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();

@@ -166,7 +166,7 @@ fn end_transaction_is_idempotent_and_rejects_the_opposite_outcome() {
 }
 
 #[test]
-fn commit_after_rollback_fails_even_if_another_message_has_the_id_as_its_key() {
+fn commit_after_rollback_fails_even_if_a_committed_messages_key_equals_its_message_id() {
     use TransactionResolution::{Commit, Rollback};
     let session = Session::start("", "TRANSACTION");
     let cancelled = session.begin("cancelled");
@@ -244,7 +244,7 @@ fn a_fifo_message_is_dead_lettered_after_max_attempts_and_unblocks_its_queue() {
 }
 
 #[test]
-fn a_push_lease_ends_with_its_connection_and_can_be_acked_at_any_member() {
+fn an_unacked_grpc_push_message_is_redelivered_on_disconnect_and_ackable_at_any_broker() {
     let mut session = Session { auto_renew: true, ..Session::start("", "NORMAL") };
     let leader = session.cluster.await_leader(None).0;
     session.send("leased", SystemProperties::default());
@@ -264,7 +264,7 @@ fn a_push_lease_ends_with_its_connection_and_can_be_acked_at_any_member() {
 }
 
 #[test]
-fn a_front_end_finds_the_new_leader_of_its_group_without_a_name_server() {
+fn a_grpc_send_reaches_the_new_leader_while_the_name_server_is_unreachable() {
     let mut session = Session::start("", "NORMAL");
     let leader = session.cluster.await_leader(None).0;
     session.send("before", SystemProperties::default());

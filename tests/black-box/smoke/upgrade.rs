@@ -146,7 +146,7 @@ fn keep(variable: &str, folder: &Path, directories: &[&str]) {
 }
 
 #[test]
-fn stores_of_releases_with_every_feature_are_readable() {
+fn stores_written_by_earlier_releases_with_all_features_enabled_are_readable() {
     for archive in ["features-level-12.tar.gz", "features-level-13.tar.gz"] {
         let folder = tempfile::tempdir().unwrap();
         tar(&["-xzf", fixtures().join(archive).to_str().unwrap()], folder.path());

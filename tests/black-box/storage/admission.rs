@@ -78,7 +78,7 @@ fn assert_takes(
 }
 
 #[test]
-fn a_read_only_group_accepts_only_mirrored_messages_commits_and_rollbacks() {
+fn a_read_only_broker_rejects_writes_except_mirroring_and_ending_transactions() {
     let (cluster, prepared) = prepared();
     cluster.admin(&[
         "updateBrokerConfig",
@@ -93,14 +93,14 @@ fn a_read_only_group_accepts_only_mirrored_messages_commits_and_rollbacks() {
 }
 
 #[test]
-fn a_retired_group_accepts_only_pipeline_outputs_retries_commits_and_rollbacks() {
+fn a_retired_broker_accepts_only_exactly_once_sends_retries_and_end_transaction() {
     let (cluster, prepared) = prepared();
     cluster.ask_admin(&["retireBrokerGroup", "-g", BROKER_NAME, "--force"]);
     assert_takes(&cluster, &prepared, &["output", "retry", "commit", "rollback"], "is retired");
 }
 
 #[test]
-fn a_restored_group_accepts_only_rollbacks_during_its_quiet_period() {
+fn a_broker_just_restored_from_backup_rejects_writes_except_transaction_rollbacks() {
     let (mut cluster, prepared) = prepared();
     let copy = tempfile::tempdir().unwrap();
     let copy = copy.path().to_str().unwrap();

@@ -53,7 +53,7 @@ fn lost_archive_objects_are_reuploaded_before_the_local_segment_is_deleted() {
 }
 
 #[test]
-fn the_scrub_repairs_an_idle_archive_but_an_emptied_one_needs_backup_init() {
+fn a_corrupt_backup_archive_is_auto_repaired_but_a_wiped_one_must_be_reinitialized() {
     let vault = Vault::new();
     let mut cluster = archived_group(built(), &vault, "");
     fill(&cluster, TOPIC, 6);
@@ -174,7 +174,7 @@ fn reads_of_a_missing_tiered_block_fail_until_an_operator_accepts_the_loss() {
 }
 
 #[test]
-fn a_tiered_query_larger_than_the_cache_completes_and_doctor_sees_no_corruption() {
+fn a_key_query_over_more_tiered_data_than_fits_the_cache_returns_all_matches() {
     const FOUND: usize = 12;
     let vault = Vault::new();
     let cluster = archived_group(

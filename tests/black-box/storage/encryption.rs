@@ -58,7 +58,7 @@ fn encryption_leaves_no_plaintext_body_or_secret_in_any_file() {
 }
 
 #[test]
-fn rejoin_and_restore_need_only_the_newest_master_key_and_reject_a_wrong_one() {
+fn after_master_key_rotation_rejoin_and_restore_need_only_the_newest_key() {
     let vault = Vault::new();
     let settings =
         format!("{SMALL_SEGMENTS}{}{}restoreQuietMs=0\n", vault.archive_line(), vault.key_line());

@@ -4,7 +4,7 @@ use super::*;
 use crate::rolling_upgrade::{LAST, WITH_FIRST_ARCHIVE, released};
 
 #[test]
-fn backup_verify_list_and_restore_detect_a_missing_earlier_archive_generation() {
+fn backup_commands_report_when_a_backup_depends_on_a_missing_earlier_backup() {
     let vault = Vault::new();
     let mut cluster = archived_group(built(), &vault, TIERS);
     send(&cluster, 0, 5_000, &mut Acknowledged::default());
@@ -28,7 +28,7 @@ fn backup_verify_list_and_restore_detect_a_missing_earlier_archive_generation() 
 }
 
 #[test]
-fn recover_reports_a_newer_archive_and_restore_resumes_after_a_read_error() {
+fn an_interrupted_restore_from_backup_resumes_instead_of_starting_over() {
     let (vault, mut all) = (Vault::new(), Acknowledged::default());
     let mut cluster = archived_group(built(), &vault, "");
     cluster.await_equal_logs(LIMIT);

@@ -11,7 +11,7 @@ const SETTINGS: &str = "mappedFileSizeCommitLog=262144\nextentBytes=65536\nresto
 
 /// The official Java client compares each restore with what it saw at that time, under load.
 #[test]
-fn point_in_time_restores_match_client_observations_after_losing_all_machines() {
+fn a_point_in_time_restore_reproduces_the_state_that_clients_saw_at_that_time() {
     let vault = Vault::new();
     let mut cluster =
         Cluster::start_with(&format!("{SETTINGS}{}{}", vault.archive_line(), vault.key_line()));

@@ -120,7 +120,7 @@ async fn delayed_messages_survive_segment_removal_in_order_but_not_topic_deletio
 }
 
 #[tokio::test]
-async fn delayed_messages_that_fill_much_of_the_log_keep_their_segment_until_they_are_due() {
+async fn disk_cleanup_keeps_a_segment_with_a_large_delayed_message_until_it_is_delivered() {
     let cluster = start().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     let (_, position) = send(&ask, at, &"-".repeat(600_000), DELAYED).await;
@@ -132,7 +132,7 @@ async fn delayed_messages_that_fill_much_of_the_log_keep_their_segment_until_the
 }
 
 #[tokio::test]
-async fn pops_from_an_expiring_segment_stop_and_its_in_flight_message_is_retried() {
+async fn pop_consumers_do_not_block_segment_deletion_and_unacked_messages_are_retried() {
     let cluster = start().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     let (_, position) = send(&ask, at, "in flight", "").await;

@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn the_generator_covers_every_call_and_send_kind_in_300_seeds() {
+    fn the_random_test_generator_covers_every_api_call_and_message_type_in_300_seeds() {
         let calls = Vec::from_iter((0..300).flat_map(sequence));
         assert_eq!(calls.iter().map(discriminant).collect::<HashSet<_>>().len(), 19);
         let kinds = calls.iter().filter_map(|call| match call {

@@ -57,7 +57,7 @@ mod tests {
     use crate::generate::sequence;
 
     #[test]
-    fn the_generator_covers_exactly_once_outputs_and_compaction_in_100_seeds() {
+    fn the_random_test_generator_covers_exactly_once_sends_and_compaction_in_100_seeds() {
         let calls = Vec::from_iter((0..100).flat_map(|seed| added(seed, sequence(seed))));
         assert!(
             calls

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn shrinking_keeps_one_of_several_interchangeable_items() {
+    fn test_case_shrinking_keeps_only_one_of_several_items_that_trigger_the_same_failure() {
         let kept = shrunk(|items| items.contains(&20) && items.iter().any(|one| one % 7 == 1));
         assert!(matches!(kept[..], [1 | 8 | 15, 20] | [20, 22 | 29]), "{kept:?}");
     }

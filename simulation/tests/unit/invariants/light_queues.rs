@@ -46,7 +46,7 @@ fn two_sent() -> LightQueues {
 }
 
 #[test]
-fn checker_flags_missing_or_duplicate_light_queue_messages() {
+fn checker_flags_missing_or_duplicate_messages_in_a_secondary_index_queue() {
     let queues = two_sent();
     assert!(found(&queues, &[record(0, 0)]).is_empty(), "nobody knows of the other one");
     assert!(found(&queues, &[record(1, 0), record(0, 1)]).is_empty());
@@ -55,7 +55,7 @@ fn checker_flags_missing_or_duplicate_light_queue_messages() {
 }
 
 #[test]
-fn checker_flags_a_replica_whose_light_queue_differs_from_the_log() {
+fn checker_flags_a_replica_whose_secondary_index_queue_differs_from_the_log() {
     let shows = |messages: &[LightMessage], positions| {
         let queues = two_sent();
         let (member, messages) = ("n0".to_owned(), messages.to_vec());
@@ -71,7 +71,7 @@ fn checker_flags_a_replica_whose_light_queue_differs_from_the_log() {
 }
 
 #[test]
-fn checker_flags_skipped_or_wrong_messages_in_a_light_queue_read() {
+fn checker_flags_skipped_or_wrong_messages_read_from_a_secondary_index_queue() {
     let (queues, findings) = (two_sent(), Findings::default());
     queues.gives(0, 0, 0, &[message(0, 0), message(1, 1)], &findings);
     assert!(findings.is_empty() && found(&queues, &[record(0, 0), record(1, 1)]).is_empty());

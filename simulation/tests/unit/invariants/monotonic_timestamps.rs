@@ -4,7 +4,7 @@ use simulation::invariants::Findings;
 use simulation::invariants::monotonic_timestamps::MonotonicTimestamps;
 
 #[test]
-fn checker_flags_a_timestamp_that_goes_backwards() {
+fn checker_flags_a_store_timestamp_that_goes_backwards() {
     let (findings, mut check) = (Findings::default(), MonotonicTimestamps::default());
     check.seen(1, 5, &findings);
     check.seen(2, 5, &findings);

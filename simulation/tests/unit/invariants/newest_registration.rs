@@ -12,7 +12,7 @@ fn mastery(life: u64, term: i64, address: &str) -> Mastery {
 }
 
 #[test]
-fn checker_flags_a_registration_with_a_stale_term_or_a_second_leader() {
+fn checker_flags_a_name_server_registration_with_a_stale_term_or_a_second_leader() {
     let (findings, expiry) = (Findings::default(), Duration::from_secs(4));
     let mut check = NewestRegistration::new(expiry);
     check.seen(mastery(1, 2, "a"), Duration::ZERO, &findings);

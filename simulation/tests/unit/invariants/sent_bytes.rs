@@ -9,7 +9,7 @@ use simulation::invariants::sent_bytes::take;
 use simulation::workload::message;
 
 #[test]
-fn checker_flags_an_unsent_body_or_a_copy_with_a_changed_unique_key() {
+fn checker_flags_a_stored_message_that_was_never_sent_or_whose_uniq_key_changed() {
     let mut sent = BTreeSet::new();
     let mut is_taken = |body: &[u8], properties: &str| {
         let host = SocketAddr::from(([10, 0, 0, 1], 1));

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bodies_are_shown_in_their_charset() {
+    fn the_admin_cli_decodes_message_bodies_with_the_requested_charset() {
         let shown =
             |name: &str, bytes: &[u8]| name.parse::<Charset>().unwrap().text(bytes).into_owned();
         assert_eq!(shown("GBK", &[0xc4, 0xe3, 0xba, 0xc3]), "你好");

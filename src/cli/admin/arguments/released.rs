@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exactly_the_released_commands_parse() {
+    fn the_frozen_public_admin_api_parses_released_subcommands_and_rejects_newer_ones() {
         let parser = AdminArgs::augment_args(Command::new("admin"));
         assert_eq!(parser.get_subcommands().count(), AdminCommand::NAMES.len());
         let parse = |name| {

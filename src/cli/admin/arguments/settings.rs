@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attribute_changes_parse_into_key_value_pairs() {
+    fn the_admin_cli_parses_attribute_additions_and_removals_and_rejects_bad_syntax() {
         let pairs =
             |text: &str| changes(text).map(|changes| changes.into_iter().collect::<Vec<_>>());
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());

@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn topics_that_transitively_depend_on_a_missing_output_topic_are_excluded() {
+    fn adding_a_broker_group_skips_topics_whose_downstream_topic_is_missing() {
         let topics =
             |names: &[&str]| Vec::from_iter(names.iter().map(|name| TopicConfig::new(*name, 1, 6)));
         let stages = [("A", "B"), ("B", "Missing"), ("C", "D"), ("D", "Present")]

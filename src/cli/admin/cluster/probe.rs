@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn average_probe_latency_excludes_the_first_send() {
+    fn the_admin_send_latency_probe_excludes_the_first_send_from_its_average() {
         let mut taken = ProbeStats::default();
         for (succeeded, ms) in [(true, 1_000), (false, 10), (true, 20)] {
             taken.add(succeeded, Duration::from_millis(ms));

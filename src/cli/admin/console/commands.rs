@@ -148,7 +148,7 @@ mod tests {
     use crate::AdminCommand;
 
     #[test]
-    fn every_flag_the_console_allows_exists_and_takes_no_file_path() {
+    fn every_admin_flag_allowed_in_the_web_console_exists_and_takes_no_file_path() {
         let parser = parser();
         for (name, flags) in READ_COMMANDS.iter().chain(CHANGES) {
             let command = parser.find_subcommand(name).expect(name);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_looks_like_a_flag_stays_a_value() {
+    fn the_console_does_not_parse_a_command_argument_value_as_a_cli_flag() {
         let asked = json!({"name": "sendMessage", "flags": {"topic": "-h", "body": "x --qid=1"}});
         let parsed = serde_json::from_value::<CommandRequest>(asked).unwrap().parse().unwrap();
         let AdminCommand::SendMessage(sent) = parsed.command else { panic!("another command") };

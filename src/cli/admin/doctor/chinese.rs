@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_chinese_translation_is_reachable_and_keeps_its_placeholders() {
+    fn every_chinese_translation_is_found_by_its_english_text_and_keeps_placeholders() {
         assert_eq!(pairs().count(), PAIRS.split("\n\n").count());
         let filled = |text: &str| text.replace('{', "<").replace('}', ">");
         for (english, chinese) in pairs() {

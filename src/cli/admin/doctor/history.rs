@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn doctor_reports_two_history_ids_in_one_group_as_an_error() {
+    fn doctor_reports_an_error_if_members_of_one_group_have_unrelated_raft_logs() {
         let says = |history: &str| {
             let runtime = [("raftHistory".to_owned(), history.to_owned())].into();
             BrokerReport { runtime, ..BrokerReport::default() }

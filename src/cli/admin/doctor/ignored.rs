@@ -37,7 +37,7 @@ mod tests {
     use super::super::examine::tests::with;
 
     #[test]
-    fn keys_and_attributes_without_effect_are_warned_of() {
+    fn doctor_warns_about_ignored_config_keys_and_topic_attributes() {
         for (key, list) in [
             ("costlyIgnoredKeys", "storePathCommitLog"),
             ("ignoredTopicAttributes", "T:reserve.time"),

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn every_exit_code_has_its_cause_and_its_advice() {
+    fn doctor_gives_matching_advice_for_each_fatal_broker_exit_code() {
         use Fatal::*;
         let all = [
             FsyncFailed,

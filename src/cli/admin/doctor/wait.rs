@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_may_not_stop_while_its_followers_do_not_reach_each_other() {
+    fn a_leader_is_unsafe_to_stop_while_its_followers_cannot_reach_each_other() {
         let mut facts = healthy();
         facts.brokers.get_mut("h:2").unwrap().said.as_mut().unwrap().status.peers[1].connected =
             false;

@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_without_members_is_offline() {
+    fn a_consumer_group_without_connected_clients_is_shown_as_offline() {
         assert_eq!(describe(None).1, "OFFLINE");
         let online = ConsumerConnection {
             connection_set: vec![Default::default(), Default::default()],
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn inflight_is_never_negative() {
+    fn consumer_progress_never_shows_a_negative_in_flight_message_count() {
         let offset = OffsetWrapper { pull_offset: 3, consumer_offset: 5, ..Default::default() };
         assert_eq!(inflight_of(&offset), 0);
         let offset = OffsetWrapper { pull_offset: 9, consumer_offset: 5, ..Default::default() };

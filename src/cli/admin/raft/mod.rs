@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn lag_is_against_the_most_advanced_member() {
+    fn raft_status_measures_replica_lag_against_the_most_advanced_member() {
         let members = [member(1, "leader", 100, 100), member(2, "follower", 90, 80)];
         assert_eq!((lag(&members, &members[0]), lag(&members, &members[1])), (0, 20));
     }
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_named_as_in_the_configuration() {
+    fn member_names_such_as_n0_convert_to_and_from_one_based_raft_ids() {
         assert_eq!(raft_id("n0").unwrap(), 1);
         assert_eq!(member_name(3), "n2");
         assert!(raft_id("2").is_err() && raft_id("n").is_err());

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn imported_attributes_without_a_sign_become_additions() {
+    fn import_adds_a_plus_prefix_to_attribute_keys_without_plus_or_minus() {
         let pairs = [("message.type", "FIFO"), ("+a", "b"), ("-c", "")];
         let mut attributes: BTreeMap<String, String> =
             pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();

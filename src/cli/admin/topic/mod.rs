@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_route_row_names_every_address() {
+    fn topic_route_output_lists_every_address_of_a_broker_group() {
         let route = TopicRouteData {
             broker_datas: vec![BrokerData {
                 broker_addrs: [(0, "h:1".to_owned()), (2, "h:2".to_owned())].into(),

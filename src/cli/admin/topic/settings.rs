@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_without_leaders_is_an_error() {
+    fn listing_cluster_leaders_fails_if_there_are_only_followers() {
         let follower = BrokerAddress {
             cluster: "c".into(),
             broker_name: "b".into(),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn updating_an_order_topic_conf_replaces_only_one_brokers_entry() {
+    fn updating_one_brokers_ordered_topic_config_keeps_other_brokers_entries() {
         assert_eq!(with_group("", "b", "b:2"), "b:2");
         assert_eq!(with_group("a:8;b:4;bb:1", "b", "b:2"), "a:8;bb:1;b:2");
     }

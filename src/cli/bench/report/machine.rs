@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpuinfo_and_meminfo_are_parsed_and_may_be_empty() {
+    fn cpu_model_and_memory_size_are_parsed_from_cpuinfo_and_meminfo() {
         let cpuinfo = "processor\t: 0\nmodel name\t: A: Chip @ 2 GHz\n\nmodel name\t: B\n";
         assert_eq!(processor(cpuinfo).as_deref(), Some("A: Chip @ 2 GHz"));
         assert_eq!(

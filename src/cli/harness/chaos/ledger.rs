@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checker_counts_overwritten_or_unread_messages_as_lost_even_if_consumed() {
+    fn the_chaos_checker_counts_acked_messages_overwritten_or_missing_in_the_final_read() {
         let mut ledger = Ledger::default();
         for offset in [0, 1, 2, 1, 2] {
             let id = ledger.enter(0);

@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_do_not_collide() {
+    fn a_quickstart_cluster_gets_distinct_ports_within_the_valid_range() {
         let layout =
             Layout::new(PathBuf::from("d"), 9876).unwrap().with_gateways(true, true).unwrap();
         let ports = layout.ports();
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn every_member_has_the_same_peers_and_a_store_of_its_own() {
+    fn quickstart_brokers_share_a_peer_list_but_have_separate_store_directories() {
         let layout = Layout::new(PathBuf::from("d"), 9876).unwrap();
         let line = |member, key: &str| {
             let text = layout.broker_text(member, Path::new("d"));

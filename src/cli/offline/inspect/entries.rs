@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn inspected_commands_show_their_fields_but_hide_account_secrets() {
+    fn raft_log_inspection_shows_command_fields_but_hides_passwords() {
         let words = |command: Command| <[String; 2]>::from(describe(&command)).join(" ");
         assert_eq!(words(Command::delete_topic("Orders")), "DeleteTopic topic: \"Orders\"");
         let account_json = Some(br#"{"password":"secret"}"#.to_vec());

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn escaped_json_has_the_same_value() {
+    fn json_escaped_for_the_terminal_parses_to_the_original_value() {
         let value = json!({ "k\u{7f}": "\\\u{9b}\u{1b}\u{202e}" });
         let line = escaped(&value.to_string());
         assert!(line.is_ascii());

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_rate_counter_reports_all_its_counts_in_every_window() {
+    fn a_new_rate_counter_shows_the_same_totals_for_the_last_minute_hour_and_day() {
         let flow = Flow::new(START_MS);
         flow.count(5, 500);
         for span in [Span::Minute, Span::Hour, Span::Day] {

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_nearly_full_response_backlog_is_reserved_for_clients_that_keep_reading() {
+    async fn nearly_full_response_memory_is_reserved_for_established_clients_that_keep_up() {
         const EVERYTHING: Option<usize> = Some(usize::MAX);
         let backlog = Backlog::new(800);
         let (old, new) = (ReadRate::default(), ReadRate::default());

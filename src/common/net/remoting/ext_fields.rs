@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn ext_fields_are_found_for_every_name_length() {
+    fn header_ext_field_lookup_works_for_names_of_0_to_199_bytes() {
         let mut fields = ExtFields::default();
         for length in 0..200usize {
             let name = "k".repeat(length);

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_too_large_to_be_sent_becomes_an_error() {
+    fn a_response_with_an_oversized_header_is_replaced_by_an_error_response() {
         let ids = "0".repeat(HEADER_BYTES_MAX);
         let mut command = RemotingCommand::response(0).with_ext("msgId", ids);
         command.opaque = 7;

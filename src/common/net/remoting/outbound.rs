@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn unsent_bytes_count_in_the_backlog_until_written_or_cleared() {
+    fn outbound_bytes_count_as_unsent_until_written_or_discarded() {
         let backlog = Arc::new(Backlog::new(usize::MAX));
         let outbound = [(); 2].map(|()| Outbound::new(100, backlog.clone()));
         for outbound in &outbound {

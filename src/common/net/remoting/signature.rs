@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_exempt_fields_may_be_added_to_a_signed_request() {
+    fn changing_a_signed_request_breaks_its_signature_except_in_unsigned_fields() {
         let mut signed = RemotingCommand::request(12).with_ext("topic", "t");
         sign(&mut signed, &Credentials::new("user", "secret"));
         let is_right = |command: RemotingCommand| is_signed_with(&command, &Secret::new("secret"));

@@ -559,7 +559,7 @@ async fn dropping_a_client_closes_its_connections() {
 }
 
 #[tokio::test]
-async fn a_client_of_the_same_process_gets_the_same_answers_without_the_socket() {
+async fn in_process_requests_get_the_same_responses_as_requests_over_tcp() {
     let mut bench = Bench::start(ServerOptions::default()).await;
     let (client, addr) = (client(), bench.addr());
     let ask = async |code| {

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_decrypted_with_its_password() {
+    fn an_encrypted_tls_private_key_is_decrypted_with_its_password() {
         let key = read_with(BY_DEFAULT, PASSWORD).unwrap();
         let windows = BY_DEFAULT.replace('\n', "\r\n");
         let with_more = format!("Bag Attributes\n  friendlyName: a\n{BY_DEFAULT}");

@@ -110,7 +110,7 @@ mod tests {
     use crate::tls::CertificateError;
 
     #[tokio::test]
-    async fn a_failed_reload_keeps_the_previous_value() {
+    async fn the_tls_file_reloader_keeps_the_loaded_value_if_the_new_file_is_invalid() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("number");
         fs::write(&file, "1").unwrap();

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn compressed_registration_is_read_with_and_without_its_flag() {
+    fn a_compressed_broker_registration_decodes_even_without_the_compressed_flag() {
         let body = deflate(&[
             &with_length(r#"{"counter":3,"stateVersion":0,"timestamp":5}"#),
             &2i32.to_be_bytes(),

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decimals_are_read_as_java_reads_them() {
+    fn sql_filters_parse_decimal_strings_as_java_does() {
         for (text, number) in [
             (" 1.5 ", Some(1.5)),
             ("-2", Some(-2.0)),

@@ -166,7 +166,7 @@ mod tests {
     use crate::light_queue;
 
     #[test]
-    fn gateway_queue_names_are_invalid_as_client_topic_names() {
+    fn internal_amqp_queue_names_are_invalid_as_client_topic_names() {
         let name = Gateway::Amqp.queue(7);
         assert_eq!(queue_of(&name), Some((Gateway::Amqp, 7)));
         assert!(!light_queue::is_light(&name) && crate::names::validate_topic(&name).is_err());
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_key_round_trips_a_pattern_with_slashes_and_wildcards() {
+    fn a_stored_binding_key_round_trips_a_pattern_with_slashes_and_wildcards() {
         assert_eq!(route_of(&route_key(3, "a//+/#")), Some((3, "a//+/#")));
         assert_eq!(route_of(&queue_key(3)), None);
         assert_eq!(translated("a/b.c"), "a.b/c");

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn members_with_different_history_ids_reject_the_handshake() {
+    fn members_of_separately_bootstrapped_groups_reject_each_others_handshake() {
         let (one, other) = (History::founded(1), History::founded(2));
         assert_eq!(meets(&of(&one), &one), HandshakeDecision::Accept);
         assert_eq!(meets(&of(&one), &other), HandshakeDecision::Refuse);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_with_an_empty_log_adopts_its_peers_history_id() {
+    fn a_member_with_an_empty_log_adopts_its_peers_group_incarnation_id() {
         let history = History::founded(1);
         let outvoted = History::founded(2);
         for empty in [own(None, false), own(Some((HistoryState::Proposed, &outvoted)), false)] {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_legacy_log_without_a_history_id_cannot_join_a_new_group() {
+    fn a_member_with_a_legacy_log_cannot_join_a_newly_bootstrapped_group() {
         let (unnamed, founded, upgraded) =
             (own(None, true), History::founded(1), History::upgraded(2));
         let says_unnamed = report(None, true);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_legacy_member_is_still_accepted_after_its_upgrade() {
+    fn the_handshake_accepts_a_known_upgraded_peer_without_a_group_incarnation_id() {
         let founded = History::founded(1);
         let mut witness = of(&founded);
         assert_eq!(meet(&witness, PEER, None), HandshakeDecision::Accept);

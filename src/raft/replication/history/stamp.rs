@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_history_id_sent_to_followers_round_trips() {
+    fn the_group_incarnation_id_sent_to_followers_round_trips() {
         let sent = |record| Stamp::decode(&Stamp::of(record).encode()).unwrap();
         let records = [
             HistoryRecord::new(HistoryState::Proposed, History::founded(7)),

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rollback_check_passes_with_all_peers_or_a_majority_after_a_timeout() {
+    fn the_stale_disk_check_at_startup_awaits_all_peers_or_a_majority_after_a_timeout() {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         assert!(!claims.are_settled());
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn one_peer_remembering_a_later_log_position_proves_a_rollback() {
+    fn a_member_detects_its_disk_is_stale_if_one_peer_saw_it_at_a_later_log_position() {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         claims.remembered.insert(2, claim(3, 9));
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn log_progress_is_announced_after_fsync_and_throttled_except_for_a_new_term() {
+    fn last_index_reports_to_peers_wait_for_fsync_and_are_rate_limited_within_a_term() {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         claims.sync_began(claim(3, 10));

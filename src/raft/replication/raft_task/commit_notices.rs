@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_notice_is_cancelled_by_an_append_or_by_losing_leadership() {
+    fn a_pending_commit_index_broadcast_is_cancelled_by_an_append_or_leadership_loss() {
         let (mut notices, start) = (CommitNotices::default(), Instant::now());
         assert!(!notices.is_overdue(Some(7), start));
         notices.sent(&append(7));

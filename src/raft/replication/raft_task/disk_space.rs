@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn group_disk_space_is_the_level_that_half_of_the_peers_have() {
+    fn a_group_is_low_on_disk_space_only_if_its_quorum_needs_a_peer_low_on_space() {
         let (ample, reserve, least) =
             (Some(DiskSpace::Ample), Some(DiskSpace::Reserve), Some(DiskSpace::Least));
         let cases: &[(&[Option<DiskSpace>], DiskSpace)] = &[

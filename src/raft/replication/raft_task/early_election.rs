@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn early_elections_are_staggered_by_member_rank() {
+    fn after_a_leader_disconnects_followers_campaign_at_staggered_times() {
         let now = Instant::now();
         let mut first = EarlyElection::leader_gone(now, 0);
         let mut second = EarlyElection::leader_gone(now, 1);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn early_elections_stop_after_the_attempt_limit() {
+    fn campaigning_before_the_election_timeout_stops_after_the_attempt_limit() {
         let mut early = EarlyElection::group_assembled(Instant::now(), 1);
         for _ in 0..ATTEMPTS_MAX {
             assert!(!early.exhausted());

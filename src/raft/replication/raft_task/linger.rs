@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn proposals_do_not_linger_when_there_are_few_callers() {
+    fn proposals_skip_the_batching_delay_when_there_are_few_concurrent_producers() {
         let now = Instant::now();
         assert_eq!(answering(CALLERS_MIN - 1, now).choose(1, false, now), Choice::Propose);
         assert_eq!(Linger::default().choose(1, true, now), Choice::Propose);
     }
 
     #[test]
-    fn linger_batches_returning_callers_and_defers_stragglers_to_the_next_entry() {
+    fn proposal_batching_waits_for_most_active_producers_and_defers_stragglers() {
         let now = Instant::now();
         let mut linger = answering(64, now);
         assert_eq!(linger.choose(1, false, now), Choice::AwaitCallers(58, now + 2 * COMMIT));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn linger_backs_off_when_useless_and_resumes_when_it_fills_batches() {
+    fn the_proposal_batching_delay_backs_off_until_waiting_fills_batches_again() {
         let mut linger = answering(64, Instant::now());
         assert!(waits(&mut linger, 10_000, 20) < 30);
         waits(&mut linger, 600, 64);

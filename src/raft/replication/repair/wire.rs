@@ -95,7 +95,7 @@ mod tests {
     use raft_log::{EntryKind, Position, StoredEntry, Term};
 
     #[test]
-    fn a_repair_fetch_response_round_trips() {
+    fn a_peer_response_with_entries_for_log_repair_round_trips() {
         let stored = StoredEntry {
             index: LogIndex(7),
             term: Term(3),

@@ -74,7 +74,7 @@ async fn a_member_that_lost_unsynced_entries_does_not_vote_until_all_peers_respo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recovery_timeout_accepts_data_loss_and_the_diverged_old_leader_exits() {
+async fn an_old_leader_exits_on_rejoining_a_group_that_recovered_without_its_acked_writes() {
     let Torn { mut cluster, leader, forgot, behind } = torn(300).await;
     cluster.start_member(forgot).await;
     let serving = cluster.leader_except(leader).await;

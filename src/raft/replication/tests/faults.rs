@@ -96,7 +96,7 @@ async fn start_with_reserves(settings: Settings) -> Cluster<SimDisk> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_are_rejected_while_both_follower_disks_are_full_and_resume_with_one() {
+async fn writes_are_rejected_while_both_follower_disks_are_full_until_one_has_space() {
     let settings = Settings { segment_bytes: 128 << 10, ..Settings::default() };
     let cluster = start_with_reserves(settings).await;
     let leader = cluster.leader().await;

@@ -31,7 +31,7 @@ async fn stopped_group<D: Disk>(disk: impl Fn(u64) -> D) -> (Cluster<D>, History
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_legacy_group_gets_a_history_id_only_once_the_feature_is_enabled() {
+async fn an_upgraded_group_gets_an_incarnation_id_only_once_such_ids_are_enabled() {
     let (mut cluster, founded) = stopped_group(|_| raft_log::RealDisk::new()).await;
     assert_eq!(founded.origin, Origin::Founded);
     (1..=3).for_each(|id| std::fs::remove_file(cluster.log_dir(id).join("history")).unwrap());
@@ -54,7 +54,7 @@ async fn a_legacy_group_gets_a_history_id_only_once_the_feature_is_enabled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn power_loss_in_forced_recovery_never_leaves_a_sole_voter_with_the_old_history_id() {
+async fn forced_recovery_persists_the_new_group_identity_before_the_single_voter_membership() {
     let (mut cluster, old) = stopped_group(|_| SimDisk::new()).await;
     let options = cluster.options(1).await;
     let mut interruptions = 0;
@@ -81,7 +81,7 @@ async fn power_loss_in_forced_recovery_never_leaves_a_sole_voter_with_the_old_hi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_is_fenced_by_another_history_id_but_not_by_its_own() {
+async fn a_member_is_fenced_when_it_learns_of_a_different_incarnation_of_its_group() {
     let cluster = Cluster::start(Settings { members: 1, ..Settings::default() }).await;
     cluster.leader().await;
     cluster.append(1, 0, 10).await.unwrap();

@@ -166,7 +166,7 @@ async fn a_follower_fully_resyncs_when_peers_compacted_its_missing_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_with_a_gap_before_its_peers_log_start_keeps_the_later_entries() {
+async fn a_follower_missing_a_segment_that_peers_compacted_keeps_its_later_segments() {
     for with_its_state in [false, true] {
         let (mut cluster, leader, applied, lost) = without_a_segment().await;
         let others: Vec<u64> = (1..=3).filter(|&id| id != lost).collect();
@@ -235,7 +235,7 @@ async fn a_leader_repairs_its_unreadable_snapshot_and_sends_it_to_a_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_lost_snapshot_no_peer_has_compacts_to_a_peers_snapshot() {
+async fn a_leader_with_an_unrecoverable_snapshot_adopts_a_newer_one_from_a_peer() {
     let (mut cluster, leader) = Cluster::with_segments().await;
     let [behind, other] = cluster.others(leader)[..] else { unreachable!("three members") };
     cluster.kill(behind).await;

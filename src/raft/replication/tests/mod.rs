@@ -172,7 +172,7 @@ async fn compact_without<D: Disk>(cluster: &Cluster<D>, leader: u64, follower: u
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_lags_behind_the_log_gets_a_snapshot() {
+async fn a_follower_behind_the_leaders_compacted_log_catches_up_by_snapshot() {
     let settings =
         Settings { segment_bytes: 64 << 10, entry_bytes_target: 4 << 10, ..Settings::default() };
     let mut cluster = Cluster::start(settings).await;

@@ -151,7 +151,7 @@ async fn a_rolled_back_member_cannot_help_elect_a_leader_missing_committed_entri
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_rollback_is_detected_late_when_a_peer_with_evidence_reconnects() {
+async fn a_member_on_a_stale_disk_starts_recovery_when_a_peer_that_saw_its_newer_log_connects() {
     let Copied { mut cluster, leader, restored, held, other, .. } = copied().await;
     cluster.converge(leader).await;
     cluster.cut(restored, other);

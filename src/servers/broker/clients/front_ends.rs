@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn proxy_clients_are_listed_once_until_removed_disconnected_or_expired() {
+    async fn clients_reported_by_proxies_are_deduplicated_and_dropped_on_disconnect_or_expiry() {
         let front_ends = FrontEnds::default();
         assert!(front_ends.consumers("g").is_none() && front_ends.producers("T").is_empty());
         front_ends.told(1, clients(&["b", "a"]));

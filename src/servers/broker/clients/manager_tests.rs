@@ -95,7 +95,7 @@ async fn consumers_are_notified_only_when_membership_or_subscriptions_change() {
 }
 
 #[tokio::test]
-async fn subscriptions_get_their_tag_hashes_and_outlive_members() {
+async fn a_groups_tag_subscription_outlives_its_last_consumer_until_it_expires() {
     let manager = ClientManager::new(true);
     let a = channel(1);
     assert!(matches!(manager.subscription("g", "T"), SubscriptionLookup::Unknown));
@@ -143,7 +143,7 @@ async fn a_heartbeat_timeout_expires_a_client_and_closes_its_connection() {
 }
 
 #[tokio::test]
-async fn a_heartbeat_without_subscriptions_needs_a_full_one_before() {
+async fn a_heartbeat_with_an_unknown_subscription_fingerprint_is_asked_for_full_data() {
     let manager = ClientManager::new(true);
     let a = channel(1);
     let short =
@@ -230,7 +230,7 @@ async fn rebalance_notifications_of_a_large_group_are_debounced() {
 }
 
 #[test]
-fn a_large_groups_consumer_id_list_is_cached_until_the_next_notification_round() {
+fn a_large_groups_consumer_id_list_is_cached_until_the_next_rebalance_notification() {
     let manager = ClientManager::new(true);
     let ids = || {
         let list = manager.id_list("g").unwrap();

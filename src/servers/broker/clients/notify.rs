@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notification_backoff_grows_with_scheduler_lag_up_to_a_cap() {
+    fn rebalance_notification_backoff_grows_with_scheduler_lag_up_to_a_cap() {
         let after = |lateness_ms| yield_after(Duration::from_millis(lateness_ms));
         assert_eq!(after(1), Duration::ZERO);
         assert_eq!(after(10), Duration::from_millis(40));

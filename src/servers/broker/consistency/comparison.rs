@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn state_digests_are_judged_by_majority_and_otherwise_marked_disputed() {
+    fn replica_state_digest_mismatches_are_resolved_by_majority_or_reported_as_disputed() {
         let disputed = |rebuilt, leader| ComparisonResult::Disputed { rebuilt, leader };
         let cases = [
             (vec![], 1, ComparisonResult::Agreed),
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn state_comparison_verdicts_round_trip() {
+    fn a_replica_consistency_check_request_round_trips() {
         for verdict in [OWN, Verdict::Fits, Verdict::Unknown] {
             let mut command = RemotingCommand::request(request::COMPARE_STATE);
             put(&mut command, verdict);

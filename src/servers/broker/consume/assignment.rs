@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn consumers_that_pull_divide_the_queues_as_java_does() {
+    fn queue_assignment_for_pull_consumers_matches_the_java_strategies() {
         assert_eq!(of("x", "AVG", None), named(&[("a", 0), ("a", 1)]));
         assert_eq!(of("z", "AVG", None), named(&[("b", 1)]));
         assert_eq!(of("x", "AVG_BY_CIRCLE", None), named(&[("a", 0), ("b", 1)]));
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn consumers_that_pop_share_queues() {
+    fn queue_assignment_lets_pop_consumers_share_the_same_queues() {
         let all = named(&[("a", -1), ("b", -1)]);
         for sharing in [0, -1, 2, 9] {
             assert_eq!(of("y", "AVG", Some(sharing)), all, "{sharing}");

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_throttled_read_that_does_not_wait_reserves_no_bandwidth() {
+    fn a_throttled_backlog_read_reserves_bandwidth_only_if_it_waits_for_its_turn() {
         let (catch_up, now) = catch_up(MIB);
         let later = now + WINDOW;
         let turn = |waits| {

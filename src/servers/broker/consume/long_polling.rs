@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_poll_is_woken_once_by_timeout_or_release() {
+    async fn a_parked_long_poll_is_woken_exactly_once_on_timeout_or_forced_release() {
         let table = LongPolling::new(10);
         let now = Instant::now();
         table.park(parked("T", 0, 0, now)).unwrap();

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missed_offset_reset_is_detected_per_connection_and_queue() {
+    fn a_consumer_that_missed_an_offset_reset_is_detected_per_connection_and_queue() {
         let (notices, now) = (ResetNotices::default(), Instant::now());
         assert!(notices.is_empty() && !notices.has_missed(&key(0), 1, 60, 20, now));
         notices.heard(&key(0), 1, 20);
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn offset_reset_tracking_ends_when_the_connection_limit_is_exceeded() {
+    fn the_broker_stops_tracking_an_offset_reset_after_notifying_too_many_connections() {
         let (notices, now) = (ResetNotices::default(), Instant::now());
         notices.begin(vec![reset(0, 100)], now);
         (1..=CONNECTIONS_MAX as u64).for_each(|connection| notices.heard(&key(0), connection, 20));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_reset_delivered_while_still_pending_does_not_count_as_missed() {
+    fn a_consumer_notified_of_a_pending_offset_reset_stays_notified_once_it_is_applied() {
         let (notices, now) = (ResetNotices::default(), Instant::now());
         let resets = vec![reset(0, 100), reset(1, 100)];
         notices.announce(&resets);

@@ -77,7 +77,7 @@ mod tests {
     const FULL_BYTES: usize = 1 << 20;
 
     #[tokio::test(start_paused = true)]
-    async fn background_entry_size_adapts_to_client_write_load() {
+    async fn background_write_batch_size_adapts_to_client_write_load() {
         let clients = ClientWrites(AtomicUsize::new(usize::MAX));
         let mut pacer = Pacer::new(&clients, FULL_BYTES, 2);
         let mut after = |bytes| {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn pacing_never_exceeds_a_small_configured_entry_size() {
+    fn background_write_batches_never_exceed_a_small_configured_maximum_size() {
         let clients = ClientWrites::default();
         let mut pacer = Pacer::new(&clients, 4_096, 1);
         clients.0.fetch_add(1, Ordering::Relaxed);

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_are_added_and_removed() {
+    fn consumer_group_attributes_are_added_with_plus_and_removed_with_minus() {
         let before = attributes([("a", "1"), ("d", "4")]);
         let after = attributes([("priority.factor", "2"), ("lite.bind.topic", "x=y"), ("d", "4")]);
         assert_eq!(

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn runtime_config_updates_parse_every_group_key_like_the_config_file() {
+    fn runtime_updates_of_replicated_settings_are_parsed_like_the_config_file() {
         for (key, value) in file("").texts().into_iter().filter(|(key, _)| *key != HAS_ARCHIVE) {
             let other = match &*value {
                 "true" => "false",

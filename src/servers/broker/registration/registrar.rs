@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_member_leads_once_a_name_server_lists_it_or_all_have_failed() {
+    async fn a_broker_may_lead_once_one_name_server_registration_succeeds_or_all_fail() {
         let registrar = with_two_name_servers();
         let tried = |at: usize, answered| {
             registrar.all()[at].1.send_replace(NameServerState {
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn unresponsive_name_servers_delay_a_leader_only_until_a_timeout() {
+    async fn a_broker_may_lead_after_a_timeout_if_no_name_server_answers() {
         let registrar = with_two_name_servers();
         tokio::time::advance(NAME_SERVER_WAIT).await;
         assert!(registrar.allows_leading());

@@ -255,13 +255,13 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_seen_serving_in_two_terms_steps_down_and_registers_again() {
+    fn a_leader_reelected_between_role_checks_counts_as_stepping_down_and_leading_again() {
         let expected = RoleChange { stepped_down: true, began_serving: true, affects_routes: true };
         assert_eq!(role(true, 1, 3).change_since(role(true, 1, 1)), expected);
     }
 
     #[test]
-    fn only_a_member_whose_serving_term_ended_steps_down() {
+    fn a_role_change_counts_as_a_step_down_only_if_the_broker_lost_leadership() {
         assert!(role(false, 2, 2).change_since(role(true, 1, 1)).stepped_down);
         assert!(!role(true, 1, 1).change_since(role(true, 1, 1)).stepped_down);
         assert!(!role(true, 1, 2).change_since(role(false, 2, 1)).stepped_down);

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn name_server_reachability_outranks_leader_preference_and_ties_keep_the_leader() {
+    fn leader_choice_ranks_name_server_reachability_above_the_preferred_leader_setting() {
         let first = |preferred: &[u64], reached: [usize; 3]| {
             let member =
                 |(id, reached)| Candidate { id, reached, lacks_archive: false, is_full: false };
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn free_disk_space_outranks_leader_preference() {
+    fn a_preferred_leader_with_a_full_disk_ranks_below_members_with_free_space() {
         let first = |preferred: &[u64], full: [bool; 3]| {
             let member =
                 |(id, is_full)| Candidate { id, reached: 1, lacks_archive: false, is_full };

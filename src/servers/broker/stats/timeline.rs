@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeline_point_covers_only_the_interval_since_the_previous_sample() {
+    fn metrics_history_computes_tps_and_p99_per_sample_interval_not_cumulatively() {
         let (mut timeline, commits) = (Timeline::default(), Histogram::new(&[10, 100, 1000]));
         (0..50).for_each(|_| commits.observe(999));
         timeline.add(reading(0, 500, &commits));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn timeline_points_older_than_the_window_are_dropped() {
+    fn metrics_history_drops_samples_older_than_its_time_window() {
         let (mut timeline, commits) = (Timeline::default(), Histogram::new(&[10]));
         for at_ms in (0..=2 * SPAN_MS).step_by(SAMPLE_PERIOD_MS as usize) {
             timeline.add(reading(at_ms, 0, &commits));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timeline_keeps_only_the_largest_consumer_lags() {
+    fn metrics_history_keeps_only_the_consumer_groups_with_the_largest_lag() {
         let mut timeline = Timeline::default();
         let lags = |count: i64| (0..count).map(|lag| (format!("g{lag}").into(), lag)).collect();
         timeline.add_lags(1, lags(10));

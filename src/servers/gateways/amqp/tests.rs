@@ -145,7 +145,7 @@ fn a_recreated_queue_is_empty_and_ignores_stale_delivery_tags() {
 }
 
 #[test]
-fn a_fanout_message_is_stored_once_per_batch_of_queues() {
+fn a_fanout_to_more_queues_than_fit_one_log_record_is_stored_twice_and_reaches_all() {
     let mut broker = Broker::new();
     let queues = Vec::from_iter((0..=gateway::QUEUES_MAX).map(|number| format!("q{number}")));
     for queue in &queues {
@@ -257,7 +257,7 @@ fn only_a_stored_message_is_confirmed() {
 }
 
 #[test]
-fn a_length_limit_treats_a_burst_like_single_messages() {
+fn amqp_max_length_is_enforced_after_each_message_of_a_publish_burst() {
     let burst = || Vec::from_iter((0..100).flat_map(|n| amqp::publish("", "q", n.to_string())));
     for reading in [amqp::get("q"), amqp::consume("q")] {
         let mut broker = Broker::new();
@@ -396,7 +396,7 @@ fn unsupported_or_malformed_requests_get_the_matching_amqp_error_code() {
 }
 
 #[test]
-fn tables_within_tables_do_not_overflow_the_stack() {
+fn deeply_nested_amqp_field_tables_are_rejected_without_stack_overflow() {
     let depth = 20_000;
     let level = |left: u32| [&(left * 6).to_be_bytes()[..], b"\0F"].concat();
     let nested = Vec::from_iter((1..=depth).rev().flat_map(level).chain([0; 4]));

@@ -105,7 +105,7 @@ fn one_publish_to_ten_thousand_subscribers_is_stored_once() {
 }
 
 #[test]
-fn a_message_with_qos_2_is_stored_once_whenever_the_leader_changes() {
+fn a_qos_2_publish_resent_after_failover_is_stored_once() {
     let mut broker = Broker::new();
     let message = Publish::new("t", "once", 2);
     for is_dup in [false, true] {
@@ -225,7 +225,7 @@ fn a_message_published_just_before_unsubscribe_is_still_delivered() {
 }
 
 #[test]
-fn an_unsubscribed_filters_queue_is_freed_after_the_last_ack() {
+fn an_mqtt_subscriptions_queue_is_freed_after_unsubscribe_and_the_last_ack() {
     let mut broker = Broker::new();
     let client = broker.subscriber("s", "t", 1);
     broker.publish("t", "open", 1);
@@ -396,7 +396,7 @@ fn wildcards_retained_messages_and_session_takeover_cannot_bypass_acls() {
 }
 
 #[test]
-fn another_user_with_equal_permissions_resumes_only_a_disconnected_session() {
+fn another_authorized_user_can_resume_an_mqtt_session_only_after_it_disconnects() {
     let mut broker = Broker::new();
     broker.deny("nobody", "");
     let as_user = |name| Connect {

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_original_receipt_handle_stops_renewal_and_maps_to_the_latest_handle() {
+    async fn resolving_an_auto_renewed_receipt_handle_returns_the_latest_and_stops_renewal() {
         let renewals = Renewals::default();
         let (first, second) = (handle(1, LEASE_MS), handle(2, LEASE_MS));
         renewals.add(&holder(1, false), first.clone());
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_lease_is_renewed_early_released_on_client_loss_and_dropped_on_expiry() {
+    async fn invisible_time_is_auto_renewed_until_the_client_is_lost_or_the_handle_expires() {
         let renewals = Renewals::default();
         renewals.add(&holder(1, false), handle(1, FIRST_LEASE_MS));
         assert_eq!(due(&renewals, true), []);
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_closed_connection_releases_its_old_leases_even_if_the_client_reconnects() {
+    async fn closing_a_grpc_connection_releases_its_long_unacked_messages_despite_a_reconnect() {
         let (renewals, former) = (Renewals::default(), holder(1, false));
         renewals.add(&former, handle(1, LEASE_MS));
         advance(10 * SECOND).await;

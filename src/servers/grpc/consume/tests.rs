@@ -90,7 +90,7 @@ fn popped(queue_offset: i64) -> RemotingCommand {
 }
 
 #[tokio::test]
-async fn a_message_that_is_popped_after_the_end_of_its_call_becomes_visible_again() {
+async fn a_message_popped_after_its_grpc_receive_call_ended_is_made_visible_again() {
     let (tell, mut requests) = mpsc::channel(16);
     let broker = RemotingServer::bind(ANY_PORT, Arc::new(Broker(tell)), ServerOptions::default());
     let broker = broker.await.unwrap();

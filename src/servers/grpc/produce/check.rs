@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_tag_key_or_value_counts_as_none() {
+    fn empty_tags_keys_and_property_values_are_dropped_from_a_grpc_message() {
         let checked = checked(|message, system| {
             message.user_properties = HashMap::from([("note".to_owned(), String::new())]);
             system.tag = Some(String::new());

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retention_in_an_invalid_entry_does_not_shorten_the_restored_log() {
+    fn restore_ignores_a_retention_command_in_a_malformed_log_entry() {
         // An entry is void if it has trailing bytes after its last record.
         for (surplus, local_from) in [(&b""[..], 4_096), (b"void", 0)] {
             let batch = CommandBatch {

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gateway_state_size_includes_a_queues_index_overhead_until_its_removal() {
+    fn a_gateway_queues_index_overhead_counts_toward_state_size_until_it_is_deleted() {
         let (mut rows, key) = (Rows::default(), Arc::from(gateway::queue_key(7)));
         rows.set(&key, Some(b""));
         assert!(rows.bytes() > ROW_OVERHEAD_BYTES + LIGHT_QUEUE_BYTES);

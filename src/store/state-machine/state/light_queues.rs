@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn new_light_queues_start_at_the_end_offset_of_a_removed_idle_queue() {
+    fn new_lmq_queues_start_at_the_end_offset_of_a_removed_idle_lmq_queue() {
         let mut queues = LightQueues::default();
         queues.advance(Position(10), &run("%LMQ%a", 0, 3));
         queues.advance(Position(20), &run("%LMQ%b", 0, 1));

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unlock_releases_only_the_clients_own_locks_granted_up_to_the_cutoff() {
+    fn a_queue_unlock_spares_other_clients_locks_and_locks_renewed_after_its_timestamp() {
         let mut state = with_topic();
         lock(&mut state, 100, "a", &[0, 1, 2]);
         lock(&mut state, 200, "a", &[2]);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_time_never_goes_back() {
+    fn queue_lock_timestamps_never_decrease_when_the_clock_goes_back() {
         let mut state = with_topic();
         lock(&mut state, 500, "a", &[0]);
         let mut state = State::restore(&state.snapshot()).unwrap();

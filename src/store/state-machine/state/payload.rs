@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_payload_round_trips() {
+    fn a_raft_entry_payload_round_trips() {
         let batch =
             CommandBatch { commands: vec![Command::delete_topic("t")], store_timestamp_ms: 7 };
         let mut out = bytes::BytesMut::new();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_of_a_newer_feature_level_looks_truncated_to_older_releases() {
+    fn a_raft_entry_in_a_newer_format_is_rejected_as_truncated_by_older_releases() {
         let commands = vec![Command::delete_topic("t"), Command::raise_level(1)];
         let batch = CommandBatch { commands, store_timestamp_ms: 7 };
         let mut out = bytes::BytesMut::new();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn short_payloads_are_refused() {
+    fn truncated_raft_entry_payloads_are_rejected() {
         for bytes in [&b""[..], &[0; 7], &[0, 0, 0, 1, 0, 0, 0, 0]] {
             let error = parse(&Bytes::copy_from_slice(bytes)).expect_err("it is short");
             assert_eq!(error, PayloadError::Short { bytes: bytes.len() });

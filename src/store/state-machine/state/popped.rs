@@ -565,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_group_keeps_its_messages_in_flight_as_long_as_its_offsets() {
+    fn deleting_a_consumer_group_keeps_unacked_pops_unless_its_offsets_are_deleted_too() {
         let mut state = with_group();
         apply(&mut state, Command::raise_level(level::WHOLE_DELETIONS));
         pop(&mut state, 100, None, 3, &[0, 1, 2]);

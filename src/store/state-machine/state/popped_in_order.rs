@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_offset_stays_at_the_first_message_that_is_not_acknowledged() {
+    fn an_ordered_pop_keeps_the_consumer_offset_at_the_first_unacked_message() {
         let mut state = with_popped();
         assert_eq!(state.offsets().get("g", "t", 1), Some(5));
         assert_eq!(ack(&mut state, 100, 6), Some(5));

@@ -31,7 +31,7 @@ mod tests {
     use crate::state::{CommandBatch, Kind};
 
     #[test]
-    fn the_first_retirement_timestamp_survives_snapshots_until_retirement_is_undone() {
+    fn retiring_a_broker_group_twice_keeps_the_first_timestamp_and_undoing_clears_it() {
         let mut state = State::default();
         let steps =
             [(true, 10, Some(10)), (true, 20, Some(10)), (false, 30, None), (true, 40, Some(40))];

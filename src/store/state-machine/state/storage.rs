@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_entry_after_a_restore_sets_the_resume_timestamp() {
+    fn the_first_log_entry_after_a_backup_restore_records_when_writes_resumed() {
         let mut state = State::default();
         apply(&mut state, Kind::MarkRestored(MarkRestored {}), 10);
         assert_eq!(state.last_restore(), Some(Restore { position: 900, resumed_ms: None }));

@@ -122,7 +122,7 @@ fn after_an_offset_reset_commits_are_ignored_until_the_group_pulls_from_it() {
 }
 
 #[test]
-fn the_retention_position_never_decreases() {
+fn a_retention_command_never_moves_the_log_start_backwards() {
     let mut state = State::default();
     let retain = |state: &mut State, position| {
         let command = Command::retain(Position(position));
@@ -245,7 +245,7 @@ fn the_feature_level_never_decreases_and_newer_snapshots_are_rejected() {
 }
 
 #[test]
-fn skipped_invalid_entries_are_tracked_until_retention_passes_them() {
+fn the_list_of_skipped_invalid_log_entries_is_pruned_by_log_retention() {
     let mut state = with_topic("t");
     state.leave_out(LogIndex(5), Position(80));
     state.leave_out(LogIndex(7), Position(160));

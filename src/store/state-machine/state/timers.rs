@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn timer_progress_must_advance_from_its_current_value() {
+    fn a_stale_or_backward_update_of_the_timer_delivery_cursor_is_rejected() {
         let mut state = State::default();
         let (begin, first) = (TimerProgress::default(), progress(at(20, 7), 0));
         apply(&mut state, Command::advance_timers(begin, first, 3));
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_recall_is_kept_until_delivery_progress_passes_the_timer() {
+    fn a_timer_cancellation_is_kept_until_the_delivery_cursor_passes_the_timer() {
         let mut state = State::default();
         let first = progress(at(20, 7), 0);
         apply(&mut state, Command::advance_timers(TimerProgress::default(), first, 1));

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn retention_ends_open_transactions_unless_their_half_message_was_rewritten() {
+    fn retention_drops_an_open_transaction_unless_its_half_message_was_reappended() {
         let mut state = with_three();
         assert_eq!(state.transactions().below(Position(300)).collect::<Vec<_>>(), [0, 1]);
         apply(&mut state, 400, vec![Command::keep_transaction(0, 3)]);
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn one_entry_may_both_expire_a_transaction_by_retention_and_end_it() {
+    fn ending_a_transaction_is_valid_when_retention_drops_it_in_the_same_log_entry() {
         let mut state = with_three();
         apply(&mut state, 400, vec![Command::retain(Position(300)), Command::end_transaction(0)]);
         assert_eq!(state.transactions().count(), 1);

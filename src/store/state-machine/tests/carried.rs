@@ -77,7 +77,7 @@ fn put(node: &mut Node, key: &str, value: &str) -> (i64, String) {
 }
 
 #[test]
-fn rewritten_messages_keep_offsets_timestamps_and_keys_across_restarts() {
+fn messages_moved_by_log_cleaning_keep_offsets_timestamps_and_keys_after_restart() {
     let (mut node, mut sent) = (node_with(RESERVE_TIME, "1000"), Vec::new());
     for round in 0..4 {
         for number in 0..12 {
@@ -106,7 +106,7 @@ fn rewritten_messages_keep_offsets_timestamps_and_keys_across_restarts() {
 }
 
 #[test]
-fn offline_replay_of_rewritten_messages_reaches_the_brokers_state() {
+fn offline_log_replay_matches_the_live_state_digest_after_log_cleaning() {
     use crate::store::log::CommittedLog as _;
     let mut node = node_with(RESERVE_TIME, "1000");
     put(&mut node, "key", "kept");
@@ -149,7 +149,7 @@ fn compaction_keeps_the_newest_message_per_key_and_expires_tombstones() {
 }
 
 #[test]
-fn messages_of_a_deleted_topic_are_not_rewritten_into_the_recreated_topic() {
+fn log_cleaning_does_not_copy_a_deleted_topics_messages_into_the_recreated_topic() {
     let mut node = node_with(RESERVE_TIME, "1000");
     put(&mut node, "key", "former");
     let below = next_segment(&mut node);

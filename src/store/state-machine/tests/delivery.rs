@@ -38,7 +38,7 @@ fn offer(
 }
 
 #[test]
-fn one_entry_delivers_delayed_messages_and_advances_their_delay_level() {
+fn delayed_delivery_stores_messages_and_its_schedule_offset_in_one_log_entry() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     let before = node.disk.log.entries().len();
     offer(&mut node, &outcomes, (0, 2), vec![due("t", 0, &["first"]), due("t", 3, &["second"])]);
@@ -110,7 +110,7 @@ fn a_delayed_message_is_not_delivered_early() {
 }
 
 #[test]
-fn an_oversized_delayed_delivery_is_rejected_without_advancing_the_level() {
+fn an_oversized_delayed_delivery_is_rejected_without_advancing_the_schedule_offset() {
     let (mut node, outcomes) = (with_waiting(), Outcomes::default());
     let large = "x".repeat(40_000);
     offer(&mut node, &outcomes, (0, 1), vec![due("t", 0, &[&large])]);

@@ -167,7 +167,7 @@ const LONG_BYTES: usize = 2_000;
 /// Found by the simulation: a long entry in the next segment closed the last extent of a segment, and was lost.
 /// The short entry in its place belongs to that extent.
 #[test]
-fn an_index_extent_closed_by_a_truncated_entry_is_reopened() {
+fn an_index_file_is_reopened_when_the_log_entry_that_sealed_it_is_truncated() {
     let mut node = almost_full_segment();
     let early = almost_full_segment();
     let kept = node.disk.log.last_index();

@@ -77,7 +77,7 @@ fn corruption_in_any_index_page_hides_no_message_or_key() {
 }
 
 #[test]
-fn a_key_is_found_once_when_its_extent_closes_during_the_search() {
+fn a_key_query_returns_no_duplicate_when_the_index_file_rolls_over_mid_search() {
     let mut node = Node::new();
     node.create_topic("t");
     node.offer("t", 0, &[message("body", "", "key")]);

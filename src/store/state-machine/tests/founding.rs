@@ -4,7 +4,7 @@ use super::*;
 use crate::state::{CommandBatch, payload};
 
 #[test]
-fn a_raft_group_counts_as_new_until_its_feature_level_is_raised() {
+fn a_raft_group_reports_itself_newly_bootstrapped_until_its_feature_level_is_raised() {
     let disk = Disk::new();
     disk.log.append(Term(1), Bytes::new());
     let mut node = Node::start(disk);
@@ -20,7 +20,7 @@ fn a_raft_group_counts_as_new_until_its_feature_level_is_raised() {
 }
 
 #[test]
-fn a_raft_group_bootstrapped_by_an_earlier_release_does_not_count_as_new() {
+fn a_raft_group_from_an_earlier_release_is_not_reported_as_newly_bootstrapped() {
     let create = Command::create_topic_if_absent(&TopicConfig::new("t", 4, 6));
     let (disk, mut first) = (Disk::new(), BytesMut::new());
     payload::begin(

@@ -45,7 +45,7 @@ fn content(node: &Node, queue: &str) -> ((i64, i64), Vec<String>) {
 }
 
 #[test]
-fn a_multi_dispatch_message_appears_in_each_listed_light_queue() {
+fn a_multi_dispatch_message_is_readable_from_every_lmq_queue_it_lists() {
     let mut node = with_light_queues();
     node.send_message("t", 0, light("both", &["a", "b"]));
     node.send_message("t", 1, light("a only", &["a"]));
@@ -67,7 +67,7 @@ fn a_multi_dispatch_message_appears_in_each_listed_light_queue() {
 }
 
 #[test]
-fn light_queue_offsets_are_contiguous_within_and_across_in_flight_entries() {
+fn lmq_queue_offsets_stay_contiguous_across_pipelined_log_entries() {
     let mut node = with_light_queues();
     node.payload_bytes_target = 500;
     for batch in 0..4 {
@@ -88,7 +88,7 @@ fn light_queue_offsets_are_contiguous_within_and_across_in_flight_entries() {
 }
 
 #[test]
-fn light_queue_offsets_follow_log_order_in_an_entry_of_several_queues() {
+fn lmq_offsets_follow_log_order_when_one_log_entry_batches_several_topic_queues() {
     let mut node = with_light_queues();
     for number in 0..24 {
         // The entry has the messages queue by queue, and spans several extents.
@@ -105,7 +105,7 @@ fn light_queue_offsets_follow_log_order_in_an_entry_of_several_queues() {
 }
 
 #[test]
-fn light_queues_are_rebuilt_identically_from_log_checkpoint_or_snapshot() {
+fn lmq_queues_are_rebuilt_identically_from_log_checkpoint_or_snapshot() {
     let mut node = with_light_queues();
     for number in 0..60_usize {
         let queues = [format!("q{}", number % 7), format!("r{}", number % 3)];
@@ -127,7 +127,7 @@ fn light_queues_are_rebuilt_identically_from_log_checkpoint_or_snapshot() {
 }
 
 #[test]
-fn a_light_queue_removed_by_retention_continues_its_offsets_when_reused() {
+fn an_lmq_queue_removed_by_retention_continues_its_offsets_when_reused() {
     let mut node = with_light_queues();
     for _ in 0..3 {
         node.send_message("t", 0, light("soon gone", &["idle", "busy"]));
@@ -158,7 +158,7 @@ fn a_light_queue_removed_by_retention_continues_its_offsets_when_reused() {
 }
 
 #[test]
-fn concurrent_retention_keeps_the_first_message_of_a_new_light_queue() {
+fn the_first_message_of_a_new_lmq_queue_survives_concurrent_retention() {
     let mut node = with_light_queues();
     node.send_message("t", 0, light("soon gone", &["idle"]));
     for number in 0..100 {
@@ -172,7 +172,7 @@ fn concurrent_retention_keeps_the_first_message_of_a_new_light_queue() {
 }
 
 #[test]
-fn light_queues_index_delayed_messages_on_delivery_and_skip_retry_copies() {
+fn lmq_queues_receive_a_delayed_message_only_when_due_and_not_again_on_retry() {
     let mut node = with_light_queues();
     node.create_topic(SCHEDULE_TOPIC);
     node.create_topic("%RETRY%g");
@@ -205,7 +205,7 @@ fn light_queues_index_delayed_messages_on_delivery_and_skip_retry_copies() {
 }
 
 #[test]
-fn multi_dispatch_is_ignored_until_light_queues_are_enabled_and_supported() {
+fn lmq_multi_dispatch_is_ignored_unless_both_config_and_feature_level_allow_it() {
     let users = light("x", &["a"]);
     let mut node = Node::new();
     node.create_topic("t");
@@ -228,7 +228,7 @@ fn multi_dispatch_is_ignored_until_light_queues_are_enabled_and_supported() {
 }
 
 #[test]
-fn lite_topics_need_no_setting_and_are_deleted_with_their_parent_topic() {
+fn lite_topics_work_with_lmq_disabled_and_are_deleted_with_their_parent_topic() {
     let mut node = Node::new();
     node.command(Command::raise_level(level::LITE_TOPICS));
     node.create_topic("t");

@@ -198,7 +198,7 @@ fn a_delayed_message_is_discarded_if_its_topic_was_recreated() {
 }
 
 #[test]
-fn a_timer_message_is_not_rewritten_if_its_topic_was_recreated() {
+fn rolling_timer_messages_forward_discards_those_whose_topic_was_recreated() {
     let mut node = with_topics();
     let old = waiting_in(&mut node, TIMER_TOPIC, "old");
     offer_again(&mut node);

@@ -86,7 +86,7 @@ fn mirroring_continues_across_a_feature_level_upgrade() {
 }
 
 #[test]
-fn the_released_api_reaches_the_same_state_from_the_new_mirror_commands() {
+fn mirrored_log_entries_replay_to_the_same_state_through_the_legacy_and_current_api() {
     let mut node = with_topic(level::LEVEL);
     offer(&mut node, 0..40, &[]);
     node.settle();

@@ -58,7 +58,7 @@ fn outputs(node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn only_the_first_exactly_once_output_of_an_input_is_stored() {
+fn exactly_once_processing_stores_only_the_first_output_for_a_consumed_message() {
     let (mut node, inputs) = with_inputs(1);
     offer(&mut node, &[(Some(&inputs[0]), "first")]);
     offer(&mut node, &[(Some(&inputs[0]), "in the same entry")]);
@@ -76,7 +76,7 @@ fn only_the_first_exactly_once_output_of_an_input_is_stored() {
 }
 
 #[test]
-fn outputs_are_deduplicated_per_consumer_group_and_output_number() {
+fn exactly_once_sends_differing_in_consumer_group_or_output_number_are_all_stored() {
     let (mut node, inputs) = with_inputs(1);
     let (mut of_other_group, mut second) = (inputs[0].clone(), inputs[0].clone());
     (of_other_group.pipeline.group, second.pipeline.output_number) = ("h".into(), 1);
@@ -86,7 +86,7 @@ fn outputs_are_deduplicated_per_consumer_group_and_output_number() {
 }
 
 #[test]
-fn a_batch_drops_only_its_duplicate_outputs() {
+fn a_batch_of_exactly_once_sends_drops_duplicates_and_stores_the_rest() {
     let (mut node, inputs) = with_inputs(3);
     send(&mut node, &inputs[1], "1");
     offer(
@@ -139,7 +139,7 @@ fn an_offset_reset_clears_idempotency_records_from_that_offset_on() {
 }
 
 #[test]
-fn a_duplicate_output_is_rejected_while_its_groups_deletion_is_in_flight() {
+fn a_repeated_exactly_once_send_is_rejected_while_its_consumer_group_is_being_deleted() {
     let (mut node, inputs) = with_inputs(1);
     send(&mut node, &inputs[0], "first");
     node.propose(Command::delete_group("g", true));
@@ -150,7 +150,7 @@ fn a_duplicate_output_is_rejected_while_its_groups_deletion_is_in_flight() {
 }
 
 #[test]
-fn an_output_is_rejected_after_retention_drops_its_idempotency_record() {
+fn a_repeated_exactly_once_send_is_rejected_after_its_idempotency_record_expires() {
     let (mut node, inputs) = with_inputs(1);
     send(&mut node, &inputs[0], "first");
     let bytes = node.group.view.with_state(|state| state.done_inputs().bytes());

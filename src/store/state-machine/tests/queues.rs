@@ -194,7 +194,7 @@ fn keys(key: &str) -> KeyQuery<'_> {
 }
 
 #[test]
-fn keys_find_messages_newest_first_in_open_and_closed_extents() {
+fn a_key_query_returns_messages_newest_first_across_memory_and_disk_indexes() {
     let mut node = Node::new();
     node.create_topic("t");
     for i in 0..20 {
@@ -247,7 +247,7 @@ fn lookup_by_log_position_succeeds_only_at_the_start_of_a_record() {
 }
 
 #[test]
-fn arrivals_are_notified_once_per_batch_and_queue_with_the_max_offset() {
+fn the_new_message_listener_gets_each_queues_max_offset_once_per_applied_batch() {
     let mut node = Node::new();
     node.create_topic("t");
     for queue_id in [0, 1, 0] {

@@ -4,7 +4,7 @@ use super::*;
 use crate::released;
 
 #[test]
-fn proposals_through_the_released_api_are_applied_in_order() {
+fn topic_commands_proposed_through_the_legacy_store_api_are_applied_in_order() {
     let disk = Disk::new();
     let options = released::GroupOptions::of(options(&disk, Arc::default()));
     let mut group = released::open(options).unwrap();

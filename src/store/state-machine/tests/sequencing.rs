@@ -92,7 +92,7 @@ fn a_send_during_in_flight_topic_recreation_gets_offset_zero() {
 }
 
 #[test]
-fn entries_are_bounded_and_a_message_too_large_is_refused() {
+fn sends_are_split_into_log_entries_by_size_and_an_oversized_message_is_rejected() {
     let mut node = Node::new();
     node.create_topic("t");
     node.payload_bytes_target = 2_500;
@@ -131,7 +131,7 @@ fn messages_without_a_queue_id_are_assigned_round_robin() {
 }
 
 #[test]
-fn a_send_in_an_abandoned_entry_fails_with_an_unknown_outcome() {
+fn a_send_reports_an_unknown_outcome_when_the_leader_abandons_its_uncommitted_entry() {
     let mut node = Node::new();
     node.create_topic("t");
     node.offer("t", 0, &[message("x", "", "")]);

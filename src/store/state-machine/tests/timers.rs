@@ -221,7 +221,7 @@ async fn a_recalled_timer_is_not_delivered() {
 }
 
 #[tokio::test]
-async fn rewritten_timer_messages_are_delivered_once() {
+async fn timer_messages_reappended_at_the_log_tail_are_delivered_exactly_once() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_600, 1_600]), Outcomes::default());
     let mut timeline = Timeline::default();
     let (read, _) = waiting(&node, &mut timeline).await;

@@ -128,7 +128,7 @@ fn only_open_transactions_are_checked() {
 }
 
 #[test]
-fn retention_ends_only_transactions_whose_half_message_was_not_rewritten() {
+fn a_transaction_can_commit_after_retention_only_if_its_half_message_was_reappended() {
     let (mut node, outcomes) = with_two_open();
     let keep = TransactionChange::Keep { transaction: 0 };
     offer(&mut node, &outcomes, keep, Some((HALF_TOPIC, "first")));

@@ -70,7 +70,7 @@ fn an_invalid_committed_entry_is_skipped_on_apply_and_on_every_restart() {
 }
 
 #[test]
-fn indexes_built_from_a_diverged_state_hide_no_messages_after_recovery() {
+fn all_messages_are_readable_after_a_diverged_replica_restarts_from_a_good_snapshot() {
     let mut node = Node::new();
     node.create_topic("t");
     let expected: Vec<String> = (0..12).map(|i| long(&i.to_string())).collect();
@@ -107,7 +107,7 @@ fn a_send_whose_entry_is_skipped_as_invalid_fails_with_an_unknown_outcome() {
 }
 
 #[test]
-fn a_recreated_topic_continues_its_offsets_until_retention_passes_the_deletion() {
+fn a_recreated_topic_restarts_at_offset_zero_only_after_its_deletion_record_expires() {
     let mut node = Node::new();
     node.create_topic("t");
     node.command(Command::raise_level(1));

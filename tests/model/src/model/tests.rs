@@ -117,7 +117,7 @@ impl Story {
 }
 
 #[test]
-fn an_acknowledged_message_arrives_once_and_unchanged() {
+fn the_reference_model_detects_lost_altered_unknown_and_duplicate_messages() {
     let mut story = Story::new();
     story.send(M1, Kind::Plain, Front::Remoting);
     assert_eq!(rule(story.model.check_arrived(T, story.now_ms)), "remoting-plain-never-arrives");
@@ -131,7 +131,7 @@ fn an_acknowledged_message_arrives_once_and_unchanged() {
 }
 
 #[test]
-fn a_send_with_an_unknown_outcome_may_arrive_or_not() {
+fn the_reference_model_allows_at_most_one_delivery_of_a_send_with_unknown_outcome() {
     let mut story = Story::new();
     let (front, kind, labels) = (Front::Remoting, Kind::Plain, Labels::default());
     let send = Send { message: M1, topic: T, queue: 0, front, kind, labels };
@@ -188,7 +188,7 @@ fn a_pull_gets_exactly_what_its_filter_selects() {
 }
 
 #[test]
-fn a_commit_and_a_reset_move_the_offset() {
+fn the_reference_model_detects_an_ignored_offset_commit_or_reset() {
     let (mut story, names) = (Story::with_two_messages(), (Group::G, T));
     assert_eq!(rule(story.model.offset(Group::G, T, 0, 2)), "offset-too-high");
     story.model.commit(names, (0, 2), false, &story.answer(())).unwrap();
@@ -214,7 +214,7 @@ fn a_popped_message_is_redelivered_only_after_its_invisible_time() {
 }
 
 #[test]
-fn the_last_attempt_ends_in_a_dead_letter() {
+fn the_reference_model_requires_one_dead_letter_after_the_last_delivery_attempt() {
     let (mut story, pop) = (Story::with_two_messages(), pop(Group::G, Front::Remoting));
     let dead = story.record(M1, 2);
     let dies =
@@ -289,7 +289,7 @@ fn the_model_rejects_an_ordered_redelivery_after_the_last_attempt() {
 }
 
 #[test]
-fn progress_counts_messages_in_flight_and_waiting_retries() {
+fn the_reference_model_detects_wrong_backlog_and_in_flight_counts() {
     let mut story = Story::with_two_messages();
     story.pops(pop(Group::G, Front::Remoting), &[(M1, 0)]).unwrap();
     let shows = |story: &mut Story, backlog, in_flight| {
@@ -305,7 +305,7 @@ fn progress_counts_messages_in_flight_and_waiting_retries() {
 }
 
 #[test]
-fn a_message_that_is_sent_back_returns_once_after_its_delay() {
+fn the_reference_model_detects_early_missing_and_duplicate_consumer_retries() {
     let mut story = Story::with_two_messages();
     story.model.send_back(Group::G, &story.record(M1, 0), 1, &story.answer(())).unwrap();
     let copy = story.record(M1, 1);

@@ -121,7 +121,7 @@ fn a_broker_that_closes_connections_is_not_diagnosed_as_down() {
 }
 
 #[test]
-fn a_group_without_a_leader_and_one_with_two_are_errors() {
+fn doctor_reports_an_error_for_a_raft_group_with_zero_or_two_leaders() {
     let mut facts = healthy();
     for broker in facts.brokers.values_mut() {
         broker.said.as_mut().unwrap().status.serving = false;
@@ -133,7 +133,7 @@ fn a_group_without_a_leader_and_one_with_two_are_errors() {
 }
 
 #[test]
-fn doctor_names_the_member_with_lag_skew_full_disk_refused_clients_or_lost_state() {
+fn doctor_names_the_affected_broker_for_faults_such_as_lag_or_a_full_disk() {
     let cases: [(&str, Finding); 6] = [
         ("entries behind", with(|said| said.status.applied = 20_000)),
         (

@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_retry_topic_wakes_each_of_its_groups() {
+    fn a_retry_message_wakes_the_pops_of_all_groups_whose_retry_topic_names_collide() {
         let pops = WaitingPops::new(9, 9);
         let [mut first, mut second, gone] =
             [("a", "b_c_t"), ("a_b", "c_t"), ("a_b_c", "t")].map(|(group, topic)| {

@@ -91,7 +91,7 @@ fn new_queue_arguments_are_rejected_until_all_members_are_upgraded() {
 }
 
 #[test]
-fn an_ack_does_not_overtake_the_publish_of_a_higher_priority() {
+fn a_high_priority_message_published_just_before_an_ack_is_delivered_next() {
     let mut broker = Broker::new();
     broker.declare("q", &[("x-max-priority", "2")]);
     broker.publish("q", &["first", "low"]);

@@ -25,7 +25,7 @@ fn a_dead_letter_is_routed_by_its_death_headers_and_cc_keys() {
 }
 
 #[test]
-fn dead_letters_have_the_order_of_their_rejections() {
+fn messages_are_dead_lettered_in_the_order_they_were_rejected() {
     let mut broker = Broker::new();
     broker.declare("dead", &[]);
     broker.declare("q", &DEAD_LETTERS);
@@ -35,7 +35,7 @@ fn dead_letters_have_the_order_of_their_rejections() {
 }
 
 #[test]
-fn a_requeue_of_all_does_not_overtake_a_publish() {
+fn an_amqp_recover_or_nack_all_takes_effect_after_the_preceding_publish() {
     let (recover, nack_all) =
         (amqp::method(60, 110, &[&[1]]), amqp::method(60, 120, &[&[0; 8], &[3]]));
     for requeue in [recover, nack_all] {
@@ -109,7 +109,7 @@ fn pending_dead_letters_survive_every_kind_of_queue_deletion() {
 }
 
 #[test]
-fn queue_deletion_keeps_only_pending_dead_letters_and_spares_a_recreated_queue() {
+fn a_deleted_queue_still_forwards_pending_dead_letters_after_it_is_recreated() {
     let mut broker = Broker::new();
     broker.declare("dead", &[("x-max-length", "1"), ("x-overflow", "reject-publish")]);
     broker.declare("q", &[&DEAD_LETTERS[..], &[("x-message-ttl", "1000")]].concat());

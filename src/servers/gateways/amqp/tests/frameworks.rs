@@ -16,7 +16,7 @@ fn a_passive_declare_renews_the_lease_of_a_queue() {
 }
 
 #[test]
-fn a_delete_is_answered_before_the_consumers_are_cancelled() {
+fn amqp_queue_delete_ok_is_sent_before_the_consumer_cancel_notification() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     let properties = b"\0\0\0\x2b\x0ccapabilitiesF\0\0\0\x19\x16consumer_cancel_notifyt\x01";
@@ -59,7 +59,7 @@ fn ha_and_quorum_queue_arguments_are_accepted() {
 }
 
 #[test]
-fn a_direct_reply_reaches_only_its_requester_and_leaves_nothing_behind() {
+fn amqp_direct_reply_to_reaches_only_the_requester_and_leaks_no_state() {
     let mut broker = Broker::new();
     broker.declare("calls", &[]);
     let rows = broker.0.world.lock().rows.len();

@@ -54,7 +54,7 @@ fn dead_letter_alternate_exchange_and_cc_routing_cannot_bypass_acls() {
 }
 
 #[test]
-fn a_denied_dead_letter_waits_until_an_authorized_user_redeclares_the_queue() {
+fn dead_lettering_denied_by_acl_resumes_when_an_authorized_user_redeclares_the_queue() {
     let mut broker = guarded();
     broker.0.world.lock().topics.insert("pay".to_owned());
     let (shop, bank) = (broker.connect_as("shop"), broker.connect_as("bank"));

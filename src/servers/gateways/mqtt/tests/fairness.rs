@@ -51,7 +51,7 @@ fn an_expired_retained_message_is_removed_from_replicated_state() {
 }
 
 #[test]
-fn at_the_state_size_limit_wills_and_retained_deletions_still_work() {
+fn mqtt_wills_and_retained_message_deletion_work_when_replicated_state_is_full() {
     let mut broker = Broker::new();
     let watcher = broker.subscriber("watcher", "status/+", 0);
     let with_retained_will = |topic| {

@@ -16,7 +16,7 @@ fn control_characters_in_topics_and_properties_are_replaced_on_delivery() {
 }
 
 #[test]
-fn an_expiry_of_zero_and_an_empty_id_without_clean_start_are_legal() {
+fn mqtt_5_accepts_zero_message_expiry_and_an_empty_client_id_without_clean_start() {
     let mut broker = Broker::new();
     let watcher = broker.subscriber("s", "t", 0);
     let client = broker.0.connect();
@@ -42,7 +42,7 @@ fn pubrel_with_the_dup_flag_is_accepted_only_in_mqtt_3_1() {
 }
 
 #[test]
-fn a_bridge_gets_the_retain_flag_and_not_its_own_messages() {
+fn an_mqtt_bridge_receives_the_retain_flag_as_published_and_no_echo_of_its_messages() {
     let mut broker = Broker::new();
     let bridge = broker.0.connect();
     let connect = b"\x10\x0d\0\x04MQTT\x84\x02\0\0\0\x01b";
@@ -89,7 +89,7 @@ fn a_persistent_mqtt_3_session_expires_after_the_configured_time() {
 }
 
 #[test]
-fn a_null_in_a_name_or_a_field_without_its_flag_ends_the_connection() {
+fn a_nul_in_an_mqtt_string_or_a_username_without_its_flag_closes_the_connection() {
     let mut broker = Broker::new();
     for (packets, is_legal) in [
         (&b"\x10\x10\0\x04MQTT\x04\x82\0\0\0\x01a\0\x01u"[..], true),

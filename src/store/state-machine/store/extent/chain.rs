@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn queues_sharing_an_index_chain_read_back_their_own_entries() {
+    fn queues_sharing_one_in_memory_index_each_read_back_their_own_entries() {
         let (chain, runs, units) = filled(&[1, 2, STRIDE - 1, STRIDE, STRIDE + 1, 5 * STRIDE + 3]);
         assert_eq!(chain.len(), units.iter().map(Vec::len).sum::<usize>());
         for (run, units) in runs.iter().zip(&units) {

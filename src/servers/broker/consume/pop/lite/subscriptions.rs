@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn subscribing_is_idempotent_at_the_limit() {
+    async fn resubscribing_to_a_lite_topic_succeeds_at_the_subscription_limit() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
         let who =
             SubscriberRef { client_id: "a", group: "g", channel: &channel, is_exclusive: false };
