@@ -417,7 +417,8 @@ fn no_config_key_is_listed_as_both_supported_and_ignored() {
 #[test]
 fn every_documented_key_is_read_by_code() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let tables = ["config/broker.rs", "config/released.rs", "config/namesrv.rs", "config/tests.rs"];
+    let tables =
+        ["config/broker.rs", "config/released/mod.rs", "config/namesrv.rs", "config/tests.rs"];
     let files = files_below(&source);
     let code = files.iter().filter(|path| !tables.iter().any(|table| path.ends_with(table)));
     let code: String = code.map(|path| std::fs::read_to_string(path).unwrap()).collect();

@@ -1,7 +1,7 @@
 //! Holds the number of allocations for a send. The count covers the whole process, so this test has its own binary.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(dead_code, reason = "the tests in brokers/ use the rest of their helpers")]
+#![allow(dead_code, reason = "the other in-process tests use the rest of their helpers")]
 
 #[path = "ask.rs"]
 mod ask;
