@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_a_property_preserves_the_other_lines() {
+    fn replacing_a_key_in_a_config_file_preserves_the_other_lines() {
         let text = "# mine\na=1\nb=2\\\n  3\nc=4\n";
         assert_eq!(replace_line(text, "b", "9"), "# mine\na=1\nb=9\nc=4\n");
         assert_eq!(replace_line(text, "d", "5"), format!("{text}d=5\n"));

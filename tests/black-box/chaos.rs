@@ -75,7 +75,7 @@ fn shell(script: &str, dir: &Path) {
 }
 
 #[test]
-fn the_chaos_tool_injects_faults_without_touching_production_paths_or_addresses() {
+fn the_chaos_tool_ignores_the_directories_and_addresses_in_a_production_config() {
     let (production, server) =
         (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let (dir, address) = (production.path().display(), server.local_addr().unwrap());

@@ -124,7 +124,7 @@ async fn a_consumer_group_starts_an_added_queue_at_its_oldest_retained_message()
 
 /// A group with no offset in a queue that predates the group does not receive the queue's whole backlog.
 #[tokio::test]
-async fn a_consumer_group_newer_than_a_queue_does_not_get_its_backlog() {
+async fn a_consumer_group_gets_no_start_offset_for_an_older_queue_with_old_messages() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());

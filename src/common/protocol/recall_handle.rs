@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recall_handle_round_trips_in_the_java_format() {
+    fn a_handle_to_cancel_a_scheduled_message_round_trips_in_rocketmqs_encoding() {
         // `v1 Orders broker-a 1700000000000 U?>`
         let text = "djEgT3JkZXJzIGJyb2tlci1hIDE3MDAwMDAwMDAwMDAgVT8-";
         let handle = RecallHandle::decode(text).unwrap();

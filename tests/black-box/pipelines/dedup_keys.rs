@@ -48,7 +48,7 @@ fn overlapping_transactions_with_one_dedup_key_deliver_exactly_once() {
 }
 
 #[test]
-fn recalling_a_timer_releases_its_dedup_key_even_across_a_restart() {
+fn cancelling_a_scheduled_message_releases_its_dedup_key_even_across_a_restart() {
     let mut cluster = with_topic();
     let wire = &mut leader(&cluster);
     for key in ["a", "b", "waits"] {

@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_offset_body_round_trips() {
+    fn the_json_body_of_an_offset_reset_round_trips() {
         let body = ResetOffsetBody { offset_table: QueueMap([(queue(0), 123)].into()) };
         assert_eq!(
             body.encode(),

@@ -183,7 +183,7 @@ async fn timer_delivery_does_not_skip_a_newly_stored_earlier_timer() {
 }
 
 #[tokio::test]
-async fn an_overdue_timer_becomes_due_one_millisecond_after_it_is_stored() {
+async fn a_message_scheduled_in_the_past_is_due_one_millisecond_after_it_is_stored() {
     let mut node = with_timers(&[900, 1_000]);
     assert_eq!(waiting(&node, &mut Timeline::default()).await.1, [1_001, 1_001]);
     let slot_ms = 1 << 22;
