@@ -193,8 +193,8 @@ settings_with_tls! {
              quarter of that or less, the leader transfers leadership to the most up-to-date follower. It does so at \
              most once a minute. 0: never. (Not a key of RocketMQ.)";
         [Equal] raft_doubt_wait_ms: u64 = "raftDoubtWaitMs", "30000", "ms", Between(0, 604_800_000),
-            "With flushDiskType=ASYNC_FLUSH, a member whose machine lost power rejoins once all other members have \
-             reported where their logs end. If one of them does not respond for this long, the member continues with a \
+            "A member whose log may lack its end, as after a power loss, rejoins once all other voters have reported \
+             where their logs end. If one of them does not respond for this long, the member continues with a \
              majority, and messages that only the missing member has are lost. 0: wait forever. (Not a key of \
              RocketMQ.)";
         [Equal] feature_level_raise_after_ms: u64 = "featureLevelRaiseAfterMs", "86400000", "ms",

@@ -28,6 +28,9 @@ use crate::open::scan::Window;
 use crate::options::LogOptions;
 use crate::types::{Boundary, LogIndex, Position, Term};
 
+/// The longest stretch without a header that every start searches past. It exceeds the default largest entry.
+const GAP_BYTES_MAX: u64 = 8 << 20;
+
 /// Durable entries that are damaged or gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
@@ -148,7 +151,7 @@ pub(crate) fn survey<D: Disk>(
         }
         let segment = Arc::new(Segment::open(disk, dir, start, segment_bytes)?);
         let from = before.position.0.saturating_sub(start).min(segment_bytes);
-        headers_of(&segment, from, |offset, header, crc| {
+        headers_of(&segment, from, segment_bytes, |offset, header, crc| {
             let follows = header.index == before.index.0 + 1;
             // Skip a header that has the next index but does not chain: it contradicts the intact prefix.
             if header.kind == EntryKind::Padding
@@ -175,15 +178,35 @@ pub(crate) fn survey<D: Disk>(
     Ok(survey)
 }
 
-/// Calls `found` for each valid header from `from` on whose recorded position matches its location.
+/// Returns whether the segment has an intact entry shortly after the boundary `before`.
+pub(crate) fn has_entry_after<D: Disk>(
+    segment: &Segment<D>,
+    before: Boundary,
+) -> Result<bool, LogError> {
+    let (from, mut offsets) = (before.position.0.saturating_sub(segment.start), Vec::new());
+    headers_of(segment, from, GAP_BYTES_MAX, |offset, header, _| {
+        let is_later = header.index > before.index.0 && header.term >= before.term.0;
+        offsets.extend((is_later && header.kind != EntryKind::Padding).then_some(offset));
+    })?;
+    for offset in offsets {
+        if read_entry(segment, offset)?.is_ok() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Calls `found` for each valid header from `from` on whose recorded position matches its location. Stops after
+/// `gap_bytes_max` without one.
 fn headers_of<D: Disk>(
     segment: &Segment<D>,
     from: u64,
+    gap_bytes_max: u64,
     mut found: impl FnMut(u64, EntryHeader, u32),
 ) -> Result<(), LogError> {
     let mut window = Window::new(segment);
-    let mut offset = from;
-    while segment.bytes - offset >= ENTRY_HEADER_BYTES {
+    let (mut offset, mut gap_start) = (from, from);
+    while segment.bytes - offset >= ENTRY_HEADER_BYTES && offset - gap_start < gap_bytes_max {
         let bytes = window.get(offset, HEADER)?;
         match EntryHeader::decode(bytes) {
             Ok((header, crc))
@@ -192,6 +215,7 @@ fn headers_of<D: Disk>(
             {
                 found(offset, header, crc);
                 offset += header.stored_bytes();
+                gap_start = offset;
             }
             _ => {
                 let places = bytes.chunks_exact(8).skip(1);

@@ -144,6 +144,9 @@ pub(crate) fn open_locked<D: Disk>(
         TailStatus::Unknown(end) => {
             standing = promises::without_end(disk, dir, standing, &table, &end, alone)?;
         }
+        TailStatus::Doubtful(end) => {
+            standing = promises::with_doubtful_end(disk, dir, standing, &end, alone)?;
+        }
         TailStatus::Missing(Missing { path, reason, durable_to }) => {
             let survey = recovery.survey(&table)?;
             let damage = Damage::of(path, reason, table.end, durable_to, &survey);

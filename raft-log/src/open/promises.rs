@@ -65,3 +65,25 @@ pub(super) fn without_end<D: Disk>(
     standing.store(disk, dir)?;
     Ok(standing)
 }
+
+/// Handles intact entries after an invalid one. They are truncated like a torn write, but may have been acknowledged,
+/// so the member first asks its peers how far their logs reach.
+pub(super) fn with_doubtful_end<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    standing: Standing,
+    end: &ChainEnd,
+    alone: bool,
+) -> Result<Standing, LogError> {
+    tracing::warn!(
+        file = %end.path.display(),
+        "truncating an invalid entry and the intact entries after it. Unless the machine lost power, the disk is \
+         damaged, and acknowledged messages that no other member has are lost"
+    );
+    // A recovering member keeps its bound. If it became lost, a second power cut could stop the group for good.
+    if alone || standing != Standing::Voter {
+        return Ok(standing);
+    }
+    Standing::Doubtful.store(disk, dir)?;
+    Ok(Standing::Doubtful)
+}

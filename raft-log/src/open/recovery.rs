@@ -3,11 +3,11 @@
 //! Recovery follows the checksum chain up to the first invalid entry. The rest either was never durable (a torn tail,
 //! which is truncated) or was durable (corruption, which never is). Three kinds of evidence ("witnesses") decide: a
 //! sync marker in a segment trailer, an index file, and the commit index in the hard state. None claims more than was
-//! durable when it was written. A valid entry after an invalid one proves nothing, because on power loss the sectors of
-//! an unsynced batch survive in any order. Corrupt data is left untouched: see `damage` and `repair`.
+//! durable when it was written. Corrupt data is left untouched: see `damage` and `repair`.
 //!
-//! If the data after the chain's end is unreadable and no evidence covers it, it may or may not have been durable. It
-//! is truncated only after the member has durably recorded that it may have lost acknowledged entries.
+//! Without such evidence, unreadable data after the chain's end may or may not have been durable. So may an intact
+//! entry after an invalid one: on power loss the sectors of an unsynced batch survive in any order. Both are truncated
+//! only after the member has durably recorded that it may have lost acknowledged entries.
 //!
 //! Invariants: nothing durable is removed. After opening, every entry in the segment table is durable, and no later
 //! bytes belong to this log. Opening is idempotent.
@@ -82,6 +82,8 @@ pub(super) enum TailStatus {
     Whole,
     /// The data after the chain is unreadable, and may have been durable.
     Unknown(ChainEnd),
+    /// An intact entry follows the invalid one, as after a torn write or a flipped bit.
+    Doubtful(ChainEnd),
     /// The chain ends before the durable end.
     Missing(Missing),
 }
@@ -334,6 +336,8 @@ impl<'a, D: Disk> Recovery<'a, D> {
             format!("index {}", self.commit)
         } else if chain_end.unreadable {
             return Ok(TailStatus::Unknown(chain_end));
+        } else if self.has_entry_after(end)? {
+            return Ok(TailStatus::Doubtful(chain_end));
         } else {
             return Ok(TailStatus::Whole);
         };
@@ -345,6 +349,20 @@ impl<'a, D: Disk> Recovery<'a, D> {
         let durable_to = self.sync_marker.index.max(self.commit).max(end.index.0 + 1);
         let durable_to = LogIndex(durable_to);
         Ok(TailStatus::Missing(Missing { path: chain_end.path, reason, durable_to }))
+    }
+
+    /// Returns whether an intact entry lies shortly after the chain's end, or at the start of the next segment.
+    fn has_entry_after(&mut self, end: Boundary) -> Result<bool, LogError> {
+        let first = end.position.0 - end.position.0 % self.segment_bytes;
+        for start in [first, first + self.segment_bytes] {
+            if self.inventory.segments.contains(&start)
+                && let Some(segment) = self.open_segment(start)?
+                && damage::has_entry_after(&segment, end)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Scans for intact entries after the break in the checksum chain.

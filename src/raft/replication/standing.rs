@@ -11,10 +11,10 @@
 //! acknowledged, because a leader has an entry before sending it. From then on the member votes only in later terms,
 //! and only for candidates whose log reaches that bound. It campaigns only when its own log does.
 //!
-//! A member with asynchronous flush that lost power keeps its votes, but may have lost the tail of its log. It also
-//! waits for every other member, although some may have lost power too. An entry that none of them still has was
-//! acknowledged on the assumption that a majority does not lose power at once. If a member stays unreachable, a
-//! majority suffices after a timeout.
+//! A doubtful member keeps its votes, but may have lost the tail of its log: it lost power with asynchronous flush, or
+//! truncated intact entries after an invalid one. It waits for every other voter, although some may be doubtful too. An
+//! entry that none of them still has was never durable on a majority. If a voter stays unreachable, a majority suffices
+//! after a timeout.
 //!
 //! A learner needs reports from only a majority of the voters, so that a dead member can be replaced. While that
 //! majority still lists it as a learner, nothing can have been decided without those voters.
@@ -136,6 +136,11 @@ impl Electorate<'_> {
         self.group.is_quorum(|id| id == self.member || counts(id))
     }
 
+    /// Whether `counts` accepts every other voter.
+    pub fn has_all_voters(self, counts: impl Fn(u64) -> bool) -> bool {
+        self.has_everybody(|id| !self.group.votes(id) || counts(id))
+    }
+
     /// Whether `counts` accepts every other member that has an address.
     pub fn has_everybody(self, counts: impl Fn(u64) -> bool) -> bool {
         let mut members = self.group.addresses.keys().filter(|id| self.group.is_member(**id));
@@ -198,9 +203,23 @@ pub(super) fn next(
             enough.then(|| Standing::Recovering(beyond(past(&reports, own.term), own)))
         }
         Standing::Doubtful => {
-            let remember = electorate.has_quorum(says(|report| report.knows() || report.doubts()));
-            let heard = everybody || patience == WaitStage::Spent;
-            (heard && remember).then(|| Standing::Recovering(past(reports, own.term)))
+            let remembers = says(|report| report.knows() || report.doubts());
+            let has_all = electorate.has_all_voters(|id| reports.contains_key(&id));
+            let has_witness = |voters| {
+                !GroupMembers::is_majority(voters, |id| id != electorate.member && !remembers(id))
+            };
+            let enough = match has_all {
+                true => electorate.group.electorates().all(has_witness),
+                false => patience == WaitStage::Spent && electorate.has_quorum(remembers),
+            };
+            // Some candidate must be able to reach the bound. So it ignores entries that only a learner has, and the
+            // targets of recovering peers if no voter has those entries any more.
+            let mut reports = reports.clone();
+            reports.retain(|id, _| electorate.group.votes(*id));
+            for report in reports.values_mut().filter(|it| has_all && it.is_behind_target) {
+                (report.last_term, report.last_index) = (report.held_term, report.held_index);
+            }
+            enough.then(|| Standing::Recovering(past(&reports, own.term)))
         }
         Standing::Recovering(_) | Standing::Voter => None,
     }
@@ -455,5 +474,41 @@ mod tests {
         let heard = reports(&[(2, new()), (3, doubtful())]);
         let told = self::next(Standing::New, &heard, 3, WaitStage::Fresh, LocalState::default());
         assert_eq!(told, Some(Standing::Lost), "the group is not new");
+    }
+
+    #[test]
+    fn a_doubtful_member_waits_for_no_entry_that_all_voters_lack() {
+        let mut group = group_of(3);
+        group.standbys.insert(4);
+        group.addresses.insert(4, String::new());
+        let ending_at = |kind: StandingKind, last_index| StandingReport {
+            standing: kind as i32,
+            term: 2,
+            last_term: 2,
+            last_index,
+            ..StandingReport::default()
+        };
+        let behind = StandingReport {
+            is_behind_target: true,
+            held_term: 2,
+            held_index: 11,
+            ..ending_at(StandingKind::Recovering, 20)
+        };
+        let mut reports = Reports::from([(2, behind), (3, ending_at(StandingKind::Doubtful, 10))]);
+        let electorate = Electorate { member: 1, group: &group };
+        let bound = Some(Standing::Recovering(Past { term: 2, last_term: 2, last_index: 11 }));
+        for standby in [None, Some((4, ending_at(StandingKind::Voter, 30)))] {
+            reports.extend(standby);
+            assert_eq!(
+                super::next(
+                    Standing::Doubtful,
+                    &reports,
+                    electorate,
+                    WaitStage::Fresh,
+                    LocalState::default()
+                ),
+                bound
+            );
+        }
     }
 }

@@ -252,6 +252,15 @@ pub(super) struct StandingReport {
     /// it.
     #[prost(uint64, repeated, tag = "14")]
     pub first_voters: Vec<u64>,
+    /// Whether `last_term` and `last_index` are a recovery target that the sender's log does not reach yet.
+    #[prost(bool, tag = "15")]
+    pub is_behind_target: bool,
+    /// The term of the sender's last entry, if it is behind its target.
+    #[prost(uint64, tag = "16")]
+    pub held_term: u64,
+    /// The index of the sender's last entry, if it is behind its target.
+    #[prost(uint64, tag = "17")]
+    pub held_index: u64,
 }
 
 impl Hello {

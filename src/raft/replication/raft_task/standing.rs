@@ -99,7 +99,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let next = standing::next(standing, &reports, electorate, patience, own);
         if standing == Standing::Doubtful
             && next.is_some()
-            && !electorate.has_everybody(has_reported)
+            && !electorate.has_all_voters(has_reported)
         {
             tracing::error!(
                 group = %self.options.group, heard = ?reports.keys().collect::<Vec<_>>(),
@@ -290,7 +290,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             "its group exists, and dLegerPeers names no other member; list the group's members \
              there, or run raftmq init on an empty directory if the group is new"
         } else if self.recovery.standing == Standing::Doubtful {
-            "its machine lost power, and the missing members may have entries that it acknowledged \
+            "its log may lack its end, and the missing members may have entries that it acknowledged \
              last; start them (it waits for them as long as raftDoubtWaitMs says)"
         } else if missing.is_empty() {
             "too many members have lost their directories at the same time; restore the last \
@@ -314,7 +314,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         }
         let is_behind = self.recovery.members_version_of(peer) < members_version;
         let raft = &self.raft.raft;
-        let mut end = (raft.raft_log.last_term(), raft.raft_log.last_index());
+        let held = (raft.raft_log.last_term(), raft.raft_log.last_index());
+        let mut end = held;
         if let Standing::Recovering(past) = self.recovery.standing {
             end = end.max((past.last_term, past.last_index));
         }
@@ -324,6 +325,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             term: raft.term,
             last_term: end.0,
             last_index: end.1,
+            is_behind_target: held < end,
+            held_term: held.0,
+            held_index: held.1,
             yields: self.recovery.yields,
             asks: report_kind == ReportKind::Question,
             answers: report_kind == ReportKind::Answer,
