@@ -161,7 +161,7 @@ impl<D: Disk> Segment<D> {
     }
 
     /// Gives a new file its length and allocates the trailer.
-    fn lay_out(file: &D::File, bytes: u64) -> std::io::Result<()> {
+    pub(crate) fn lay_out(file: &D::File, bytes: u64) -> std::io::Result<()> {
         file.set_len(bytes + TRAILER_BYTES)?;
         file.write_zeros(bytes..bytes + TRAILER_BYTES)
     }

@@ -9,6 +9,7 @@ mod newer;
 mod promises;
 mod recovery;
 mod scan;
+mod short_segments;
 mod tidy;
 
 use std::path::Path;
@@ -129,6 +130,10 @@ pub(crate) fn open_locked<D: Disk>(
         files::remove_durably(disk, dir, &files::segment_path(dir, 0))?;
         drop(Segment::create(disk, dir, 0, options.segment_bytes)?);
         inventory.segments.insert(0);
+    }
+    if !alone {
+        standing =
+            short_segments::extend(disk, dir, options.segment_bytes, &mut inventory, standing)?;
     }
     let commit = LogIndex(hard_state.durable().commit);
     let mut recovery = Recovery::new(disk, dir, options, inventory, commit, identity.voters);

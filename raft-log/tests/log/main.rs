@@ -15,6 +15,7 @@ mod given_up;
 mod given_up_sealed;
 mod heard;
 mod killed;
+mod lost_ends;
 mod memory;
 mod real_disk;
 mod repair;
