@@ -5,7 +5,7 @@
 //! clocks. Samples are extrapolated with the local monotonic clock, so a peer that is down still counts.
 //!
 //! Invariant: a minority of wrong clocks cannot make a leader's time jump, as long as the leader knows one correct
-//! clock. That time starts at the last entry's timestamp, and never goes backwards or stops.
+//! clock. That time starts at the last entry's timestamp, never stops, and goes back only with an entry that says so.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ impl GroupClock {
     }
 
     /// Starts the leader's time at `log_ms`, the last entry's timestamp. Called when this member starts serving as
-    /// leader.
+    /// leader, and when an entry sets the time back.
     pub fn begin_term(&self, log_ms: i64) {
         let time = Duration::from_millis(u64::try_from(log_ms).unwrap_or(0));
         *self.leader_time.lock() = Some(LeaderTime { time, at: Instant::now() });
@@ -80,6 +80,16 @@ impl GroupClock {
         mistake!(GoesByOwnClock => return clock::now_ms());
         let (time, (least, most)) = self.read();
         milliseconds(time.clamp(least, most))
+    }
+
+    /// Returns the latest time that the median can show, if this member knows the clocks of a majority of the voters.
+    pub fn confirmed_ms(&self) -> Option<i64> {
+        let peers = self.roster.table();
+        let is_known = |id| peers.get(&id).is_none_or(|peer| peer.clock().is_some());
+        self.roster.membership().is_quorum(is_known).then(|| {
+            let (_, (_, most)) = self.read();
+            milliseconds(most)
+        })
     }
 
     /// The group's time, and the median of the clocks.

@@ -222,6 +222,12 @@ impl<P> ReplicaHandle<P> {
         self.inner.clock.shown_ms()
     }
 
+    /// Returns a time that a majority of the members' wall clocks is known not to exceed.
+    #[doc(hidden)]
+    pub fn confirmed_clock_ms(&self) -> Option<i64> {
+        self.inner.clock.confirmed_ms()
+    }
+
     /// Returns how far the local clock is ahead of the members' median, in milliseconds. Negative if it is behind.
     pub fn clock_ahead_ms(&self) -> i64 {
         clock::now_ms() - self.wall_clock_ms()

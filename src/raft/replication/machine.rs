@@ -81,6 +81,11 @@ pub trait Sequencer: Send + 'static {
         0
     }
 
+    /// Returns the time to which this entry, just sequenced, sets the leader's time back.
+    fn rewound_ms(&self, _entry: LogIndex) -> Option<i64> {
+        None
+    }
+
     /// Called when this member loses leadership. Offsets assigned beyond the applied state become invalid.
     fn end_term(&mut self);
 

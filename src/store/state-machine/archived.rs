@@ -80,11 +80,11 @@ impl GroupView {
             && let Some(stored_ms) =
                 self.shared.extents.first_store_time_ms(position..first).ok()?
         {
-            return Some(stored_ms);
+            return Some(self.corrected_ms(position, stored_ms));
         }
         let entries = self.shared.log.entries_from(position.max(first), limit_bytes).ok()?;
         let parsed = entries.iter().find_map(|entry| payload::parse(&entry.payload).ok());
-        parsed.map(|parsed| parsed.batch.store_timestamp_ms)
+        parsed.map(|parsed| self.corrected_ms(position, parsed.batch.store_timestamp_ms))
     }
 
     /// Returns the offset of a queue's first message stored after a log position, or the next offset if there is none

@@ -115,6 +115,19 @@ impl GroupView {
         }
     }
 
+    /// Returns a record's store time, corrected if the log's time has been set back since.
+    #[doc(hidden)]
+    pub fn corrected_store_ms(&self, record: &RecordView<'_>) -> i64 {
+        self.corrected_ms(
+            Position(record.physical_offset.cast_unsigned()),
+            record.store_timestamp_ms,
+        )
+    }
+
+    pub(super) fn corrected_ms(&self, position: Position, stored_ms: i64) -> i64 {
+        self.with_state(|state| state.time_rewinds().corrected_ms(position, stored_ms))
+    }
+
     /// Returns the queue's bounds, and up to a number of its index entries from an offset on.
     ///
     /// # Errors
@@ -208,7 +221,10 @@ impl GroupView {
         // A rewritten message is indexed twice: under the time of the rewrite, and at its previous position.
         let is_carried =
             self.with_state(|state| state.kept_queues().carried_bytes(query.topic) > 0);
-        let range = (query.begin_ms, if is_carried { i64::MAX } else { query.end_ms });
+        let is_rewound = self
+            .with_state(|state| state.time_rewinds().has_any_within(query.begin_ms, query.end_ms));
+        let range =
+            (query.begin_ms, if is_carried || is_rewound { i64::MAX } else { query.end_ms });
         let mut places = BTreeSet::new();
         let mut is_new = |bytes: &Bytes| !is_carried || places.insert(place_of(bytes));
         // Continue after a cache miss, so that all needed blocks are requested from the archive at once.
@@ -223,7 +239,7 @@ impl GroupView {
             match self.read_message_at(position) {
                 Ok(found) => result
                     .records
-                    .extend(found.filter(|bytes| matches(bytes, &query) && is_new(bytes))),
+                    .extend(found.filter(|bytes| matches(self, bytes, &query) && is_new(bytes))),
                 Err(error) => (damage, missed) = (Some(error), missed + 1),
             }
             true
@@ -250,6 +266,7 @@ impl GroupView {
             && unit.position < self.shared.log.first_position()
             && let Some((first_ms, last_ms)) =
                 self.shared.extents.store_times_ms_around(unit.position)
+            && let first_ms = self.corrected_ms(unit.position, first_ms)
             && !(first_ms..=last_ms).contains(&timestamp_ms)
         {
             return Ok(Some(first_ms));
@@ -288,7 +305,7 @@ impl GroupView {
                 let stored = self.read_carried_range(queue, stretch)?;
                 return Ok(from_offset(&stored, queue, offset)
                     .next()
-                    .map(|(_, record)| record.store_timestamp_ms));
+                    .map(|(_, record)| self.corrected_store_ms(&record)));
             }
             MessageLocation::InPlace(next) => next,
         };
@@ -301,7 +318,7 @@ impl GroupView {
                 let record = self.shared.look_up(unit.position, unit.size as usize)?;
                 match RecordView::parse(&record) {
                     Ok(record) if is_at(&Outline::from(&record), queue, offset) => {
-                        return Ok(Some(record.store_timestamp_ms));
+                        return Ok(Some(self.corrected_store_ms(&record)));
                     }
                     _ => self.shared.extents.doubt(),
                 }
@@ -310,7 +327,7 @@ impl GroupView {
             let head = head_of(unit)?;
             let place = place_of(&head);
             if place.is_some_and(|(queue_id, at, _)| (queue_id, at) == (queue.queue_id, offset)) {
-                return Ok(store_timestamp_ms(&head));
+                return Ok(store_timestamp_ms(&head).map(|ms| self.corrected_ms(unit.position, ms)));
             }
             // Either the index was corrupted after verification, or the log is corrupt.
             self.shared.extents.doubt();
@@ -319,9 +336,10 @@ impl GroupView {
     }
 }
 
-fn matches(bytes: &[u8], query: &KeyQuery<'_>) -> bool {
+fn matches(view: &GroupView, bytes: &[u8], query: &KeyQuery<'_>) -> bool {
     let Ok(record) = RecordView::parse(bytes) else { return false };
-    let in_range = (query.begin_ms..=query.end_ms).contains(&record.store_timestamp_ms);
+    let times_ms = [record.store_timestamp_ms, view.corrected_store_ms(&record)];
+    let in_range = times_ms.iter().any(|ms| (query.begin_ms..=query.end_ms).contains(ms));
     let indexed = Indexed::of(record.properties);
     in_range
         && record.topic == query.topic

@@ -266,7 +266,7 @@ impl Overlay {
             Some(Kind::AdvanceSchedule(advance)) => {
                 self.schedule.insert(advance.queue_id, advance.until);
             }
-            Some(Kind::AdvanceTimers(_) | Kind::RecallTimers(_)) => {
+            Some(Kind::AdvanceTimers(_) | Kind::RecallTimers(_) | Kind::RewindTime(_)) => {
                 self.timers(state).apply_command(command);
             }
             Some(Kind::Retain(retain)) => {

@@ -29,6 +29,8 @@ pub(super) struct Plan {
     marks: Option<InputMarks>,
     /// Rewritten records, which need an entry of their own.
     pub(super) carried: Option<Vec<u8>>,
+    /// The time to which the entry sets the log back. It holds nothing else then.
+    pub(super) rewinds_to_ms: Option<i64>,
     /// The replies that belong to no send.
     pub(super) replies: Vec<Reply>,
 }
@@ -54,6 +56,7 @@ impl Plan {
             record_count: 0,
             marks: None,
             carried: None,
+            rewinds_to_ms: None,
             replies: Vec::new(),
         }
     }

@@ -1,7 +1,7 @@
 //! The leader turns writes into the payload of one entry.
 //!
 //! Invariant: the offsets that the sequencer assigns continue the applied state and the leader's entries in
-//! flight, without a gap. Store timestamps never go backwards, even if the clock does.
+//! flight, without a gap. Store timestamps go backwards only with a rewind, whatever the clock does.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,7 +27,9 @@ pub struct GroupSequencer {
     pub(super) routing: Routing,
     /// The last entry applied when this term began, or else the last entry that rewrites messages.
     pub(super) carried_by: LogIndex,
-    last_store_timestamp_ms: i64,
+    pub(super) last_store_timestamp_ms: i64,
+    /// The last entry of this term that sets the log's time back.
+    pub(super) rewound_by: Option<LogIndex>,
     /// The next entry is the first one with a payload in the group's log.
     founds_group: bool,
     encryptor: Encryptor,
@@ -45,6 +47,7 @@ impl GroupSequencer {
             routing: Routing::default(),
             carried_by: LogIndex(0),
             last_store_timestamp_ms: 0,
+            rewound_by: None,
             founds_group: false,
             encryptor: Encryptor::default(),
             ordinals: FastMap::default(),
@@ -90,6 +93,7 @@ impl Sequencer for GroupSequencer {
         self.overlay.clear();
         *self.shared.new_timers.lock() = None;
         self.carried_by = self.applied();
+        self.rewound_by = None;
         let state = self.shared.state.read();
         self.last_store_timestamp_ms = state.last_store_timestamp_ms();
         self.founds_group = state.is_untouched();
@@ -101,6 +105,10 @@ impl Sequencer for GroupSequencer {
 
     fn last_entry_ms(&self) -> i64 {
         self.last_store_timestamp_ms
+    }
+
+    fn rewound_ms(&self, entry: LogIndex) -> Option<i64> {
+        (self.rewound_by == Some(entry)).then_some(self.last_store_timestamp_ms)
     }
 
     fn end_term(&mut self) {
@@ -129,12 +137,16 @@ impl Sequencer for GroupSequencer {
         // Prune before reading the state, so that the state includes every pruned entry.
         self.overlay.in_flight.forget_applied(self.applied());
         while plan.carried.is_none()
+            && plan.rewinds_to_ms.is_none()
             && queue.pop_front_if(|write| self.take(&mut plan, write, slot)).is_some()
         {}
         if plan.is_empty() {
             return None;
         }
         self.last_store_timestamp_ms = self.store_timestamp_ms(slot);
+        if let Some(to_ms) = plan.rewinds_to_ms {
+            (self.last_store_timestamp_ms, self.rewound_by) = (to_ms, Some(slot.index));
+        }
         mistake!(TimeGoesBack => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
         let founds_group = std::mem::take(&mut self.founds_group);
         assert!(payload.is_empty(), "an entry's payload begins empty");

@@ -67,6 +67,11 @@ impl GroupSequencer {
                 let commands = self.guard_advance(advance, &mut write.create_topics)?;
                 self.drop_stale_incarnations(write).map(|()| commands)
             }
+            Guard::Rewind { rewind, timers } => {
+                let is_current =
+                    self.overlay.timers(&self.shared.state.read()).progress() == *timers;
+                is_current.then(|| vec![Kind::RewindTime(*rewind).into()]).ok_or(WriteError::Stale)
+            }
             Guard::Transaction(change) => {
                 self.guard_transaction(change, &mut write.records, now_ms)
             }
@@ -105,7 +110,7 @@ impl GroupSequencer {
             _ => 0,
         };
         for command in progress.iter_mut().chain(&mut write.commands) {
-            self.finish(command);
+            self.finish(command, self.store_timestamp_ms(slot));
             bytes += encoded_bytes(command);
         }
         let (mut records_bytes, mut ahead) = (0, TentativeOffsets::default());
@@ -133,10 +138,21 @@ impl GroupSequencer {
 
     /// Encodes a command for the group's feature level, and sets a lock's lease time. A lease starts at its entry, not
     /// at its request.
-    fn finish(&self, command: &mut Command) {
+    fn finish(&self, command: &mut Command, now_ms: i64) {
         *command = std::mem::take(command).for_level(self.overlay.level(&self.shared.state.read()));
-        if let Some(Kind::LockQueues(lock)) = &mut command.kind {
-            lock.lease_time_ms = self.shared.lease_clock.now_ms().unwrap_or(0);
+        // A pop may have read the time just before it was set back.
+        let excess_ms = |pop_time_ms: i64| pop_time_ms.saturating_sub(now_ms).max(0);
+        match &mut command.kind {
+            Some(Kind::LockQueues(lock)) => {
+                lock.lease_time_ms = self.shared.lease_clock.now_ms().unwrap_or(0)
+            }
+            Some(Kind::PopMessages(pop)) if self.rewound_by.is_some() => {
+                pop.invisible_ms -= excess_ms(pop.pop_time_ms)
+            }
+            Some(Kind::ChangeInvisibleTime(change)) if self.rewound_by.is_some() => {
+                change.invisible_ms -= excess_ms(change.pop_time_ms)
+            }
+            _ => {}
         }
     }
 
@@ -146,6 +162,7 @@ impl GroupSequencer {
         plan.records_bytes += records_bytes;
         match &mut write.guard {
             Guard::None | Guard::Advance { .. } | Guard::Gateway(_) => {}
+            Guard::Rewind { rewind, .. } => plan.rewinds_to_ms = Some(rewind.to_ms),
             Guard::Transaction(_) => self.name_half_offset(&mut progress, &mut write.records),
             Guard::Outputs(inputs) => self.mark_inputs(plan, std::mem::take(inputs), slot.index),
             Guard::Mirror { .. } => {
@@ -248,7 +265,7 @@ fn may_join(plan: &Plan, write: &Write) -> bool {
     };
     match write.guard {
         // A gateway update changes the routes when it is checked, so it cannot be deferred afterwards.
-        Guard::Carry(_) | Guard::Gateway(_) => plan.is_empty(),
+        Guard::Carry(_) | Guard::Gateway(_) | Guard::Rewind { .. } => plan.is_empty(),
         _ => plan.sends.is_empty() || !write.commands.iter().any(follows_sends),
     }
 }

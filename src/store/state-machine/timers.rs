@@ -89,8 +89,9 @@ impl GroupSequencer {
         let due_ms = until.delivered.due_ms;
         let new = self.shared.new_timers.lock();
         let new = new.as_ref();
+        let is_rewound = self.last_store_timestamp_ms < read.store_timestamp_ms;
         let passes_over = delivers
-            && due_ms > read.store_timestamp_ms
+            && (due_ms > read.store_timestamp_ms || is_rewound)
             && stored != read.stored
             && !new.is_some_and(|new| new.are_due_from(due_ms, read.stored, stored));
         let timers = self.overlay.timers(&state);

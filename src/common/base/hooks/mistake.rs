@@ -190,6 +190,8 @@ mistakes! {
     RemovesQueued = "removes-queued",
     /// A running member repairs a damaged entry, but does not sync it.
     RepairsWithoutSync = "repairs-without-sync",
+    /// The log's time stays ahead after the clocks were corrected.
+    KeepsTimeAhead = "keeps-time-ahead",
 }
 
 thread_local! {

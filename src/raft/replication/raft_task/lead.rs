@@ -163,6 +163,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         };
         let Some(sequenced) = self.proposals.sequence(&slot) else { return };
         let Sequenced { payload, count, pending } = sequenced;
+        if let Some(to_ms) = self.proposals.rewound_ms(slot.index) {
+            self.clock.begin_term(to_ms);
+        }
         assert!(payload.len() <= self.options.entry_bytes_limit, "payload within its limit");
         self.figures.entry_proposals.observe(count as u64);
         self.figures.entry_bytes.observe(payload.len() as u64);

@@ -91,6 +91,11 @@ impl<S: Sequencer> Proposals<S> {
         self.sequencer.last_entry_ms()
     }
 
+    /// See [`Sequencer::rewound_ms`].
+    pub fn rewound_ms(&self, entry: LogIndex) -> Option<i64> {
+        self.sequencer.rewound_ms(entry)
+    }
+
     /// Ends the sequencer's term as leader.
     pub fn end_term(&mut self) {
         self.sequencer.end_term();

@@ -4,5 +4,6 @@ pub mod due;
 pub mod pacing;
 pub mod revival;
 pub mod schedule;
+pub mod time_rewind;
 pub mod timers;
 pub mod transactions;

@@ -63,7 +63,13 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     let period = POLL_PERIOD.min(Duration::from_millis(shortest_ms / 2));
     let mut levels: Vec<Level> = Vec::new();
     let mut pacer = Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, 1);
+    let mut rewound_ms = None;
     while core.leads_in(term) {
+        let last_ms = core.view.with_state(|state| state.time_rewinds().last_ms());
+        if std::mem::replace(&mut rewound_ms, last_ms) != last_ms {
+            // The cached due times are from before the correction.
+            levels.clear();
+        }
         let queues = core.view.with_state(|state| {
             state.topics().get(SCHEDULE_TOPIC).map_or(0, |topic| topic.queues.as_slice().len())
         });
@@ -194,7 +200,8 @@ fn batch(
                 return Err(StoreError::Record { position, message });
             }
         };
-        if record.store_timestamp_ms > stored_until_ms {
+        let stored_ms = core.view.corrected_store_ms(&record);
+        if stored_ms > stored_until_ms {
             break;
         }
         // The name of the destination may be longer than that of the schedule topic.
@@ -203,7 +210,7 @@ fn batch(
             break;
         }
         batch.until += 1;
-        batch.due_ms = record.store_timestamp_ms + delay_ms;
+        batch.due_ms = stored_ms + delay_ms;
         batch.due.add(core, &record, stretch);
     }
     Ok((batch.until > next).then_some(batch))

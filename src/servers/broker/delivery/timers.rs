@@ -25,6 +25,7 @@ use tokio::time::{Duration, sleep, timeout};
 
 use super::due::{self, DueBatch, PAUSE_STUCK, destination, is_intact};
 use super::pacing::Pacer;
+use super::time_rewind;
 use crate::core::Core;
 use crate::produce::admission::{Origin, WritePermit};
 use crate::repair_wait::pause_after;
@@ -49,6 +50,12 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     while core.leads_in(term) {
         let pause = {
             let _turn = core.producing.timers_turn.lock().await;
+            if let Some(to_ms) = time_rewind::due_ms(&core) {
+                match time_rewind::rewind(&core, to_ms).await {
+                    Ok(()) => timeline = Timeline::default(),
+                    Err(reason) => tracing::debug!(reason, "the group's time is set back later"),
+                }
+            }
             take_turn(&core, &mut timeline, &mut pacer).await
         };
         sleep(pause).await;

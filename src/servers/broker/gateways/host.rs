@@ -200,7 +200,7 @@ impl Host for BrokerHost {
                 offset,
                 position: record.physical_offset,
                 topic,
-                stored_ms: record.store_timestamp_ms,
+                stored_ms: self.core.view.corrected_store_ms(&record),
                 properties,
                 body,
             });

@@ -47,6 +47,7 @@ use crate::auth::{self, Admitted};
 use crate::consume::offsets::check_queue;
 use crate::consume::retry_owner;
 use crate::core::Core;
+use crate::delivery::time_rewind;
 use crate::forward::{self, hand_over};
 use crate::long_names::group_of_topic;
 use crate::role::feature_level;
@@ -524,6 +525,7 @@ fn single_message(
     if features.timed && features.delay_level == 0 && !dead_letter {
         features.due_ms =
             timers::waits_until(&core.view, &core.config, given, core.replica.wall_clock_ms())?;
+        features.due_ms.map_or(Ok(()), |due_ms| time_rewind::admit_timer(core, due_ms))?;
     }
     let mut properties = completed(&core.producing, given, &features);
     if features.request {

@@ -36,6 +36,7 @@ use super::timers;
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::delivery::due;
+use crate::delivery::time_rewind;
 use crate::long_names::whole_topic;
 use crate::operate::message;
 use crate::role::feature_level;
@@ -322,6 +323,7 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write,
     } else if let Some(due_ms) =
         timers::due_ms(record.properties, now_ms)?.filter(|at| *at > now_ms)
     {
+        time_rewind::admit_timer(core, due_ms)?;
         place = timers::park(&core.view, &place, due_ms, &mut message, &mut create_topics);
     }
     // While the commit is in flight, a duplicate of the half message waits for it.

@@ -17,7 +17,7 @@
 
 pub mod inventory;
 pub mod kept_topics;
-mod old_timers;
+pub mod old_timers;
 mod pins;
 mod removal;
 mod tiered;

@@ -28,24 +28,25 @@ pub async fn keep_below(core: &Core, position: Position) -> bool {
     if !may_wait(&core.view) {
         return true;
     }
-    let kept = keep_all_below(core, position).await;
+    // Pause timer delivery, which would otherwise keep advancing the progress marker.
+    let _turn = core.producing.timers_turn.lock().await;
+    let log_bytes = core.view.max_position().0 - core.view.local_position().0;
+    let kept = rewrite_below(core, position, log_bytes / 8 * EIGHTHS_MAX).await;
     if let Err(reason) = &kept {
         tracing::warn!(%position, reason, "retention is blocked by pending timers");
     }
     kept.is_ok()
 }
 
-async fn keep_all_below(core: &Core, position: Position) -> Result<(), String> {
-    // Pause timer delivery, which would otherwise keep advancing the progress marker.
-    let _turn = core.producing.timers_turn.lock().await;
+/// Rewrites the pending timers below `position`, unless all timers exceed `bytes_max`. The caller holds the timer lock.
+pub async fn rewrite_below(core: &Core, position: Position, bytes_max: u64) -> Result<(), String> {
     loop {
         let found = core.view.timers_below(position, LOOKED_UP_MAX).await;
         let old = found.map_err(|error| error.to_string())?;
         if old.timers.is_empty() {
             return Ok(());
         }
-        let log_bytes = core.view.max_position().0 - core.view.local_position().0;
-        if old.waiting_bytes / EIGHTHS_MAX > log_bytes / 8 {
+        if old.waiting_bytes > bytes_max {
             return Err("timers fill most of the log: add disk space".to_owned());
         }
         let are_all = old.are_all;

@@ -6,7 +6,7 @@ use raft_log::StoredEntry;
 use raftmq_archive::{Head, Mark, Moment, Target};
 use raftmq_encryption::{Envelope, Keys, Seal};
 use raftmq_state_machine::EntryParser;
-use raftmq_state_machine::state::{LEVEL, State, payload};
+use raftmq_state_machine::state::{LEVEL, State, TimeRewinds, payload};
 use raftmq_state_machine::store::decrypting::decrypt_payload;
 use raftmq_state_machine::store::log::LogEntry;
 
@@ -21,7 +21,9 @@ pub struct Cut {
     /// The key and cipher in use at the last entry.
     pub seal: Option<Seal>,
     stored_ms: i64,
-    state: Box<State>,
+    pub(super) state: Box<State>,
+    /// The rewinds up to the end of the run. Without them, an entry from wrong clocks would end the search early.
+    rewinds: TimeRewinds,
 }
 
 impl Cut {
@@ -30,6 +32,7 @@ impl Cut {
         head: &Head,
         target: Target,
         keys: &Keys,
+        rewinds: &TimeRewinds,
     ) -> Result<Cut, RestoreError> {
         let point = head.run.last_point(&head.points().await?, |at| target.includes(at)).await?;
         let position = point.map_or(head.first_position, |point| point.position());
@@ -42,6 +45,7 @@ impl Cut {
             seal: state.seal(),
             stored_ms: state.last_store_timestamp_ms(),
             state: Box::new(state),
+            rewinds: rewinds.clone(),
         };
         let (mut walk, mut parser) = (head.walk(end, Some(last)), EntryParser::default());
         while target != Target::Index(cut.last.index)
@@ -77,10 +81,9 @@ impl Cut {
             return Err(RestoreError::Refused(reason.to_owned()));
         }
         let parsed = parser.parse(&plain);
-        let stored_ms = parsed
-            .iter()
-            .map(|it| it.payload.batch.store_timestamp_ms)
-            .fold(self.stored_ms, i64::max);
+        let stored_ms = parsed.as_ref().map_or(self.stored_ms, |it| {
+            self.rewinds.corrected_ms(entry.position, it.payload.batch.store_timestamp_ms)
+        });
         if !target.includes(Moment { index: entry.index.0, stored_ms }) {
             return Ok(false);
         }
@@ -141,6 +144,7 @@ mod tests {
                 seal: None,
                 stored_ms: 0,
                 state: Box::default(),
+                rewinds: TimeRewinds::default(),
             };
             assert!(
                 cut.takes(&entry, Target::Last, &Keys::default(), &mut EntryParser::default())

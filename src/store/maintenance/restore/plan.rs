@@ -11,6 +11,7 @@ use raftmq_archive::{
 };
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
+use raftmq_state_machine::state::{State, TimeRewinds};
 
 use super::{Cut, RestoreError, start_of};
 use crate::KeyFile;
@@ -86,9 +87,10 @@ impl<'a> Planner<'a> {
                 "the archived log has segments of another size: set mappedFileSizeCommitLog={segment_bytes}"
             )));
         }
-        let cut = Cut::find(head, target, &self.keys).await?;
+        let newest = self.newest_state(head, target).await?;
+        let cut = Cut::find(head, target, &self.keys, newest.time_rewinds()).await?;
         for other in heads {
-            if Cut::find(other, target, &self.keys).await?.last != cut.last {
+            if Cut::find(other, target, &self.keys, newest.time_rewinds()).await?.last != cut.last {
                 return Err(self.refusal(&RunChoiceError::Ambiguous));
             }
         }
@@ -112,6 +114,17 @@ impl<'a> Planner<'a> {
             .await?;
         snapshot.iter().try_for_each(|snapshot| self.keys.check_known(&snapshot.state))?;
         Ok(Plan { planner: self, head, snapshot, cut })
+    }
+
+    /// Returns the state at the run's end if that is after the target and readable, and otherwise an empty state.
+    async fn newest_state(&self, head: &Head, target: Target) -> Result<Box<State>, RestoreError> {
+        if target == Target::Last {
+            return Ok(Box::default());
+        }
+        match Cut::find(head, Target::Last, &self.keys, &TimeRewinds::default()).await {
+            Err(error) if error.is_resumable() => Err(error),
+            found => Ok(found.map(|cut| cut.state).unwrap_or_default()),
+        }
     }
 
     /// Looks up a run with offloaded segments. They are not copied, so the member's configured archive must have them.

@@ -47,6 +47,7 @@ impl GroupSequencer {
             }
             // These writes are already idempotent through their guards.
             Guard::Advance { .. }
+            | Guard::Rewind { .. }
             | Guard::Mirror { .. }
             | Guard::Outputs(_)
             | Guard::Carry(_)

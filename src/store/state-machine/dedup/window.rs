@@ -127,7 +127,8 @@ impl KeyWindow {
         created: Position,
         is_open: impl Fn(i64) -> bool,
     ) {
-        self.last_ms = self.last_ms.max(place.store_timestamp_ms);
+        // Not the maximum: after the log's time was set back, that would expire each new key at once.
+        self.last_ms = place.store_timestamp_ms;
         if let Some(at) = self.find(&key) {
             let known = &mut self.slots[at].place;
             let lasts = self.limits.window_ms.saturating_add(known.store_timestamp_ms)

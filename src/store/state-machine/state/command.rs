@@ -13,6 +13,7 @@ use super::kept_queues::{Carry, Expire};
 use super::settings::SetSettings;
 use super::storage::{MarkRestored, Tier};
 use super::subscriptions::StoredSubscription;
+use super::time_rewinds::RewindTime;
 use super::topic_rules::SetTopicRules;
 
 /// All commands of one entry, with the time the leader gave it.
@@ -32,7 +33,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 80, 81, 90"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 80, 81, 90, 91"
     )]
     pub kind: Option<Kind>,
 }
@@ -168,6 +169,9 @@ pub enum Kind {
     /// Changes settings of the group.
     #[prost(message, tag = "90")]
     SetSettings(SetSettings),
+    /// Sets the log's time back. The entry holds nothing else.
+    #[prost(message, tag = "91")]
+    RewindTime(RewindTime),
 }
 
 /// A topic's settings in the JSON that the admin protocol uses: one codec wherever they are kept.

@@ -158,6 +158,7 @@ impl Command {
             Some(Kind::ChangeRows(_)) => level::GATEWAYS,
             Some(Kind::CarryQueued(_)) => level::CARRIED_QUEUES,
             Some(Kind::SetSettings(_)) => level::GROUP_SETTINGS,
+            Some(Kind::RewindTime(_)) => level::TIME_REWINDS,
             _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
             _ => 0,
         }

@@ -20,12 +20,13 @@
 //! | 11 | outputs name their inputs; applications name copies; retention by topic; compacted and static topics |
 //! | 12 | the state holds the sessions, queues and routes of MQTT and AMQP |
 //! | 13 | the state holds the group's settings and its replaced keys; queues of AMQP are carried; there are standbys |
+//! | 14 | the log's time goes back after clocks that had jumped ahead are corrected |
 //!
 //! Invariant: the level is never lowered. An entry's meaning depends on the level set by earlier entries, never on a
 //! member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 13;
+pub const LEVEL: u32 = 14;
 
 /// From this level on, a recreated topic continues from its previous queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -116,3 +117,6 @@ pub const STANDBYS: u32 = 13;
 /// From this level on, every leader supports AMQP's long headers, priorities, byte limits and delivery counts, and
 /// enforces ACL rules for MQTT and AMQP names.
 pub const GATEWAY_EXTENSIONS: u32 = 13;
+
+/// From this level on, the log's time can be set back.
+pub const TIME_REWINDS: u32 = 14;

@@ -31,6 +31,7 @@ mod settings;
 mod snapshot;
 mod storage;
 mod subscriptions;
+mod time_rewinds;
 mod timers;
 mod topic_rules;
 mod topics;
@@ -79,6 +80,7 @@ pub use self::settings::{SetSettings, StoredSetting, StoredSettings};
 pub use self::snapshot::{Change, SnapshotError};
 pub use self::storage::{MarkRestored, Restore, Tier};
 pub use self::subscriptions::{StoredSubscription, Subscriptions};
+pub use self::time_rewinds::{RewindTime, TimeRewinds};
 pub use self::timers::{TimerPlace, TimerProgress, Timers};
 pub use self::topic_rules::{EnabledRules, TopicRules};
 pub use self::topics::{Topic, Topics};
@@ -131,6 +133,7 @@ pub struct State {
     audit: Audit,
     min_position: Position,
     last_store_timestamp_ms: i64,
+    time_rewinds: TimeRewinds,
     retired_at_ms: Option<i64>,
     storage: Storage,
     level: u32,
@@ -153,7 +156,7 @@ impl State {
         runs: &[QueueRun],
     ) -> Effects {
         let mut effects = Effects::default();
-        self.last_store_timestamp_ms = self.last_store_timestamp_ms.max(batch.store_timestamp_ms);
+        self.advance_time(batch.store_timestamp_ms);
         mistake!(AppliesWithClock => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
         self.storage.note_entry(self.last_store_timestamp_ms);
         for command in &batch.commands {
@@ -203,7 +206,7 @@ impl State {
         self.min_position
     }
 
-    /// Returns the store timestamp of the last entry; the next one's is not lower.
+    /// Returns the store timestamp of the last entry; only a [`RewindTime`] has a lower one.
     pub fn last_store_timestamp_ms(&self) -> i64 {
         self.last_store_timestamp_ms
     }
@@ -295,6 +298,10 @@ impl State {
             Some(Kind::Carry(carry) | Kind::CarryQueued(carry)) => self.carry(carry),
             Some(Kind::ChangeRows(change)) => self.change_rows(change),
             Some(Kind::SetSettings(set)) => self.set_settings(set),
+            Some(Kind::RewindTime(rewind)) => {
+                self.rewind_time(at, rewind.to_ms);
+                self.timers_command(command);
+            }
             Some(Kind::SetAccount(command)) => self.set_account(command),
             Some(Kind::NoteChange(record)) => self.note_change(record),
             None => panic!("{}", Misfit::Unknown),

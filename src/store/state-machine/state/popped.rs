@@ -428,6 +428,28 @@ impl State {
         };
         Some(GroupQueue { group: Arc::clone(group), topic: Arc::clone(topic), queue_id })
     }
+
+    /// Changes the time at which each popped message becomes visible again. Pop times stay, because receipts name them.
+    pub(super) fn move_visible_times(&mut self, moved: impl Fn(i64) -> i64) {
+        let move_batch = |id: BatchId, batch: &mut PoppedBatch| {
+            batch.invisible_ms = moved(id.visible_at_ms(batch)).saturating_sub(id.pop_time_ms);
+        };
+        let mut by_visible_time = BTreeSet::new();
+        for (queue, _) in Vec::from_iter(self.popped.queues()) {
+            let in_flight = self.popped.queue_mut(&queue.group, &queue.topic, queue.queue_id);
+            let in_flight = in_flight.expect("it was listed");
+            for (id, batch) in &mut in_flight.batches {
+                move_batch(*id, batch);
+                by_visible_time.insert((id.visible_at_ms(batch), queue.clone(), *id));
+            }
+            if let Some(popped) = &mut in_flight.in_order {
+                move_batch(popped.id, &mut popped.batch);
+                popped.visible_at_ms.values_mut().for_each(|at_ms| *at_ms = moved(*at_ms));
+            }
+            self.changed.insert(Key::Popped(queue));
+        }
+        self.popped.by_visible_time = by_visible_time;
+    }
 }
 
 #[cfg(test)]

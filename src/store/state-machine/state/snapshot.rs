@@ -18,6 +18,7 @@ use super::locks::QueueLock;
 use super::popped::GroupQueue;
 use super::settings::StoredSettings;
 use super::storage::Storage;
+use super::time_rewinds::TimeRewinds;
 use super::topic_rules::EnabledRules;
 use super::topics::{Ended, Topic};
 
@@ -121,6 +122,8 @@ struct MetaValue {
     storage: Option<Storage>,
     #[prost(btree_map = "string, message", tag = "16")]
     settings: StoredSettings,
+    #[prost(message, optional, tag = "17")]
+    time_rewinds: Option<TimeRewinds>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -385,6 +388,8 @@ impl State {
         MetaValue {
             min_position: self.min_position.0,
             last_store_timestamp_ms: self.last_store_timestamp_ms,
+            time_rewinds: Some(self.time_rewinds.clone())
+                .filter(|it| *it != TimeRewinds::default()),
             topics_counter: self.topics.version.counter,
             topics_timestamp_ms: self.topics.version.timestamp,
             groups_counter: self.groups.version.counter,
@@ -417,6 +422,7 @@ impl State {
         self.retired_at_ms = meta.retired_at_ms;
         self.storage = meta.storage.clone().unwrap_or_default();
         self.last_store_timestamp_ms = meta.last_store_timestamp_ms;
+        self.time_rewinds = meta.time_rewinds.clone().unwrap_or_default();
         self.locks.restore_lease_time(meta.lease_time_ms);
         self.topics.version = version(meta.topics_counter, meta.topics_timestamp_ms);
         self.groups.version = version(meta.groups_counter, meta.groups_timestamp_ms);

@@ -69,6 +69,12 @@ impl Storage {
         }
     }
 
+    pub(super) fn move_resume_time(&mut self, moved: impl Fn(i64) -> i64) {
+        if let Some(restore) = &mut self.restore {
+            restore.resumed_ms = restore.resumed_ms.map(moved);
+        }
+    }
+
     pub(super) fn retain(&mut self, position: Position) {
         self.tiers.retain(|tier| tier.until > position.0);
     }

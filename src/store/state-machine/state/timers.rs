@@ -103,6 +103,11 @@ impl Timers {
         match &command.kind {
             Some(Kind::AdvanceTimers(advance)) => self.advance(advance),
             Some(Kind::RecallTimers(recall)) => self.recall(recall),
+            Some(Kind::RewindTime(rewind)) if rewind.to_ms < self.progress.delivered.due_ms => {
+                self.progress.delivered.due_ms = rewind.to_ms;
+                self.progress.rolled_to =
+                    self.progress.rolled_to.max(Position(rewind.timers_rolled_to));
+            }
             _ => {}
         }
     }

@@ -210,6 +210,15 @@ impl State {
         }
     }
 
+    pub(super) fn move_check_times(&mut self, moved: impl Fn(i64) -> i64) {
+        for (check_at_ms, offset) in std::mem::take(&mut self.transactions.due) {
+            let Some(transaction) = self.transactions.open.get_mut(&offset) else { continue };
+            transaction.check_at_ms = moved(check_at_ms);
+            self.transactions.due.insert((transaction.check_at_ms, offset));
+            self.transaction_changed(offset);
+        }
+    }
+
     pub(super) fn end_transaction(&mut self, command: &EndTransaction) {
         self.transactions.remove(command.transaction);
         self.transaction_changed(command.transaction);

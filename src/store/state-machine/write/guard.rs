@@ -9,6 +9,7 @@ use raftmq_protocol::gateway::Gateway;
 
 use super::{Advance, NewMessage};
 use crate::state::{Carry, Pipeline, Row};
+use crate::state::{RewindTime, TimerProgress};
 
 /// A write's precondition, evaluated against the state including in-flight entries. The write's own commands invalidate
 /// the precondition, so a guarded write is idempotent.
@@ -17,6 +18,8 @@ pub enum Guard {
     None,
     /// Requires that the delivery cursor is at the start of `advance`, and that `due_ms` has been reached.
     Advance { advance: Advance, due_ms: i64 },
+    /// Sets the log's time back. Requires that the timer cursor is at `timers`.
+    Rewind { rewind: RewindTime, timers: TimerProgress },
     /// Requires that the transaction is open. The write has at most one message.
     Transaction(TransactionChange),
     /// Requires that the write's single queue has been mirrored from the cluster `origin` exactly up to the start of
