@@ -55,6 +55,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is so full that sends are refused."
+      - alert: RaftmqEarlyRemoval
+        expr: sum by (cluster, node_id) (increase(raftmq_early_removals_total[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node_id }} has deleted messages before their time. auditLog names the consumer groups."
       - alert: RaftmqSlowSyncs
         expr: histogram_quantile(0.99, sum by (cluster, node_id, member, le) (rate(raftmq_log_sync_seconds_bucket[5m]))) > 0.5
         for: 10m

@@ -79,6 +79,8 @@ tests:
         values: 0+60x60
       - series: 'raftmq_archive_failures_total{cluster="C",node_id="b"}'
         values: 0x60
+      - series: 'raftmq_early_removals_total{cluster="C",node_id="a"}'
+        values: 0+1x60
       - series: 'raftmq_archive_damaged_segments{cluster="C",node_id="a"}'
         values: 1x60
       - series: 'raftmq_standby_behind_seconds{cluster="C",node_id="a",member="n0",peer="n3"}'
@@ -174,3 +176,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
             exp_annotations: {summary: "The archive of a has lost objects."}
+      - alertname: RaftmqEarlyRemoval
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
+            exp_annotations: {summary: "a has deleted messages before their time. auditLog names the consumer groups."}

@@ -170,6 +170,7 @@ configs:
       brokerClusterName=RaftCluster
       brokerName=broker-a
       dLegerGroup=broker-a
+      cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911
       dLegerSelfId=n0
       listenPort=10911
@@ -186,6 +187,7 @@ configs:
       brokerClusterName=RaftCluster
       brokerName=broker-a
       dLegerGroup=broker-a
+      cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911
       dLegerSelfId=n1
       listenPort=10911
@@ -202,6 +204,7 @@ configs:
       brokerClusterName=RaftCluster
       brokerName=broker-a
       dLegerGroup=broker-a
+      cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911
       dLegerSelfId=n2
       listenPort=10911
@@ -218,6 +221,7 @@ configs:
       brokerClusterName=RaftCluster
       brokerName=broker-a
       dLegerGroup=broker-a
+      cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911;n3-broker-3:40911
       dLegerSelfId=n3
       raftJoinsGroup=true
@@ -235,6 +239,7 @@ configs:
       brokerClusterName=RaftCluster
       brokerName=broker-a
       dLegerGroup=broker-a
+      cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911;n4-broker-4:40911
       dLegerSelfId=n4
       raftJoinsGroup=true

@@ -103,6 +103,7 @@ data:
     brokerClusterName=RaftCluster
     brokerName=broker-a
     dLegerGroup=broker-a
+    cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n0
     listenPort=10911
@@ -117,6 +118,7 @@ data:
     brokerClusterName=RaftCluster
     brokerName=broker-a
     dLegerGroup=broker-a
+    cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n1
     listenPort=10911
@@ -131,6 +133,7 @@ data:
     brokerClusterName=RaftCluster
     brokerName=broker-a
     dLegerGroup=broker-a
+    cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n2
     listenPort=10911
@@ -146,6 +149,7 @@ data:
     brokerClusterName=RaftCluster
     brokerName=broker-a
     dLegerGroup=broker-a
+    cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911;n3-raftmq-broker-3.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n3
     raftJoinsGroup=true
@@ -161,6 +165,7 @@ data:
     brokerClusterName=RaftCluster
     brokerName=broker-a
     dLegerGroup=broker-a
+    cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911;n4-raftmq-broker-4.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n4
     raftJoinsGroup=true

@@ -292,10 +292,10 @@ settings_with_tls! {
             "How long messages are kept at least, unless the disk fills up.";
         [Equal] disk_max_used_space_ratio: u8 = "diskMaxUsedSpaceRatio", "75", "%", Between(10, 95),
             "Above this disk usage expired segments are deleted at any hour.";
-        [Equal, Costly] disk_space_clean_forcibly_ratio: u8 = "diskSpaceCleanForciblyRatio", "85", "%",
+        [Group, Costly] disk_space_clean_forcibly_ratio: u8 = "diskSpaceCleanForciblyRatio", "85", "%",
             Between(30, 95),
-            "Above this disk usage the oldest segments are deleted regardless of age. The default adapts to \
-             diskMaxUsedSpaceRatio and diskSpaceWarningLevelRatio if they are set.";
+            "When no majority of the members is below this disk usage, the oldest segments are deleted regardless of \
+             age. The default adapts to diskMaxUsedSpaceRatio and diskSpaceWarningLevelRatio if they are set.";
         [Equal] disk_space_warning_level_ratio: u8 = "diskSpaceWarningLevelRatio", "90", "%",
             Between(35, 99),
             "Above this disk usage sends are rejected; reads continue. The default stays above diskMaxUsedSpaceRatio \

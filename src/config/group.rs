@@ -66,6 +66,7 @@ group_settings! { |file|
     long_polling_enable: bool = "longPollingEnable", file.long_polling_enable, first;
     file_reserved_time_hours: u64 = "fileReservedTime", file.file_reserved_time_hours, max;
     clean_file_forcibly_enable: bool = "cleanFileForciblyEnable", file.clean_file_forcibly_enable, min;
+    disk_space_clean_forcibly_ratio: u8 = "diskSpaceCleanForciblyRatio", file.disk_space_clean_forcibly_ratio, max;
     has_archive: bool = HAS_ARCHIVE, file.archive_location().is_some(), max;
     archive_reserved_time_hours: i64 = "archiveReservedTime", file.archive_reserved_time_hours, longer;
     tiered_storage_level: TieredStorageLevel = "tieredStorageLevel", file.tiered_storage_level, higher;

@@ -6,8 +6,10 @@
 //! Invariant: only the task that owns the `RawNode` publishes the group's disk usage, and only while this member is
 //! leader.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The group's disk usage as seen by the leader. On other members all disks are reported as empty.
@@ -25,6 +27,10 @@ pub struct GroupDisks {
 /// Disk usage, shared between the Raft task and the handles.
 pub(super) struct Disks {
     own_used_percent: AtomicU8,
+    /// The usage from which a leader refuses sends.
+    full_percent: AtomicU8,
+    /// The last report of each peer.
+    peers_used_percent: Mutex<BTreeMap<u64, u8>>,
     group: watch::Sender<GroupDisks>,
 }
 
@@ -32,7 +38,12 @@ impl Disks {
     /// Creates the initial state, with no usage reported yet.
     pub fn new() -> Disks {
         let group = watch::Sender::new(GroupDisks::default());
-        Disks { own_used_percent: AtomicU8::new(0), group }
+        Disks {
+            own_used_percent: AtomicU8::new(0),
+            full_percent: AtomicU8::new(100),
+            peers_used_percent: Mutex::default(),
+            group,
+        }
     }
 
     pub fn note_own_use(&self, used_percent: u8) {
@@ -41,6 +52,28 @@ impl Disks {
 
     pub fn own_used_percent(&self) -> u8 {
         self.own_used_percent.load(Ordering::Relaxed)
+    }
+
+    pub fn set_full_percent(&self, full_percent: u8) {
+        self.full_percent.store(full_percent, Ordering::Relaxed);
+    }
+
+    pub fn note_use_of(&self, peer: u64, used_percent: u8) {
+        self.peers_used_percent.lock().insert(peer, used_percent);
+    }
+
+    pub fn used_percent_of(&self, peer: u64) -> u8 {
+        self.peers_used_percent.lock().get(&peer).copied().unwrap_or(0)
+    }
+
+    /// Returns whether a peer would refuse sends as leader, although this member does not.
+    pub fn is_fuller(&self, peer: u64) -> bool {
+        let full_percent = self.full_percent.load(Ordering::Relaxed);
+        self.own_used_percent() < full_percent && self.is_full(peer)
+    }
+
+    pub fn is_full(&self, peer: u64) -> bool {
+        self.used_percent_of(peer) >= self.full_percent.load(Ordering::Relaxed)
     }
 
     pub fn publish(&self, now: GroupDisks) {

@@ -238,6 +238,24 @@ impl<P> ReplicaHandle<P> {
         self.inner.disks.note_own_use(used_percent);
     }
 
+    /// Sets the disk usage from which a member is not handed leadership.
+    #[doc(hidden)]
+    pub fn set_full_percent(&self, full_percent: u8) {
+        self.inner.disks.set_full_percent(full_percent);
+    }
+
+    /// Returns the disk usage in percent that a peer reported last.
+    #[doc(hidden)]
+    pub fn disk_use_of(&self, peer: u64) -> u8 {
+        self.inner.disks.used_percent_of(peer)
+    }
+
+    /// Returns whether a peer's disk is full while this member's is not.
+    #[doc(hidden)]
+    pub fn is_fuller(&self, peer: u64) -> bool {
+        self.inner.disks.is_fuller(peer)
+    }
+
     /// Subscribes to the disk usage of the members needed for a quorum.
     pub fn disks(&self) -> watch::Receiver<GroupDisks> {
         self.inner.disks.group()

@@ -2,6 +2,8 @@
 //!
 //! Invariant: a record holds no secret, and has a limited size.
 
+use std::net::SocketAddr;
+
 use raftmq_access::{Account, account};
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::audit::AuditRecord;
@@ -32,6 +34,11 @@ pub(super) struct Change {
 }
 
 impl Operator {
+    /// Stands for the broker itself, in a change that no request asked for.
+    pub(super) fn of_broker(address: SocketAddr, reason: &'static str) -> Operator {
+        Operator { user: String::new(), address: address.to_string(), request: reason }
+    }
+
     /// Returns the operator on whose behalf the current task runs.
     pub(super) fn of_this_task() -> Option<Operator> {
         OPERATOR.try_with(Clone::clone).ok().flatten()

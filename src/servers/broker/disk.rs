@@ -24,6 +24,8 @@ pub struct LogDisk {
     retention_waits: AtomicBool,
     held_by: Mutex<Option<&'static str>>,
     leaving_below: AtomicU64,
+    /// How often this member, as leader, has removed messages before their time.
+    pub early_removals: AtomicU64,
 }
 
 impl LogDisk {
@@ -38,6 +40,7 @@ impl LogDisk {
             retention_waits: AtomicBool::new(false),
             held_by: Mutex::default(),
             leaving_below: AtomicU64::new(0),
+            early_removals: AtomicU64::new(0),
         }
     }
 

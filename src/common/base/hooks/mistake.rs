@@ -192,6 +192,8 @@ mistakes! {
     RepairsWithoutSync = "repairs-without-sync",
     /// The log's time stays ahead after the clocks were corrected.
     KeepsTimeAhead = "keeps-time-ahead",
+    /// The leader's full disk removes messages early, although a majority has room.
+    RemovesForOneDisk = "removes-for-one-disk",
 }
 
 thread_local! {

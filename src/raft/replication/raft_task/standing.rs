@@ -23,7 +23,7 @@ use crate::history::Founding;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
 use crate::standing::{self, Electorate, LocalState, NOBODY, WaitStage};
-use crate::wire::{Envelope, StandingReport};
+use crate::wire::{DiskSpace, Envelope, StandingReport};
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Returns whether the message may be passed to raft. A heartbeat from before the data loss may carry a commit
@@ -222,7 +222,12 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             self.recovery.answers.insert(from, report.clone());
         }
         self.observe_space_of(from, report.space());
+        let is_ample = report.space() == DiskSpace::Ample;
         self.recovery.reports.insert(from, report);
+        self.disks.note_use_of(
+            from,
+            if is_ample { self.recovery.disk_used_percent_of(from) } else { 100 },
+        );
         if asks {
             self.report_to(from, ReportKind::Answer);
         }

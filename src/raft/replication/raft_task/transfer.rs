@@ -37,7 +37,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             }
             let candidates = self.peers.table().keys().copied().filter(connected);
             let candidates = candidates.filter(|&id| self.may_lead(id));
-            most_caught_up(self.raft.raft.prs(), candidates)
+            let with_room = candidates.clone().filter(|id| !self.disks.is_full(*id));
+            // A full member is the last resort of a leader that cannot stay.
+            let is_leaving = self.stopping.is_some()
+                || self.recovery.yields_for_good
+                || !self.members.current.voters.contains(&self.options.member);
+            let others = candidates.filter(|id| is_leaving || !self.disks.is_fuller(*id));
+            let progress = self.raft.raft.prs();
+            most_caught_up(progress, with_room).or_else(|| most_caught_up(progress, others))
         });
         let refusal = match (self.leading, &self.transfer, to) {
             (None, ..) => Some(self.not_leader()),

@@ -141,6 +141,11 @@ pub async fn transfer_leader(core: &Core, asked: &TransferLeaderHeader) -> Outco
             "{name} is a learner: wait until it has the log"
         )));
     }
+    if let Some(full) = target.filter(|id| core.replica.is_fuller(*id)).map(MemberName) {
+        return Err(Failure::invalid(format!(
+            "the disk of {full} is full, so it would refuse sends: free space there first"
+        )));
+    }
     core.consuming.commits.settled(None).await;
     let leader = core.replica.transfer_leader(target).await.map_err(|refusal| {
         match transfer_obstacle(&status, target).filter(|_| refusal == Refusal::Overloaded) {

@@ -3,9 +3,8 @@
 //! The disk is checked periodically, and also when the log has grown by a fraction of the free space. A fast producer
 //! could otherwise fill the disk between two checks.
 //!
-//! All members keep the same messages, so the fullest disk needed for a quorum decides. That quorum is the leader plus
-//! the followers with the most free space. A member with a smaller disk causes no early deletion as long as a quorum
-//! can do without it.
+//! The leader's disk, or that of a follower needed for a quorum, hastens the removal of expired messages. Younger ones
+//! are removed [`early`] only if no majority has room.
 //!
 //! With an archive, a segment stays until it was read back from there, unless the disk is too full. With [`tiered`]
 //! storage, messages outlive their segments.
@@ -15,6 +14,7 @@
 //!   it applies the entry.
 //! - No [live data](self::inventory) that needs the log is removed, however full the disk is.
 
+mod early;
 pub mod inventory;
 pub mod kept_topics;
 pub mod old_timers;
@@ -31,9 +31,7 @@ use raft_log::{Disk, LogReader, Position};
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_config::BrokerConfig;
 use raftmq_replication::{GroupDisks, ReplicaHandle};
-use raftmq_state_machine::{
-    DiskUse, GroupView, RetentionSettings, SegmentAge, Write, retain_position,
-};
+use raftmq_state_machine::{GroupView, SegmentAge, Write};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
@@ -49,8 +47,7 @@ const SEGMENTS_AT_ONCE: usize = 10;
 /// How many bytes of a segment's beginning are searched for a timestamp. In a simulation it is less, because
 /// simulated disks copy the data that is read.
 const TIME_SEARCH_BYTES: usize = if cfg!(madsim) { 4 << 10 } else { 64 << 10 };
-/// A disk usage threshold that is never reached.
-const NEVER_PERCENT: u8 = u8::MAX;
+
 const HOUR_MS: usize = 3_600_000;
 /// The disk is rechecked when the log has grown by the free space divided by this. Indexes grow with the log, and other
 /// members may use the same disk.
@@ -107,7 +104,7 @@ pub async fn run<D: Disk>(
     hour_of_day: impl Fn(i64) -> u8,
 ) {
     let period = Duration::from_millis(core.config.clean_resource_interval_ms);
-    let full_percent = core.config.disk_space_clean_forcibly_ratio;
+    core.replica.set_full_percent(core.config.disk_space_warning_level_ratio);
     let mut disks = core.replica.disks();
     let (mut asked, mut throttle) = (false, LogThrottle::default());
     let mut given_up: Option<Instant> = None;
@@ -121,6 +118,7 @@ pub async fn run<D: Disk>(
     };
     loop {
         let used = note_use();
+        let full_percent = core.settings().disk_space_clean_forcibly_ratio;
         log.set_ahead_at_rest_bytes(idle_preallocation_bytes(disk_bytes, used));
         log.set_spare_segments_max(spare_segments_max(&core.config, &core.disk, disk_bytes));
         let needed = disks.borrow_and_update().needed_used_percent;
@@ -186,13 +184,13 @@ fn own_use(config: &BrokerConfig, storage: &Storage, used_percent: impl Fn(&Path
 
 /// Maximum number of segments to remove at once. On a disk that is too full, segments are removed whatever their age,
 /// so only as many as bring the use below the limit.
-fn segments_at_once(config: &BrokerConfig, used_percent: u8, disk_bytes: Option<u64>) -> usize {
-    let too_much = (used_percent + 1).checked_sub(config.disk_space_clean_forcibly_ratio);
+fn segments_at_once(core: &Core, used_percent: u8, disk_bytes: Option<u64>) -> usize {
+    let too_much = (used_percent + 1).checked_sub(core.settings().disk_space_clean_forcibly_ratio);
     let (Some(too_much), Some(disk_bytes)) = (too_much, disk_bytes) else {
         return SEGMENTS_AT_ONCE;
     };
     let bytes = disk_bytes / 100 * u64::from(too_much);
-    let segments = bytes.div_ceil(config.mapped_file_size_commit_log);
+    let segments = bytes.div_ceil(core.config.mapped_file_size_commit_log);
     usize::try_from(segments).unwrap_or(SEGMENTS_AT_ONCE).clamp(1, SEGMENTS_AT_ONCE)
 }
 
@@ -234,14 +232,6 @@ async fn filled_elsewhere(disks: &mut watch::Receiver<GroupDisks>, forced_percen
     }
 }
 
-/// The segments that message age and disk usage allow deleting.
-struct DeletionPlan {
-    /// The segments below this position may be deleted.
-    position: Position,
-    segments: Vec<SegmentAge>,
-    reserved_ms: i64,
-}
-
 /// Checks age and disks. Returns whether messages were removed.
 async fn poll<D: Disk>(
     core: &Core,
@@ -249,51 +239,41 @@ async fn poll<D: Disk>(
     fullest: FullestDisk,
     is_time: bool,
 ) -> bool {
-    let Some(choice) = choose(core, log, fullest, is_time) else {
+    let Some((removal, position)) = choose(core, log, fullest, is_time) else {
         core.disk.note_retention(false, None);
         core.disk.note_leaving_below(Position(0));
         return false;
     };
-    let removal = Removal::Delete { is_forced: fullest.used_percent >= forced_percent(core) };
-    let Some(position) = removal.below(core, log, choice.position).await else { return false };
-    log_removal(&core.config, &core.replica, &DeletionPlan { position, ..choice }, fullest);
+    let Some(position) = removal.below(core, log, position).await else { return false };
+    tracing::info!(%position, fullest.used_percent, "messages below this position were deleted");
     true
 }
 
-/// Returns the disk usage at which messages are deleted regardless of age.
-fn forced_percent(core: &Core) -> u8 {
-    match core.settings().clean_file_forcibly_enable {
-        true => core.config.disk_space_clean_forcibly_ratio,
-        false => NEVER_PERCENT,
-    }
-}
-
-/// Chooses the segments that the leader may delete, if any.
+/// Chooses the position below which the leader may delete the log, if any.
 fn choose<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
-    FullestDisk { used_percent, disk_bytes, .. }: FullestDisk,
+    fullest: FullestDisk,
     is_time: bool,
-) -> Option<DeletionPlan> {
-    if !core.serving() {
-        return None;
-    }
-    let now_ms = core.replica.now_ms();
-    let disk = DiskUse { used_percent, is_time };
-    let settings = RetentionSettings {
-        reserved_ms: reserved_ms(core.settings().file_reserved_time_hours),
-        max_used_percent: core.config.disk_max_used_space_ratio,
-        forced_percent: forced_percent(core),
-        segments_max: segments_at_once(&core.config, used_percent, disk_bytes),
-    };
-    if !disk.is_time && used_percent < settings.max_used_percent {
+) -> Option<(Removal, Position)> {
+    let (settings, lacks_room) = (core.settings(), early::lacks_room(core));
+    let is_due =
+        is_time || lacks_room || fullest.used_percent >= core.config.disk_max_used_space_ratio;
+    if !core.serving() || !is_due {
         return None;
     }
     let segments = full_segments(&core.view, &core.config, log);
-    let position = retain_position(&segments, now_ms, &settings, disk)?;
-    let position = within_archive(core, position, used_percent);
-    let choice = DeletionPlan { position, segments, reserved_ms: settings.reserved_ms };
-    (position > core.view.min_position()).then_some(choice)
+    let oldest_ms =
+        core.replica.now_ms().saturating_sub(reserved_ms(settings.file_reserved_time_hours));
+    let end_of =
+        |count: usize| segments.iter().take(count).next_back().map_or(Position(0), |it| it.end);
+    let expired_below = end_of(segments.iter().take_while(|it| it.newest_ms <= oldest_ms).count());
+    let is_forced = lacks_room && settings.clean_file_forcibly_enable;
+    let needed = segments_at_once(core, early::majority_used_percent(core), fullest.disk_bytes);
+    let wanted = if is_forced { end_of(needed).max(expired_below) } else { expired_below };
+    let position = within_archive(core, wanted, lacks_room);
+    (position > core.view.min_position())
+        .then_some((Removal::Delete { is_forced, expired_below }, position))
 }
 
 /// For how long the log keeps a message, in whichever tier.
@@ -314,44 +294,14 @@ pub fn reserved_ms(hours: u64) -> i64 {
 
 /// Caps `position` at the end of the archived log. An archive outage must not block sends, so on a disk that is too
 /// full the segments are deleted anyway, leaving a gap in the archive.
-fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position {
+fn within_archive(core: &Core, position: Position, lacks_room: bool) -> Position {
     mistake!(RetainsUnarchived => return position);
     if !core.settings().has_archive || is_rehearsal(&core.replica) {
         return position;
     }
     let written = core.storage.status.lock().written.clone();
     let archived = written.map_or(Position(0), |written| written.segments.end).min(position);
-    let is_too_full = used_percent >= core.config.disk_space_clean_forcibly_ratio;
-    if is_too_full && archived <= core.view.min_position() { position } else { archived }
-}
-
-fn log_removal(
-    config: &BrokerConfig,
-    replica: &ReplicaHandle<Write>,
-    choice: &DeletionPlan,
-    fullest: FullestDisk,
-) {
-    let (position, reserved_hours) = (choice.position, choice.reserved_ms / reserved_ms(1));
-    let FullestDisk { used_percent, elsewhere, .. } = fullest;
-    let early = is_early(&choice.segments, position, replica.now_ms(), choice.reserved_ms);
-    match early {
-        true => tracing::warn!(
-            broker = config.broker_name, %position, used_percent, reserved_hours,
-            "{} too full: messages below this position were deleted before \
-             fileReservedTime was over; enlarge the disk, or lower fileReservedTime",
-            if elsewhere { "the disk of a follower that the group needs is" } else { "the disk is" }
-        ),
-        false => tracing::info!(
-            %position, used_percent,
-            "messages below this position were deleted"
-        ),
-    }
-}
-
-/// Returns whether messages below a position are younger than the configured age.
-fn is_early(segments: &[SegmentAge], position: Position, now_ms: i64, reserved_ms: i64) -> bool {
-    let mut given_up = segments.iter().filter(|segment| segment.end <= position);
-    given_up.any(|segment| now_ms.saturating_sub(segment.newest_ms) < reserved_ms)
+    if lacks_room && archived <= core.view.min_position() { position } else { archived }
 }
 
 /// Returns the sealed segments, oldest first, up to the per-deletion limit. All their entries must be applied, or a
@@ -382,16 +332,6 @@ fn full_segments<D: Disk>(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn deleting_segments_before_their_retention_time_is_detected() {
-        let segment = |end, newest_ms| SegmentAge { end: Position(end), newest_ms };
-        let segments = [segment(10, 100), segment(20, 500), segment(30, i64::MAX)];
-        let early = |position| is_early(&segments, Position(position), 1_000, 600);
-        assert!(!early(10), "it was old enough");
-        assert!(early(20));
-        assert!(!early(5), "nothing went");
-    }
 
     #[test]
     fn retention_uses_the_fuller_of_the_leader_and_follower_disks() {

@@ -1,10 +1,14 @@
 //! Removes a prefix of the log, as far as every kind of live data ([`LiveDataKind`]) allows.
 
+use std::sync::atomic::Ordering;
+
 use raft_log::{Disk, LogReader, Position};
+use raftmq_state_machine::Write;
 use raftmq_state_machine::state::{Command, Kind, Tier};
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, sleep};
 
+use super::early;
 use super::inventory::{LiveDataKind, RequiredTier};
 use crate::core::Core;
 use crate::storage::restored::is_rehearsal;
@@ -16,7 +20,8 @@ const FULL_WAIT_SECONDS: u32 = 5;
 /// What happens to the segments.
 pub(super) enum Removal {
     /// Delete the segments permanently. If a full disk forces this, POPs stop delivering from them.
-    Delete { is_forced: bool },
+    /// Messages from `expired_below` on are removed early.
+    Delete { is_forced: bool, expired_below: Position },
     /// Delete the local segments, but keep them in this archive run.
     Offload { written: Box<UploadProgress> },
     /// Expire segments that exist only in the archive.
@@ -47,7 +52,7 @@ impl Removal {
             Vec::from_iter(threatened.iter().filter_map(pin).filter(|(at, _)| *at < wanted));
         pins.sort_by_key(|(at, _)| *at);
         let closed_below = match self {
-            Removal::Delete { is_forced: true } => pins
+            Removal::Delete { is_forced: true, .. } => pins
                 .iter()
                 .find(|(_, by)| *by != LiveDataKind::Popped)
                 .map_or(wanted, |(at, _)| *at),
@@ -103,17 +108,36 @@ impl Removal {
             }
         }
         let (position, _guards) = release(core, threatened, position).await?;
-        let command = match self {
+        let command: Command = match self {
             Removal::Offload { written } => {
                 Kind::Offload(Tier { until: position.0, run: written.run.clone() }).into()
             }
             Removal::Delete { .. } | Removal::Expire => Command::retain(position),
         };
-        let proposed = core.propose(command).await;
-        Ok(proposed
-            .inspect_err(|refusal| tracing::debug!(%refusal, "retention is tried again later"))
-            .ok()
-            .map(|()| position))
+        let is_early =
+            matches!(self, Removal::Delete { expired_below, .. } if position > *expired_below);
+        // Rewrites and the archive may have taken long enough for somebody to free space.
+        if is_early && !early::lacks_room(core) {
+            return Ok(None);
+        }
+        let unread_by = is_early.then(|| early::unread_by(&core.view, position));
+        let mut write = Write::from(command);
+        write
+            .commands
+            .extend(unread_by.as_ref().and_then(|it| early::audit_command(core, position, it)));
+        if let Err(error) = core.change(write).await {
+            tracing::debug!(%error, "retention is tried again later");
+            return Ok(None);
+        }
+        if let Some(unread_by) = unread_by {
+            core.disk.early_removals.fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(
+                broker = core.config.broker_name, %position, unread_by,
+                "the disks are too full: messages below this position were deleted before fileReservedTime was over; \
+                 enlarge the disks, or lower fileReservedTime"
+            );
+        }
+        Ok(Some(position))
     }
 
     /// Caps `wanted` at what can be verified in the archive now. Without tiered storage, freeing a too-full disk takes
@@ -136,24 +160,21 @@ impl Removal {
             },
             None => Position(0),
         };
-        let is_too_full = used_percent(core) >= core.config.disk_space_clean_forcibly_ratio;
-        if is_too_full && confirmed <= core.view.local_position() { wanted } else { confirmed }
+        if early::lacks_room(core) && confirmed <= core.view.local_position() {
+            wanted
+        } else {
+            confirmed
+        }
     }
-}
-
-/// Returns the usage of the fullest disk needed for a quorum.
-fn used_percent(core: &Core) -> u8 {
-    core.disk.used_percent().max(core.disks.borrow().needed_used_percent)
 }
 
 /// Returns when sends are refused, or the disk has been too full for some seconds.
 async fn disk_cannot_wait(core: &Core) {
     let mut full_seconds = 0;
     while full_seconds < FULL_WAIT_SECONDS
-        && used_percent(core) < core.config.disk_space_warning_level_ratio
+        && !(early::lacks_room(core) && core.check_disk_space().is_err())
     {
-        full_seconds +=
-            u32::from(used_percent(core) >= core.config.disk_space_clean_forcibly_ratio);
+        full_seconds += u32::from(early::lacks_room(core));
         sleep(Duration::from_secs(1)).await;
     }
 }

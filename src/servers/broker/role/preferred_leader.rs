@@ -65,7 +65,10 @@ async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
     {
         return None;
     }
-    let fit = status.peers.iter().filter(|peer| can_take_over(&status, peer));
+    let fit = status
+        .peers
+        .iter()
+        .filter(|peer| can_take_over(&status, peer) && !core.replica.is_fuller(peer.id));
     let asked = fit.map(|peer| async move {
         let question = RemotingCommand::request(request::RAFT_STATUS);
         let answer = core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await;

@@ -10,6 +10,7 @@ mod pipelines;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
@@ -396,6 +397,9 @@ fn storage(core: &Core, page: &mut Page) {
     let help = "Used space of the disk in percent.";
     let used = core.disk.used_percent();
     page.family("raftmq_disk_used_percent", Gauge, help, &[]).sample(&[], used);
+    let help = "Removals of messages before their time, because no majority had room.";
+    let removals = core.disk.early_removals.load(Ordering::Relaxed);
+    page.family("raftmq_early_removals_total", Counter, help, &[]).sample(&[], removals);
 }
 
 fn requests(core: &Core, own: Labels<'_>, page: &mut Page) {

@@ -53,8 +53,9 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
     };
     let (is_rehearsal, unseen_s) =
         (is_rehearsal(&core.replica), unseen_seconds(&core.identity, &core.storage));
+    let is_filling = core.disk.used_percent() >= core.settings().disk_space_clean_forcibly_ratio;
     let (serving, status) = (core.serving(), storage.status.lock());
-    let is_filling = core.disk.used_percent() >= core.config.disk_space_clean_forcibly_ratio;
+
     let failures = [&status.archive_failure, &status.read_back_failure, &status.scrub_failure];
     let manifest = status.written.as_ref().map(|written| &written.manifest);
     let restorable = manifest.filter(|it| it.end.index >= it.whole_from.index);

@@ -100,7 +100,11 @@ impl Write {
         let commands: usize = self.commands.iter().map(Command::encoded_len).sum();
         let guard = match &self.guard {
             Guard::None if messages > 0 => return messages + commands,
-            Guard::None | Guard::Advance { .. } | Guard::Transaction(_) | Guard::Mirror { .. } => 0,
+            Guard::None
+            | Guard::Advance { .. }
+            | Guard::Rewind { .. }
+            | Guard::Transaction(_)
+            | Guard::Mirror { .. } => 0,
             Guard::Outputs(inputs) => inputs.len() * OVERHEAD_BYTES,
             Guard::Carry(part) => part.records.len(),
             Guard::Gateway(step) => step.rows.iter().map(|row| row.encoded_len()).sum(),
@@ -109,8 +113,12 @@ impl Write {
     }
 
     pub(crate) fn urgency(&self) -> Urgency {
+        // A shorter retention is the way out of a full disk.
         let removes = |command: &Command| {
-            matches!(command.kind, Some(Kind::Retain(_) | Kind::Offload(_) | Kind::Expire(_)))
+            matches!(
+                command.kind,
+                Some(Kind::Retain(_) | Kind::Offload(_) | Kind::Expire(_) | Kind::SetSettings(_))
+            )
         };
         match &self.guard {
             // Retention cannot free space until these rewrites are done.
