@@ -79,6 +79,17 @@ group_settings! { |file|
     gateway_state_bytes_max: usize = "gatewayStateBytesMax", file.gateway_state_bytes_max, first;
 }
 
+impl GroupSettings {
+    /// Returns the retention keys with which `other` keeps fewer messages, each with this value and the other one.
+    pub fn shortened_by(self, other: GroupSettings) -> Vec<(&'static str, String, String)> {
+        // Whether there is an archive follows from the files alone: no value can stand in for a location.
+        let other = GroupSettings { has_archive: self.has_archive, ..other };
+        let (kept, mut shorter) = (other.merge_max_retention(self).texts(), other.texts());
+        shorter.retain(|key, text| kept[key] != *text);
+        shorter.into_iter().map(|(key, text)| (key, kept[key].clone(), text)).collect()
+    }
+}
+
 fn first<T>(one: T, _other: T) -> T {
     one
 }

@@ -1,6 +1,7 @@
 //! Starts brokers, each in its own runtime, so that a test can end one as `kill -9` would.
 
 use std::cell::RefCell;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -39,6 +40,7 @@ pub struct Cluster {
 pub struct Node {
     runtime: Runtime,
     broker: Broker,
+    used_percent: Arc<AtomicU8>,
     /// Where clients reach the member.
     pub address: String,
     /// The member's current Raft status.
@@ -127,9 +129,12 @@ impl Cluster {
         self.restart(n).await;
     }
 
-    /// Sets the disk usage that a member sees after its next start.
+    /// Sets the disk usage that a member sees.
     pub fn set_disk_use(&mut self, n: usize, used_percent: u8) {
         self.machines[n].used_percent = used_percent;
+        self.nodes[n]
+            .iter()
+            .for_each(|node| node.used_percent.store(used_percent, Ordering::Relaxed));
     }
 
     /// The directory of a member's log.
@@ -145,15 +150,25 @@ impl Cluster {
             .enable_all()
             .build()
             .unwrap();
-        let host =
-            TestHost { machine: self.machines[n], fatal_errors: Arc::clone(&self.fatal_errors) };
+        let used_percent = Arc::new(AtomicU8::new(self.machines[n].used_percent));
+        let host = TestHost {
+            machine: self.machines[n],
+            used_percent: Arc::clone(&used_percent),
+            fatal_errors: Arc::clone(&self.fatal_errors),
+        };
         let started = runtime.spawn(async move {
             let listen = Listen::Address(settings.own_peer().address());
             let options = StartOptions { listen: Some(listen), ..StartOptions::default() };
             raftmq_broker::start(&host, settings, options).await.unwrap()
         });
         let broker = started.await.unwrap();
-        Node { runtime, address: broker.address().to_string(), status: broker.status(), broker }
+        Node {
+            runtime,
+            address: broker.address().to_string(),
+            status: broker.status(),
+            broker,
+            used_percent,
+        }
     }
 
     pub fn node(&self, n: usize) -> &Node {

@@ -2,6 +2,7 @@
 
 mod waiting;
 
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::timeout;
 
@@ -22,19 +23,28 @@ async fn make_leader(cluster: &Cluster, ask: &Ask) {
 }
 
 #[tokio::test]
-async fn a_preferred_leader_with_a_full_disk_does_not_stop_the_group() {
-    let machines = [95, 50, 50].map(|used_percent| Machine { used_percent, ..Machine::default() });
-    let cluster = Cluster::start_on_each(machines.to_vec(), "", "preferredLeaderId=n0\n").await;
-    let ask = Ask::new();
+async fn a_leader_that_alone_is_full_deletes_nothing_hands_over_and_is_not_handed_the_lead() {
+    let lines =
+        "preferredLeaderId=n0\nmappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";
+    let (mut cluster, ask) = (Cluster::start_with(3, "", lines).await, Ask::new());
     make_leader(&cluster, &ask).await;
+    ask.send_in_the_end(&cluster.node(0).address, "Orders", "first").await;
+    for _ in 0..25 {
+        ask.send_in_the_end(&cluster.node(0).address, "Filler", &"-".repeat(100_000)).await;
+    }
+    cluster.set_disk_use(0, 95);
     let mut status = cluster.node(0).status.clone();
     let steps_down = async { status.wait_for(|status| !status.serving).await.is_ok() };
     assert_eq!(timeout(LIMIT, steps_down).await, Ok(true));
-    ask.send_in_the_end(&cluster.node(1).address, "Orders", "stored").await;
+    let at = &cluster.node(cluster.leader().await).address;
+    ask.send_in_the_end(at, "Orders", "second").await;
+    assert_eq!(ask.bodies(at, "Orders").await, ["first", "second"]);
+    let refused = ask.fields(at, request::TRANSFER_LEADER, &[("target", "1")]).await;
+    assert!(refused.remark.unwrap().contains("the disk of n0 is full"));
 }
 
 #[tokio::test]
-async fn nearly_full_follower_disks_trigger_deletion_of_the_oldest_segment() {
+async fn nearly_full_follower_disks_cause_an_early_removal_that_names_the_groups_behind() {
     // At 86 % disk usage, full segments are deleted immediately, regardless of age.
     let machines = [50, 86, 86].map(|used_percent| Machine { used_percent, ..Machine::default() });
     let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";
@@ -44,6 +54,18 @@ async fn nearly_full_follower_disks_trigger_deletion_of_the_oldest_segment() {
     let at = cluster.node(0).address.as_str();
     let filler = "-".repeat(100_000);
     ask.send_in_the_end(at, "Orders", "first").await;
+    for (group, offset) in [("behind", "0"), ("done", "1")] {
+        let commit = [
+            ("consumerGroup", group),
+            ("topic", "Orders"),
+            ("queueId", "0"),
+            ("commitOffset", offset),
+        ];
+        let create = RemotingCommand::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP)
+            .with_body(format!(r#"{{"groupName":"{group}"}}"#));
+        assert_eq!(ask.request(at, create).await.code, 0);
+        assert_eq!(ask.fields(at, request::UPDATE_CONSUMER_OFFSET, &commit).await.code, 0);
+    }
     let gone = async {
         while ask.pull(at, "Orders", 0, 0).await.code == 0 {
             ask.send_in_the_end(at, "Filler", &filler).await;
@@ -51,6 +73,8 @@ async fn nearly_full_follower_disks_trigger_deletion_of_the_oldest_segment() {
         }
     };
     timeout(LIMIT, gone).await.expect("the oldest segment is given up");
+    let audit = ask.fields(at, request::GET_AUDIT_LOG, &[]).await;
+    assert!(String::from_utf8_lossy(&audit.body).contains("unreadBy=behind\""), "{audit:?}");
 }
 
 #[tokio::test]

@@ -36,6 +36,8 @@ async fn a_runtime_config_update_overrides_config_files_until_every_members_file
 
     cluster.restart_with(2, "fileReservedTime=1\n").await;
     until_all_show(&cluster, "fileReservedTime=1").await;
+    let audit = Ask::new().fields(&cluster.node(0).address, request::GET_AUDIT_LOG, &[]).await;
+    assert!(String::from_utf8_lossy(&audit.body).contains("ADOPT_FILES"), "{audit:?}");
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! A machine whose memory and disk use the test chooses.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 
 use raft_log::{Fatal, RealDisk};
@@ -29,6 +30,8 @@ impl Default for Machine {
 #[derive(Debug, Clone)]
 pub struct TestHost {
     pub machine: Machine,
+    /// The disk use now. A test may change it while the member runs.
+    pub used_percent: Arc<AtomicU8>,
     pub fatal_errors: Arc<Mutex<Vec<Fatal>>>,
 }
 
@@ -60,8 +63,8 @@ impl Host for TestHost {
     }
 
     fn disk_gauge(&self) -> impl Fn(&Path) -> u8 + Send + Sync + 'static {
-        let used_percent = self.machine.used_percent;
-        move |_| used_percent
+        let used_percent = Arc::clone(&self.used_percent);
+        move |_| used_percent.load(Ordering::Relaxed)
     }
 
     fn on_fatal(&self) -> FatalHandler {

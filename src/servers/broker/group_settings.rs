@@ -3,7 +3,8 @@
 //! A value is adopted when all voters' config files newly agree on it. Editing the files and doing a rolling restart
 //! thus changes it, but one wrong file does not. Until the log has a value, the member's own applies.
 //!
-//! Invariant: while config files differ, no leader retains fewer messages than the replicated settings require.
+//! Invariant: retention is shortened only by an operator's request, or by an edit of the present voters' files. After a
+//! membership change, a recovery or a restore, the files are first recorded as they are found.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use raftmq_replication::machine::Refusal;
 use raftmq_state_machine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
 use tokio::time::{Duration, sleep};
 
+use super::audit_record::{Operator, on_behalf};
 use super::core::Core;
 use super::registration::name_server_list;
 use super::role::duties::bootstrap;
@@ -27,6 +29,8 @@ pub const FILE_SETTINGS: &str = "fileSettings";
 /// `RAFT_STATUS` response field: the group has an archive, but the member's config file has none.
 pub const LACKS_ARCHIVE: &str = "lacksArchive";
 
+/// Key of an internal replicated setting: the version of the membership whose files the settings record.
+const FILES_OF: &str = "filesOfMembers";
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -109,7 +113,7 @@ impl Core {
 }
 
 /// Computes the effective settings. A local value that is not adopted yet already applies if it retains more messages,
-/// or if this member is the only voter.
+/// or if it is not about retention and this member is the only voter.
 pub fn effective(
     own: GroupSettings,
     stored: &StoredSettings,
@@ -118,7 +122,11 @@ pub fn effective(
     let of_group = own.with(|key| Some(&stored.get(key)?.value));
     let pending = pending(own, stored);
     let wanted = of_group.with(|key| pending.get(key).map(String::as_str));
-    if is_only_voter { wanted } else { of_group.merge_max_retention(wanted) }
+    if is_only_voter {
+        wanted.merge_max_retention(of_group)
+    } else {
+        of_group.merge_max_retention(wanted)
+    }
 }
 
 /// Returns the config file values that the group has not adopted.
@@ -128,51 +136,82 @@ fn pending(file: GroupSettings, stored: &StoredSettings) -> BTreeMap<&'static st
     texts
 }
 
-/// Returns the setting changes on which all voters' config files agree. A key's first value needs no agreement.
+/// Returns the setting changes on which all voters' config files agree. A key's first value needs no agreement. The
+/// files of `new_voters` were not edited, so their shorter values are only recorded.
 fn adopted(
     own: GroupSettings,
     others: &[GroupSettings],
     stored: &StoredSettings,
+    new_voters: bool,
 ) -> StoredSettings {
+    mistake!(AdoptsUneditedFiles => let new_voters = false);
     let chosen = others.iter().copied().fold(own, GroupSettings::merge_max_retention);
     let files = Vec::from_iter(others.iter().chain([&own]).map(GroupSettings::texts));
-    let mut changes = pending(chosen, stored);
-    changes.retain(|key, text| {
-        !stored.contains_key(*key) || files.iter().all(|file| file[key] == *text)
-    });
-    let setting = |(key, value): (&str, String)| {
-        (key.to_owned(), StoredSetting { file_value: value.clone(), value })
+    let shortened = chosen.with(|key| Some(&stored.get(key)?.value)).shortened_by(chosen);
+    let setting = |(key, file_value): (&str, String)| {
+        let is_agreed =
+            !stored.contains_key(key) || files.iter().all(|file| file[key] == file_value);
+        let value = match shortened.iter().find(|it| new_voters && it.0 == key) {
+            Some((_, kept, _)) => kept.clone(),
+            None => is_agreed.then(|| file_value.clone())?,
+        };
+        Some((key.to_owned(), StoredSetting { value, file_value }))
     };
-    changes.into_iter().map(setting).collect()
+    pending(chosen, stored).into_iter().filter_map(setting).collect()
 }
 
-/// Adopts config file values into the log. Runs while this member leads in `term` and its file has an unadopted value.
+/// Adopts config file values into the log while this member leads in `term`.
 pub async fn adopt_files(core: Arc<Core>, term: Term) {
     let own_list = name_server_list::of_file(&core.config);
-    let is_new = || {
-        !pending(core.live.own(), &core.stored_settings()).is_empty()
-            || name_server_list::is_outdated(&core, [&own_list].into_iter())
-    };
-    while core.leads_in(term) && is_new() {
-        if core.view.level() >= level::GROUP_SETTINGS
-            && let Some(files) = Option::<Vec<_>>::from_iter(files_of_other_voters(&core).await)
-        {
-            let _turn = core.live.turn.lock().await;
-            let own = core.live.own();
-            let others = Vec::from_iter(
-                files.iter().map(|file| own.with(|key| file.get(key).map(String::as_str))),
-            );
-            let mut settings = adopted(own, &others, &core.stored_settings());
-            let lists = files.iter().filter_map(|file| file.get(name_server_list::KEY));
-            if name_server_list::is_outdated(&core, lists.chain([&own_list])) {
-                settings.insert(name_server_list::KEY.to_owned(), StoredSetting::default());
-            }
-            let keys = Vec::from_iter(settings.keys().cloned());
-            if !keys.is_empty() && core.store_settings(settings).await.is_ok() {
-                tracing::info!(?keys, "the group has adopted settings from its members' files");
-            }
+    while core.leads_in(term) {
+        let stored = core.stored_settings();
+        let has_news = !pending(core.live.own(), &stored).is_empty()
+            || has_new_voters(&stored, core.members().version)
+            || name_server_list::is_outdated(&core, [&own_list].into_iter());
+        if has_news && core.view.level() >= level::GROUP_SETTINGS {
+            adopt(&core, &own_list).await;
         }
         sleep(POLL_PERIOD).await;
+    }
+}
+
+fn has_new_voters(stored: &StoredSettings, members_version: u64) -> bool {
+    stored.get(FILES_OF).map_or(Ok(0), |it| it.value.parse()) != Ok(members_version)
+}
+
+/// Asks the voters for their files, and stores what follows from them. Does nothing unless all answer.
+async fn adopt(core: &Core, own_list: &String) {
+    let members = core.members();
+    // A leader that is handing over would record its own file as one of the new voters'.
+    if !members.voters.contains(&core.config.raft_id()) {
+        return;
+    }
+    let version = members.version;
+    let files = Option::<Vec<_>>::from_iter(files_of_other_voters(core).await);
+    let _turn = core.live.turn.lock().await;
+    let Some(files) = files.filter(|_| core.members().version == version) else { return };
+    let (own, stored) = (core.live.own(), core.stored_settings());
+    let others =
+        Vec::from_iter(files.iter().map(|file| own.with(|key| file.get(key).map(String::as_str))));
+    let new_voters = has_new_voters(&stored, version);
+    let mut settings = adopted(own, &others, &stored, new_voters);
+    let lists = files.iter().filter_map(|file| file.get(name_server_list::KEY));
+    if name_server_list::is_outdated(core, lists.chain([own_list])) {
+        settings.insert(name_server_list::KEY.to_owned(), StoredSetting::default());
+    }
+    let changes =
+        |key: &&String| stored.get(*key).is_some_and(|old| old.value != settings[*key].value);
+    let changed = Vec::from_iter(settings.keys().filter(changes).cloned());
+    if new_voters {
+        settings.insert(
+            FILES_OF.to_owned(),
+            StoredSetting { value: version.to_string(), ..StoredSetting::default() },
+        );
+    }
+    let operator =
+        (!changed.is_empty()).then(|| Operator::of_broker(core.identity.address, "ADOPT_FILES"));
+    if !settings.is_empty() && on_behalf(operator, core.store_settings(settings)).await.is_ok() {
+        tracing::info!(?changed, "the group has adopted settings from its members' files");
     }
 }
 
@@ -206,13 +245,25 @@ mod tests {
     #[test]
     fn retention_is_shortened_only_when_all_members_configs_agree() {
         let (year, bare) = (file(YEAR), file("archiveReservedTime=5"));
-        let mut stored = adopted(bare, &[year, year], &StoredSettings::new());
+        let mut stored = adopted(bare, &[year, year], &StoredSettings::new(), false);
         assert_eq!(effective(bare, &stored, false), year);
-        assert!(adopted(bare, &[bare, year], &stored).is_empty());
-        assert_eq!(effective(bare, &stored, true), bare);
-        stored.extend(adopted(bare, &[bare, bare], &stored));
+        assert!(adopted(bare, &[bare, year], &stored, false).is_empty());
+        assert_eq!(effective(bare, &stored, true), year);
+        stored.extend(adopted(bare, &[bare, bare], &stored, false));
         assert_eq!(effective(bare, &stored, false), bare);
         assert_eq!(effective(year, &stored, false), year, "a longer time counts at once");
-        assert!(adopted(bare, &[year, year], &stored).is_empty());
+        assert!(adopted(bare, &[year, year], &stored, false).is_empty());
+    }
+
+    #[test]
+    fn files_of_new_voters_shorten_retention_only_after_an_edit() {
+        let [year, days, week] = [8760, 72, 168].map(|it| file(&format!("fileReservedTime={it}")));
+        let mut stored = adopted(year, &[], &StoredSettings::new(), false);
+        for new_voters in [true, false] {
+            stored.extend(adopted(days, &[days], &stored, new_voters));
+            assert_eq!(effective(days, &stored, false), year);
+        }
+        stored.extend(adopted(week, &[week], &stored, false));
+        assert_eq!(effective(week, &stored, false), week);
     }
 }

@@ -194,6 +194,8 @@ mistakes! {
     KeepsTimeAhead = "keeps-time-ahead",
     /// The leader's full disk removes messages early, although a majority has room.
     RemovesForOneDisk = "removes-for-one-disk",
+    /// New voters shorten retention with files that nobody has edited.
+    AdoptsUneditedFiles = "adopts-unedited-files",
 }
 
 thread_local! {

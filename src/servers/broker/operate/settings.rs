@@ -140,6 +140,7 @@ mod tests {
             let other = match &*value {
                 "true" => "false",
                 "" => "DISABLE",
+                "85" => "80",
                 _ => "4",
             };
             let line = format!("{key}={other}");
