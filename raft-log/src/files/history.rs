@@ -136,8 +136,9 @@ impl History {
         self.predecessors.contains(&REHEARSAL)
     }
 
-    /// Returns the predecessor ids, without the embedded timestamp.
-    fn replaced(&self) -> Vec<u64> {
+    /// Returns the ids of the histories that this one replaces.
+    #[doc(hidden)]
+    pub fn replaced(&self) -> Vec<u64> {
         let mut parts = self.predecessors.splitn(2, |id| *id == BEGUN_AT);
         let before = parts.next().unwrap_or_default();
         before.iter().chain(parts.flatten().skip(1)).copied().collect()

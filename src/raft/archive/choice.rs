@@ -1,7 +1,8 @@
 //! Chooses the run (contiguous archived copy of the log) to restore from. The runs' histories form a tree, and only one
 //! branch is the live group's.
 //!
-//! Invariant: nothing is guessed. A history counts as abandoned only if its successor began after its last entry.
+//! Invariant: nothing is guessed. A history counts as abandoned only if its successor began after its last entry, or
+//! went on after that entry and wrote to the archive last.
 
 use raft_log::History;
 
@@ -64,7 +65,7 @@ pub enum RunChoiceError {
 pub struct Runs {
     /// The runs with a readable manifest, oldest first.
     pub heads: Vec<Head>,
-    /// The runs with neither an intact tail nor an intact restore point.
+    /// The runs with neither an intact tail nor an intact restore point, or whose objects the store refuses.
     pub unreadable: Vec<(Run, ArchiveError)>,
     /// The history that last wrote to the archive, according to its identity object.
     pub last_writer: Option<History>,
@@ -74,21 +75,36 @@ impl Archive {
     /// Reads the current state of all runs. A corrupt run does not prevent reading the others.
     ///
     /// # Errors
-    /// When an object store request fails.
+    /// When the object store fails, unless only for runs that a later one has replaced.
     pub async fn survey(&self) -> Result<Runs, ArchiveError> {
         let last_writer = checked(self.identity().await)?.ok().flatten();
         let mut runs = Runs { heads: Vec::new(), unreadable: Vec::new(), last_writer };
         for run in self.runs().await? {
-            match checked(run.head().await)? {
+            match run.head().await {
                 Ok(head) => runs.heads.extend(head),
                 Err(flaw) => runs.unreadable.push((run, flaw)),
             }
         }
-        Ok(runs)
+        let is_fatal = |(run, error): &&(Run, ArchiveError)| {
+            error.object().is_none() && !runs.is_replaced(run)
+        };
+        match runs.unreadable.iter().find(is_fatal) {
+            Some((_, error)) => Err(error.clone()),
+            None => Ok(runs),
+        }
     }
 }
 
 impl Runs {
+    /// Returns whether the history that wrote last has a readable run that comes after this one.
+    pub fn is_replaced(&self, run: &Run) -> bool {
+        self.heads.iter().any(|head| self.is_last_writer(&head.history) && head.comes_after(run))
+    }
+
+    fn is_last_writer(&self, history: &History) -> bool {
+        self.last_writer.as_ref().is_some_and(|it| it.id == history.id)
+    }
+
     /// Returns the candidate runs for a restore, oldest first. If there are several, the caller compares their entries
     /// at the target.
     ///
@@ -111,8 +127,13 @@ impl Runs {
         let cut_short = begun.iter().filter(|head| !target.is_reached_by(head));
         let cut_short = cut_short.filter_map(|head| Some((&head.run, head.flaw.as_ref()?)));
         for (damaged, flaw) in cut_short.chain(unreadable.map(|(it, flaw)| (it, flaw))) {
-            let continues =
-                |head: &&Head| damaged.is_of(&head.history) && head.run.name() > damaged.name();
+            let continues = |head: &&Head| {
+                // Before its begin a successor has only its predecessor's entries, and perhaps not all of them.
+                let is_current = self.is_last_writer(&head.history)
+                    && self.begun_ms(&head.history) <= until_ms
+                    && !matches!(target, Target::Index(_));
+                head.comes_after(damaged) && (is_current || damaged.is_of(&head.history))
+            };
             if !within.iter().any(continues) {
                 return Err(RunChoiceError::Damaged(flaw.clone()));
             }
@@ -149,8 +170,17 @@ impl Runs {
                 || (is_unrelated && is_later && target != Target::Last))
                 && head.last().stored_ms <= self.begun_ms(later)
         };
+        // A lost site may archive a few more entries before it is fenced.
+        let outlasts = |later: &Head, head: &Head| {
+            self.is_last_writer(&later.history)
+                && later.history.succeeds(Some(&head.history))
+                && head.last().stored_ms < later.last().stored_ms
+                && target.includes(head.last())
+        };
         let mut left = begun.to_vec();
-        left.retain(|head| !begun.iter().any(|later| follows(&later.history, head)));
+        left.retain(|head| {
+            !begun.iter().any(|later| follows(&later.history, head) || outlasts(later, head))
+        });
         let history = &left.first().ok_or(RunChoiceError::Ambiguous)?.history;
         if left.iter().any(|head| head.history.id != history.id) {
             return Err(RunChoiceError::Ambiguous);

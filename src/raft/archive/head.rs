@@ -41,6 +41,13 @@ impl Head {
         self.manifest.end.index >= self.whole_from.index.max(1)
     }
 
+    /// Returns whether this is a later run of the other run's history, or a run of a successor.
+    pub(crate) fn comes_after(&self, other: &Run) -> bool {
+        let is_other = |id: &u64| other.name().ends_with(&format!("-{id:016x}"));
+        (other.is_of(&self.history) && self.run.name() > other.name())
+            || self.history.replaced().iter().any(is_other)
+    }
+
     /// The last entry that the group is known to have had when the run began.
     pub(crate) fn began_index(&self) -> u64 {
         self.manifest.began_index.max(self.manifest.whole_from.index)

@@ -26,10 +26,18 @@ impl Archive {
     /// Prunes all runs, so that times before `before_ms` need no longer be restorable.
     ///
     /// # Errors
-    /// When a run cannot be read: it might refer to others. Nothing is removed then.
+    /// When a run of the present history cannot be read: it might refer to others. Nothing is removed then.
     pub async fn prune(&self, before_ms: i64) -> Result<Vec<Pruned>, ArchiveError> {
+        let mut runs = self.survey().await?;
+        // An unreadable run may refer to any run but those of its successors.
+        for (run, flaw) in &runs.unreadable {
+            runs.heads.retain(|head| head.comes_after(run) && !run.is_of(&head.history));
+            if runs.heads.is_empty() {
+                return Err(flaw.clone());
+            }
+        }
         let mut kept = Vec::new();
-        for head in self.heads().await? {
+        for head in runs.heads {
             let (points, needs) = (head.points().await?, head.needs().await?);
             let last = head.run.last_point(&points, |moment| moment.stored_ms <= before_ms).await?;
             let point = match last {

@@ -19,7 +19,13 @@ pub(super) async fn list(archive: &Archive, format: Format) -> Result<(), Error>
         Format::Json => print_json(&runs, &listed)?,
         Format::Table => print_table(&runs, &listed)?,
     }
-    runs.unreadable.into_iter().next().map_or(Ok(()), |(_, flaw)| Err(flaw.into()))
+    for (run, flaw) in runs.unreadable {
+        match flaw.object() {
+            Some(_) => return Err(flaw.into()),
+            None => super::verify::remark(&run, flaw),
+        }
+    }
+    Ok(())
 }
 
 fn bytes(head: &Head) -> u64 {

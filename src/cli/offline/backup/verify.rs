@@ -14,9 +14,20 @@ use super::{Error, MIB};
 pub(super) async fn verify(planner: &Planner<'_>) -> Result<(), Error> {
     let runs = &planner.runs;
     runs.unreadable.iter().for_each(|(run, flaw)| remark(run, flaw));
-    let mut failed = runs.unreadable.len();
+    // A replaced run may have moved to a cold storage class. A run that needs it fails by itself.
+    let mut failed = runs.unreadable.iter().filter(|(_, flaw)| flaw.object().is_some()).count();
     for head in &runs.heads {
         let found = read(planner, head).await.inspect_err(|error| remark(&head.run, error));
+        let is_needed = runs.heads.iter().any(|it| {
+            it.run.name() != head.run.name()
+                && it.manifest.tiers.iter().any(|tier| tier == head.run.name())
+        });
+        if found.as_ref().is_err_and(RestoreError::is_resumable)
+            && runs.is_replaced(&head.run)
+            && !is_needed
+        {
+            continue;
+        }
         let Some(Verified { entries, snapshots, unopened, given_up, .. }) =
             found.ok().filter(Verified::is_sound)
         else {
@@ -142,6 +153,6 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
     }
 }
 
-fn remark(run: &Run, what: impl Display) {
+pub(super) fn remark(run: &Run, what: impl Display) {
     output::remark(format_args!("raftmq: {}: {}", run.name(), output::escaped(&what.to_string())));
 }
