@@ -7,6 +7,8 @@ const BEHIND_INTERVALS: u64 = 3;
 const BEHIND_SECONDS: u64 = 30;
 /// Number of intervals after which a member has missed two archive checks.
 const UNSEEN_INTERVALS: u64 = 60;
+/// How much later than a run's begin a member must have listed the archive. Members are not asked at the same moment.
+const LISTED_SECONDS: u64 = 2;
 
 impl Group<'_> {
     pub(super) fn storage(&self, findings: &mut Vec<Finding>) {
@@ -28,6 +30,18 @@ impl Group<'_> {
                 let what =
                     "its file names no archive, so the backup stops while it leads".to_owned();
                 let advice = "give it the tieredStoreFilePath or objectStoreBucket of the others, and restart it";
+                findings.push(warning(place(), what, advice));
+            }
+            if let Some(run) = self.reported("archiveRun").next()
+                && let Some(run_s) =
+                    self.reported("archiveRunSeconds").find_map(|it| it.parse::<u64>().ok())
+                && number("archiveUnseenSeconds").is_some_and(|it| it + LISTED_SECONDS < run_s)
+                && fact("archiveFailure").or(fact("archiveRun")).is_none()
+                && fact("archiveRuns").is_none_or(|runs| !runs.contains(run))
+            {
+                let what =
+                    format!("it has another archive than the leader: run {run} is not there");
+                let advice = "give all members the same tieredStoreFilePath or objectStoreBucket, and check their mounts";
                 findings.push(warning(place(), what, advice));
             }
             if fact("rehearsal").is_some() {

@@ -231,6 +231,9 @@ impl<D: Disk> Archiver<'_, D> {
         let segments = Position(manifest.first_position)
             ..self.log.segment_start(Position(manifest.blocks_end));
         let mut status = self.core.storage.status.lock();
+        if status.written.as_ref().is_none_or(|it| it.run != writer.run().name()) {
+            status.written_since = Some(Instant::now());
+        }
         status.written = Some(UploadProgress {
             run: writer.run().name().to_owned(),
             segments,

@@ -53,6 +53,8 @@ pub struct Status {
     pub written: Option<UploadProgress>,
     /// On the leader: the archive contains everything that was applied as of this time.
     complete_at: Option<Instant>,
+    /// When this leader first uploaded to that run.
+    written_since: Option<Instant>,
     /// The newest runs that this member has seen in the archive.
     seen_runs: Vec<String>,
     /// When this member last listed the archive's runs or, as leader, read the archived tail back.

@@ -65,6 +65,11 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
             joined(storage.unused.iter().map(|it| it.display().to_string()).collect()),
         ),
         (SEEN_RUNS, joined(status.seen_runs.clone())),
+        ("archiveRun", status.written.as_ref().map(|it| it.run.clone())),
+        (
+            "archiveRunSeconds",
+            manifest.and(status.written_since).map(|at| at.elapsed().as_secs().to_string()),
+        ),
         ("archiveBehindBytes", behind.map(|(bytes, _)| bytes.to_string())),
         ("archiveBehindSeconds", behind.map(|(_, seconds)| seconds.to_string())),
         ("archiveIntervalMs", unseen_s.map(|_| core.config.archive_interval_ms.to_string())),
