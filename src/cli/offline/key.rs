@@ -1,7 +1,7 @@
 //! The command line of `raftmq key`, which generates a master key and changes a machine's key file.
 //!
 //! Invariants: files are replaced atomically, and keys are never printed. A key is removed from a file only if the
-//! first key can unwrap the member's stored copy of it.
+//! first key can unwrap the member's stored copy of it, and the archive's.
 
 #![allow(
     clippy::disallowed_methods,
@@ -16,16 +16,18 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use raft_log::{Depth, FormerKeysFile, LogError, RealDisk, SpreadDisk, StoppedLog};
+use raftmq_archive::Head;
 use raftmq_base::output;
 use raftmq_config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_encryption::{Cipher, Envelope, KeyError, KeyId, Keys};
 use raftmq_maintenance::read_key_file;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tempfile::NamedTempFile;
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::{Duration, Instant, sleep, timeout};
 use zeroize::Zeroizing;
 
 const POLL_PERIOD: Duration = Duration::from_millis(500);
+const ARCHIVE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The command line of `raftmq key`.
 #[derive(Debug, Args)]
@@ -80,7 +82,8 @@ pub fn run(arguments: &KeyArgs) -> ExitCode {
         KeyCommand::Generate { file } => generate(file),
         KeyCommand::Add { config, file } => add(config, file),
         KeyCommand::Retire { config, timeout } => {
-            retire(config, Duration::from_secs((*timeout).into()))
+            let retiring = retire(config, Duration::from_secs((*timeout).into()));
+            crate::block_on(retiring).unwrap_or_else(|error| Err(Error::Refused(error.to_string())))
         }
     };
     let Err(error) = outcome else { return ExitCode::SUCCESS };
@@ -125,7 +128,7 @@ fn add(config: &Path, new: &Path) -> Result<(), Error> {
 }
 
 /// Waits for the key rotation and removes the old keys. Polls the log, because the broker is a separate process.
-#[tokio::main(flavor = "current_thread")]
+
 async fn retire(configs: &[PathBuf], limit: Duration) -> Result<(), Error> {
     let configs = Result::<Vec<_>, _>::from_iter(configs.iter().map(|path| encrypting(path)))?;
     let file = KeyText::read(&configs[0].encryption_key_file)?;
@@ -150,6 +153,14 @@ async fn retire(configs: &[PathBuf], limit: Duration) -> Result<(), Error> {
         }
         let opened = file.opened_by_first(config)?;
         removed.retain(|key| opened.contains(key));
+        while let Some(reason) = archive_lacks(config, file.first().1, &removed).await {
+            if began.elapsed() >= limit {
+                return Err(Error::Refused(format!(
+                    "key {first} could not restore the archive yet: {reason}. Keep the old keys until it has caught up"
+                )));
+            }
+            sleep(POLL_PERIOD).await;
+        }
     }
     file.replace(
         file.text.lines().filter(|line| id_of(line).is_none_or(|key| !removed.contains(&key))),
@@ -160,6 +171,22 @@ async fn retire(configs: &[PathBuf], limit: Duration) -> Result<(), Error> {
         others - removed.len()
     ));
     Ok(())
+}
+
+/// Returns why the group's archive cannot be opened with the key on `line` in place of the `removed` keys.
+async fn archive_lacks(config: &BrokerConfig, line: &str, removed: &[KeyId]) -> Option<String> {
+    let location = config.archive_location().filter(|_| !removed.is_empty())?;
+    let runs = match timeout(ARCHIVE_LIMIT, config.archive_at(&location).survey()).await {
+        Ok(Ok(runs)) => runs,
+        Ok(Err(error)) => return Some(error.to_string()),
+        Err(_) => return Some("it does not answer".to_owned()),
+    };
+    let opens_all = |head: &Head| {
+        loaded(line, &head.manifest.former_keys)
+            .is_ok_and(|keys| removed.iter().all(|key| keys.known().contains(key)))
+    };
+    (!runs.heads.iter().any(opens_all))
+        .then(|| "no run has the old keys wrapped by the new one".to_owned())
 }
 
 fn encrypting(path: &Path) -> Result<BrokerConfig, Error> {

@@ -17,3 +17,11 @@ pub mod recover;
 
 /// `EX_CONFIG` of sysexits.h.
 const EXIT_CONFIGURATION: u8 = 78;
+
+/// Runs a command. It does not wait for blocking tasks afterwards: a read from a hung network share never returns.
+fn block_on<T>(command: impl Future<Output = T>) -> std::io::Result<T> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let outcome = runtime.block_on(command);
+    runtime.shutdown_background();
+    Ok(outcome)
+}
