@@ -150,6 +150,18 @@ impl Admin {
         Ok(listed.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
     }
 
+    /// Makes a name server forget the history of a stopped broker group. Returns its id, if one was known.
+    #[doc(hidden)]
+    pub async fn forget_history(
+        &self,
+        name_server: &str,
+        broker_name: &str,
+    ) -> Result<Option<String>, ClientError> {
+        let ask = Ask::new(request::FORGET_HISTORY).with("brokerName", broker_name);
+        let answer = self.broker(name_server, &ask).await?;
+        Ok(answer.text(raftmq_protocol::history::HISTORY).map(str::to_owned))
+    }
+
     /// Returns the brokers that disappeared from a name server without a graceful shutdown.
     #[doc(hidden)]
     pub async fn ended_known_to(&self, name_server: &str) -> Result<Vec<EndedBroker>, ClientError> {

@@ -222,18 +222,33 @@ pub struct HistoryRecord {
     pub history: History,
     /// Members that ran a release without history ids. After their upgrade they have entries but no id.
     pub unnamed_members: BTreeSet<u64>,
+    /// The history to which a fenced log belongs. Earlier releases did not record it.
+    pub former: Option<History>,
 }
 
 impl HistoryRecord {
     /// Creates a record with empty `unnamed_members`.
     pub fn new(state: HistoryState, history: History) -> HistoryRecord {
-        HistoryRecord { state, history, unnamed_members: BTreeSet::new() }
+        HistoryRecord { state, history, unnamed_members: BTreeSet::new(), former: None }
+    }
+
+    /// Returns the committed history to which the log belongs, fenced or not.
+    pub fn own(&self) -> Option<History> {
+        match self.state {
+            HistoryState::Proposed => None,
+            HistoryState::Committed => Some(self.history.clone()),
+            HistoryState::Fenced => self
+                .former
+                .clone()
+                .or_else(|| self.history.replaced().last().copied().map(History::founded)),
+        }
     }
 
     fn encode(&self) -> String {
         let (state, history) = (self.state.word(), self.history.encode());
         let members = Vec::from_iter(self.unnamed_members.iter().map(u64::to_string)).join(",");
-        let lines = format!("state={state}\nhistory={history}\nunnamedMembers={members}\n");
+        let mut lines = format!("state={state}\nhistory={history}\nunnamedMembers={members}\n");
+        lines.extend(self.former.iter().map(|former| format!("former={}\n", former.encode())));
         sealed_text::seal(TITLE, &lines)
     }
 
@@ -244,7 +259,8 @@ impl HistoryRecord {
         let history = History::decode(fields.next("history")?)?;
         let members = fields.next("unnamedMembers")?.split_terminator(',');
         let unnamed_members = members.map(|id| id.parse().ok()).collect::<Option<_>>()?;
-        Some(HistoryRecord { state, history, unnamed_members })
+        let former = fields.next("former").and_then(History::decode);
+        Some(HistoryRecord { state, history, unnamed_members, former })
     }
 }
 
@@ -266,7 +282,7 @@ impl<D: Disk> HistoryFile<D> {
     /// # Errors
     /// When the file is corrupt. Ignoring it would let a fenced member rejoin.
     pub fn load(&self) -> Result<Option<HistoryRecord>, LogError> {
-        let advice = "the history cannot be read; start this member with an empty directory";
+        let advice = "the history cannot be read; move this directory aside and keep it, then start the member";
         files::load_sealed(&self.disk, &self.dir, files::HISTORY, HistoryRecord::decode, advice)
     }
 

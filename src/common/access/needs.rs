@@ -273,6 +273,8 @@ impl<'a> PermissionCollector<'a> {
             | request::REGISTER_BROKER
             | request::UNREGISTER_BROKER
             | request::REPORT_FENCED_BROKER
+            | request::FORGET_HISTORY
+            | request::ANNOUNCE_HISTORY
             | request::REPORT_ENDED_BROKER
             | request::BROKER_HEARTBEAT
             | request::WIPE_WRITE_PERM_OF_BROKER

@@ -183,6 +183,10 @@ pub mod request {
         ADD_STANDBYS = 9026,
         /// raftmq extension: the members in the field `voters` become the group's voters, and all others standbys.
         SWITCH_SITE = 9027,
+        /// raftmq extension: a name server forgets the histories of `brokerName`, so that they fence nobody.
+        FORGET_HISTORY = 9028,
+        /// raftmq extension: tells a name server of a successor of `brokerName` that has not started yet.
+        ANNOUNCE_HISTORY = 9029,
         /// raftmq extension: a follower relays an MQTT or AMQP client connection to its leader. `link` identifies the
         /// connection, and `action` is `open` (with `gateway`, `client` and `identity`), `write`, `read`, `dismiss` or
         /// `close`. The bodies are the connection's bytes.

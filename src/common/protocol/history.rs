@@ -17,3 +17,12 @@ pub const SET_BACK_FROM: &str = "raftSetBackFrom";
 /// In the cluster info response: a JSON array with the name and address of each broker fenced for having a different
 /// history id.
 pub const FENCED_BROKERS: &str = "raftFencedBrokers";
+
+/// Beside a name server's [`HISTORY`]: no member of that history is registered, so it is only remembered.
+pub const IS_REMEMBERED: &str = "raftHistoryRemembered";
+
+/// In a cluster info request: the broker name whose [`HISTORY`] and [`ANNOUNCED_HISTORY`] the response should have.
+pub const HISTORIES_OF: &str = "raftHistoriesOf";
+
+/// A successor that `raftmq recover` or `raftmq restore` has begun, and that has not registered yet.
+pub const ANNOUNCED_HISTORY: &str = "raftAnnouncedHistory";

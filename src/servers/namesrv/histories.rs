@@ -8,13 +8,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_log::{History, Origin};
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::history::{ANNOUNCED_HISTORY, HISTORY, IS_REMEMBERED};
 
 use super::registration::Registration;
 use super::route_table::{ConnectionId, Departure, RouteTable};
 
 /// After a forced recovery, members of the old history are refused for this long even if no new member is registered.
 const SUCCESSOR_RETENTION_MS: i64 = 24 * 60 * 60 * 1000;
-/// Maximum number of fenced brokers that are tracked.
+/// Maximum number of fenced brokers that are tracked, and of announced successors.
 const FENCED_MAX: usize = 256;
 
 /// The history information in a broker's registration.
@@ -39,6 +41,8 @@ struct RegisteredHistory {
 #[derive(Debug, Default)]
 pub(super) struct Histories {
     listed: BTreeMap<String, RegisteredHistory>,
+    /// Successors that have not registered yet, with the time of their announcement. They fence nobody.
+    announced: BTreeMap<String, (History, i64)>,
     /// Brokers with a conflicting history, by broker name and address, with their connection and last-seen time.
     fenced: BTreeMap<(String, String), (ConnectionId, i64)>,
 }
@@ -70,6 +74,9 @@ impl Histories {
             }
             return Ok(Vec::new());
         };
+        if self.announced.get(name).is_some_and(|(it, _)| it.id == history.id) {
+            self.announced.remove(name);
+        }
         let known = self.listed.get(name).map(|listed| listed.history.id);
         let departures = match known {
             Some(id) if id == history.id => match claimed.set_back_from {
@@ -128,13 +135,44 @@ impl Histories {
             .any(|other| *other != registration.broker_addr && is_registered(table, name, other))
     }
 
-    /// Returns whether another member's registration proves that the sender's group is already bootstrapped.
+    /// Returns whether a successor or another member's registration proves that the sender's group exists.
     pub fn group_exists(&self, table: &RouteTable, registration: &Registration) -> bool {
         let has_voted = |(address, term): (&str, Option<i64>)| {
             address != registration.broker_addr && term.is_some_and(|term| term > 0)
         };
         self.has_other_member(table, registration)
             || table.terms_of(&registration.broker_name).any(has_voted)
+            || self.announced.contains_key(&registration.broker_name)
+    }
+
+    /// Records a successor, so that the next one ranks above it and empty members wait for it.
+    pub fn announce(&mut self, now_ms: i64, name: String, history: History) {
+        if self.announced.len() < FENCED_MAX || self.announced.contains_key(&name) {
+            self.announced.insert(name, (history, now_ms));
+        }
+    }
+
+    /// Returns the address of a registered member of the listed history.
+    pub fn running_member(&self, table: &RouteTable, name: &str) -> Option<&String> {
+        self.listed.get(name)?.addresses.iter().find(|address| is_registered(table, name, address))
+    }
+
+    /// Forgets the histories of a broker name, and returns the listed or else the announced one.
+    pub fn forget(&mut self, name: &str) -> Option<History> {
+        let announced = self.announced.remove(name).map(|(history, _)| history);
+        self.listed.remove(name).map(|listed| listed.history).or(announced)
+    }
+
+    /// Adds the histories of a broker name to a response.
+    pub fn describe(&self, table: &RouteTable, name: &str, response: &mut RemotingCommand) {
+        let fields = &mut response.ext_fields;
+        if let Some(listed) = self.listed.get(name) {
+            fields.insert(HISTORY, listed.history.encode().as_str());
+            fields.insert(IS_REMEMBERED, self.running_member(table, name).is_none());
+        }
+        if let Some((history, _)) = self.announced.get(name) {
+            fields.insert(ANNOUNCED_HISTORY, history.encode().as_str());
+        }
     }
 
     /// Records a broker that is fenced for having a different history id.
@@ -157,6 +195,7 @@ impl Histories {
     /// Expires the histories and fenced brokers that have not been refreshed in time.
     pub fn expire(&mut self, now_ms: i64, table: &RouteTable) {
         self.fenced.retain(|_, (_, heard_ms)| now_ms - *heard_ms <= table.expired_timeout_ms);
+        self.announced.retain(|_, (_, at_ms)| now_ms - *at_ms <= SUCCESSOR_RETENTION_MS);
         self.listed.retain(|name, listed| {
             listed.addresses.retain(|address| is_registered(table, name, address));
             let memory_ms = match listed.history.origin {

@@ -10,7 +10,7 @@ use raftmq_protocol::body::KvTable;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::ended::ENDED_BROKERS;
 use raftmq_protocol::fastjson::JsonBody;
-use raftmq_protocol::history::FENCED_BROKERS;
+use raftmq_protocol::history::{FENCED_BROKERS, HISTORIES_OF, HISTORY};
 use raftmq_protocol::route::{BrokerData, TopicList, TopicRouteData};
 use serde::Serialize;
 
@@ -57,6 +57,7 @@ impl Service {
                 self.unit_topics(UnitTopics::UnitSubscribedOnly)
             }
             request::GET_BROKER_MEMBER_GROUP => self.member_group(command),
+            request::FORGET_HISTORY => self.forget_history(command),
             request::PUT_KV_CONFIG => self.put_kv(command),
             request::GET_KV_CONFIG => self.get_kv(command),
             request::DELETE_KV_CONFIG => self.delete_kv(command),
@@ -114,12 +115,30 @@ impl Service {
             let listed = serde_json::json!(self.ended.list()).to_string();
             answer.response.ext_fields.insert(ENDED_BROKERS, listed.as_str());
         }
+        if let Some(name) = command.ext_fields.get(HISTORIES_OF) {
+            self.histories.describe(&self.table, name, &mut answer.response);
+        }
         let fenced = Vec::from_iter(self.histories.fenced());
         if !fenced.is_empty() {
             let listed = serde_json::json!(fenced).to_string();
             answer.response.ext_fields.insert(FENCED_BROKERS, listed.as_str());
         }
         answer
+    }
+
+    fn forget_history(&mut self, command: &RemotingCommand) -> Result {
+        let name = required_field(command, "brokerName")?;
+        if let Some(address) = self.histories.running_member(&self.table, &name) {
+            let remark =
+                format!("a member of that history is registered at {address}: stop it first");
+            return Err(RequestError::new(response::SYSTEM_ERROR, remark));
+        }
+        let Some(history) = self.histories.forget(&name).map(|it| it.to_string()) else {
+            return Ok(success());
+        };
+        let response =
+            RemotingCommand::response(response::SUCCESS).with_ext(HISTORY, history.as_str());
+        Ok(Answer::from(response).with_change(format!("History:{name}"), history, ""))
     }
 
     fn unit_topics(&self, which: UnitTopics) -> Result {

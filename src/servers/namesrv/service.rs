@@ -132,6 +132,7 @@ impl Service {
             request::REGISTER_BROKER => self.register_broker(now_ms, connection, command),
             request::UNREGISTER_BROKER => self.unregister_broker(command),
             request::REPORT_FENCED_BROKER => self.note_fenced(now_ms, connection, command),
+            request::ANNOUNCE_HISTORY => self.note_successor(now_ms, command),
             request::REPORT_ENDED_BROKER => self.note_ended(now_ms, command),
             request::QUERY_DATA_VERSION => self.query_data_version(now_ms, command),
             request::BROKER_HEARTBEAT => self.heartbeat(now_ms, command),
@@ -226,8 +227,9 @@ impl Service {
             Err(listed) => {
                 warn!(broker_name = name, address, %listed, "a broker of another history is refused");
                 let remark = format!("{name} is listed with another history, {listed}");
-                let refusal = RemotingCommand::error(response::SYSTEM_ERROR, remark);
-                return Ok(refusal.with_ext(HISTORY, listed.encode().as_str()).into());
+                let mut refusal = RemotingCommand::error(response::SYSTEM_ERROR, remark);
+                self.histories.describe(&self.table, &name, &mut refusal);
+                return Ok(refusal.into());
             }
         }
         let exists = self.histories.group_exists(&self.table, &registration);
@@ -307,6 +309,14 @@ impl Service {
         let name = required_field(command, "brokerName")?;
         let address = required_field(command, "brokerAddr")?;
         self.histories.note_fenced(now_ms, &name, &address, connection);
+        let mut answer = success();
+        self.histories.describe(&self.table, &name, &mut answer.response);
+        Ok(answer)
+    }
+
+    fn note_successor(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+        let history = claimed(command)?.history.ok_or(FieldError::Missing { field: HISTORY })?;
+        self.histories.announce(now_ms, required_field(command, "brokerName")?, history);
         Ok(success())
     }
 

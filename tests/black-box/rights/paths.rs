@@ -104,6 +104,10 @@ fn name_server_and_proxy_do_not_trust_a_super_user_created_on_a_broker_with_auth
     let (king, mut name_server) =
         (Signer::of(("king", "king-secret")), Remoting::to(site.name_server()));
     let mut ask = |code, fields| name_server.call(king, code, fields, b"").code;
+    for code in [request::FORGET_HISTORY, request::ANNOUNCE_HISTORY] {
+        let fields = json!({"brokerName": GROUP, "raftHistory": "1:recovered:1:2"});
+        assert_eq!(ask(code, fields), response::NO_PERMISSION);
+    }
     assert_eq!(
         ask(request::WIPE_WRITE_PERM_OF_BROKER, json!({"brokerName": GROUP})),
         response::NO_PERMISSION

@@ -112,6 +112,7 @@ const HEADINGS: [(&str, &[&str]); 9] = [
             "replaceMember",
             "addStandby",
             "switchSite",
+            "forgetHistory",
             "raiseFeatureLevel",
             "getBrokerEpoch",
             "getSyncStateSet",

@@ -166,6 +166,8 @@ pub enum AdminCommand {
     AddStandby(AddMemberArgs),
     /// Promote standbys to voters and demote the voters to standbys.
     SwitchSite(SwitchSiteArgs),
+    /// Make the name servers forget an abandoned recovery or restore.
+    ForgetHistory(ForgetHistoryArgs),
     /// Create a user.
     CreateUser(CreateUserArgs),
     /// Change a user's password, type or status.
@@ -301,6 +303,7 @@ impl AdminCommand {
             C::WaitUntilBack(a) => (&a.wait.common.namesrv, &None),
             C::AddBrokerGroup(a) => (&a.common.namesrv, &None),
             C::RetireBrokerGroup(a) => (&a.common.namesrv, &None),
+            C::ForgetHistory(a) => (&a.common.namesrv, &None),
             C::SearchMsg(a) => (&a.common.namesrv, &None),
             C::PurgeQueue(a) | C::DeleteQueue(a) => (&a.group.common.namesrv, &None),
             C::DeleteSession(a) => (&a.group.common.namesrv, &None),

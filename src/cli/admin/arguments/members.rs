@@ -56,3 +56,13 @@ pub struct SwitchSiteArgs {
     #[arg(long = "to", value_name = "MEMBERS")]
     pub to: String,
 }
+
+/// Arguments of `forgetHistory`.
+#[derive(Debug, Clone, Args)]
+pub struct ForgetHistoryArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// Name of the broker group.
+    #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
+    pub broker_name: String,
+}

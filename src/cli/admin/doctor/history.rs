@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use super::examine::{Finding, Group, error, warning};
 
 const CHOOSE: &str = "compare the directories with raftmq inspect, stop the members that are not \
-                      wanted, and start those with empty directories";
+                      wanted, and move their directories aside";
 
 /// Returns the finding for a fenced broker, which a name server excludes from the routes.
 pub(super) fn fenced((name, address): &(String, String)) -> Finding {
     let what = "is fenced: its log belongs to another history than the group in the routes";
-    let advice = "stop it; raftmq inspect reads its messages. To use the machine again, start it \
-                  with an empty directory and run addMember";
+    let advice = "keep its directory: it may be the last copy. raftmq inspect --lost-after exports its messages. If the \
+                  other history was abandoned, run forgetHistory and restart it, or raftmq recover --unfence";
     warning(format!("{name} ({address})"), what, advice)
 }
 

@@ -3,6 +3,7 @@
 
 pub mod controller;
 pub mod ha;
+pub mod history;
 pub mod members;
 pub mod terms;
 

@@ -36,19 +36,22 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
     let log = StoppedLog::open(SpreadDisk::to_read(RealDisk::new(), directory)?, directory)?;
     let keys = KeyFile::open(RealDisk::new(), config)?;
     let found = log.overview(Depth::End)?;
-    let record = found.history.filter(|record| record.state == HistoryState::Committed);
-    let (Some(record), Some(identity), Some(start), Some(hard_state)) =
-        (record, found.identity, found.start, found.hard_state)
+    let is_fenced = found.history.as_ref().is_some_and(|it| it.state == HistoryState::Fenced);
+    let history = found.history.and_then(|record| record.own());
+    let (Some(history), Some(identity), Some(start), Some(hard_state)) =
+        (history, found.identity, found.start, found.hard_state)
     else {
         return Err(refused(
-            "this member's log is damaged, fenced, or has no history id yet; raftmq inspect says which. Copy another \
+            "this member's log is damaged or has no history id yet; raftmq inspect says which. Copy another \
              member's",
         ));
     };
-    if record.history.is_rehearsal() {
+    if history.is_rehearsal() {
         return Err(refused("this member is a rehearsal: copy a member of the real group"));
     }
     let committed = match applied {
+        // No group will say any more which entries are committed, so all are kept, as in a recovery.
+        _ if is_fenced => found.end.index,
         Ok(applied) => applied.max(hard_state.commit),
         Err(_) if found.end.index <= hard_state.commit => hard_state.commit,
         Err(reason) => {
@@ -67,7 +70,7 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
     if let Location::Directory(directory) = to {
         std::fs::create_dir_all(directory)?;
     }
-    let (archive, history, term) = (config.archive_at(to), &record.history, hard_state.term.0);
+    let (archive, history, term) = (config.archive_at(to), &history, hard_state.term.0);
     let crc_at = |index| chain_crc_at(&log, start, LogIndex(index)).filter(|_| index <= last.index);
     let mut writer = match archive.resume(history, term, crc_at).await? {
         Some(writer) => writer,

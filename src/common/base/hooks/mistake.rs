@@ -196,6 +196,8 @@ mistakes! {
     RemovesForOneDisk = "removes-for-one-disk",
     /// New voters shorten retention with files that nobody has edited.
     AdoptsUneditedFiles = "adopts-unedited-files",
+    /// A name server's memory of an abandoned successor fences the real group for good.
+    FencesByMemory = "fences-by-memory",
 }
 
 thread_local! {

@@ -6,7 +6,7 @@
 //! has that entry. From then on handshakes carry the id, and [`rules`] evaluates them.
 //!
 //! Invariants: a history is durable before this member acts on it. No entry of one committed history reaches the log
-//! of another. A fenced member stays fenced.
+//! of another. A member that has met a running successor stays fenced until an operator recovers it.
 
 mod rules;
 mod stamp;
@@ -79,7 +79,7 @@ struct Inner {
     may_name: bool,
     /// Peers that run a version without history ids.
     earlier_programs: BTreeSet<u64>,
-    /// The history that all name servers list in place of this member's. It fences the member until its next start.
+    /// The history that name servers have in place of this member's. It fences the member until its next start.
     rival: Option<History>,
     /// The peers of other histories, and when each was heard last.
     conflicts: BTreeMap<u64, Instant>,
@@ -178,13 +178,27 @@ impl Lineage {
     }
 
     /// Handles a history listed by a name server. If it supersedes this member's, it is treated like a peer's report.
-    pub fn hear_of(&self, listed: &History) {
+    /// One that `is_remembered`, without a running member, may be abandoned. It fences only until the next start.
+    pub fn hear_of(&self, listed: &History, is_remembered: bool) {
+        mistake!(FencesByMemory => let is_remembered = false);
         let mut inner = self.inner.lock();
-        let is_successor = listed.succeeds(inner.own.history(HistoryState::Committed));
-        if is_successor && inner.fenced_by().is_none() {
-            let report = HistoryReport { history: listed.encode(), ..HistoryReport::default() };
-            let verdict = rules::meet(&inner.own, 0, Some(&report));
+        if !listed.succeeds(inner.own.history(HistoryState::Committed))
+            || inner.own.history(HistoryState::Fenced).is_some()
+        {
+            return;
+        }
+        let report = HistoryReport { history: listed.encode(), ..HistoryReport::default() };
+        let verdict = rules::meet(&inner.own, 0, Some(&report));
+        if !is_remembered || !matches!(verdict, HandshakeDecision::Fence(_)) {
             self.apply_decision(&mut inner, verdict);
+        } else if inner.rival.is_none() {
+            tracing::error!(
+                group = self.group, successor = %listed,
+                "this member is fenced until its next start: a name server remembers a recovery that replaced its \
+                 history. If that was abandoned, run raftmq admin forgetHistory and restart this member"
+            );
+            inner.rival = Some(listed.clone());
+            self.publish(&inner);
         }
     }
 
@@ -249,7 +263,7 @@ impl Lineage {
             }
             return Err(format!(
                 "member {name} has the log of another history: compare both directories with \
-                 raftmq inspect, and start the wrong member with an empty one"
+                 raftmq inspect, and move the unwanted one aside"
             ));
         }
         if fits { Ok(()) } else { Err("the disk has no room for the group's history".to_owned()) }
@@ -385,7 +399,9 @@ impl Lineage {
                 // The member is fenced even if its disk has no room for the record.
                 inner.rival = Some(successor.clone());
                 self.publish(inner);
-                self.adopt(inner, HistoryRecord::new(HistoryState::Fenced, successor));
+                let mut record = HistoryRecord::new(HistoryState::Fenced, successor);
+                record.former = inner.own.history(HistoryState::Committed).cloned();
+                self.adopt(inner, record);
                 false
             }
         }
@@ -440,7 +456,7 @@ fn log_fence(group: &str, successor: &History) {
     tracing::error!(
         group, %successor,
         "this member is fenced and takes no part: a forced recovery has replaced its history. Its \
-         data is kept, and raftmq inspect reads it. To use this machine again, start it with an \
-         empty directory and run raftmq admin addMember"
+         data may be the last copy, so keep it until raftmq inspect --lost-after has exported it. If \
+         that recovery was abandoned, raftmq recover --unfence goes on from this log"
     );
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use raft_log::{History, Term};
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, UNSURE_MS};
+use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, IS_REMEMBERED, UNSURE_MS};
 use raftmq_replication::ReplicaHandle;
 use raftmq_replication::history::Founding;
 use raftmq_state_machine::Write;
@@ -65,7 +65,17 @@ pub(super) fn learn(
     }
     let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
     registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
-    fields.get(HISTORY).and_then(History::decode).inspect(|listed| lineage.hear_of(listed))
+    learn_listed(replica, answer)
+}
+
+/// Returns the history in a name server's response. If it has replaced this member's, the member is fenced.
+pub(super) fn learn_listed(
+    replica: &ReplicaHandle<Write>,
+    answer: &RemotingCommand,
+) -> Option<History> {
+    let listed = History::decode(answer.ext_fields.get(HISTORY)?)?;
+    replica.lineage().hear_of(&listed, answer.ext_fields.get(IS_REMEMBERED) == Some("true"));
+    Some(listed)
 }
 
 /// Returns the higher term reported by a name server, if a quorum still confirms this leader afterwards. Raft rules

@@ -162,7 +162,9 @@ async fn report_fenced(core: &Core, address: &str) {
             broker_id(core),
         );
         // RocketMQ's name server does not know the request, and nothing depends on it.
-        let _ = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await;
+        if let Ok(answer) = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await {
+            super::history::learn_listed(&core.replica, &answer);
+        }
         sleep(Duration::from_millis(core.config.register_name_server_period_ms)).await;
     }
 }
