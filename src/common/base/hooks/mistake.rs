@@ -198,6 +198,8 @@ mistakes! {
     AdoptsUneditedFiles = "adopts-unedited-files",
     /// A name server's memory of an abandoned successor fences the real group for good.
     FencesByMemory = "fences-by-memory",
+    /// Empty members found a group whose archive has runs.
+    FoundsDespiteArchive = "founds-despite-archive",
 }
 
 thread_local! {

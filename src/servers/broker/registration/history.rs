@@ -1,6 +1,7 @@
 //! Exchanges the group's history id between a broker and its name servers.
 //!
-//! Invariant: a member with an empty data directory does not bootstrap a group before querying its name servers.
+//! Invariant: a member with an empty data directory does not bootstrap a group before querying its name servers
+//! and its archive.
 
 use std::sync::Arc;
 
@@ -22,6 +23,8 @@ const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_millis(1500);
 const ENOUGH_FOUNDERS: usize = 3;
 /// The longest wait for a name server that has just started.
 const UNSURE_MAX: Duration = Duration::from_secs(30);
+/// How long a bootstrap waits for the archive. One that is down must not keep a new cluster from starting.
+const ARCHIVE_WAIT: Duration = Duration::from_secs(10);
 /// Interval for checking whether the feature level allows a history id.
 const LEVEL_PERIOD: Duration = Duration::from_secs(1);
 
@@ -37,11 +40,28 @@ pub async fn allow(core: Arc<Core>) {
     if core.config.dleger_peers.len() < ENOUGH_FOUNDERS && !core.config.is_standalone() {
         sleep_until(started + UNKNOWN_MEMBER_WAIT).await;
     }
+    if lineage.founding() == Founding::Waits && is_in_archive(&core).await {
+        tracing::warn!(
+            "the archive has runs of this group, so this empty member founds no new one. It waits for the other \
+             members, or for one from raftmq restore. If the group is new, stop it and run raftmq init"
+        );
+        lineage.set_founding(Founding::Forbidden);
+    }
     lineage.set_founding(Founding::Allowed);
     while core.view.level() < level::HISTORY {
         sleep(LEVEL_PERIOD).await;
     }
     lineage.allow_naming();
+}
+
+/// Returns whether this member is empty although its group has archived a log.
+async fn is_in_archive(core: &Core) -> bool {
+    mistake!(FoundsDespiteArchive => return false);
+    let is_empty = core.status.borrow().last_index.0 == 0;
+    let Some((archive, _)) = core.storage.archive.as_ref().filter(|_| is_empty) else {
+        return false;
+    };
+    matches!(timeout(ARCHIVE_WAIT, archive.runs()).await, Ok(Ok(runs)) if !runs.is_empty())
 }
 
 /// Adds this member's history to a registration. Returns whether it has one.
