@@ -7,7 +7,7 @@
 use std::cmp::{max, max_by_key, min};
 use std::collections::BTreeMap;
 
-use super::{BrokerConfig, Setting, TieredStorageLevel};
+use super::{BrokerConfig, Configuration as _, Setting, TieredStorageLevel};
 
 /// Pseudo-key for whether the group has an archive. It never appears in a file, but is derived from the archive
 /// location keys.
@@ -80,6 +80,12 @@ group_settings! { |file|
 }
 
 impl GroupSettings {
+    /// Parses the settings that a broker reports. Keys that it lacks have their defaults.
+    pub fn reported(texts: &BTreeMap<String, String>) -> GroupSettings {
+        let defaults = BrokerConfig::from_text("").expect("the defaults are valid");
+        GroupSettings::of(&defaults).with(|key| texts.get(key).map(String::as_str))
+    }
+
     /// Returns the retention keys with which `other` keeps fewer messages, each with this value and the other one.
     pub fn shortened_by(self, other: GroupSettings) -> Vec<(&'static str, String, String)> {
         // Whether there is an archive follows from the files alone: no value can stand in for a location.

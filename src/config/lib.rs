@@ -32,6 +32,7 @@ mod error;
 pub mod group;
 mod ignored;
 mod namesrv;
+pub mod preflight;
 mod properties;
 mod proxy;
 mod reference;

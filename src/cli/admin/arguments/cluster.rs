@@ -54,6 +54,9 @@ pub struct AddBrokerGroupArgs {
     /// Include ordered, deduplicated and lite topics. Their keys will map to different queues.
     #[arg(long = "allTopics")]
     pub all_topics: bool,
+    /// Go on although the check finds a loss.
+    #[arg(long = "force")]
+    pub force: bool,
 }
 
 /// Arguments of `retireBrokerGroup`.

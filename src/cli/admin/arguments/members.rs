@@ -55,6 +55,9 @@ pub struct SwitchSiteArgs {
     /// The new voters, such as 'n3;n4;n5'.
     #[arg(long = "to", value_name = "MEMBERS")]
     pub to: String,
+    /// Go on although the check finds a loss.
+    #[arg(long = "force")]
+    pub force: bool,
 }
 
 /// Arguments of `forgetHistory`.

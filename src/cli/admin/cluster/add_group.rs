@@ -1,10 +1,11 @@
-//! `addBrokerGroup`: copies the cluster's users, ACLs, consumer groups and topics to a new broker group.
+//! `addBrokerGroup`: copies the cluster's retention, users, ACLs, consumer groups and topics to a new broker group.
 //!
 //! Invariant: topics come last, because they put the group into clients' routes. Existing items are never changed.
 
 use std::collections::BTreeMap;
 
-use raftmq_client::{Admin, ClientError, ConsumeMode};
+use raftmq_client::{Admin, BrokerAddress, ClientError, ConsumeMode};
+use raftmq_config::preflight::Preflight;
 use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
 use raftmq_protocol::body::{GroupConfigList, TopicConfigList};
 use raftmq_protocol::code::response;
@@ -14,14 +15,14 @@ use serde_json::json;
 
 use super::catalog::{Catalog, abbreviated_list, leader_and_others, topics_of};
 use crate::arguments::AddBrokerGroupArgs;
-use crate::common::{AdminError, print};
+use crate::common::{AdminError, print, profile};
 use crate::settings::lists::as_changes;
 
 /// Maximum number of topics or groups per request.
 const LIST_MAX: usize = 1_000;
 
 pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), AdminError> {
-    let AddBrokerGroupArgs { common, broker_name, from, all_topics } = arguments;
+    let AddBrokerGroupArgs { common, broker_name, from, all_topics, force } = arguments;
     let (new, mut others) = leader_and_others(admin, broker_name).await?;
     others.retain(|other| from.as_ref().is_none_or(|from| other.broker_name == *from));
     let Some((source, rest)) = others.split_first() else {
@@ -69,6 +70,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
         let why = "only a super user can copy users: authenticate as one".to_owned();
         return Err(AdminError::Impossible(why));
     }
+    check_and_copy_retention(admin, source, &new, *force).await?;
     for user in &users {
         admin.create_user(to, user).await?;
     }
@@ -125,6 +127,45 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
         })
     };
     print(common, text, json)
+}
+
+/// Compares the new group with the source, and lets it keep messages at least as long.
+async fn check_and_copy_retention(
+    admin: &Admin,
+    source: &BrokerAddress,
+    new: &BrokerAddress,
+    is_forced: bool,
+) -> Result<(), AdminError> {
+    let ask = async |it: &BrokerAddress| {
+        let profile =
+            profile::ask(admin, &it.broker_name, &it.address, |it| it.in_effect()).await?;
+        Ok::<_, ClientError>((profile, admin.group_members(&it.address).await?.1.voters.len()))
+    };
+    let ((group, voters), (next, next_voters)) = (ask(source).await?, ask(new).await?);
+    let mut found = Preflight::default();
+    found.compare(&group, &next);
+    found.check_voters(voters, next_voters);
+    let mut members = Vec::new();
+    for member in admin.brokers(None).await?.iter().filter(|it| it.broker_name == new.broker_name) {
+        members
+            .extend(profile::ask(admin, &member.address, &member.address, |it| it.in_file()).await);
+    }
+    found.check_room(&group, &members);
+    if let Some(address) =
+        next.group_address.as_ref().filter(|_| next.group_address == group.group_address)
+    {
+        found.losses.push(format!(
+            "both groups have groupAddress={address}, so no client would reach {}",
+            next.name
+        ));
+    }
+    profile::conclude(&found, is_forced)?;
+    for (key, kept, _) in group.settings.shortened_by(next.settings) {
+        if next.settings.has_archive || key != "tieredStorageLevel" {
+            admin.update_broker_config(&new.address, key, &kept).await?;
+        }
+    }
+    Ok(())
 }
 
 fn absent<T>(wanted: BTreeMap<String, T>, present: &BTreeMap<String, T>) -> Vec<T> {

@@ -3,6 +3,7 @@
 mod answer;
 mod error;
 mod place;
+pub mod profile;
 pub mod table;
 pub mod time;
 

@@ -117,6 +117,7 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     }
     findings.extend(facts.fenced.iter().map(super::history::fenced));
     findings.extend(super::differences::between(&groups).into_iter().map(Finding::doctor_only));
+    findings.extend(super::retention::compare(&groups));
     for group in groups {
         group.histories(&mut findings);
         group.silent_members(facts, &mut findings);

@@ -12,6 +12,7 @@ mod history;
 mod ignored;
 mod members;
 mod messages;
+mod retention;
 mod silence;
 pub(super) mod status;
 mod storage;

@@ -5,6 +5,7 @@ use raft_log::GroupMembers;
 use raftmq_base::member_name::MemberName;
 use raftmq_cli_common::progress;
 use raftmq_client::{Admin, ClientError};
+use raftmq_config::preflight::Preflight;
 use raftmq_protocol::body::RaftStatus;
 use raftmq_protocol::code::response;
 use serde_json::json;
@@ -12,7 +13,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{leader_of, member_name};
 use crate::arguments::{AddMemberArgs, ChangeArgs, SwitchSiteArgs};
-use crate::common::{AdminError, print};
+use crate::common::{AdminError, print, profile};
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long to wait for a responsive leader. Allows for several elections.
@@ -42,8 +43,67 @@ pub(crate) async fn switch_site(
     admin: &Admin,
     arguments: &SwitchSiteArgs,
 ) -> Result<(), AdminError> {
+    let found = match at_leader(admin, &arguments.change.broker_name, |leader| {
+        check_switch(admin, arguments, leader)
+    })
+    .await
+    {
+        // The switch needs no right to read the brokers' settings.
+        Err(AdminError::Client(error)) if error.code() == Some(response::NO_PERMISSION) => {
+            Preflight { warnings: vec![format!("nothing is checked: {error}")], losses: Vec::new() }
+        }
+        found => found?,
+    };
+    profile::conclude(&found, arguments.force)?;
     let begin = |leader: String| async move { admin.switch_site(&leader, &arguments.to).await };
     run_change(admin, &arguments.change, begin).await
+}
+
+/// Compares the next voters with the group.
+async fn check_switch(
+    admin: &Admin,
+    arguments: &SwitchSiteArgs,
+    leader: String,
+) -> Result<Preflight, ClientError> {
+    let (status, members) = admin.group_members(&leader).await?;
+    let named =
+        Vec::from_iter(arguments.to.split(';').filter_map(|it| MemberName::parse(it.trim())));
+    let (mut found, mut voters) = (Preflight::default(), Vec::new());
+    // A repeated or cancelled switch changes nothing.
+    if members.voters == named.iter().map(|it| it.0).collect() {
+        return Ok(found);
+    }
+    let group =
+        profile::ask(admin, &arguments.change.broker_name, &leader, |it| it.in_effect()).await?;
+    let run = admin.runtime_info(&leader).await?.remove("archiveRun");
+    for member in &named {
+        let peer = status.peers.iter().find(|peer| peer.member == member.0 && peer.connected);
+        let address = peer.and_then(|peer| peer.client_addr.as_ref());
+        // The leader itself refuses a member that is unknown or down.
+        let Some(address) = address.or((member.0 == status.member).then_some(&leader)) else {
+            continue;
+        };
+        let Ok(next) = profile::ask(admin, &member.to_string(), address, |it| it.in_file()).await
+        else {
+            found.warnings.push(format!("{member} does not answer at {address}"));
+            continue;
+        };
+        found.compare(&group, &next);
+        let seen = admin.runtime_info(address).await?.remove("archiveRuns").unwrap_or_default();
+        if next.settings.has_archive && run.as_ref().is_some_and(|run| !seen.contains(run)) {
+            let list = if group.has_tiers { &mut found.losses } else { &mut found.warnings };
+            list.push(format!(
+                "{member} has not seen the group's archive: check its file and its mount"
+            ));
+        }
+        if let Some(address) = next.group_address.as_ref().filter(|_| voters.is_empty()) {
+            found.warnings.push(format!("groupAddress {address} has to lead to the new voters"));
+        }
+        voters.push(next);
+    }
+    found.check_room(&group, &voters);
+    found.check_voters(members.voters.len(), named.len());
+    Ok(found)
 }
 
 async fn run_change<F: Future<Output = Result<GroupMembers, ClientError>>>(

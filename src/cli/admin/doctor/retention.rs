@@ -1,0 +1,56 @@
+//! Findings about retention settings that differ between a group and its files, or between groups.
+
+use super::BrokerReport;
+use super::examine::{Finding, Group, information, warning};
+use crate::common::profile::Reported;
+
+impl BrokerReport {
+    fn settings(&self) -> Reported<'_> {
+        Reported { config: &self.config, runtime: &self.runtime }
+    }
+
+    fn shares_topics_with(&self, other: &BrokerReport) -> bool {
+        let both = self.catalog.as_ref().zip(other.catalog.as_ref());
+        self.config.get("brokerClusterName") == other.config.get("brokerClusterName")
+            && both.is_some_and(|(own, other)| {
+                own.topics.keys().any(|it| other.topics.contains_key(it))
+            })
+    }
+}
+
+pub(super) fn compare(groups: &[Group<'_>]) -> Vec<Finding> {
+    let leaders = Vec::from_iter(groups.iter().filter_map(|group| {
+        group
+            .said
+            .values()
+            .find(|(_, said)| said.status.serving)
+            .map(|(_, said)| (group.name, *said))
+    }));
+    let mut findings = Vec::new();
+    for (name, said) in &leaders {
+        let (in_effect, in_file) = (said.settings().in_effect(), said.settings().in_file());
+        let shorter = in_file
+            .shortened_by(in_effect)
+            .into_iter()
+            .map(|(key, file, value)| (key, value, file));
+        for (key, value, file) in in_effect.shortened_by(in_file).into_iter().chain(shorter) {
+            let what = format!("{key}={value} is in effect, and the leader's file has {file}");
+            let advice = "write the value into all files, or change it with updateBrokerConfig";
+            findings.push(information(*name, what, advice).doctor_only());
+        }
+        let others = leaders.iter().filter(|(_, other)| said.shares_topics_with(other));
+        let longest = others
+            .fold(in_effect, |kept, (_, it)| kept.merge_max_retention(it.settings().in_effect()));
+        for (key, longer, own) in longest.shortened_by(in_effect) {
+            let what = format!(
+                "keeps less than a group with the same topics: {key}={own} instead of {longer}"
+            );
+            findings.push(warning(
+                *name,
+                what,
+                "set it for the whole cluster with updateBrokerConfig -c",
+            ));
+        }
+    }
+    findings
+}
