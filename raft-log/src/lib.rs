@@ -50,7 +50,7 @@ pub use fatal::Fatal;
 pub use files::former_keys::FormerKeysFile;
 pub use files::hard_state::term_and_vote;
 pub use files::heard::{Claim, Heard, HeardOf, heard_claims};
-pub use files::history::{History, HistoryFile, HistoryRecord, HistoryState, Origin};
+pub use files::history::{Fork, History, HistoryFile, HistoryRecord, HistoryState, Origin};
 pub use files::members::{GroupMembers, MembersFile};
 pub use files::noted::remove_unreadable_files;
 pub use files::snapshot::{BoundarySnapshot, SnapshotStore};

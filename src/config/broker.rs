@@ -352,7 +352,7 @@ settings_with_tls! {
             "1048576", "bytes", Between(0, i64::MAX),
             "Rate at which the leader reads the archive to detect missing and corrupt objects. 0: no scrubbing.";
         [Equal] restore_quiet_ms: i64 = "restoreQuietMs", "45000", "ms", Between(0, 3_600_000),
-            "How long a restored group rejects sends, so that running consumers rewind their offsets first.";
+            "How long a restored or recovered group rejects sends, so that running consumers rewind their offsets first.";
     }
 
     "Tiered storage" => {

@@ -7,11 +7,19 @@
 use std::cmp::{max, max_by_key, min};
 use std::collections::BTreeMap;
 
-use super::{BrokerConfig, Configuration as _, Setting, TieredStorageLevel};
+use super::{
+    BrokerConfig, Configuration as _, Environment, Properties, Setting, TieredStorageLevel,
+};
 
 /// Pseudo-key for whether the group has an archive. It never appears in a file, but is derived from the archive
 /// location keys.
 pub const HAS_ARCHIVE: &str = "hasArchive";
+
+/// Key of an internal replicated setting. Its `value` is a history id, and its `file_value` lists the locations at
+/// which that history expects its archive, one per line.
+pub const ARCHIVE_SEEN_AT: &str = "archiveSeenAt";
+/// Key of an internal replicated setting: when an old moment was restored. Retention counts from then on.
+pub const KEPT_FROM_MS: &str = "keptFromMs";
 
 /// Each row has the form `field: Type = "key", value from the file, function that merges two values;`.
 macro_rules! group_settings {
@@ -82,7 +90,9 @@ group_settings! { |file|
 impl GroupSettings {
     /// Parses the settings that a broker reports. Keys that it lacks have their defaults.
     pub fn reported(texts: &BTreeMap<String, String>) -> GroupSettings {
-        let defaults = BrokerConfig::from_text("").expect("the defaults are valid");
+        let (defaults, _) =
+            BrokerConfig::with_warnings(&Properties::default(), &Environment::fixed())
+                .expect("the defaults are valid");
         GroupSettings::of(&defaults).with(|key| texts.get(key).map(String::as_str))
     }
 

@@ -51,7 +51,7 @@ impl Fleet {
             let lines = format!(
                 "brokerClusterName=RaftCluster\nbrokerName={group}\nbrokerIP1=127.0.0.1\nstorePathRootDir={}\n\
                  dLegerGroup={group}\ndLegerPeers={peers}\ndLegerSelfId=n{machine}\n\
-                 raftJoinsGroup={joins}\n{STEADY}{more}",
+                 raftJoinsGroup={joins}\nrestoreQuietMs=0\n{STEADY}{more}",
                 self.directory().join(format!("n{machine}/{group}")).display()
             );
             self.write_file(group, machine, format!("n{machine}-{group}.conf"), &lines);

@@ -18,11 +18,17 @@ pub(crate) const TITLE: &str = "raftmq history, format 1";
 
 /// Sentinel in the predecessor list for the period in which the group had no history id.
 const UNNAMED: u64 = 0;
-/// Sentinel in the predecessor list, followed by the time at which an operator started the history. Earlier releases
-/// read both values as ids of unknown histories.
+/// Sentinel in the predecessor list, followed by the history's rank among its siblings. Release 21ab38e9 writes its
+/// start time there, and compares any rank as one. Earlier releases read both values as ids of unknown histories.
 const BEGUN_AT: u64 = u64::MAX;
 /// Sentinel in the predecessor list that marks a test restore (rehearsal).
 const REHEARSAL: u64 = u64::MAX - 1;
+/// The lowest rank that is no time. Such a rank is followed by the start time and the three values of a [`Fork`].
+const RANK_MIN: u64 = 1 << 62;
+/// The number of values after [`BEGUN_AT`] then.
+const RANKED_VALUES: usize = 5;
+/// The bits of a rank for the generation, the last index and the member, from the highest on.
+const RANK_BITS: [u32; 3] = [10, 44, 8];
 /// Maximum length of the predecessor list. Members of older histories are rejected, but not fenced.
 const PREDECESSORS_MAX: usize = 32;
 
@@ -48,6 +54,23 @@ impl Origin {
             Origin::Upgraded => "upgraded",
             Origin::Recovered => "recovered",
         }
+    }
+}
+
+/// The last entry that a successor shares with the history from whose log it began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Fork {
+    /// The id of that history; zero if no member may keep its log.
+    pub parent: u64,
+    pub term: u64,
+    pub index: u64,
+}
+
+impl Fork {
+    /// Returns whether a log of `history` that ends at this term and index has nothing that the successor lacks.
+    pub fn covers(self, history: &History, (term, index): (u64, u64)) -> bool {
+        history.id == self.parent && term <= self.term && index <= self.index
     }
 }
 
@@ -106,8 +129,8 @@ impl History {
         replaced.retain(|id| !added.contains(id));
         replaced.extend(added);
         let generation = self.generation.max(former.generation.saturating_add(1));
-        let begun_ms = self.begun_ms();
-        History { generation, ..self }.with(replaced, begun_ms)
+        let begun = self.begun().to_vec();
+        History { generation, ..self }.with(replaced, &begun)
     }
 
     /// Sets the time at which an operator started this history. If two histories share a predecessor and neither lists
@@ -115,20 +138,56 @@ impl History {
     #[must_use]
     pub fn begun_at(self, time_ms: i64) -> History {
         let replaced = self.replaced();
-        self.with(replaced, Some(time_ms.max(1)))
+        self.with(replaced, &[time_ms.max(1).cast_unsigned()])
     }
 
-    fn with(self, mut predecessors: Vec<u64>, begun_ms: Option<i64>) -> History {
+    /// Like [`History::begun_at`], but no clock orders it among its siblings: the higher generation wins, then the
+    /// longer log, then the higher member id. Call it after the last [`History::replacing`].
+    #[must_use]
+    #[doc(hidden)]
+    pub fn ranked(self, fork: Fork, member: u64, time_ms: i64) -> History {
+        let parts = [self.generation, fork.index, member].into_iter().zip(RANK_BITS);
+        let rank =
+            RANK_MIN | parts.fold(0, |rank, (part, bits)| rank << bits | part.min((1 << bits) - 1));
+        // Masked, because an earlier release would take equal values in two histories for a common predecessor.
+        let [time, parent, term, index] =
+            [time_ms.max(1).cast_unsigned(), fork.parent, fork.term, fork.index]
+                .map(|it| it ^ !self.id);
+        let replaced = self.replaced();
+        self.with(replaced, &[rank, time, parent, term, index])
+    }
+
+    /// See [`Fork`].
+    #[doc(hidden)]
+    pub fn fork(&self) -> Option<Fork> {
+        let [_, _, parent, term, index] =
+            <[u64; RANKED_VALUES]>::try_from(self.begun()).ok()?.map(|it| it ^ !self.id);
+        Some(Fork { parent, term, index })
+    }
+
+    /// Returns the values that belong to [`BEGUN_AT`].
+    fn begun(&self) -> &[u64] {
+        let after = self.predecessors.splitn(2, |id| *id == BEGUN_AT).nth(1).unwrap_or_default();
+        let ranked = after.get(..RANKED_VALUES).filter(|values| values[0] >= RANK_MIN);
+        ranked.or(after.get(..1)).unwrap_or_default()
+    }
+
+    fn with(self, mut predecessors: Vec<u64>, begun: &[u64]) -> History {
         // Sort the rehearsal sentinel last, so that dropping the oldest ids keeps it.
         predecessors.sort_by_key(|id| *id == REHEARSAL);
-        predecessors.extend(begun_ms.into_iter().flat_map(|ms| [BEGUN_AT, ms.cast_unsigned()]));
+        predecessors.extend(begun.first().map(|_| BEGUN_AT));
+        predecessors.extend(begun);
         predecessors.drain(..predecessors.len().saturating_sub(PREDECESSORS_MAX));
         History { predecessors, ..self }
     }
 
     /// See [`History::begun_at`].
     pub fn begun_ms(&self) -> Option<i64> {
-        self.predecessors.iter().skip_while(|id| **id != BEGUN_AT).nth(1).map(|ms| ms.cast_signed())
+        match *self.begun() {
+            [_, time, ..] => Some((time ^ !self.id).cast_signed()),
+            [time] => Some(time.cast_signed()),
+            [] => None,
+        }
     }
 
     /// See [`History::rehearsal`].
@@ -141,7 +200,7 @@ impl History {
     pub fn replaced(&self) -> Vec<u64> {
         let mut parts = self.predecessors.splitn(2, |id| *id == BEGUN_AT);
         let before = parts.next().unwrap_or_default();
-        before.iter().chain(parts.flatten().skip(1)).copied().collect()
+        before.iter().chain(parts.flatten().skip(self.begun().len())).copied().collect()
     }
 
     /// Returns whether this history supersedes `other`. `None` stands for a history without an id.
@@ -156,7 +215,7 @@ impl History {
             && own.iter().any(|id| *id != UNNAMED && theirs.contains(id));
         own.contains(&other.id)
             || (other.origin == Origin::Upgraded && own.contains(&UNNAMED))
-            || (is_sibling && self.begun_ms() > other.begun_ms())
+            || (is_sibling && self.begun().first() > other.begun().first())
     }
 
     /// Encodes the history as a single token for the file, peers and name servers.
@@ -385,5 +444,44 @@ mod tests {
                 break;
             }
         }
+    }
+
+    #[test]
+    fn sibling_successors_are_ordered_without_clocks_and_alike_by_the_last_release() {
+        let root = History::founded(7);
+        let begin = |former: &History, id: u64, index, member, time_ms| {
+            History::successor_of(Some(former), id << 32).ranked(
+                Fork { parent: former.id, term: 3, index },
+                member,
+                time_ms,
+            )
+        };
+        let second_generation = begin(&begin(&root, 8, 1, 1, 1), 9, 2, 1, 2);
+        let ascending = [
+            begin(&root, 10, 50, 1, 900),
+            begin(&root, 11, 50, 2, 800),
+            begin(&root, 12, 51, 1, 700),
+            second_generation,
+        ];
+        let time_in_last_release = |it: &History| {
+            it.predecessors
+                .iter()
+                .skip_while(|id| **id != BEGUN_AT)
+                .nth(1)
+                .map(|ms| ms.cast_signed())
+        };
+        for (lower, higher) in ascending.iter().zip(&ascending[1..]) {
+            assert!(higher.succeeds(Some(lower)) && !lower.succeeds(Some(higher)));
+            assert!(time_in_last_release(higher) > time_in_last_release(lower));
+        }
+        let read = History::decode(&ascending[0].encode()).expect("it was encoded");
+        assert_eq!((read.begun_ms(), read.replaced()), (Some(900), vec![7]));
+        let covers = |history, end| read.fork().is_some_and(|it| it.covers(history, end));
+        assert!(
+            covers(&root, (3, 50))
+                && !covers(&root, (3, 51))
+                && !covers(&root, (4, 9))
+                && !covers(&ascending[1], (3, 50))
+        );
     }
 }

@@ -26,8 +26,9 @@ use tempfile::NamedTempFile;
 use tokio::time::{Duration, Instant, sleep, timeout};
 use zeroize::Zeroizing;
 
+use crate::successor::ARCHIVE_LIMIT;
+
 const POLL_PERIOD: Duration = Duration::from_millis(500);
-const ARCHIVE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The command line of `raftmq key`.
 #[derive(Debug, Args)]
@@ -128,7 +129,6 @@ fn add(config: &Path, new: &Path) -> Result<(), Error> {
 }
 
 /// Waits for the key rotation and removes the old keys. Polls the log, because the broker is a separate process.
-
 async fn retire(configs: &[PathBuf], limit: Duration) -> Result<(), Error> {
     let configs = Result::<Vec<_>, _>::from_iter(configs.iter().map(|path| encrypting(path)))?;
     let file = KeyText::read(&configs[0].encryption_key_file)?;

@@ -14,6 +14,7 @@ pub mod import;
 pub mod inspect;
 pub mod key;
 pub mod recover;
+mod successor;
 
 /// `EX_CONFIG` of sysexits.h.
 const EXIT_CONFIGURATION: u8 = 78;

@@ -69,6 +69,8 @@ pub struct Runs {
     pub unreadable: Vec<(Run, ArchiveError)>,
     /// The history that last wrote to the archive, according to its identity object.
     pub last_writer: Option<History>,
+    /// See [`Archive::successor`].
+    pub successor: Option<History>,
 }
 
 impl Archive {
@@ -78,7 +80,9 @@ impl Archive {
     /// When the object store fails, unless only for runs that a later one has replaced.
     pub async fn survey(&self) -> Result<Runs, ArchiveError> {
         let last_writer = checked(self.identity().await)?.ok().flatten();
-        let mut runs = Runs { heads: Vec::new(), unreadable: Vec::new(), last_writer };
+        // It only orders successors, so a restore can do without it.
+        let successor = self.successor().await.unwrap_or_default();
+        let mut runs = Runs { heads: Vec::new(), unreadable: Vec::new(), last_writer, successor };
         for run in self.runs().await? {
             match run.head().await {
                 Ok(head) => runs.heads.extend(head),
@@ -96,6 +100,11 @@ impl Archive {
 }
 
 impl Runs {
+    /// Returns every history that the archive knows.
+    pub fn histories(&self) -> impl Iterator<Item = &History> {
+        self.heads.iter().map(|head| &head.history).chain(&self.last_writer).chain(&self.successor)
+    }
+
     /// Returns whether the history that wrote last has a readable run that comes after this one.
     pub fn is_replaced(&self, run: &Run) -> bool {
         self.heads.iter().any(|head| self.is_last_writer(&head.history) && head.comes_after(run))

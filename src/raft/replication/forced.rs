@@ -10,7 +10,6 @@ use raft::Storage as _;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogIndex, Standing};
 
-use super::history::random_id;
 use super::options::{ReplicaOptions, StartError};
 use super::peers::{Roster, dial};
 use super::{has_entries, identity_of, membership_of};
@@ -19,63 +18,61 @@ use super::{has_entries, identity_of, membership_of};
 /// survivor, and a name server without history support gives broker id 0 to the highest term.
 const LEAP: u64 = 1_000;
 
-/// Makes the log the beginning of a new history. `address` is where the member's peers will reach it.
-/// `first_payload` becomes the history's first entry.
-pub async fn begin_successor<D: Disk>(
-    log: &mut Log<D>,
-    options: &ReplicaOptions,
-    address: String,
-    first_payload: Option<Bytes>,
-) -> Result<History, StartError> {
-    let former = log.history_file().load()?.map(|record| record.history);
-    let earliest_ms =
-        former.as_ref().and_then(History::begun_ms).map_or(0, |ms| ms.saturating_add(1));
-    let now_ms = raftmq_base::clock::now_ms().max(earliest_ms);
-    begin(log, options, address, first_payload, |id| {
-        History::successor_of(former.as_ref(), id).begun_at(now_ms)
-    })
-    .await
+/// A peer of a stopped member that runs and has entries.
+#[derive(Debug, Clone)]
+pub struct RunningPeer {
+    pub id: u64,
+    pub address: String,
+    /// The history of a standby that is not fenced, and the term and index of its last entry.
+    pub standby: Option<(History, (u64, u64))>,
 }
 
-/// Like [`begin_successor`], but `named` builds the new history from a random id.
+/// Makes the log the beginning of `history`, with `first_payload` as its first entry. `addresses` has this member's,
+/// and those of the members that become voters once they have caught up.
 pub async fn begin<D: Disk>(
     log: &mut Log<D>,
     options: &ReplicaOptions,
-    address: String,
-    first_payload: Option<Bytes>,
-    named: impl FnOnce(u64) -> History,
-) -> Result<History, StartError> {
+    history: &History,
+    addresses: BTreeMap<u64, String>,
+    first_payload: Bytes,
+) -> Result<(), StartError> {
     debug_assert!(log.last_index() > LogIndex(0), "an empty log has nothing to recover");
     let version = membership_of(log, options)?.version + LEAP;
-    let history = named(random_id());
     log.history_file().store(&HistoryRecord::new(HistoryState::Committed, history.clone()))?;
-
     let hard_state = log.initial_state()?.hard_state;
-    log.set_hard_state(HardState { term: hard_state.term + LEAP, vote: 0, ..hard_state });
+    let (index, term) = (log.last_index().0 + 1, hard_state.term.max(log.last_term().0) + LEAP);
+    log.set_hard_state(HardState { term, vote: 0, ..hard_state });
     log.begin_sync().await?;
-    if let Some(data) = first_payload {
-        let (index, term) = (log.last_index().0 + 1, hard_state.term + LEAP);
-        log.append(&[Entry { index, term, data, ..Entry::default() }])?;
-        log.begin_sync().await?;
-    }
+    log.append(&[Entry { index, term, data: first_payload, ..Entry::default() }])?;
+    log.begin_sync().await?;
     log.set_standing(Standing::Voter)?;
-    let mut alone =
-        GroupMembers::first([options.member].into(), [(options.member, address)].into());
-    alone.version = version;
-    log.members_file().write(&alone)?;
-    Ok(history)
+    let mut members = GroupMembers::first(addresses.keys().copied().collect(), addresses);
+    (members.version, members.voters) = (version, [options.member].into());
+    Ok(log.members_file().write(&members)?)
 }
 
-/// Returns the ids and addresses of a stopped member's peers that are running and hold entries of the same history.
+/// Returns the membership of a stopped member.
+pub fn members<D: Disk>(
+    log: &Log<D>,
+    options: &ReplicaOptions,
+) -> Result<GroupMembers, StartError> {
+    membership_of(log, options)
+}
+
+/// Returns the peers of a stopped member that run and have entries.
 pub async fn running_peers<D: Disk>(
     log: &Log<D>,
     options: &ReplicaOptions,
-) -> Result<BTreeMap<u64, String>, StartError> {
+) -> Result<Vec<RunningPeer>, StartError> {
     let membership = membership_of(log, options)?;
     let roster = Roster::open(options, membership, log.history_file(), has_entries(log))?;
     let (table, identity) = (roster.table(), &identity_of(options, roster));
-    let asked = table.values().map(|peer| async move {
-        dial::find_running(identity, peer).await.map(|address| (peer.id, address))
-    });
+    let asked = Vec::from_iter(table.values().map(|peer| async move {
+        let (address, report) = dial::find_running(identity, peer).await?;
+        let history = History::decode(&report.history)
+            .filter(|_| report.standby_term > 0 && !report.is_fenced);
+        let standby = history.map(|it| (it, (report.standby_term, report.standby_index)));
+        Some(RunningPeer { id: peer.id, address, standby })
+    }));
     Ok(futures_util::future::join_all(asked).await.into_iter().flatten().collect())
 }

@@ -135,6 +135,11 @@ impl Replica {
         let roster =
             Roster::open(&options, membership.clone(), log.history_file(), has_entries(&log))?;
         roster.lineage.set_founding(founding);
+        roster.lineage.note_end(
+            &membership,
+            options.member,
+            (log.last_term().0, log.last_index().0),
+        );
         let mut raft = RawNode::new(&config, log, &slog_bridge::logger(&options.group))?;
         match membership.version {
             0 => refuse_second_group(&options, &membership)?,

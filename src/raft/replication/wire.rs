@@ -93,6 +93,12 @@ pub(super) struct HistoryReport {
     /// The sender confirms that the receiver participated in this history while running a version without history ids.
     #[prost(bool, tag = "4")]
     pub vouches: bool,
+    /// The term of a standby's last entry. Zero for other members.
+    #[prost(uint64, tag = "5")]
+    pub standby_term: u64,
+    /// The index of a standby's last entry.
+    #[prost(uint64, tag = "6")]
+    pub standby_index: u64,
 }
 
 /// The answer to a [`Hello`].
@@ -620,6 +626,9 @@ mod tests {
     #[test]
     fn a_recovery_status_report_round_trips() {
         let report = StandingReport {
+            is_behind_target: true,
+            held_term: 3,
+            held_index: 4,
             members_version: 4,
             first_voters: vec![1, 2],
             members: "text".to_owned(),

@@ -34,6 +34,7 @@ use super::retention::kept_topics::KeptTopics;
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::storage::Storage;
+use super::storage::restored::is_rehearsal;
 
 /// The addresses and the start time of a broker.
 pub struct Identity {
@@ -128,9 +129,9 @@ impl Core {
         self.replica.leader_client_addr()
     }
 
-    /// The address of the group's balancer, if it has one.
+    /// The address of the group's balancer, if it has one. In a rehearsal's copied file it is the real group's.
     pub fn group_address(&self) -> Option<&str> {
-        self.config.group_address.0.as_deref()
+        self.config.group_address.0.as_deref().filter(|_| !is_rehearsal(&self.replica))
     }
 
     /// Returns whether a consumer may be connected to just one member, rather than sending heartbeats to all. Ignores

@@ -18,6 +18,8 @@ mod member_options;
 #[cfg(not(madsim))]
 pub mod own_member;
 pub mod restore;
+pub mod successor;
+pub mod survey;
 pub mod survivor;
 
 use std::ops::Range;

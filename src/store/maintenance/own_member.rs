@@ -19,6 +19,15 @@ pub fn client(config: &BrokerConfig, servers: Option<Dialer>) -> RemotingClient 
     RemotingClient::secured(ClientOptions::default(), Security { credentials, tls: servers }, None)
 }
 
+/// Like [`client`], with TLS as configured.
+///
+/// # Errors
+/// A text for the operator when the certificates cannot be used.
+pub fn configured_client(config: &BrokerConfig) -> Result<RemotingClient, String> {
+    let servers = Dialer::of_settings(config.tls_rules()).map_err(|error| error.to_string())?;
+    Ok(client(config, servers))
+}
+
 /// Where clients reach the member.
 pub fn address(config: &BrokerConfig) -> String {
     match config.broker_ip1.parse() {
@@ -32,8 +41,7 @@ pub fn address(config: &BrokerConfig) -> String {
 /// # Errors
 /// A text for the operator when the member does not answer, or another one does.
 pub async fn ask_own_status(config: &BrokerConfig) -> Result<RaftStatus, String> {
-    let servers = Dialer::of_settings(config.tls_rules()).map_err(|error| error.to_string())?;
-    let (client, address) = (client(config, servers), address(config));
+    let (client, address) = (configured_client(config)?, address(config));
     let question = RemotingCommand::request(request::RAFT_STATUS);
     let answer = client.invoke(&address, question, STATUS_LIMIT).await;
     let answer = answer.map_err(|error| error.to_string())?;

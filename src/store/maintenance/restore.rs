@@ -12,7 +12,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::{Bytes, BytesMut};
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{
     BoundarySnapshot, Disk, DiskFile as _, GroupMembers, History, Log, LogError, LogIndex,
@@ -21,16 +20,16 @@ use raft_log::{
 pub use raftmq_archive::Target;
 use raftmq_archive::{ArchiveError, Head, Mark, block_start, checked};
 use raftmq_config::BrokerConfig;
-use raftmq_encryption::{KeyError, Keys};
-use raftmq_replication::{Listen, StartError, forced};
+use raftmq_encryption::KeyError;
+use raftmq_replication::StartError;
 use raftmq_state_machine::host::Host;
-use raftmq_state_machine::state::{Command, CommandBatch, Kind, LEVEL, MarkRestored, payload};
 
 pub use self::cut::Cut;
 pub use self::plan::{Plan, Planner, runs_of, time_text};
 pub use self::verify::Verified;
 use super::{KeyFile, KeyFileError};
 use crate::MemberOptions as _;
+use crate::successor::Successor;
 
 /// Name of the marker file that exists in the store's root during a restore.
 const MARKER: &str = "unfinished-restore";
@@ -69,15 +68,6 @@ impl RestoreError {
     }
 }
 
-/// What a restored member is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    /// The restored member replaces the group, and fences the former members.
-    Replace,
-    /// A restore drill: the member only reads the archive, and fences nobody.
-    Rehearse,
-}
-
 /// Prevents a broker from starting on a partially restored log.
 ///
 /// # Errors
@@ -96,7 +86,7 @@ pub fn refuse_unfinished(disk: &impl Disk, root: &Path) -> io::Result<()> {
 pub async fn restore<H: Host>(
     host: &H,
     plan: &Plan<'_>,
-    purpose: Purpose,
+    successor: &Successor,
     position: &AtomicU64,
 ) -> Result<History, RestoreError> {
     let (disk, config) = (host.disk(), plan.planner.config);
@@ -118,7 +108,7 @@ pub async fn restore<H: Host>(
         disk.sync_dir(root)
     };
     mark().map_err(in_root)?;
-    let restored = write(host, plan, resumed, purpose, position).await;
+    let restored = write(host, plan, resumed, successor, position).await;
     match &restored {
         Err(error) if error.is_resumable() => return restored,
         Err(_) => empty(&disk, config)?,
@@ -219,7 +209,7 @@ async fn write<H: Host>(
     host: &H,
     plan: &Plan<'_>,
     resumed: Option<(StoreLog<H>, u64)>,
-    purpose: Purpose,
+    successor: &Successor,
     position: &AtomicU64,
 ) -> Result<History, RestoreError> {
     let config = plan.planner.config;
@@ -238,30 +228,23 @@ async fn write<H: Host>(
     copied?;
     let keys = KeyFile::open_without_store(host.disk(), config)?;
     keys.keys().hear(&plan.planner.keys.wrapped());
-    let (index, term) = (log.last_index().0 + 1, log.last_term().0.max(1));
-    let data = last_payload(plan, keys.keys(), index)?;
-    keys.store()?;
-    log.append(&[Entry { index, term, data, ..Entry::default() }])?;
-    log.begin_sync().await?;
     let manifests = plan.planner.runs.heads.iter().map(|head| &head.manifest);
-    let term = manifests.clone().map(|it| it.end.term).fold(term, u64::max);
-    log.set_hard_state(HardState { term, commit: index, ..HardState::default() });
+    let term = manifests.clone().map(|it| it.end.term).fold(log.last_term().0, u64::max);
+    log.set_hard_state(HardState { term, commit: log.last_index().0, ..HardState::default() });
     log.begin_sync().await?;
     let address = config.own_peer().address();
-    let mut alone = GroupMembers::first(
-        [config.raft_id()].into(),
-        [(config.raft_id(), address.clone())].into(),
-    );
+    let mut alone =
+        GroupMembers::first([config.raft_id()].into(), [(config.raft_id(), address)].into());
     // Use the highest version, so that membership changes replayed from the log count as older.
     alone.version = manifests.map(|it| it.members_version).fold(1, u64::max);
     log.members_file().write(&alone)?;
-    let (options, now_ms) =
-        (config.replica_options(Listen::Address(address.clone())), raftmq_base::clock::now_ms());
-    let named = |id| match purpose {
-        Purpose::Replace => plan.successor(id, now_ms),
-        Purpose::Rehearse => History::rehearsal(id).begun_at(now_ms),
-    };
-    Ok(forced::begin(&mut log, &options, address, None, named).await?)
+    let history = successor.begin(&mut log, keys.keys()).await?;
+    keys.store()?;
+    // `backup make` copies a stopped member only if its files say that all entries are committed.
+    let (term, commit) = (log.last_term().0, log.last_index().0);
+    log.set_hard_state(HardState { term, commit, ..HardState::default() });
+    log.begin_sync().await?;
+    Ok(history)
 }
 
 /// Appends the entries that the log lacks from a block on, and saves the snapshots between them.
@@ -324,21 +307,4 @@ fn ends_at(head: &Head, index: u64, flaw: ArchiveError) -> RestoreError {
         )),
         false => flaw.into(),
     }
-}
-
-/// Returns the plaintext payload of the entry that marks a restore. It may raise the feature level, because the only
-/// member runs this version.
-pub(crate) fn mark_payload(store_timestamp_ms: i64) -> Bytes {
-    let commands = vec![Command::raise_level(LEVEL), Kind::MarkRestored(MarkRestored {}).into()];
-    let mut bytes = BytesMut::new();
-    payload::begin(&CommandBatch { commands, store_timestamp_ms }, 0, &mut bytes);
-    bytes.freeze()
-}
-
-/// Encrypts the restore marker with the newest key, so that a key retired after the restore point encrypts nothing new.
-fn last_payload(plan: &Plan<'_>, keys: &Keys, index: u64) -> Result<Bytes, KeyError> {
-    let bytes = mark_payload(plan.cut.moment().stored_ms.max(plan.head.whole_from.stored_ms));
-    let Some(seal) = plan.cut.seal else { return Ok(bytes) };
-    keys.follow(seal, []);
-    keys.encrypt(keys.newest().unwrap_or(seal), index, &bytes).map(Bytes::from)
 }

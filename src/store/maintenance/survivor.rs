@@ -2,28 +2,24 @@
 //!
 //! Invariant: the store is locked from the first read to the last write, so no broker runs on it meanwhile.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use raft_log::{
-    Disk, EntryKind, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk,
-    Standing, StoredEntry, Term,
+    Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk,
+    Standing, Term,
 };
 use raftmq_config::BrokerConfig;
-use raftmq_encryption::{Envelope, KeyError, Keys};
+use raftmq_encryption::Keys;
 use raftmq_net::tls::{Members, TlsError};
-use raftmq_replication::{Listen, ReplicaOptions, StartError, forced};
+use raftmq_replication::forced::{self, RunningPeer};
+use raftmq_replication::{Listen, MemberName, ReplicaOptions, StartError};
 use raftmq_state_machine::host::Host;
-use raftmq_state_machine::store_timestamp_ms;
 
 use crate::KeyFile;
 use crate::MemberOptions as _;
-use crate::restore::mark_payload;
-
-/// Maximum number of entries at the log's tail that are searched for a store timestamp. A term's first entry has none.
-const TIMESTAMP_ENTRIES_MAX: usize = 1024;
+use crate::restore::{Cut, RestoreError};
+use crate::successor::{Purpose, Successor};
 
 /// Why a store cannot be recovered, or declared new.
 #[derive(Debug, thiserror::Error)]
@@ -35,15 +31,12 @@ pub enum RecoverError {
     /// The directory has entries, or a history.
     #[error("{0} belongs to a group already: only an empty directory can found a new one")]
     NotEmpty(PathBuf),
-    /// The directory belongs to a history that has been replaced.
-    #[error(
-        "{0} is fenced: history {1} has replaced its own, so recover a member of that history; \
-         raftmq inspect reads the messages here"
-    )]
-    Fenced(PathBuf, History),
-    /// The restore marker entry, which rewinds consumers, cannot be encrypted.
-    #[error("the recovery of a group with standbys needs its key file: {0}")]
-    Key(#[from] KeyError),
+    /// The log's state cannot be replayed, as without its key.
+    #[error("the log cannot be replayed: {0}")]
+    Replay(String),
+    /// The successor cannot be written.
+    #[error(transparent)]
+    Successor(#[from] RestoreError),
     /// The log cannot be opened or written.
     #[error(transparent)]
     Log(#[from] StartError),
@@ -60,20 +53,21 @@ impl From<LogError> for RecoverError {
 
 /// The store of a stopped member that has entries.
 pub struct Survivor<D: Disk> {
+    pub config: BrokerConfig,
+    pub members: GroupMembers,
     log: Log<SpreadDisk<D>>,
-    /// None if the key file cannot be used. Only a group with standbys needs its keys for a recovery.
-    keys: Option<KeyFile<D>>,
+    keys: Arc<Keys>,
     options: ReplicaOptions,
-    address: String,
     record: Option<HistoryRecord>,
-    has_standbys: bool,
+    /// Logs can be compared without it, and so without their key.
+    cut: Result<Arc<Cut>, String>,
 }
 
 impl<D: Disk> Survivor<D> {
     /// Opens the member's log, as broker startup would.
     ///
     /// # Errors
-    /// When the member runs, is fenced, or its log is empty or damaged.
+    /// When the member runs, or its log is empty or damaged.
     pub fn open<H: Host<Disk = D>>(host: &H, config: &BrokerConfig) -> Result<Self, RecoverError> {
         let dir = &config.store_path_dledger_commit_log;
         // Opening would create a log.
@@ -84,109 +78,125 @@ impl<D: Disk> Survivor<D> {
         if log.last_index() == LogIndex(0) {
             return Err(RecoverError::Empty(dir.clone()));
         }
-        let record = log.history_file().load()?;
-        if let Some(fenced) = record.as_ref().filter(|record| record.state == HistoryState::Fenced)
-        {
-            return Err(RecoverError::Fenced(dir.clone(), fenced.history.clone()));
-        }
-        let address = config.own_peer().address();
-        let mut options = config.replica_options(Listen::Address(address.clone()));
+        let mut options = config.replica_options(Listen::Address(config.own_peer().address()));
         options.tls = Members::of_rules(config.member_tls_rules())?;
+        let keys =
+            KeyFile::open(host.disk(), config).map(|it| Arc::clone(it.keys())).unwrap_or_default();
         Ok(Survivor {
-            has_standbys: log
-                .members_file()
-                .read()?
-                .is_some_and(|members| !members.standbys.is_empty()),
+            config: config.clone(),
+            members: forced::members(&log, &options)?,
+            record: log.history_file().load()?,
+            cut: Cut::of_log(&log, &keys).map(Arc::new).map_err(|error| error.to_string()),
             log,
-            keys: KeyFile::open(host.disk(), config).ok(),
+            keys,
             options,
-            address,
-            record,
         })
     }
 
     /// Returns the term and index of the last entry that the group wrote. Of two logs of one history, the one with the
     /// greater pair is more up to date.
     pub fn end(&self) -> (Term, LogIndex) {
-        if !self.is_marked() {
-            return (self.log.last_term(), self.log.last_index());
+        match &self.cut {
+            Ok(cut) => (Term(cut.of_group.term), LogIndex(cut.of_group.index)),
+            Err(_) => (self.log.last_term(), self.log.last_index()),
         }
-        let start = self.log.reader().start();
-        self.newest_first()
-            .nth(1)
-            .map_or((start.term, start.index), |entry| (entry.term, entry.index))
-    }
-
-    /// Returns whether the group has standbys. They always lag somewhat, so recovery rewinds consumers as a restore
-    /// does.
-    pub fn has_standbys(&self) -> bool {
-        self.has_standbys
     }
 
     /// Returns the history (group identity) of this log, if it is committed.
-    pub fn history(&self) -> Option<&History> {
-        let record = self.record.as_ref().filter(|record| record.state == HistoryState::Committed);
-        record.map(|record| &record.history)
+    pub fn history(&self) -> Option<History> {
+        self.record.as_ref()?.own()
     }
 
-    /// Returns whether the member held everything that it had acknowledged.
+    /// Returns the history that has fenced this log.
+    pub fn fenced_by(&self) -> Option<&History> {
+        self.record.as_ref().filter(|it| it.state == HistoryState::Fenced).map(|it| &it.history)
+    }
+
+    /// Returns whether the member held everything that it had acknowledged, and all that the group kept then.
     pub fn is_whole(&self) -> bool {
-        self.log.standing() == Standing::Voter
+        self.log.standing() == Standing::Voter && !self.lacks_start()
+    }
+
+    /// Returns whether the log begins at a leader's snapshot, and ends before the entries that removed the earlier
+    /// segments. Those entries come after the copies of the messages that outlive their segments.
+    fn lacks_start(&self) -> bool {
+        self.cut.as_ref().is_ok_and(|cut| cut.local_from() < self.log.first_position().0)
     }
 
     /// The store timestamp of the last entry that has one.
     pub fn last_stored_ms(&self) -> Option<i64> {
-        self.newest_first().find_map(|entry| store_timestamp_ms(&self.keys(), &entry).ok()?)
+        Some(self.cut.as_ref().ok()?.moment().stored_ms).filter(|ms| *ms > 0)
     }
 
-    fn keys(&self) -> Arc<Keys> {
-        self.keys.as_ref().map(|file| Arc::clone(file.keys())).unwrap_or_default()
-    }
-
-    fn newest_first(&self) -> impl Iterator<Item = StoredEntry> {
-        let reader = self.log.reader();
-        let indexes = (reader.first_index().0..=reader.last_index().0).rev().map(LogIndex);
-        indexes
-            .take(TIMESTAMP_ENTRIES_MAX)
-            .filter_map(move |index| reader.entries_between(index, index, 0).ok()?.pop())
-    }
-
-    /// Builds the restore marker's payload for entry `index`, with the timestamp and key of the last payload.
-    fn mark(&self, index: u64) -> Result<Bytes, KeyError> {
-        let plain = mark_payload(self.last_stored_ms().unwrap_or_else(raftmq_base::clock::now_ms));
-        let seal = match self
-            .newest_first()
-            .find(|it| it.kind == EntryKind::Normal && !it.payload.is_empty())
-        {
-            Some(last) => Envelope::of(&last.payload).ok().map(|it| it.seal),
-            None => self.keys.as_ref().and_then(KeyFile::seal),
-        };
-        seal.map_or(Ok(plain.clone()), |seal| {
-            self.keys().encrypt(seal, index, &plain).map(Bytes::from)
-        })
-    }
-
-    /// Returns whether an interrupted recovery has already appended the restore marker.
-    fn is_marked(&self) -> bool {
-        let is_mark =
-            |last: StoredEntry| self.mark(last.index.0).is_ok_and(|mark| mark == last.payload);
-        self.has_standbys && self.newest_first().next().is_some_and(is_mark)
-    }
-
-    /// The Raft ids and addresses of the group's other members that run and have entries.
-    pub async fn running_peers(&self) -> Result<BTreeMap<u64, String>, RecoverError> {
+    /// The group's other members that run and have entries.
+    pub async fn running_peers(&self) -> Result<Vec<RunningPeer>, RecoverError> {
         Ok(forced::running_peers(&self.log, &self.options).await?)
     }
 
-    /// Forces a new group from this log, with this member as its only voter. Returns the new history.
+    /// Plans a successor from this log.
     ///
     /// # Errors
-    /// If a disk operation fails. The call can be retried.
-    pub async fn recover(mut self) -> Result<History, RecoverError> {
-        let needs_mark = self.has_standbys && !self.is_marked();
-        mistake!(RecoversStandbyUnmarked => let needs_mark = false);
-        let mark = needs_mark.then(|| self.mark(self.log.last_index().0 + 1)).transpose()?;
-        Ok(forced::begin_successor(&mut self.log, &self.options, self.address, mark).await?)
+    /// If the log cannot be replayed.
+    pub fn successor(
+        &self,
+        purpose: Purpose,
+        peers: &[RunningPeer],
+    ) -> Result<Successor, RecoverError> {
+        let cut = self.cut.clone().map_err(RecoverError::Replay)?;
+        let mut successor = Successor::new(&self.config, purpose, cut, self.history());
+        successor.known.extend(self.fenced_by().cloned());
+        let (name, is_standby) =
+            (self.config.member_id(), self.members.is_standby(self.options.member));
+        if self.lacks_start() {
+            successor.found.losses.push(format!(
+                "{name} was catching up from a snapshot, and lacks older timers, delayed messages and messages of \
+                 topics that outlive the log: recover another member, or restore"
+            ));
+        } else if let Some(former) = &successor.former {
+            // After a recovery that never started, the standbys still have the history before it.
+            let unstarted =
+                former.fork().filter(|it| (Term(it.term), LogIndex(it.index)) == self.end());
+            successor.fork.parent = unstarted.map_or(former.id, |it| it.parent);
+        }
+        if successor.purpose == Purpose::Rehearse {
+            if !is_standby && !successor.former.as_ref().is_some_and(History::is_rehearsal) {
+                let loss = format!(
+                    "{name} is a voter, and this directory would never serve the real group again"
+                );
+                successor.found.losses.push(loss);
+            }
+            return Ok(successor);
+        }
+        for RunningPeer { id, address, standby } in peers {
+            let peer = MemberName(*id);
+            match standby {
+Some((history, end)) if successor.fork.covers(history, *end) => {
+// Beside a surviving voter, the standbys are at another site.
+if is_standby || self.members.goal.contains(id) {
+successor.joining.insert(*id, address.clone());
+}
+}
+                Some((_, (term, index))) => successor.found.losses.push(format!(
+                    "the standby {peer} runs at {address}, and its log ends at {term}:{index}: stop it, and recover \
+                     that one"
+                )),
+                None => successor.found.losses.push(format!(
+                    "member {peer} runs at {address} and has entries. If a majority of the members has its data, \
+                     start those: the group needs no recovery. Otherwise stop that member, and compare it with \
+                     raftmq recover --check"
+                )),
+}
+        }
+        successor.found.check_voters(self.members.voters.len(), successor.joining.len() + 1);
+        Ok(successor)
+    }
+
+    /// Begins the planned successor, with this member as its first voter. Returns the new history.
+    ///
+    /// # Errors
+    /// If a disk operation fails. The recovery can be repeated.
+    pub async fn recover(mut self, successor: &Successor) -> Result<History, RecoverError> {
+        Ok(successor.begin(&mut self.log, &self.keys).await?)
     }
 }
 

@@ -17,10 +17,10 @@ use raftmq_base::{open_files, output};
 use raftmq_cli_common::progress;
 use raftmq_config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_maintenance::KeyFileError;
-use raftmq_maintenance::restore::{
-    self, Plan, Planner, Purpose, RestoreError, Target, runs_of, time_text,
-};
+use raftmq_maintenance::restore::{self, Plan, Planner, RestoreError, Target, runs_of, time_text};
 use raftmq_state_machine::host::ThisMachine;
+
+use crate::successor::{self, SuccessorArgs};
 
 const MIB: u64 = 1 << 20;
 
@@ -99,12 +99,8 @@ pub struct RestoreArgs {
     /// Archive run to use if several cover the restore point.
     #[arg(long, value_name = "RUN")]
     run: Option<String>,
-    /// Show the plan without restoring.
-    #[arg(long)]
-    check: bool,
-    /// Test the restore alongside the live group, without writing to the archive or fencing members.
-    #[arg(long)]
-    rehearse: bool,
+    #[command(flatten)]
+    successor: SuccessorArgs,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -225,33 +221,30 @@ async fn run_restore(
     let planner = Planner::new(RealDisk::new(), settings, archive).await?;
     let planning = planner.plan(arguments.to, arguments.run.as_deref());
     let plan = progress::during(planning, || "planning".to_owned()).await?;
-    if arguments.check {
-        output::announce(format_args!("{}", plan_text(&plan)));
+    let (flags, mut successor) =
+        (&arguments.successor, plan.successor(arguments.successor.purpose()));
+    // An interrupted restore has already taken some of its space.
+    let is_resumed =
+        restore::refuse_unfinished(&RealDisk::new(), &settings.store_path_root_dir).is_err();
+    successor::check(&mut successor, if is_resumed { 0 } else { plan.cut.end - plan.start() })
+        .await;
+    let text = format!("{}\n{}", plan_text(&plan), successor.found);
+    if flags.check {
+        output::announce(format_args!("{}", text.trim_end()));
         return Ok(());
     }
     // Scripts read the result from the first line of the standard output.
-    output::remark(format_args!("{}", plan_text(&plan)));
+    output::remark(format_args!("{}", text.trim_end()));
+    successor.found.verdict(flags.force).map_err(RestoreError::Refused)?;
     let (start, position) = (plan.start(), AtomicU64::new(0));
     let line = || {
         let done = position.load(Ordering::Relaxed).saturating_sub(start);
         format!("{} of {} MiB restored", done / MIB, (plan.cut.end - start).div_ceil(MIB))
     };
-    let purpose = if arguments.rehearse { Purpose::Rehearse } else { Purpose::Replace };
     let history =
-        progress::during(restore::restore(&ThisMachine, &plan, purpose, &position), line).await?;
-    let (member, group, moment) = (settings.member_id(), &settings.broker_name, plan.cut.moment());
-    let quiet_s = settings.restore_quiet_ms / 1_000;
-    let steps = match purpose {
-        Purpose::Rehearse => {
-            format!("This is a rehearsal. Start {member} with name servers of its own.")
-        }
-        Purpose::Replace => format!(
-            "1. Start {member}. It takes messages {quiet_s} s later, when running consumers have gone back.\n\
-             2. Start the other members with empty directories.\n\
-             3. Run raftmq admin addMember -g {group} -m 'NAME-HOST:PORT;NAME-HOST:PORT'.\n\
-             4. Set back the stopped consumers that keep their own offsets, such as broadcast consumers and Flink jobs."
-        ),
-    };
+        progress::during(restore::restore(&ThisMachine, &plan, &successor, &position), line)
+            .await?;
+    let (steps, moment) = (successor::announce(&successor, &history).await, plan.cut.moment());
     output::announce(format_args!(
         "Restored entry {} of {} from run {}. The new history is {history}, generation {}.\n{steps}",
         moment.index,
@@ -280,8 +273,7 @@ fn plan_text(plan: &Plan<'_>) -> String {
 
 fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
     open_files::raise_limit();
-    let runtime = tokio::runtime::Runtime::new().map_err(Error::from);
-    match runtime.and_then(|runtime| runtime.block_on(command)) {
+    match crate::block_on(command).unwrap_or_else(|error| Err(error.into())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Error::Output(unwritten)) if unwritten.is_unread() => ExitCode::SUCCESS,
         Err(error) => {

@@ -106,7 +106,7 @@ mistakes! {
     KeepsWholeTail = "keeps-whole-tail",
     /// The voter set changes in one step, without joint consensus.
     SkipsJointConsensus = "skips-joint-consensus",
-    /// A standby is promoted to replace the group, but consumers that were ahead of it are not rewound.
+    /// A survivor or a standby is recovered, but consumers that were ahead of it are not rewound.
     RecoversStandbyUnmarked = "recovers-standby-unmarked",
     /// A member persists its old membership instead of the new one.
     ForgetsMembers = "forgets-members",
@@ -152,7 +152,7 @@ mistakes! {
     VerifiesWithoutPlan = "verifies-without-plan",
     /// The first key of a key file wraps the others, even if it is older.
     WrapsByFileOrder = "wraps-by-file-order",
-    /// A second restore does not fence the first one.
+    /// A successor does not rank above the others that it knows of, so a second restore may not fence the first.
     RestoresWithoutTime = "restores-without-time",
     /// Segments are deleted locally after a successful upload, without reading the archived copy back.
     RemovesUnread = "removes-unread",
@@ -200,6 +200,8 @@ mistakes! {
     FencesByMemory = "fences-by-memory",
     /// Empty members found a group whose archive has runs.
     FoundsDespiteArchive = "founds-despite-archive",
+    /// Retention removes the messages of a restored old moment by their original age.
+    ExpiresRestoredMoment = "expires-restored-moment",
 }
 
 thread_local! {

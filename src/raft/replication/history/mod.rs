@@ -18,7 +18,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft::eraftpb::{Message, MessageType};
-use raft_log::{Disk, History, HistoryFile, HistoryRecord, HistoryState, LogError, Origin};
+use raft_log::{
+    Disk, GroupMembers, History, HistoryFile, HistoryRecord, HistoryState, LogError, Origin,
+};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant};
 
@@ -114,7 +116,7 @@ impl Inner {
 }
 
 /// Returns a random id, unique for practical purposes.
-pub(super) fn random_id() -> u64 {
+pub fn random_id() -> u64 {
     RandomState::new().build_hasher().finish()
 }
 
@@ -126,8 +128,10 @@ impl Lineage {
         has_entries: bool,
         wake: Arc<Notify>,
     ) -> Result<Lineage, LogError> {
-        let mut inner =
-            Inner { own: LocalHistory { record: None, has_entries }, ..Inner::default() };
+        let mut inner = Inner {
+            own: LocalHistory { has_entries, ..LocalHistory::default() },
+            ..Inner::default()
+        };
         inner.set_record(file.load()?);
         if let Some(successor) = inner.fenced_by() {
             log_fence(group, successor);
@@ -230,11 +234,14 @@ impl Lineage {
         let is_fenced = inner.fenced_by().is_some();
         let history =
             own.history(if is_fenced { HistoryState::Fenced } else { HistoryState::Committed });
+        let (standby_term, standby_index) = own.standby_end.unwrap_or_default();
         HistoryReport {
             history: history.map(History::encode).unwrap_or_default(),
             has_entries: own.has_entries,
             is_fenced,
             vouches: own.vouches_for(peer),
+            standby_term,
+            standby_index,
         }
     }
 
@@ -321,12 +328,24 @@ impl Lineage {
             }),
             (None, None) => true,
         };
+        // A handshake may be judged before the Raft task has noted these entries.
+        if let Some((term, index)) = inner.own.standby_end.as_mut().filter(|_| fits) {
+            let last = message.entries.last().map_or(0, |entry| entry.index);
+            *index = last.max(message.get_snapshot().get_metadata().index).max(*index);
+            *term = message.term.max(*term);
+        }
         let has_payload = || message.entries.iter().any(|entry| !entry.data.is_empty());
         if fits && !inner.own.has_entries && (message.has_snapshot() || has_payload()) {
             inner.own.has_entries = true;
             self.publish(&inner);
         }
         fits
+    }
+
+    /// Records where this member's log ends. A standby follows a successor that has all of it.
+    pub(super) fn note_end(&self, members: &GroupMembers, member: u64, end: (u64, u64)) {
+        let is_standby = members.is_standby(member) && !members.is_changing();
+        self.inner.lock().own.standby_end = is_standby.then_some(end);
     }
 
     /// The state of this member's history; none without an id.

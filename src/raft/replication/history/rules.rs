@@ -1,7 +1,7 @@
 //! Decides whether two members belong to one history, and what a member learns from the other.
 //!
-//! Invariant: every decision follows from the two reports alone, without clock or I/O. A member with entries never
-//! moves from one committed history to another.
+//! Invariant: every decision follows from the two reports alone, without clock or I/O. A member with entries moves
+//! to another history only as a standby, and only if that successor has all of its entries.
 
 use raft_log::{History, HistoryRecord, HistoryState, Origin};
 
@@ -14,6 +14,8 @@ pub(super) struct LocalHistory {
     pub record: Option<HistoryRecord>,
     /// The log has, or had, an entry with a payload. The empty entries that open terms are the same in every history.
     pub has_entries: bool,
+    /// The term and index of the last entry, if this member is a standby.
+    pub standby_end: Option<(u64, u64)>,
 }
 
 impl LocalHistory {
@@ -66,7 +68,12 @@ pub(super) fn meet(
     let Some(theirs) = History::decode(&report.history) else { return HandshakeDecision::Refuse };
     let known = own.record.as_ref().map(|record| &record.history);
     if theirs.succeeds(committed) || theirs.succeeds(known) {
-        return if own.has_entries {
+        let keeps_log = theirs
+            .fork()
+            .zip(committed)
+            .zip(own.standby_end)
+            .is_some_and(|((fork, history), end)| fork.covers(history, end));
+        return if own.has_entries && !keeps_log {
             HandshakeDecision::Fence(theirs)
         } else {
             HandshakeDecision::Adopt(theirs)
@@ -97,7 +104,7 @@ mod tests {
 
     fn own(record: Option<(HistoryState, &History)>, has_entries: bool) -> LocalHistory {
         let record = record.map(|(state, history)| HistoryRecord::new(state, history.clone()));
-        LocalHistory { record, has_entries }
+        LocalHistory { record, has_entries, standby_end: None }
     }
 
     fn of(history: &History) -> LocalHistory {

@@ -26,7 +26,7 @@ use crate::MemberName;
 use crate::alarm::Alarm;
 use crate::clock_sample::ClockSample;
 use crate::versions::{SUPPORTED, Versions};
-use crate::wire::{self, Envelope, FrameBuffer, MAGIC, Purpose, Welcome};
+use crate::wire::{self, Envelope, FrameBuffer, Hello, HistoryReport, MAGIC, Purpose, Welcome};
 
 /// How long a connection attempt with its handshake may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -129,7 +129,7 @@ pub(crate) async fn connect(
     purpose: Purpose,
 ) -> Result<Stream, DialError> {
     let address = peer.address();
-    let greeted = greet(identity, peer, &address, purpose).await;
+    let greeted = greet(identity, &address, || identity.hello(peer.id, purpose)).await;
     let is_answered = greeted.is_ok();
     let mut is_there = false;
     let connected = greeted.and_then(|Handshake { stream, welcome, asked, answered }| {
@@ -177,9 +177,8 @@ struct Handshake {
 /// Sends the handshake and reads the answer.
 async fn greet(
     identity: &Identity,
-    peer: &Peer,
     address: &str,
-    purpose: Purpose,
+    hello: impl FnOnce() -> Hello,
 ) -> Result<Handshake, DialError> {
     let attempt = async {
         let stream = match &identity.tls {
@@ -191,7 +190,7 @@ async fn greet(
             }
         };
         let mut frames = FrameBuffer::default();
-        frames.put_plain(&identity.hello(peer.id, purpose));
+        frames.put_plain(&hello());
         let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
         let asked = Instant::now();
         write_all(reader.get_mut(), &mut frames, CONNECT_TIMEOUT).await?;
@@ -204,15 +203,25 @@ async fn greet(
     timeout(CONNECT_TIMEOUT, attempt).await.unwrap_or(Err(DialError::NoAnswer))
 }
 
-/// Returns the address at which a peer is running with a non-empty log. The response does not change local state.
-pub(crate) async fn find_running(identity: &Identity, peer: &Peer) -> Option<String> {
+/// Returns the address and the history report of a peer that runs and has entries.
+pub(crate) async fn find_running(
+    identity: &Identity,
+    peer: &Peer,
+) -> Option<(String, HistoryReport)> {
+    // The question names no history and no membership, so that it cannot fence or change the peer.
+    let hello = || Hello {
+        history: Some(HistoryReport::default()),
+        members: String::new(),
+        ..identity.hello(peer.id, Purpose::Repair)
+    };
     let addresses = peer.addresses.lock().clone();
     for address in addresses {
-        if let Ok(Handshake { welcome, .. }) = greet(identity, peer, &address, Purpose::Repair).await
-            // Older versions do not report whether they have entries.
-            && welcome.history.map_or(welcome.refusal.is_none(), |report| report.has_entries)
-        {
-            return Some(address);
+        let Ok(Handshake { welcome, .. }) = greet(identity, &address, hello).await else {
+            continue;
+        };
+        // Older versions do not report whether they have entries.
+        if welcome.history.as_ref().map_or(welcome.refusal.is_none(), |report| report.has_entries) {
+            return Some((address, welcome.history.unwrap_or_default()));
         }
     }
     None

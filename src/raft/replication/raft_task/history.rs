@@ -19,6 +19,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             return Err(error.into());
         }
         let raft = &self.raft.raft;
+        let end = (raft.raft_log.last_term(), raft.raft_log.last_index());
+        self.lineage.note_end(&self.members.current, self.options.member, end);
         if self.lineage.is_fenced() {
             if raft.state != StateRole::Follower || raft.leader_id != INVALID_ID {
                 self.step_down();

@@ -5,7 +5,7 @@ use raft_log::{Disk, History, Origin};
 
 use super::cluster::{Cluster, Settings, within};
 use super::{append_many, values};
-use crate::forced::begin_successor;
+use crate::forced;
 
 impl<D: Disk> Cluster<D> {
     /// The committed history of a member, once it has one.
@@ -60,8 +60,13 @@ async fn forced_recovery_persists_the_new_group_identity_before_the_single_voter
     let mut interruptions = 0;
     for call in 1.. {
         let mut log = cluster.open_log(1);
+        let former = log.history_file().load().unwrap().map(|record| record.history);
+        let history = raft_log::History::successor_of(former.as_ref(), call);
         cluster.disk(1).power_off_at_call(call);
-        let recovered = begin_successor(&mut log, &options, "host:1".to_owned(), None).await;
+        let addresses = [(1, "host:1".to_owned())].into();
+        let recovered = forced::begin(&mut log, &options, &history, addresses, bytes::Bytes::new())
+            .await
+            .map(|()| history);
         drop(log);
         cluster.lose_power(1, Loss::All);
         let log = cluster.open_log(1);

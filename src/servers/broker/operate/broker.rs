@@ -23,7 +23,7 @@ use crate::core::Core;
 use crate::disk::DISK_IS_FULL;
 use crate::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::produce::delayed::queue_of_level;
-use crate::registration::name_server_list;
+use crate::registration::{history, name_server_list};
 use crate::stats::counters::{BrokerStats, MidnightTotals, shown_rates};
 use crate::stats::store;
 
@@ -114,6 +114,7 @@ pub fn raft_status(core: &Core) -> Outcome {
     answer.ext_fields.insert(FILE_SETTINGS, file_settings(core).as_str());
     answer.ext_fields.insert(LACKS_ARCHIVE, core.lacks_archive());
     answer.ext_fields.insert(DISK_IS_FULL, core.disk.is_full());
+    history::describe(&core.replica, &mut answer);
     Ok(answer)
 }
 

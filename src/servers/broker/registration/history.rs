@@ -16,6 +16,7 @@ use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
 use super::registrar::{NAME_SERVER_WAIT, Registrar};
 use crate::core::Core;
+use crate::storage::restored::mark_set_back;
 
 /// How long a group smaller than [`ENOUGH_FOUNDERS`] delays its bootstrap to hear from members missing from its config.
 /// Those try to connect every second.
@@ -64,8 +65,8 @@ async fn is_in_archive(core: &Core) -> bool {
     matches!(timeout(ARCHIVE_WAIT, archive.runs()).await, Ok(Ok(runs)) if !runs.is_empty())
 }
 
-/// Adds this member's history to a registration. Returns whether it has one.
-pub(super) fn describe(replica: &ReplicaHandle<Write>, registration: &mut RemotingCommand) -> bool {
+/// Adds this member's history to a registration or a status response. Returns whether it has one.
+pub fn describe(replica: &ReplicaHandle<Write>, registration: &mut RemotingCommand) -> bool {
     let history = replica.lineage().watch().borrow().history.as_ref().map(History::encode);
     history.inspect(|history| registration.ext_fields.insert(HISTORY, history.as_str())).is_some()
 }
@@ -106,7 +107,10 @@ pub(super) async fn set_back_from(
     term: Term,
 ) -> Option<i64> {
     let highest = answer.ext_fields.get_i64(HIGHEST_TERM).ok()??;
-    let is_confirmed = core.leads_in(term) && core.read_barrier().await.is_ok();
+    let is_confirmed = core.leads_in(term)
+        && core.read_barrier().await.is_ok()
+        && core.leads_in(term)
+        && mark_set_back(core).await.is_ok();
     (is_confirmed && core.leads_in(term)).then(|| {
         tracing::warn!(
             broker = core.config.broker_name, %term, highest,

@@ -24,6 +24,7 @@ use crate::consume::catch_up::CatchUp;
 use crate::core::Core;
 use crate::forward::no_leader;
 use crate::produce::admission::WritePermit;
+use crate::storage::restored::expired_until_ms;
 use crate::{repair_wait, static_topics};
 
 /// The interval at which new keys of compacted topics are read.
@@ -208,7 +209,7 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
         return Ok(());
     };
     let now_ms = core.replica.now_ms();
-    let oldest_ms = now_ms.saturating_sub(reserve_ms);
+    let oldest_ms = expired_until_ms(core, reserve_ms);
     let (mut offsets, mut popped) = (BTreeMap::new(), None);
     for queue_id in queue_ids(&core.view, topic) {
         let min = core.view.min_offset(topic, queue_id)?;

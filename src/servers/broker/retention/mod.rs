@@ -40,7 +40,7 @@ pub use self::tiered::is_on as has_tiers;
 use crate::core::Core;
 use crate::disk::LogDisk;
 use crate::storage::Storage;
-use crate::storage::restored::is_rehearsal;
+use crate::storage::restored::{expired_until_ms, is_rehearsal};
 
 /// Maximum number of segments that one entry removes. The next entry follows soon.
 const SEGMENTS_AT_ONCE: usize = 10;
@@ -263,8 +263,7 @@ fn choose<D: Disk>(
         return None;
     }
     let segments = full_segments(&core.view, &core.config, log);
-    let oldest_ms =
-        core.replica.now_ms().saturating_sub(reserved_ms(settings.file_reserved_time_hours));
+    let oldest_ms = expired_until_ms(core, reserved_ms(settings.file_reserved_time_hours));
     let end_of =
         |count: usize| segments.iter().take(count).next_back().map_or(Position(0), |it| it.end);
     let expired_below = end_of(segments.iter().take_while(|it| it.newest_ms <= oldest_ms).count());

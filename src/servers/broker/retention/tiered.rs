@@ -12,6 +12,7 @@ use super::removal::Removal;
 use super::{FullestDisk, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, reserved_ms};
 use crate::core::Core;
 use crate::storage::archive_visibility_problem;
+use crate::storage::restored::expired_until_ms;
 
 /// Returns whether this member, as leader, keeps messages in the archive.
 pub fn is_on(core: &Core) -> bool {
@@ -106,7 +107,7 @@ async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
         return;
     };
     let reserved_ms = reserved_ms(hours.max(core.settings().file_reserved_time_hours));
-    let oldest_ms = core.replica.now_ms().saturating_sub(reserved_ms);
+    let oldest_ms = expired_until_ms(core, reserved_ms);
     let (first, local) =
         core.view.with_state(|state| (state.min_position(), state.local_position()));
     let segment_bytes = core.config.mapped_file_size_commit_log;

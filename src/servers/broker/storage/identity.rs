@@ -1,7 +1,7 @@
 //! Distinguishes the group's archive from an empty directory, such as the mount point of an unmounted share.
 //!
 //! The log records the locations at which a leader has seen the archive's identity object. At any other location, and
-//! in a new history, a leader initializes an archive automatically.
+//! after a restore, a leader initializes an archive automatically.
 //!
 //! Invariant: a group never recreates a missing identity object where it has seen one. That requires
 //! `raftmq backup init`.
@@ -9,14 +9,12 @@
 use raft_log::History;
 use raftmq_archive::{Archive, ArchiveError, Location, checked};
 use raftmq_config::BrokerConfig;
+use raftmq_config::group::ARCHIVE_SEEN_AT;
 use raftmq_state_machine::state::{StoredSetting, level};
 
 use super::Failure;
 use crate::core::Core;
 
-/// Key of an internal replicated setting. Its `value` is a history id, and its `file_value` lists one archive location
-/// per line.
-const SEEN_AT: &str = "archiveSeenAt";
 const LOCATIONS_MAX: usize = 16;
 const ABSENT: &str =
     "the location lacks the group's archive: mount it, or if it is lost, run raftmq backup init";
@@ -52,7 +50,9 @@ pub(super) async fn attach(
             [own_location(&core.config)].into_iter().chain(locations(core)).take(LOCATIONS_MAX),
         );
         let setting = StoredSetting { value: history.to_string(), file_value: all.join("\n") };
-        if let Err(refusal) = core.store_settings([(SEEN_AT.to_owned(), setting)].into()).await {
+        if let Err(refusal) =
+            core.store_settings([(ARCHIVE_SEEN_AT.to_owned(), setting)].into()).await
+        {
             tracing::debug!(%refusal, "the archive's location is stored at the next check");
         }
     }
@@ -79,7 +79,7 @@ async fn may_begin(core: &Core, archive: &Archive) -> Result<bool, ArchiveError>
 fn locations(core: &Core) -> Vec<String> {
     let history = core.replica.lineage().watch().borrow().history.as_ref().map(History::to_string);
     let settings = core.stored_settings();
-    let setting = settings.get(SEEN_AT).filter(|it| Some(&it.value) == history.as_ref());
+    let setting = settings.get(ARCHIVE_SEEN_AT).filter(|it| Some(&it.value) == history.as_ref());
     setting.into_iter().flat_map(|it| it.file_value.lines()).map(str::to_owned).collect()
 }
 

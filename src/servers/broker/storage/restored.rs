@@ -6,8 +6,9 @@
 
 use raft_log::{History, Position};
 use raftmq_config::BrokerConfig;
+use raftmq_config::group::KEPT_FROM_MS;
 use raftmq_replication::ReplicaHandle;
-use raftmq_state_machine::state::Command;
+use raftmq_state_machine::state::{Command, Kind, MarkRestored, level};
 use raftmq_state_machine::{GroupView, Write};
 
 use crate::answer::Failure;
@@ -16,8 +17,7 @@ use crate::core::Core;
 /// How long after a restore an offset past a queue's end is assumed to predate the restore.
 const STALE_OFFSET_WINDOW_MS: i64 = 86_400_000;
 
-/// Returns whether the group comes from `raftmq restore --rehearse`. It only reads the archive, which is the real
-/// group's.
+/// Returns whether the group comes from `--rehearse`. It only reads the archive, which is the real group's.
 pub fn is_rehearsal(replica: &ReplicaHandle<Write>) -> bool {
     mistake!(RehearsalWrites => return false);
     replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
@@ -75,4 +75,29 @@ pub fn offset_after_restore(
         "a consumer was ahead of the restored queue and goes back"
     );
     Some(offset)
+}
+
+/// Returns the store time up to which messages are older than `reserved_ms`. Those of a restored old moment count as
+/// stored at the restore.
+pub fn expired_until_ms(core: &Core, reserved_ms: i64) -> i64 {
+    let until_ms = core.replica.now_ms().saturating_sub(reserved_ms);
+    mistake!(ExpiresRestoredMoment => return until_ms);
+    let kept_from_ms = core.view.with_state(|state| {
+        let restored_ms: i64 = state.settings().get(KEPT_FROM_MS)?.value.parse().ok()?;
+        // The clock of the machine that ran the command may have been far ahead.
+        Some(restored_ms.min(state.last_restore()?.resumed_ms.unwrap_or(i64::MAX)))
+    });
+    if kept_from_ms.is_some_and(|ms| ms > until_ms) { i64::MIN } else { until_ms }
+}
+
+/// Protects consumers after all members were set back to copies of their directories, as after a restore.
+pub async fn mark_set_back(core: &Core) -> Result<(), Failure> {
+    let is_marked = check_restore_fence(&core.view, &core.config, &core.replica).is_err();
+    if !is_marked && core.view.level() >= level::ARCHIVE {
+        core.propose(Kind::MarkRestored(MarkRestored {}).into()).await?;
+    }
+    if let Some(command) = entry_to_resume(&core.view) {
+        core.propose(command).await?;
+    }
+    Ok(())
 }

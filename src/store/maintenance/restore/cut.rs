@@ -1,8 +1,8 @@
-//! Finds the last entry to restore from an archive run, and the archived ranges that the state at that entry needs.
+//! Finds the last entry from which a successor begins, in an archive run or a local log, and the state at that entry.
 
 use std::ops::Range;
 
-use raft_log::StoredEntry;
+use raft_log::{BoundarySnapshot, Disk, Log, LogIndex, StoredEntry};
 use raftmq_archive::{Head, Mark, Moment, Target};
 use raftmq_encryption::{Envelope, Keys, Seal};
 use raftmq_state_machine::EntryParser;
@@ -13,15 +13,20 @@ use raftmq_state_machine::store::log::LogEntry;
 use super::{RestoreError, ends_at, start_of};
 use crate::state_in;
 
-/// Where a restored log ends.
+/// How much of a local log is read at once.
+const READ_BYTES: usize = 1 << 20;
+
+/// Where a successor's log ends.
 pub struct Cut {
+    /// The last entry that a group wrote, rather than a command that began a successor.
+    pub of_group: Mark,
     pub(super) last: Mark,
     /// The position just after the last entry.
     pub end: u64,
     /// The key and cipher in use at the last entry.
     pub seal: Option<Seal>,
     stored_ms: i64,
-    pub(super) state: Box<State>,
+    pub(crate) state: Box<State>,
     /// The rewinds up to the end of the run. Without them, an entry from wrong clocks would end the search early.
     rewinds: TimeRewinds,
 }
@@ -37,17 +42,8 @@ impl Cut {
         let point = head.run.last_point(&head.points().await?, |at| target.includes(at)).await?;
         let position = point.map_or(head.first_position, |point| point.position());
         let snapshot = head.run.snapshot_at_or_before(position).await?;
-        let (state, (end, last)) =
-            (state_in(keys, snapshot.as_ref())?, start_of(snapshot.as_ref()));
-        let mut cut = Cut {
-            last,
-            end,
-            seal: state.seal(),
-            stored_ms: state.last_store_timestamp_ms(),
-            state: Box::new(state),
-            rewinds: rewinds.clone(),
-        };
-        let (mut walk, mut parser) = (head.walk(end, Some(last)), EntryParser::default());
+        let mut cut = Cut { rewinds: rewinds.clone(), ..Cut::after(snapshot.as_ref(), keys)? };
+        let (mut walk, mut parser) = (head.walk(cut.end, Some(cut.last)), EntryParser::default());
         while target != Target::Index(cut.last.index)
             && let Some((_, block)) = walk.next().await?
         {
@@ -57,10 +53,54 @@ impl Cut {
                 {
                     return Ok(cut);
                 }
-                (cut.last, cut.end) = (cut.last.followed_by(&entry), entry.end().0);
+                cut.pass(&entry);
             }
         }
         Ok(cut)
+    }
+
+    /// Replays a local log from its last snapshot to its end.
+    pub(crate) fn of_log<D: Disk>(log: &Log<D>, keys: &Keys) -> Result<Cut, RestoreError> {
+        // The replay would log past events as if they happened now.
+        let _silent = tracing::dispatcher::set_default(&tracing::Dispatch::none());
+        let mut cut = Cut::after(log.snapshots().latest()?.as_ref(), keys)?;
+        let (reader, mut parser) = (log.reader(), EntryParser::default());
+        while cut.last.index < log.last_index().0 {
+            for entry in reader.entries_between(
+                LogIndex(cut.last.index + 1),
+                log.last_index(),
+                READ_BYTES,
+            )? {
+                cut.takes(&entry, Target::Last, keys, &mut parser)?;
+                cut.pass(&entry);
+            }
+        }
+        Ok(cut)
+    }
+
+    fn after(snapshot: Option<&BoundarySnapshot>, keys: &Keys) -> Result<Cut, RestoreError> {
+        let (state, (end, last)) = (Box::new(state_in(keys, snapshot)?), start_of(snapshot));
+        let (seal, stored_ms) = (state.seal(), state.last_store_timestamp_ms());
+        Ok(Cut {
+            of_group: last,
+            last,
+            end,
+            seal,
+            stored_ms,
+            state,
+            rewinds: TimeRewinds::default(),
+        })
+    }
+
+    /// Moves the cut behind an entry that it has taken.
+    fn pass(&mut self, entry: &StoredEntry) {
+        // A leader that marks a restore does so in the middle of its term.
+        let begins_successor = entry.term.0 > self.last.term
+            && self.state.last_restore().is_some_and(|it| it.position == entry.position.0);
+        (self.last, self.end) = (self.last.followed_by(entry), entry.end().0);
+        if !begins_successor {
+            self.of_group = self.last;
+        }
     }
 
     /// Applies an entry. Returns false if it is later than the target.
@@ -101,7 +141,7 @@ impl Cut {
     }
 
     /// Returns the position at which the members' local logs started, as of the restore target.
-    pub(super) fn local_from(&self) -> u64 {
+    pub(crate) fn local_from(&self) -> u64 {
         self.state.local_position().0
     }
 
@@ -138,14 +178,7 @@ mod tests {
                 payload_position: Position(8_240),
                 payload: bytes.freeze(),
             };
-            let mut cut = Cut {
-                last: Mark::default(),
-                end: 0,
-                seal: None,
-                stored_ms: 0,
-                state: Box::default(),
-                rewinds: TimeRewinds::default(),
-            };
+            let mut cut = Cut::after(None, &Keys::default()).unwrap();
             assert!(
                 cut.takes(&entry, Target::Last, &Keys::default(), &mut EntryParser::default())
                     .unwrap()

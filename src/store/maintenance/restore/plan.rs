@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use raft_log::{BoundarySnapshot, Disk, History};
+use raft_log::{BoundarySnapshot, Disk};
 use raftmq_archive::{
     Archive, ArchiveError, Head, RunChoiceError, Runs, Target, block_start, checked,
 };
@@ -15,6 +15,7 @@ use raftmq_state_machine::state::{State, TimeRewinds};
 
 use super::{Cut, RestoreError, start_of};
 use crate::KeyFile;
+use crate::successor::{Purpose, Successor};
 
 /// Error text for an empty archive, which more likely means a wrong name than a group without a log.
 const EMPTY: &str =
@@ -38,7 +39,9 @@ pub struct Plan<'a> {
     /// The snapshot after which the restored log starts; `None` to start at position zero.
     pub(super) snapshot: Option<BoundarySnapshot>,
     /// Where the restored log ends.
-    pub cut: Cut,
+    pub cut: Arc<Cut>,
+    /// The state at the run's end, if that is after the cut.
+    newest: Box<State>,
 }
 
 /// Lists the runs of a non-empty archive.
@@ -113,7 +116,7 @@ impl<'a> Planner<'a> {
             .snapshot_at_or_before(cut.local_from().max(head.manifest.first_position))
             .await?;
         snapshot.iter().try_for_each(|snapshot| self.keys.check_known(&snapshot.state))?;
-        Ok(Plan { planner: self, head, snapshot, cut })
+        Ok(Plan { planner: self, head, snapshot, cut: Arc::new(cut), newest })
     }
 
     /// Returns the state at the run's end if that is after the target and readable, and otherwise an empty state.
@@ -159,19 +162,21 @@ impl Plan<'_> {
         start_of(self.snapshot.as_ref()).0
     }
 
-    /// Returns a history that supersedes all that the archive knows. By its timestamp, it also supersedes earlier
-    /// restores that wrote no run.
-    pub(super) fn successor(&self, id: u64, now_ms: i64) -> History {
-        let runs = &self.planner.runs;
-        let known = runs.heads.iter().map(|head| &head.history).chain(&runs.last_writer);
-        let history = known
-            .clone()
-            .fold(History::successor_of(Some(&self.head.history), id), History::replacing);
-        mistake!(RestoresWithoutTime => return history);
-        let times = known
-            .filter_map(History::begun_ms)
-            .chain(runs.heads.iter().map(|head| head.last().stored_ms));
-        history.begun_at(times.map(|ms| ms.saturating_add(1)).fold(now_ms, i64::max))
+    /// Returns the plan for the restored member's history, which replaces all that the archive knows.
+    pub fn successor(&self, purpose: Purpose) -> Successor {
+        let Planner { config, runs, .. } = self.planner;
+        let mut successor =
+            Successor::new(config, purpose, Arc::clone(&self.cut), Some(self.head.history.clone()));
+        successor.known.extend(runs.histories().cloned());
+        successor.settings = successor.settings.merge_max_retention(
+            successor.settings.with(|key| Some(&self.newest.settings().get(key)?.value)),
+        );
+        successor.is_old_moment |= self.cut.moment().index < self.head.last().index;
+        // The source may be a copy of an archive that was lost with the machines.
+        successor.expects_archive = false;
+        let ends = runs.heads.iter().map(|head| head.last().stored_ms.saturating_add(1));
+        successor.begun_ms = ends.fold(successor.begun_ms, i64::max);
+        successor
     }
 }
 
