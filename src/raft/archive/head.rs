@@ -75,6 +75,11 @@ impl Head {
             needs.extend(point.into_iter().flat_map(|point| point.state.tiers));
         }
         needs.remove(self.run.name());
+        for name in needs.clone() {
+            if self.run.sibling(&name).is_lost().await? {
+                needs.remove(&name);
+            }
+        }
         Ok(needs)
     }
 }

@@ -1,5 +1,6 @@
 //! The runs of a group's archive, and checked reads of their objects.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,6 +17,8 @@ pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const TAIL: &str = "tail";
 pub(crate) const FLOOR: &str = "floor";
 const TOMBSTONES: &str = "tombstones";
+/// The tombstone of a whole run.
+const RUN_TOMBSTONE: &str = "tombstones/run";
 
 const SIZE_BOUNDS: &[u64] = &[1 << 10, 10 << 10, 100 << 10, 1 << 20, 10 << 20, 32 << 20];
 
@@ -320,6 +323,53 @@ impl Run {
     /// # Errors
     /// When an object store request fails.
     pub async fn is_given_up(&self, flaw: &ArchiveError) -> Result<bool, ArchiveError> {
-        Ok(checked(self.get::<()>(&self.tombstone_of(flaw)?).await)?.is_ok())
+        Ok(self.has(&self.tombstone_of(flaw)?).await? || self.is_lost().await?)
+    }
+
+    async fn has(&self, name: &str) -> Result<bool, ArchiveError> {
+        Ok(checked(self.get::<()>(name).await)?.is_ok())
+    }
+
+    /// Returns another run of the same archive.
+    pub fn sibling(&self, name: &str) -> Run {
+        self.archive.run(name)
+    }
+
+    /// Writes a tombstone for a run of which nothing is left.
+    ///
+    /// # Errors
+    /// When an object store request fails.
+    pub async fn declare_lost(&self) -> Result<(), ArchiveError> {
+        self.put(RUN_TOMBSTONE, &(), Bytes::new()).await
+    }
+
+    /// Whether the run was declared lost, and has not been copied back since.
+    ///
+    /// # Errors
+    /// When an object store request fails.
+    pub async fn is_lost(&self) -> Result<bool, ArchiveError> {
+        Ok(self.has(RUN_TOMBSTONE).await? && self.points().await?.is_empty())
+    }
+
+    /// Returns the starts of the blocks in a range that have a tombstone and are still unreadable, ascending.
+    ///
+    /// # Errors
+    /// When an object store request fails.
+    pub async fn given_up_blocks(
+        &self,
+        segment_bytes: u64,
+        positions: Range<u64>,
+    ) -> Result<Vec<u64>, ArchiveError> {
+        let (folder, mut starts) = (format!("{TOMBSTONES}/{BLOCKS}"), Vec::new());
+        for segment in self.numbers(&folder).await? {
+            for start in self.numbers(&numbered(&folder, segment)).await? {
+                if positions.contains(&start)
+                    && checked(self.block(segment_bytes, start).await)?.is_err()
+                {
+                    starts.push(start);
+                }
+            }
+        }
+        Ok(starts)
     }
 }

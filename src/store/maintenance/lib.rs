@@ -31,7 +31,7 @@ use raftmq_state_machine::state::{State, Tier};
 use raftmq_state_machine::store::decrypting::decrypt_snapshot;
 
 pub use self::keys::{KeyFile, KeyFileError, read_key_file};
-pub use self::loss::Loss;
+pub use self::loss::{Loss, lost_text};
 pub use self::member_options::MemberOptions;
 use self::restore::RestoreError;
 

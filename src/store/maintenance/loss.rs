@@ -54,11 +54,19 @@ impl Loss {
     }
 }
 
-async fn snapshot_at_or_after(run: &Run, position: u64) -> Result<BoundarySnapshot, RestoreError> {
+pub(crate) async fn snapshot_at_or_after(
+    run: &Run,
+    position: u64,
+) -> Result<BoundarySnapshot, RestoreError> {
     for at in run.snapshots().await?.into_iter().filter(|at| *at >= position) {
         if let Ok(snapshot) = checked(run.snapshot(at, None).await)? {
             return Ok(snapshot);
         }
     }
     Err(RestoreError::Refused("no intact snapshot follows the damage".to_owned()))
+}
+
+/// Names messages that cannot be read.
+pub fn lost_text(Lost { topic, queue_id, offsets, .. }: &Lost) -> String {
+    format!("{topic}, queue {queue_id}, offsets {} to {}", offsets.start, offsets.end - 1)
 }

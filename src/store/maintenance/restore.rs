@@ -5,6 +5,7 @@
 //! it wrote. After an interruption or an object store failure, the next restore resumes.
 
 mod cut;
+mod gaps;
 mod plan;
 mod verify;
 
@@ -302,7 +303,7 @@ fn start_of(snapshot: Option<&BoundarySnapshot>) -> (u64, Mark) {
 fn ends_at(head: &Head, index: u64, flaw: ArchiveError) -> RestoreError {
     match index >= head.whole_from.index {
         true => RestoreError::Refused(format!(
-            "{flaw}, or restore with --run {} --to {index}",
+            "{flaw}, run raftmq backup give-up, or restore with --run {} --to {index}",
             head.run.name()
         )),
         false => flaw.into(),

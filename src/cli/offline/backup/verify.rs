@@ -1,13 +1,14 @@
 //! Verifies all runs of an archive, prints the findings, and writes tombstones for lost objects.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raftmq_archive::{Head, Run};
 use raftmq_base::output;
 use raftmq_cli_common::progress;
+use raftmq_maintenance::lost_text;
 use raftmq_maintenance::restore::{Planner, RestoreError, Verified};
-use raftmq_state_machine::Lost;
 
 use super::{Error, MIB};
 
@@ -85,16 +86,9 @@ async fn read(planner: &Planner<'_>, head: &Head) -> Result<Verified, RestoreErr
 async fn print_lost_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
     match planner.loss_at(head, block).await {
         Ok(loss) => {
-            for Lost { topic, queue_id, offsets, .. } in loss.messages {
-                remark(
-                    &head.run,
-                    format!(
-                        "unreadable: {topic}, queue {queue_id}, offsets {} to {}",
-                        offsets.start,
-                        offsets.end - 1
-                    ),
-                );
-            }
+            loss.messages
+                .iter()
+                .for_each(|it| remark(&head.run, format!("unreadable: {}", lost_text(it))));
             loss.end
         }
         Err(error) => {
@@ -104,11 +98,12 @@ async fn print_lost_messages(planner: &Planner<'_>, head: &Head, block: u64) -> 
     }
 }
 
-/// Writes tombstones for damaged objects, except a run's newest blocks, which a restore must replay.
+/// Writes tombstones for lost runs and damaged objects, except the blocks after a run's last snapshot, which a
+/// restore must replay.
 pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result<(), Error> {
     let unreadable = &planner.runs.unreadable;
     unreadable.iter().for_each(|(run, flaw)| remark(run, flaw));
-    let (mut lost, mut needed) = (Vec::new(), 0);
+    let (mut lost, mut lost_runs, mut needed) = (Vec::new(), BTreeMap::new(), 0);
     for head in &planner.runs.heads {
         let found = read(planner, head).await?;
         if let Some(key) = found.unopened {
@@ -116,10 +111,24 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
                 "listing the messages needs key {key}: set encryptionKeyFile"
             )));
         }
+        for name in head.needs().await? {
+            let run = head.run.sibling(&name);
+            if run.points().await?.is_empty() && !lost_runs.contains_key(&name) {
+                planner
+                    .messages_before(head)
+                    .await?
+                    .iter()
+                    .for_each(|it| remark(&run, format!("unreadable: {it}")));
+                lost_runs.insert(name, run);
+            }
+        }
         // Other runs may still read tiered data from a run that is no longer restorable.
         let is_continued =
             planner.runs.heads.last().is_some_and(|last| last.run.name() != head.run.name());
-        let below = found.restored_from.unwrap_or(if is_continued { u64::MAX } else { 0 });
+        let below = match found.restored_from {
+            None if is_continued => u64::MAX,
+            _ => head.points().await?.last().copied().unwrap_or(0),
+        };
         let (old, new): (Vec<_>, Vec<_>) =
             found.flawed_blocks.into_iter().partition(|(start, _)| *start < below);
         lost.extend(
@@ -130,8 +139,8 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
         );
         needed += new.len();
     }
-    if !is_confirmed && !lost.is_empty() {
-        let count = lost.len();
+    let count = lost.len() + lost_runs.len();
+    if !is_confirmed && count > 0 {
         return Err(Error::Refused(format!(
             "consumers would skip these messages; add --yes to give up {count} objects"
         )));
@@ -139,7 +148,10 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
     for (run, flaw) in &lost {
         run.give_up(flaw).await?;
     }
-    output::announce(format_args!("Objects given up: {}.", lost.len()));
+    for run in lost_runs.values() {
+        run.declare_lost().await?;
+    }
+    output::announce(format_args!("Objects given up: {count}."));
     match needed {
         0 if unreadable.is_empty() => Ok(()),
         0 => Err(Error::Refused(format!(

@@ -12,6 +12,7 @@ use raft_log::{
 use raftmq_archive::{Archive, GroupMetadata, Location, Moment, StateFacts, Writer};
 use raftmq_maintenance::state_facts;
 use raftmq_replication::ReplicaStatus;
+use raftmq_state_machine::state::Command;
 use raftmq_state_machine::store_timestamp_ms;
 use tokio::time::{Duration, Instant, sleep};
 
@@ -142,6 +143,7 @@ impl<D: Disk> Archiver<'_, D> {
                 if began >= check_due {
                     identity::attach(core, self.archive, &history).await?;
                     writer.check_tail().await?;
+                    self.drop_lost_tier().await?;
                     self.look().await?;
                     // Clear the read-back error: retention reports it again if it still has segments to verify.
                     core.storage.status.lock().read_back_failure = None;
@@ -153,6 +155,22 @@ impl<D: Disk> Archiver<'_, D> {
                 sleep(BLOCKS_PERIOD.min(self.interval)).await;
             }
         }
+    }
+
+    /// Drops the oldest tier if an operator has declared its run lost. No new member could index it.
+    async fn drop_lost_tier(&self) -> Result<(), Failure> {
+        let oldest = self.core.view.with_state(|state| state.tiers().first().cloned());
+        if let Some(tier) = oldest
+            && self.archive.run(&tier.run).is_lost().await?
+        {
+            self.core.propose(Command::retain(Position(tier.until))).await?;
+            tracing::warn!(
+                tier.run,
+                tier.until,
+                "the messages of a run that was given up are dropped"
+            );
+        }
+        Ok(())
     }
 
     /// Resumes or starts an archive run. Returns `None` while a new group has nothing to archive.

@@ -13,6 +13,7 @@ use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 use raftmq_state_machine::state::{State, TimeRewinds};
 
+use super::gaps::Gaps;
 use super::{Cut, RestoreError, start_of};
 use crate::KeyFile;
 use crate::successor::{Purpose, Successor};
@@ -42,6 +43,7 @@ pub struct Plan<'a> {
     pub cut: Arc<Cut>,
     /// The state at the run's end, if that is after the cut.
     newest: Box<State>,
+    gaps: Gaps,
 }
 
 /// Lists the runs of a non-empty archive.
@@ -97,7 +99,9 @@ impl<'a> Planner<'a> {
                 return Err(self.refusal(&RunChoiceError::Ambiguous));
             }
         }
-        for (run, positions) in cut.tiers() {
+        let mut gaps = Gaps::default();
+        let lost_tiers = self.pass_lost_tiers(head, &cut, &mut gaps).await?;
+        for (run, positions) in cut.tiers().into_iter().skip(lost_tiers) {
             let tier = self.tier(&run).await?;
             if tier.first_position > positions.start || !reaches(&tier, positions.end).await? {
                 return Err(lacks_tier(&run));
@@ -115,8 +119,10 @@ impl<'a> Planner<'a> {
             .run
             .snapshot_at_or_before(cut.local_from().max(head.manifest.first_position))
             .await?;
+        let from = start_of(snapshot.as_ref()).0;
+        let snapshot = self.pass_lost_blocks(head, from, &cut, &mut gaps).await?.or(snapshot);
         snapshot.iter().try_for_each(|snapshot| self.keys.check_known(&snapshot.state))?;
-        Ok(Plan { planner: self, head, snapshot, cut: Arc::new(cut), newest })
+        Ok(Plan { planner: self, head, snapshot, cut: Arc::new(cut), newest, gaps })
     }
 
     /// Returns the state at the run's end if that is after the target and readable, and otherwise an empty state.
@@ -167,6 +173,8 @@ impl Plan<'_> {
         let Planner { config, runs, .. } = self.planner;
         let mut successor =
             Successor::new(config, purpose, Arc::clone(&self.cut), Some(self.head.history.clone()));
+        (successor.commands, successor.found) =
+            (self.gaps.commands.clone(), self.gaps.found.clone());
         successor.known.extend(runs.histories().cloned());
         successor.settings = successor.settings.merge_max_retention(
             successor.settings.with(|key| Some(&self.newest.settings().get(key)?.value)),
@@ -196,7 +204,8 @@ async fn reaches(head: &Head, end: u64) -> Result<bool, RestoreError> {
 fn lacks_tier(run: &str) -> RestoreError {
     RestoreError::Refused(format!(
         "older messages of that moment are only in run {run}, and the configured archive lacks them: name the group's \
-         archive, or a whole copy of it, in the configuration. While the group still runs, restore only with --rehearse"
+         archive, or a whole copy of it, in the configuration. While the group still runs, restore only with \
+         --rehearse. If the run is lost, run raftmq backup give-up"
     ))
 }
 
