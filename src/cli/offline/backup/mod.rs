@@ -2,6 +2,7 @@
 //!
 //! Both take a member's configuration file. It names the group, the store, the archive and the keys.
 
+mod freshness;
 mod list;
 mod make;
 mod verify;
@@ -51,7 +52,13 @@ enum BackupCommand {
         output: Format,
     },
     /// Verify the whole archive without modifying it.
-    Verify(Source),
+    Verify {
+        #[command(flatten)]
+        source: Source,
+        /// Also fail if the last restore point is older than this, such as 15m.
+        #[arg(long, value_name = "DURATION", value_parser = time_ms)]
+        max_age: Option<i64>,
+    },
     /// Reinitialize a lost archive so that the group can write to it again.
     Init(Source),
     /// Let consumers skip archived messages whose objects are missing or corrupt.
@@ -185,9 +192,17 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
                 let (settings, location) = source.locate()?;
                 list::list(&settings.archive_at(&location), *output).await
             }
-            BackupCommand::Verify(source) => {
+            BackupCommand::Verify { source, max_age } => {
                 let (settings, archive) = source.open()?;
-                verify::verify(&Planner::new(RealDisk::new(), &settings, &archive).await?).await
+                let planner = Planner::new(RealDisk::new(), &settings, &archive).await?;
+                verify::verify(&planner).await?;
+                max_age
+                    .map_or(Ok(()), |oldest_ms| freshness::check_age(&planner.runs, oldest_ms))?;
+                // A copy is expected to be behind.
+                match source.from {
+                    None => freshness::check_lag(&settings, &archive).await,
+                    Some(_) => Ok(()),
+                }
             }
             BackupCommand::GiveUp { source, yes } => {
                 let (settings, archive) = source.open()?;
