@@ -83,6 +83,7 @@ pub(crate) async fn execute_command(
         C::DeleteRetained(a) => gateways::remove::delete_retained(admin, a).await,
         C::ImportDefinitions(a) => gateways::definitions::import(admin, a).await,
         C::SearchMsg(a) => message::search::run(admin, a).await,
+        C::ResendLost(a) => message::lost::resend(admin, a).await,
         C::ClusterList(a) => cluster::list(admin, a).await,
         C::TopicList(a) => topic::list(admin, a).await,
         C::TopicRoute(a) => topic::route(admin, a).await,

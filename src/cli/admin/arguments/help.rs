@@ -78,6 +78,7 @@ const HEADINGS: [(&str, &[&str]); 9] = [
             "printMsg",
             "printMsgByQueue",
             "searchMsg",
+            "resendLost",
             "queryMsgById",
             "queryMsgByKey",
             "queryMsgByUniqueKey",

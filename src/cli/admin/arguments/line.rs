@@ -220,6 +220,8 @@ pub enum AdminCommand {
     ///
     /// Prints each message when it is found; with -o json as one line of JSON.
     SearchMsg(SearchMsgArgs),
+    /// Send the messages again that a recovery has lost.
+    ResendLost(ResendLostArgs),
     /// Show MQTT and AMQP clients and queues.
     GatewayStatus(GatewayStatusArgs),
     /// Drop the waiting messages and dead letters of an AMQP queue.
@@ -304,6 +306,7 @@ impl AdminCommand {
             C::AddBrokerGroup(a) => (&a.common.namesrv, &None),
             C::RetireBrokerGroup(a) => (&a.common.namesrv, &None),
             C::ForgetHistory(a) => (&a.common.namesrv, &None),
+            C::ResendLost(a) => (&a.common.namesrv, &None),
             C::SearchMsg(a) => (&a.common.namesrv, &None),
             C::PurgeQueue(a) | C::DeleteQueue(a) => (&a.group.common.namesrv, &None),
             C::DeleteSession(a) => (&a.group.common.namesrv, &None),

@@ -432,3 +432,19 @@ pub struct SearchMsgArgs {
     #[arg(short = 'm', long = "maxNum", value_name = "COUNT")]
     pub messages_max: Option<u64>,
 }
+
+/// Arguments of `resendLost`.
+#[derive(Debug, Clone, Args)]
+pub struct ResendLostArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// The output of raftmq inspect --lost-after with -o json.
+    #[arg(short = 'f', long = "file", value_name = "FILE")]
+    pub file: std::path::PathBuf,
+    /// The broker group that lost the messages. They return to their queues there.
+    #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
+    pub broker_name: String,
+    /// Send nothing before this line, to resume after a failure.
+    #[arg(long = "fromLine", value_name = "NUMBER", default_value_t = 1)]
+    pub from_line: usize,
+}

@@ -4,6 +4,7 @@ pub mod consume;
 pub mod contents;
 mod dead_letters;
 pub mod direct;
+pub mod lost;
 pub mod resend;
 pub mod resume;
 pub mod search;

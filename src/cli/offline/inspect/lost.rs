@@ -4,9 +4,10 @@
 
 use std::str::FromStr;
 
-use raft_log::{LogIndex, StoredEntry, Term};
+use raft_log::{Depth, LogIndex, StoredEntry, Term};
 use raftmq_encryption::Keys;
 use raftmq_protocol::record::records;
+use raftmq_replication::MemberName;
 
 use super::replay::Replay;
 use super::terminal::{Terminal, quoted};
@@ -54,8 +55,11 @@ pub fn list(
     }
     let begins_late =
         next.as_ref().is_none_or(|it| end.lacks(&it.entry) && it.entry.index > LogIndex(1));
-    let mut is_reached = false;
-    while let Some(replayed) = next {
+    let (mut is_reached, commits_alone) = (false, commits_alone(log)?);
+    while let Some(mut replayed) = next {
+        // The commit index is stored only now and then, so it cannot show that an entry was not committed.
+        replayed.is_committed |= commits_alone;
+        replayed.is_unconfirmed = !replayed.is_committed;
         is_reached |= (replayed.entry.term, replayed.entry.index) >= (end.term, end.index);
         // Rewritten messages have no queue runs, because they are copies of older messages.
         let is_lost = end.lacks(&replayed.entry)
@@ -84,4 +88,12 @@ pub fn list(
         return Err(InspectError::BeginsLate(end.index));
     }
     if is_reached { Ok(()) } else { Err(InspectError::EndsEarly(end.term, end.index)) }
+}
+
+/// Returns whether the group had one voter. Each entry that this voter has stored is committed.
+fn commits_alone(log: &Log) -> Result<bool, InspectError> {
+    let found = log.overview(Depth::End)?;
+    let Some(identity) = found.identity else { return Ok(false) };
+    let is_own = |id| MemberName::parse(&identity.member).is_some_and(|own| own.0 == id);
+    Ok(found.members.map_or(identity.voters.len() == 1, |members| members.is_quorum(is_own)))
 }

@@ -85,7 +85,7 @@ pub fn json(replayed: &Replayed, topic: &str, record: &RecordView<'_>, body: &By
         "queueOffset": record.queue_offset,
         "index": replayed.entry.index.0,
         "position": record.physical_offset,
-        "committed": replayed.is_committed,
+        "committed": (!replayed.is_unconfirmed).then_some(replayed.is_committed),
         "void": replayed.is_void(),
         "bornTimestamp": record.born_timestamp_ms,
         "bornHost": record.born_host.to_string(),

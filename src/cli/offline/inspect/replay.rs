@@ -25,6 +25,8 @@ pub struct Replayed {
     pub runs: Vec<QueueRun>,
     /// Whether this member knew the entry to be committed.
     pub is_committed: bool,
+    /// Whether the entry may have been committed without this member's files saying so.
+    pub is_unconfirmed: bool,
     pub effect: Effect,
 }
 
@@ -40,7 +42,11 @@ pub enum Effect {
 impl Replayed {
     /// Returns the status labels for the entry and its messages, each preceded by a space.
     pub fn marks(&self) -> String {
-        let committed = if self.is_committed { "" } else { " UNCOMMITTED" };
+        let committed = match (self.is_committed, self.is_unconfirmed) {
+            (true, _) => "",
+            (false, true) => " UNCONFIRMED",
+            (false, false) => " UNCOMMITTED",
+        };
         let effect = match self.effect {
             Effect::Fits => "",
             Effect::Void(_) => " VOID",
@@ -140,7 +146,8 @@ impl<'a> Replay<'a> {
         }
         let is_committed = self.log.hard_state().is_some_and(|hard| entry.index <= hard.commit);
         let (payload, runs, effect) = (None, Vec::new(), Effect::Fits);
-        let mut replayed = Replayed { entry, payload, runs, is_committed, effect };
+        let mut replayed =
+            Replayed { entry, payload, runs, is_committed, is_unconfirmed: false, effect };
         let entry = &replayed.entry;
         if entry.kind != EntryKind::Normal || entry.payload.is_empty() {
             return Ok(replayed);
