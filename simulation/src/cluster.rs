@@ -418,10 +418,10 @@ impl Cluster {
         ));
     }
 
-    /// Edits the configuration files of all machines. Takes effect at the next restart.
-    pub fn edit_files(&self, edit: fn(&mut BrokerConfig)) {
-        for member in &self.members {
-            member.files.send_modify(|configs| configs.iter_mut().for_each(edit));
+    /// Edits the configuration files of these machines. Takes effect at the next restart.
+    pub fn edit_files(&self, machines: &BTreeSet<usize>, edit: fn(&mut BrokerConfig)) {
+        for number in machines {
+            self.members[*number].files.send_modify(|configs| configs.iter_mut().for_each(edit));
         }
     }
 

@@ -117,6 +117,16 @@ features! {
     LostSite = "lost-site", Needs(3, |it| {
         it.epilogue.is_some() && !(it.flush_async || it.has(Restore) || it.has(Cleanup))
     });
+    /// In the final phase, another program fills the leader's disk.
+    ForeignData = "foreign-data", Needs(3, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, all clocks are hours ahead for some seconds.
+    CorrectedClocks = "corrected-clocks", Needs(2, |it| it.keeps_log_in_epilogue() && !it.has_wrong_clocks());
+    /// In the final phase, the operator recovers a member as a drill, and abandons it.
+    Drill = "drill", Needs(2, |it| it.keeps_log_in_epilogue() && !it.has(Restore));
+    /// The group keeps a year, and is switched, recovered or restored with files from before that.
+    OlderFiles = "older-files", Needs(2, |it| it.has(Recovery) || it.has(Restore));
+    /// The empty members start long before the restored one.
+    SlowStart = "slow-start", Needs(2, |it| it.has(Restore));
 }
 
 /// The simulated length of an hour of retention with [`Feature::Turnover`].
@@ -185,6 +195,10 @@ impl Parameters {
             Switch::Follows(has) => has(self),
             Switch::Drawn(_) | Switch::Needs(..) => self.features.0.contains(&feature),
         }
+    }
+
+    fn keeps_log_in_epilogue(&self) -> bool {
+        matches!(self.epilogue, Some(Kind::WrongFiles | Kind::Recovery | Kind::Restore))
     }
 
     /// Enables each wanted feature whose condition the run meets.

@@ -68,7 +68,6 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
                  tieredStoreLocalBytesMax={}",
                 parameters.segment_bytes * dice.between(1, 4)
             ),
-            Feature::LostSite if !parameters.has(Feature::Archive) => "restoreQuietMs=2000".to_owned(),
             Feature::Pruning => format!("archiveReservedTime={ARCHIVED_HOURS}"),
             Feature::Disks if !is_forgotten => {
                 let paths = DISKS.map(|disk| format!("/n{number}/{}/{disk}", GROUPS[group]));

@@ -101,7 +101,7 @@ pub fn broker_settings(
          storePathRootDir=/n{number}/{name}\nmappedFileSizeCommitLog={}\nextentBytes={}\n\
          transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=1000000\n\
          dedupWindowMs={DEDUP_WINDOW_MS}\n\
-         recallMessageEnable=true\nraftJoinsGroup={joins}\n\
+         restoreQuietMs=2000\nrecallMessageEnable=true\nraftJoinsGroup={joins}\n\
          raftElectionTimeoutMs={}\nraftHeartbeatIntervalMs={}\nraftEntryBytesMax={}\n\
          defaultTopicQueueNums={}\nlogScrubIntervalMs=3000\nmessageDelayLevel={}\n\
          queueLockReturnMs={LOCK_RETURN_MS}\n{}{}{}",

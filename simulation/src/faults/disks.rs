@@ -52,13 +52,18 @@ impl Nemesis {
 
     async fn fill(&mut self, dice: &mut Dice, long_ms: u64) {
         let victim = self.leader_or_any(dice);
-        let machine = self.cluster.members[victim].machine.clone();
-        let used_percent = dice.pick(&[80, 87, 87, 95]) as u8;
-        let name = &machine.name;
-        self.cluster.trace.tell(format_args!("{name}'s disk is {used_percent} % full"));
-        machine.fill(used_percent);
+        let (cluster, used_percent) = (self.cluster.clone(), dice.pick(&[80, 87, 87, 95]) as u8);
+        // Another program fills one disk, or the log has outgrown most.
+        let count = if long_ms.is_multiple_of(3) { 1 } else { cluster.members.len() / 2 + 1 };
+        let machines = Vec::from_iter(
+            (victim..victim + count).map(|at| &cluster.members[at % cluster.members.len()].machine),
+        );
+        for machine in &machines {
+            cluster.trace.tell(format_args!("{}'s disk is {used_percent} % full", machine.name));
+            machine.fill(used_percent);
+        }
         self.wait_ms(long_ms).await;
-        machine.fill(self.parameters.used_percent());
+        machines.iter().for_each(|machine| machine.fill(self.parameters.used_percent()));
     }
 
     async fn no_space(&mut self, dice: &mut Dice, long_ms: u64) {
@@ -69,10 +74,10 @@ impl Nemesis {
         let name = &member.machine.name;
         cluster.trace.tell(format_args!("{name}'s disk has room for {room_bytes} bytes more"));
         member.expect_exit_codes(&[Fatal::DiskFull.exit_code(), OTHER_CODE]);
-        member.machine.disk.set_capacity_bytes(Some(room_bytes));
+        member.machine.limit_free_space(Some(room_bytes));
         self.wait_ms(long_ms).await;
         cluster.trace.tell(format_args!("{name}'s disk has room again"));
-        member.machine.disk.set_capacity_bytes(None);
+        member.machine.limit_free_space(None);
     }
 
     /// Simulates file descriptor exhaustion. The process rejects new client and peer connections, and file creation

@@ -53,7 +53,7 @@ impl Cluster {
             }
             None => self.trace.tell(format_args!("{name}'s disk has room again")),
         }
-        member.machine.disk.set_capacity_bytes(room_bytes);
+        member.machine.limit_free_space(room_bytes);
     }
 
     /// The leader of a group that is not retired, and whose members all run and are connected.

@@ -198,7 +198,15 @@ impl EqualLogs {
         let mut time = MonotonicTimestamps::default();
         for (entry, seal) in self.entries.iter().zip(&self.seals) {
             seal.iter().for_each(|seal| state.note_seal(*seal));
+            let rewound_ms = state.time_rewinds().last_ms();
             match apply(&mut state, entry, &mut stored, findings) {
+                Ok(Some(stamp_ms)) if state.time_rewinds().last_ms() != rewound_ms => {
+                    time = MonotonicTimestamps::default();
+                    // A waiting message counts as stored at the correction.
+                    for record in stored.iter_mut().filter(|it| it.topic == SCHEDULE_TOPIC) {
+                        record.store_timestamp_ms = record.store_timestamp_ms.min(stamp_ms);
+                    }
+                }
                 Ok(Some(stamp_ms)) => time.seen(entry.index.0, stamp_ms, findings),
                 Ok(None) => {}
                 Err(error) => {

@@ -1,4 +1,9 @@
-//! Store timestamps never decrease in the log, whatever the leaders' clocks do.
+//! Store timestamps decrease only with an entry that sets the time back, whatever the leaders' clocks do.
+
+use std::ops::Range;
+
+use raftmq_state_machine::state::payload;
+use raftmq_state_machine::store::log::LogEntry;
 
 use super::Findings;
 
@@ -20,4 +25,11 @@ impl MonotonicTimestamps {
         }
         self.newest_ms = store_timestamp_ms;
     }
+}
+
+/// Returns the spans by which the time of a log was set back.
+pub fn rewinds_ms(entries: &[LogEntry]) -> Vec<Range<i64>> {
+    let parsed = entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok());
+    let stamps = Vec::from_iter(parsed.map(|it| it.batch.store_timestamp_ms));
+    stamps.windows(2).map(|pair| pair[1]..pair[0]).filter(|span| !span.is_empty()).collect()
 }

@@ -3,6 +3,7 @@
 //! All times are those of the broker group's clock.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::Findings;
@@ -18,6 +19,8 @@ struct TrackedPop {
     acknowledged_ms: Option<i64>,
     /// The start and end time of each lease.
     held_ms: Vec<(i64, i64)>,
+    /// The start times of leases that overlap.
+    overlaps_ms: Vec<(i64, i64)>,
 }
 
 /// The messages of a run that are popped, by number. Clones share them.
@@ -58,13 +61,7 @@ impl PopTracker {
                 findings.report(DONE, format!("parcel {number} came at {from_ms}"));
             }
             let other = message.held_ms.iter().find(|held| from_ms < held.1 && held.0 < until_ms);
-            if let Some((other_from_ms, other_until_ms)) = other {
-                let what = format!(
-                    "parcel {number} was given out from {from_ms} to {until_ms}, and to another consumer from \
-                     {other_from_ms} to {other_until_ms}"
-                );
-                findings.report(ONE, what);
-            }
+            message.overlaps_ms.extend(other.map(|it| (it.0.min(from_ms), it.0.max(from_ms))));
             message.held_ms.push((from_ms, until_ms));
         });
     }
@@ -81,6 +78,21 @@ impl PopTracker {
     /// Records that the delivery popped at `from_ms` was acked within its visibility timeout.
     pub fn is_acknowledged(&self, number: u64, from_ms: i64) {
         self.change(number, |message| message.acknowledged_ms = Some(from_ms));
+    }
+
+    /// Reports overlapping leases, unless the group's time passed between their starts again after a rewind: then the
+    /// first may have expired while the clocks were ahead.
+    pub fn judge_overlaps(&self, rewinds_ms: &[Range<i64>], findings: &Findings) {
+        for (number, message) in self.inner().iter().enumerate() {
+            for (first_ms, second_ms) in &message.overlaps_ms {
+                if !rewinds_ms.iter().any(|it| it.start <= *second_ms && *first_ms <= it.end) {
+                    findings.report(
+                        ONE,
+                        format!("parcel {number} was given out at {first_ms} and {second_ms}"),
+                    );
+                }
+            }
+        }
     }
 
     /// Reports messages that were never delivered, except those that retention has `removed`.

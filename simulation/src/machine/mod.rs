@@ -11,7 +11,7 @@ pub mod segments;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_log::Fatal;
@@ -27,6 +27,7 @@ pub use disk::{DiskSpeed, DiskThrottle, TimedDisk};
 pub use flaw::Flaw;
 
 use crate::dice::Dice;
+use crate::parameters::LEAN_USED_PERCENT;
 
 /// The memory that every simulated machine reports.
 const MEMORY_BYTES: u64 = 1 << 30;
@@ -51,6 +52,8 @@ pub struct Machine {
     dice: Arc<Mutex<Dice>>,
     /// The disk use that the machine reports.
     used_percent: Arc<AtomicU8>,
+    /// Whether the disk has been too full in this phase of the run.
+    pub was_full: Arc<AtomicBool>,
     /// Another machine's disk, if it is mounted instead of this machine's.
     foreign: Arc<Mutex<Option<SimDisk>>>,
     /// The number of power losses so far.
@@ -73,7 +76,7 @@ pub struct Machine {
 enum Memory {
     /// Nothing, for a while after the disk was lost.
     Nothing,
-    /// Only the votes, for a while after a power loss with `ASYNC_FLUSH`.
+    /// Only the votes, for a while after a power loss with `ASYNC_FLUSH`, or one that may have torn a write.
     Votes,
     All,
 }
@@ -114,6 +117,7 @@ impl Machine {
             boots: Arc::default(),
             answers_unsynced,
             fatal: Arc::default(),
+            was_full: Arc::default(),
             memories: Arc::new(Mutex::new(vec![Memory::Nothing; groups])),
             false_states: Arc::default(),
             lost: Arc::default(),
@@ -178,6 +182,13 @@ impl Machine {
     /// Sets the disk use that the machine reports.
     pub fn fill(&self, used_percent: u8) {
         self.used_percent.store(used_percent, Ordering::Relaxed);
+        self.was_full.fetch_or(used_percent >= LEAN_USED_PERCENT, Ordering::Relaxed);
+    }
+
+    /// Limits the disk's free space. `None` removes the limit.
+    pub fn limit_free_space(&self, room_bytes: Option<u64>) {
+        self.disk.set_capacity_bytes(room_bytes);
+        self.was_full.fetch_or(room_bytes.is_some(), Ordering::Relaxed);
     }
 
     /// The process has ended, but the machine still runs.
@@ -298,9 +309,10 @@ impl Machine {
         }
         // Often the hardest case, where everything unsynced is lost; else a random part of it.
         let loss = if dice.one_in(3) { Loss::All } else { Loss::Torn(dice.roll()) };
+        let may_be_torn = matches!(loss, Loss::Torn(_));
         self.disk.restart(loss);
         self.boots.fetch_add(1, Ordering::Relaxed);
-        if self.answers_unsynced {
+        if self.answers_unsynced || may_be_torn {
             let mut memories = self.memories();
             memories.iter_mut().for_each(|memory| *memory = (*memory).min(Memory::Votes));
         }

@@ -28,6 +28,7 @@ use crate::invariants::derived_files;
 use crate::invariants::durable_votes::DurableVotes;
 use crate::invariants::equal_logs::{EqualLogs, Stored};
 use crate::invariants::equal_state::EqualState;
+use crate::invariants::monotonic_timestamps::rewinds_ms;
 use crate::invariants::newest_registration::NewestRegistration;
 use crate::invariants::no_false_disk_loss;
 use crate::invariants::offsets_after_delivery;
@@ -247,6 +248,10 @@ impl Inspector {
         world.no_gap.judge(&placed, &world.findings);
         world.outcomes.judge(&committed, &world.findings);
         world.timers.judge(&delivered_timers, &world.findings);
+        let rewinds =
+            Vec::from_iter(seen.groups.iter().flat_map(|it| rewinds_ms(it.equal_logs.entries())));
+        world.pop_messages.judge_overlaps(&rewinds, &world.findings);
+        world.lite_messages.judge_overlaps(&rewinds, &world.findings);
         world.pop_messages.judge(&removed_pop, &world.findings);
         world.lite_messages.judge(&removed_lite, &world.findings);
         if world.parameters.flush_async {
@@ -443,6 +448,7 @@ impl Observations {
             logs.seen(name_of(cluster, node), entry, findings);
             for new in &logs.entries()[known..] {
                 cluster.work.count_entry(new, &cluster.parameters);
+                retention_time::seen(cluster, new);
                 // Skip the check in the final phase, which may fill the disks.
                 if !is_epilogue {
                     archived_in_time::seen(cluster, &group, new);

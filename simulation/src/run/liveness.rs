@@ -21,6 +21,7 @@ use super::World;
 use super::inspect::Inspector;
 use crate::cluster::{self, Live, Member, Running};
 use crate::history::{Outcome, Queue, Send};
+use crate::invariants::monotonic_timestamps::rewinds_ms;
 use crate::invariants::topic_incarnations::SERVED;
 use crate::ledger;
 use crate::parameters::Parameters;
@@ -154,7 +155,7 @@ pub(super) async fn settles(
     let pops = pop_consumers + lite_consumers > 0 || world.parameters.deletions || shares_topics;
     // Only time-dependent deliveries need synchronized clocks. All other messages must arrive regardless of clock skew.
     if delayed_one_in > 0 || attempts_max.is_some() || transactions || timers || pops {
-        synchronize_clocks(world);
+        synchronize_clocks(world, inspector);
     }
     drains(world, COMES, true).await?;
     tenants_get_all(world).await?;
@@ -343,12 +344,17 @@ fn rest_without_gap(world: &World, group: usize, view: &GroupView) -> Option<Str
 
 /// Sets all clocks to the same time, later than every store timestamp. A delayed message is due when its delay
 /// has passed since its store timestamp. If a leader's clock was ahead, that could take days.
-fn synchronize_clocks(world: &World) {
+fn synchronize_clocks(world: &World, inspector: &Inspector) {
     let members = world.cluster.members.iter();
     let lives = members.flat_map(|member| {
         (0..world.parameters.groups).filter_map(move |group| member.live(group))
     });
     let stamps = lives.map(|live| live.view.with_state(|state| state.last_store_timestamp_ms()));
+    // A timer keeps the due time that it got before a rewind, because its recall handle names that time.
+    let mut seen = inspector.seen();
+    seen.look(&world.cluster, &world.findings);
+    let rewinds = seen.groups.iter().flat_map(|group| rewinds_ms(group.equal_logs.entries()));
+    let stamps = stamps.chain(rewinds.map(|span| span.end));
     let ahead_ms = stamps.max().unwrap_or(0).saturating_sub(raftmq_base::clock::now_ms()).max(0);
     world.trace.tell(format_args!("all clocks agree, {ahead_ms} ms ahead"));
     for member in &world.cluster.members {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use madsim::net::NetSim;
 use raft_log::{HistoryFile, HistoryRecord, HistoryState};
-use raftmq_maintenance::restore::{Purpose, Target};
+use raftmq_maintenance::restore::Target;
+use raftmq_maintenance::successor::Purpose;
 use tokio::time::{Instant, sleep};
 
 use super::{Epilogue, GROUP, Machines, QUIET, RETRY_INTERVAL, STEP_LIMIT};
@@ -90,10 +91,19 @@ impl Epilogue<'_> {
         record.ok().flatten().or_else(|| self.fail(&format!("n{number} has no history")))
     }
 
-    async fn until(&self, otherwise: &str, is_done: impl Fn() -> bool) -> Option<()> {
+    pub(super) async fn until(&self, otherwise: &str, is_done: impl Fn() -> bool) -> Option<()> {
+        self.within(STEP_LIMIT, otherwise, is_done).await
+    }
+
+    pub(super) async fn within(
+        &self,
+        limit: Duration,
+        otherwise: &str,
+        is_done: impl Fn() -> bool,
+    ) -> Option<()> {
         let began = Instant::now();
         while !is_done() {
-            if began.elapsed() > STEP_LIMIT {
+            if began.elapsed() > limit {
                 return self.fail(otherwise);
             }
             sleep(RETRY_INTERVAL).await;

@@ -4,16 +4,32 @@
 
 use std::time::Duration;
 
+use raftmq_maintenance::survivor::declare_new;
 use raftmq_state_machine::state::LEVEL;
 use tokio::time::{Instant, sleep};
 
-use super::{Epilogue, GROUP, STEP_LIMIT};
+use super::{Epilogue, GROUP, Machines, RETRY_INTERVAL, STEP_LIMIT};
 use crate::cluster::PeerConfig;
+use crate::features::Feature;
 use crate::run::liveness::POLL_INTERVAL;
 
 const HIGHEST_LEVEL: &str = "a new group reaches the highest feature level";
 
 impl Epilogue<'_> {
+    /// Runs `raftmq init` if the archive has the runs of an earlier group.
+    pub(super) async fn declare_new(&self, machines: &Machines) -> Option<()> {
+        for number in machines.iter().filter(|_| self.world.parameters.has(Feature::Archive)) {
+            let member = &self.cluster.members[*number];
+            if let Err(error) = declare_new(&member.machine.boot(), &member.config(GROUP)) {
+                return self.fail(&format!("n{number} is not declared new: {error}"));
+            }
+            // Disk jobs that the command has queued must not outlive its process.
+            sleep(RETRY_INTERVAL).await;
+            member.machine.process_ended();
+        }
+        Some(())
+    }
+
     pub(super) async fn bootstrap_with_majority(&mut self) -> Option<()> {
         let all = self.all();
         self.wipe(&all);
@@ -21,6 +37,7 @@ impl Epilogue<'_> {
         let listing = PeerConfig { peers: all.clone(), joins: false };
         all.iter().for_each(|number| self.cluster.rewrite_file(*number, &listing));
         let first = self.some(all.len() / 2 + 1);
+        self.declare_new(&first).await?;
         self.start(&first);
         self.acknowledges(&first).await?;
         for _ in 0..self.dice.between(0, 2) {

@@ -13,6 +13,7 @@ mod cleanup;
 mod founding;
 mod recovery;
 mod restore;
+mod slips;
 mod wrong_files;
 
 use std::collections::BTreeSet;
@@ -33,6 +34,7 @@ use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
 use crate::faults::{self, Kind};
 use crate::invariants::no_split_brain::PinnedProducerAcks;
+use crate::invariants::retention_time;
 use crate::workload::send_pinned;
 use crate::workload::shared::Clients;
 
@@ -93,14 +95,17 @@ impl Epilogue<'_> {
             drop(self.client.spawn(send_pinned(cluster, GROUP, *number, pinned_acks)));
         }
         if kind == Kind::Cleanup {
-            self.cluster.edit_files(|file| file.tiered_storage_level = TieredStorageLevel::Disable);
+            self.cluster
+                .edit_files(&all, |file| file.tiered_storage_level = TieredStorageLevel::Disable);
         }
         if kind == Kind::LateFounder {
             self.bootstrap_with_majority().await?;
         } else {
+            self.prepare_slips();
             self.start(&all);
             self.acknowledges(&all).await?;
             sleep(QUIET).await;
+            self.slip().await?;
             match kind {
                 Kind::Recovery => self.recover().await?,
                 Kind::Restore => self.restore().await?,
@@ -256,6 +261,10 @@ impl Epilogue<'_> {
         seen.look(self.cluster, findings);
         let entries = seen.groups[GROUP].equal_logs.entries();
         self.pinned_acks.judge(entries, self.world.parameters.body_bytes_max, findings);
+        // The cleanup switches tiered storage off, and a new group starts without it.
+        if !matches!(self.world.parameters.epilogue, Some(Kind::Cleanup | Kind::LateFounder)) {
+            retention_time::judge(entries, &self.world.parameters, findings);
+        }
         findings.is_empty().then_some(())
     }
 

@@ -6,7 +6,8 @@
 
 use std::sync::atomic::AtomicU64;
 
-use raftmq_maintenance::restore::{Planner, Purpose, RestoreError, Target, restore};
+use raftmq_maintenance::restore::{Planner, RestoreError, Target, restore};
+use raftmq_maintenance::successor::Purpose;
 use raftmq_protocol::code::response;
 use raftmq_state_machine::host::Host as _;
 use raftmq_state_machine::state::payload;
@@ -67,11 +68,11 @@ impl Epilogue<'_> {
         let (moment, run) = self.archived_moment(member).await?;
         self.wipe(&self.all());
         sleep(QUIET).await;
-        let (count, has_right_clocks) =
-            (self.cluster.members.len(), !self.world.parameters.has_wrong_clocks());
+        self.use_older_files(&self.all());
+        let count = self.cluster.members.len();
         let number = self.dice.below(count);
-        // An earlier restore that the archive never records, because its member is started too late.
-        let earlier = (has_right_clocks && self.dice.one_in(3)).then_some((number + 1) % count);
+        // An earlier restore that never writes a run, because its member is started too late.
+        let earlier = self.dice.one_in(3).then_some((number + 1) % count);
         if let Some(earlier) = earlier {
             self.restore_moment(earlier, moment, &run).await?;
         }
@@ -86,6 +87,10 @@ impl Epilogue<'_> {
         }
         self.truncate_after(last);
         let restored = Machines::from([number]);
+        self.start_empty_members_first(
+            &(&self.all() - &restored.iter().copied().chain(earlier).collect()),
+        )
+        .await?;
         self.start(&restored);
         self.acknowledges(&restored).await?;
         sleep(QUIET).await;
@@ -229,7 +234,9 @@ impl Epilogue<'_> {
         let planner =
             Planner::new(machine.boot().disk(), &config, &self.cluster.archive(GROUP)).await?;
         let plan = planner.plan(target, run).await?;
-        let attempt = async || restore(&machine.boot(), &plan, purpose, &AtomicU64::new(0)).await;
+        let successor = plan.successor(purpose);
+        let attempt =
+            async || restore(&machine.boot(), &plan, &successor, &AtomicU64::new(0)).await;
         let health = &self.cluster.object_store.health;
         *health.lock() = self.dice.pick(&[Health::Well, Health::Flaky]);
         machine.disk.power_off_at_call(self.dice.between(1, 300));
@@ -250,6 +257,9 @@ impl Epilogue<'_> {
         sleep(RETRY_INTERVAL).await;
         machine.process_ended();
         let (history, last, run) = (outcome?, plan.cut.moment().index, plan.head.run.name());
+        if purpose == Purpose::Replace {
+            self.cluster.archive(GROUP).set_successor(&history).await?;
+        }
         self.world.trace.tell(format_args!(
             "n{number} is restored as {history} with entry {last} of run {run}"
         ));

@@ -77,6 +77,7 @@ impl Epilogue<'_> {
         self.cut_off(others, true);
         self.set_strangers(others);
         self.pinned_acks.distrust(others);
+        self.declare_new(others).await?;
         self.start(others);
         sleep(FOUNDING).await;
         if self.leader(others).is_none() {

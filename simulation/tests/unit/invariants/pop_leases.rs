@@ -14,9 +14,12 @@ fn checker_flags_pop_messages_leased_twice_redelivered_after_ack_or_lost() {
     };
     assert!(found(&|findings| pop_messages.is_given(first, (10, 20), findings)).is_empty());
     assert!(found(&|findings| pop_messages.is_given(first, (20, 30), findings)).is_empty());
-    assert_eq!(found(&|findings| pop_messages.is_given(first, (29, 39), findings)), [ONE]);
+    assert!(found(&|findings| pop_messages.judge_overlaps(&[], findings)).is_empty());
+    found(&|findings| pop_messages.is_given(first, (29, 39), findings));
     pop_messages.is_held(first, 29, 50);
-    assert_eq!(found(&|findings| pop_messages.is_given(first, (49, 60), findings)), [ONE]);
+    found(&|findings| pop_messages.is_given(first, (49, 60), findings));
+    assert_eq!(found(&|findings| pop_messages.judge_overlaps(&[], findings)), [ONE, ONE]);
+    assert_eq!(found(&|findings| pop_messages.judge_overlaps(&[1..19, 40..900], findings)), [ONE]);
     pop_messages.is_acknowledged(first, 29);
     assert_eq!(found(&|findings| pop_messages.is_given(first, (70, 80), findings)), [DONE]);
     assert!(
