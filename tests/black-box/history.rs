@@ -240,6 +240,8 @@ fn recover_from_one_survivor(round: usize) {
     assert!(run(&fleet, "inspect", &old[..1], "").1.contains("fenced by"));
     let (is_done, said) = run(&fleet, "recover --yes", &old[..1], "");
     assert!(!is_done && said.contains("is fenced"), "{said}");
+    let (is_done, said) = run(&fleet, "recover --yes --unfence", &old[..1], "");
+    assert!(!is_done && said.contains("the group serves at"), "{said}");
     println!("round {round}: {} messages read back, 0 taken by the old history", held.len());
 }
 
@@ -309,4 +311,64 @@ fn a_raft_group_restored_from_backups_serves_clients_despite_its_lower_term() {
     let leader = fleet.await_leader(GROUP);
     assert!(fleet.process(leader).said("the group was set back"), "its old term has not expired");
     assert_served(&fleet, &[0, 1, 2], &acknowledged);
+}
+
+#[test]
+fn an_abandoned_recovery_is_forgotten_and_a_fenced_store_is_backed_up_and_recovered() {
+    let (mut fleet, acknowledged) = served(3);
+    let (real, forget) = ([0, 1], format!("forgetHistory -g {GROUP}"));
+    let drill = |fleet: &mut Fleet| {
+        (0..3).for_each(|machine| fleet.kill(machine));
+        assert!(run(fleet, "recover --yes", &[2], "").0);
+        fleet.start(2);
+        fleet.await_members(GROUP, &[2]);
+    };
+    let start_fenced = |fleet: &mut Fleet| {
+        for machine in real {
+            fleet.start(machine);
+            fleet.await_role(GROUP, machine, "Fenced");
+            fleet.kill(machine);
+        }
+    };
+    drill(&mut fleet);
+    assert!(fleet.admin(&forget).problem.contains("stop it first"));
+    lose_disk(&mut fleet, 2);
+    start_fenced(&mut fleet);
+    assert!(fleet.order(&forget).contains("has forgotten"));
+    assert!(fleet.order(&forget).contains("knows no history"));
+    (0..3).for_each(|machine| fleet.start(machine));
+    assert_served(&fleet, &[0, 1, 2], &acknowledged);
+    await_copy(&fleet, 2);
+
+    drill(&mut fleet);
+    start_fenced(&mut fleet);
+    lose_disk(&mut fleet, 2);
+    let copy = fleet.directory().join("copy").display().to_string();
+    for line in [
+        format!("backup make --to {copy}"),
+        format!("backup verify --from {copy}"),
+        "recover --yes --unfence".to_owned(),
+    ] {
+        let (is_done, said) = run(&fleet, &line, &[0], "");
+        assert!(is_done, "{said}");
+    }
+    fleet.start(0);
+    assert_served(&fleet, &[0], &acknowledged);
+}
+
+#[test]
+fn an_added_group_gets_the_longer_retention_that_doctor_finds_in_another_group() {
+    let fleet = Fleet::found(&[GROUP, "broker-b"], 1);
+    fleet.order(&format!("updateTopic -c RaftCluster -t {TOPIC}"));
+    fleet.order(&format!(
+        "updateBrokerConfig -b {} -k fileReservedTime -v 8760",
+        fleet.address(GROUP, 0)
+    ));
+    let found = fleet.admin("doctor").printed;
+    assert!(
+        found.contains("fileReservedTime=72 instead of 8760") && found.contains("file has 72"),
+        "{found}"
+    );
+    fleet.order("addBrokerGroup -g broker-b");
+    assert!(!fleet.admin("doctor").printed.contains("instead of 8760"));
 }

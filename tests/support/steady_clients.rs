@@ -9,6 +9,7 @@
 //! | `flow` | answers when more sends were acknowledged |
 //! | `stop` | stops both when all has arrived, and answers with the figures so far |
 //! | `anew` | new clients send and consume one message of the topic whose name ends in `Anew` |
+//! | `drain` | waits until the consumer has what is acknowledged now |
 //! | `queues` | answers with the queue ids of twenty keys in that topic |
 //! | `rates` | answers with pairs of sends a second, with aliases and without |
 //! | `sign USER SECRET`, `tls` | for all clients that start later |

@@ -1,5 +1,6 @@
 //! Runs the manual's operating procedures, with the commands and settings taken from its pages.
 
+mod disasters;
 mod page;
 mod site;
 mod storage;

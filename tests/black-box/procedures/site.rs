@@ -15,7 +15,7 @@ use crate::support::process::Process;
 use crate::support::steady::STEADY;
 use crate::support::steady_clients::{Figures, PATIENT, SHIPPED_DRAIN, SteadyClients};
 
-const SETTINGS: &str = "routeAliasEnable=true\ndrainTimeoutMs=2000\n\
+const SETTINGS: &str = "routeAliasEnable=true\ndrainTimeoutMs=2000\nrestoreQuietMs=0\n\
                         transactionTimeOut=1000\ntransactionCheckInterval=3000\ntransactionCheckMax=100\n";
 pub const BROKER_FILES: [&str; 3] = ["broker-n0.conf", "broker-n1.conf", "broker-n2.conf"];
 
@@ -46,7 +46,7 @@ impl Site {
         Site::with_clients(Cluster::start_as_told(SHIPPED_DRAIN), &[])
     }
 
-    fn with_clients(cluster: Cluster, tuning: &[(&str, &str)]) -> Site {
+    pub fn with_clients(cluster: Cluster, tuning: &[(&str, &str)]) -> Site {
         let mut java = SteadyClients::java("5.5.0", &cluster);
         java.envs(tuning.iter().copied());
         let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-r", "2", "-w", "2"]);
@@ -155,12 +155,22 @@ impl Site {
 
     /// Starts a broker with an empty directory, on a copy of a member's file with more lines.
     pub fn start_another(&mut self, name: &str, lines: &str) -> Process {
+        self.write_another(name, lines);
+        self.start_file(name)
+    }
+
+    /// Writes the file for [`Site::start_another`]. Returns the broker's address.
+    pub fn write_another(&mut self, name: &str, lines: &str) -> String {
         let (file, address) = (format!("{name}.conf"), self.free_address());
         std::fs::copy(self.path(BROKER_FILES[0]), self.path(&file)).unwrap();
         let (port, store) = (address.split_once(':').unwrap().1, self.path(name));
         let store = store.display();
         self.add(&file, &format!("listenPort={port}\nstorePathRootDir={store}\nstorePathCommitLog={store}/commitlog\n{lines}"));
-        let broker = cluster::raftmq(self.cluster.directory(), "broker", &[file]);
+        address
+    }
+
+    pub fn start_file(&self, name: &str) -> Process {
+        let broker = cluster::raftmq(self.cluster.directory(), "broker", &[format!("{name}.conf")]);
         broker.await_line("boot success", BOOT_LIMIT);
         broker
     }

@@ -13,20 +13,20 @@ fn query_of(topic: &str, key: &str) -> serde_json::Value {
     json!({ "topic": topic, "key": key, "maxNum": "32", "beginTimestamp": "0", "endTimestamp": i64::MAX.to_string() })
 }
 
-fn await_finding(cluster: &Cluster, part: &str) {
+pub(super) fn await_finding(cluster: &Cluster, part: &str) {
     poll::until(part, LIMIT, || {
         cluster.ask_admin(&["doctor"]).printed.contains(part).then_some(())
     });
 }
 
-fn await_verified(cluster: &Cluster) {
+pub(super) fn await_verified(cluster: &Cluster) {
     poll::until("the archive is whole", LIMIT, || {
         raftmq(cluster, &["backup", "verify", "-c", FILE]).success().then_some(())
     });
 }
 
 /// Sends messages of a block's size to queue 0 of a topic, all with one key.
-fn fill(cluster: &Cluster, topic: &str, blocks: usize) {
+pub(super) fn fill(cluster: &Cluster, topic: &str, blocks: usize) {
     let mut wire = cluster.connect(leader(cluster));
     for _ in 0..blocks {
         wire.request_send_with(topic, 0, &[("KEYS", "k")], &[b'.'; 260_000]).unwrap();

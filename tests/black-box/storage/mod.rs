@@ -6,6 +6,7 @@ mod damage;
 mod encryption;
 mod histories;
 mod restore;
+mod slips;
 mod tiered;
 
 use std::path::{Path, PathBuf};
@@ -39,7 +40,7 @@ impl Vault {
         vault
     }
 
-    fn archive(&self) -> PathBuf {
+    pub fn archive(&self) -> PathBuf {
         self.0.path().join("archive")
     }
 

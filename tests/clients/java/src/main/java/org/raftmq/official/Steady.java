@@ -94,6 +94,7 @@ final class Steady {
             case "tls" -> usesTls = true;
             case "start" -> start();
             case "flow" -> awaitSends();
+            case "drain" -> awaitDeliveries();
             case "anew" -> sendAndConsumeOnce();
             case "queues" -> {
                 return queuesOfKeys();
@@ -170,6 +171,11 @@ final class Steady {
     private void awaitSends() throws Exception {
         int before = acknowledged.size();
         Cases.await(LIMIT_MS, "more sends", () -> acknowledged.size() > before + 20);
+    }
+
+    private void awaitDeliveries() throws Exception {
+        Set<String> sent = Set.copyOf(acknowledged);
+        Cases.await(LIMIT_MS, "the acknowledged messages", () -> places.keySet().containsAll(sent));
     }
 
     private void take(MessageExt message) {
