@@ -133,11 +133,13 @@ async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
         // Sending on the channel fails if the request was cancelled.
         let _ = tell.send(outcome);
     });
+    // The group may take the reset during the waits below, and this offset from before it would then undo it.
+    let precedes_reset = is_reset_pending(&core.view, &core.consuming, &key);
     for _ in 0..LATE_TRIES {
         core.consuming.commits.settled(Some(&key)).await;
         // The answers below need no proposal, so this member has to make sure that it still leads.
         core.read_barrier().await?;
-        if is_reset_pending(&core.view, &core.consuming, &key) {
+        if precedes_reset || is_reset_pending(&core.view, &core.consuming, &key) {
             return Ok(success());
         }
         let known = || core.view.offset(&key.group, &key.topic, key.queue_id);
