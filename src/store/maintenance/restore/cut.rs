@@ -61,8 +61,6 @@ impl Cut {
 
     /// Replays a local log from its last snapshot to its end.
     pub(crate) fn of_log<D: Disk>(log: &Log<D>, keys: &Keys) -> Result<Cut, RestoreError> {
-        // The replay would log past events as if they happened now.
-        let _silent = tracing::dispatcher::set_default(&tracing::Dispatch::none());
         let mut cut = Cut::after(log.snapshots().latest()?.as_ref(), keys)?;
         let (reader, mut parser) = (log.reader(), EntryParser::default());
         while cut.last.index < log.last_index().0 {
@@ -129,6 +127,8 @@ impl Cut {
         }
         self.stored_ms = stored_ms;
         self.seal = Envelope::of(&entry.payload).ok().map(|it| it.seal).or(self.seal);
+        // The replay would log past events as if they happened now.
+        let _silent = tracing::dispatcher::set_default(&tracing::Dispatch::none());
         if parsed.and_then(|parsed| parsed.apply_to(&mut self.state)).is_err() {
             self.state.leave_out(entry.index, entry.position);
         }
