@@ -294,10 +294,13 @@ impl DiskFile for RealFile {
     }
 }
 
-/// Returns whether the error means that the file system does not support the operation.
+/// Returns whether the error means that the file system or the kernel does not support the operation.
+/// Linux before 4.6 has no `pwritev2`.
 fn is_unsupported(error: &io::Error) -> bool {
     let code = error.raw_os_error();
-    [Errno::INVAL, Errno::OPNOTSUPP].iter().any(|refusal| Some(refusal.raw_os_error()) == code)
+    [Errno::INVAL, Errno::OPNOTSUPP, Errno::NOSYS]
+        .iter()
+        .any(|refusal| Some(refusal.raw_os_error()) == code)
 }
 
 fn write_zeros(handle: &Handle, opened: &OpenFile, range: Range<u64>) -> io::Result<()> {
@@ -317,4 +320,15 @@ fn write_zeros(handle: &Handle, opened: &OpenFile, range: Range<u64>) -> io::Res
         at += step;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_system_call_is_not_a_disk_failure() {
+        assert!(is_unsupported(&Errno::NOSYS.into()));
+        assert!(!is_unsupported(&Errno::IO.into()));
+    }
 }
