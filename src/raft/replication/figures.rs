@@ -1,11 +1,12 @@
 //! Counters and histograms of a member's own work, for monitoring.
 //!
-//! Invariant: only the Raft task updates the metrics, once per entry or fsync, and readers never block.
+//! Invariant: only the Raft task updates the metrics, once per entry or fsync, and readers never wait for the disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use raftmq_base::metrics::histogram::Histogram;
-use tokio::time::Duration;
+use tokio::time::{Duration, Instant};
 
 /// Upper bounds of the buckets for durations, in microseconds.
 const MICROSECONDS: &[u64] = &[
@@ -25,6 +26,7 @@ pub struct ReplicaFigures {
     pub entry_proposals: Histogram,
     /// Payload bytes of an entry that this member proposed.
     pub entry_bytes: Histogram,
+    pub(super) syncing_since: Mutex<Option<Instant>>,
     elections: AtomicU64,
     leaderships: AtomicU64,
     leader_changes: AtomicU64,
@@ -40,6 +42,7 @@ impl Default for ReplicaFigures {
             commit_us: Histogram::new(MICROSECONDS),
             entry_proposals: Histogram::new(PROPOSALS),
             entry_bytes: Histogram::new(BYTES),
+            syncing_since: Mutex::default(),
             elections: AtomicU64::new(0),
             leaderships: AtomicU64::new(0),
             leader_changes: AtomicU64::new(0),
@@ -56,6 +59,12 @@ pub(super) fn microseconds(duration: Duration) -> u64 {
 }
 
 impl ReplicaFigures {
+    /// Returns for how long the present write or fsync of the log has been running.
+    #[doc(hidden)]
+    pub fn sync_pending_for(&self) -> Duration {
+        self.syncing_since.lock().map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
     /// Returns the number of terms in which this member campaigned.
     pub fn elections(&self) -> u64 {
         self.elections.load(Ordering::Relaxed)

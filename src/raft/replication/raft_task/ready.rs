@@ -134,14 +134,12 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         match wanted {
             Durability::Nothing => {}
             Durability::Written => {
+                self.time_sync(now, wanted);
                 let written = self.raft.mut_store().begin_write();
                 self.persist.begin(Box::pin(written), wanted, self.hard_state.durable_term());
             }
             Durability::Durable => {
-                if !self.persist.lacks_space() {
-                    // A retried fsync is still timed from its first attempt.
-                    self.pace_sync(now);
-                }
+                self.time_sync(now, wanted);
                 self.recovery.claims.sync_began(self.raft.store().claim());
                 let synced = self.raft.mut_store().begin_sync();
                 self.persist.begin(Box::pin(synced), wanted, self.hard_state.given().term);
@@ -152,13 +150,12 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Handles the end of a sync.
     pub(super) fn synced(&mut self, released: super::persist::Released) {
         self.hard_state.stored(released.term);
+        let now = Instant::now();
+        *self.figures.syncing_since.lock() = None;
+        self.slow_disk.ended(now);
         if let Some(began) = released.began {
-            let now = Instant::now();
             self.recovery.claims.synced();
             self.figures.sync_us.observe(microseconds(now - began));
-            if self.slow_disk.measures() {
-                self.slow_disk.ended(now);
-            }
         }
         // Report a full disk to the leader before acknowledging the entries.
         self.report_space();

@@ -29,6 +29,8 @@ struct Syncing {
     upto: u64,
     /// How long the fastest follower took to make the same entries durable.
     followed_us: Option<u64>,
+    /// Followers acknowledge without such a sync, so their times are not comparable. It counts only if it hangs.
+    is_background: bool,
 }
 
 /// Measurements of the leader's disk and of its fastest follower.
@@ -73,12 +75,12 @@ impl SlowDiskDetector {
 
     /// Records the start of a leader fsync that covers entries up to `upto`.
     pub fn began(&mut self, now: Instant, upto: u64) {
-        self.syncing = Some(Syncing { began: now, upto, followed_us: None });
+        self.syncing = Some(Syncing { began: now, upto, followed_us: None, is_background: false });
     }
 
-    /// Returns whether the current fsync is being timed.
-    pub fn measures(&self) -> bool {
-        self.syncing.is_some()
+    /// Records the start of a background fsync of a leader with asynchronous flush.
+    pub fn began_in_background(&mut self, now: Instant, upto: u64) {
+        self.syncing = Some(Syncing { began: now, upto, followed_us: None, is_background: true });
     }
 
     /// Returns whether the followers' progress still needs to be sampled for the current fsync.
@@ -99,7 +101,7 @@ impl SlowDiskDetector {
 
     /// Records the end of the fsync. If no follower finished earlier, the followers count as equally slow.
     pub fn ended(&mut self, now: Instant) {
-        let Some(syncing) = self.syncing.take() else { return };
+        let Some(syncing) = self.syncing.take().filter(|it| !it.is_background) else { return };
         let took_us = micros(now - syncing.began);
         self.own_us = average(self.own_us, took_us);
         if took_us >= self.floor_us {
@@ -125,7 +127,9 @@ impl SlowDiskDetector {
     pub fn should_transfer(&mut self, now: Instant) -> bool {
         let mut has_new_sample = std::mem::take(&mut self.has_new_sample);
         let mut lasting = self.slow_syncs >= SYNCS_MIN;
-        if let Some(Syncing { began, followed_us: Some(followed_us), .. }) = self.syncing
+        if let Some(Syncing { began, followed_us: Some(followed_us), is_background, .. }) =
+            self.syncing
+            && (!is_background || now - began >= WINDOW)
             && self.is_slow(micros(now - began), followed_us)
         {
             self.slow_since.get_or_insert(began);
@@ -262,5 +266,17 @@ mod tests {
         assert!(slow_disk.may_lead_again(start + TRANSFER_COOLDOWN));
         let again = run(&mut slow_disk, 300 * MS, 5 * MS, Duration::from_secs(20));
         assert_eq!(again, None, "not within the interval");
+    }
+
+    #[test]
+    fn a_background_fsync_moves_leadership_only_if_it_hangs() {
+        let (mut detector, mut now) = (SlowDiskDetector::new(100), Instant::now());
+        for took in [WINDOW / 2; 10].into_iter().chain([WINDOW]) {
+            detector.began_in_background(now, 1);
+            detector.followed(now, 1);
+            now += took;
+            assert_eq!(detector.should_transfer(now), took == WINDOW);
+            detector.ended(now);
+        }
     }
 }

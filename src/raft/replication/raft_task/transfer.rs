@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::RaftTask;
 use super::duties::Transfer;
+use super::persist::Durability;
 use super::recovery_state::ReportKind;
 use crate::machine::{Refusal, Sequencer};
 use crate::options::FlushMode;
@@ -87,10 +88,19 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 }
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
-    /// Starts timing an fsync for slow-disk detection.
-    pub(super) fn pace_sync(&mut self, now: Instant) {
-        if self.leading.is_some() && self.flush_mode() == FlushMode::Sync {
-            self.slow_disk.began(now, self.raft.store().last_index().0);
+    /// Starts timing a write or an fsync. One that is retried after a full disk is timed from its first attempt.
+    pub(super) fn time_sync(&mut self, now: Instant, kind: Durability) {
+        if self.persist.lacks_space() {
+            return;
+        }
+        *self.figures.syncing_since.lock() = Some(now);
+        let upto = self.raft.store().last_index().0;
+        match (self.leading, self.flush_mode(), kind) {
+            (None, ..) => {}
+            (_, FlushMode::Async, Durability::Durable) => {
+                self.slow_disk.began_in_background(now, upto)
+            }
+            _ => self.slow_disk.began(now, upto),
         }
     }
 

@@ -459,6 +459,12 @@ fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
     gauge("raftmq_raft_commit_lag_entries", help, lag);
     let help = "Committed entries that are not applied yet.";
     gauge("raftmq_raft_apply_lag_entries", help, status.commit.0.saturating_sub(applied));
+    let help = "Seconds for which the present write or sync of the log has been running.";
+    gauge(
+        "raftmq_log_sync_pending_seconds",
+        help,
+        core.replica.figures().sync_pending_for().as_secs(),
+    );
     let help = "Seconds that the machine's clock is ahead of what most members' clocks show.";
     let ahead_ms = core.replica.clock_ahead_ms();
     #[allow(clippy::cast_precision_loss)]
