@@ -46,3 +46,15 @@ pub fn limit_unsent(stream: &TcpStream, bytes_max: u32) {
         tracing::debug!(%error, "a connection has no limit for unsent bytes");
     }
 }
+
+/// Returns how many bytes fill one packet of a connection, up to a jumbo frame.
+#[cfg_attr(madsim, allow(unused_variables))]
+pub fn full_packet_bytes(stream: &TcpStream) -> usize {
+    const ETHERNET_BYTES: usize = 1_460;
+    #[cfg(not(madsim))]
+    if let Ok(bytes) = socket2::SockRef::from(stream).tcp_mss() {
+        const JUMBO_BYTES: usize = 9_216;
+        return JUMBO_BYTES.min(bytes as usize);
+    }
+    ETHERNET_BYTES
+}

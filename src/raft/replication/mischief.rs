@@ -19,6 +19,9 @@ use tokio::time::{Duration, Instant, sleep};
 /// Maximum number of messages per link that are held back for reordering.
 const HELD_MAX: usize = 4;
 
+/// The largest write that passes a link which drops large packets.
+const SMALL_MTU_BYTES: usize = 1_400;
+
 /// Fault rates, per thousand messages.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Mischief {
@@ -42,6 +45,7 @@ thread_local! {
     static HELD: RefCell<BTreeMap<Connection, Vec<Message>>> = const { RefCell::new(BTreeMap::new()) };
     static SLOW_MS: RefCell<BTreeMap<Link, u64>> = const { RefCell::new(BTreeMap::new()) };
     static STALLED_AT: RefCell<BTreeMap<Link, Instant>> = const { RefCell::new(BTreeMap::new()) };
+    static SMALL_MTU: RefCell<Option<(NodeId, String)>> = const { RefCell::new(None) };
     static ENDS_HIDDEN: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -66,6 +70,18 @@ pub fn hide_ends(hidden: bool) {
 /// does this for up to two minutes, which outlasts the simulation run.
 pub fn stall(from: NodeId, to: u64) {
     STALLED_AT.with_borrow_mut(|stalled| stalled.insert((from, to), Instant::now()));
+}
+
+/// Drops large packets between the node with this IP address and its peers.
+pub fn drop_large_packets(node: NodeId, ip: String) {
+    SMALL_MTU.set(Some((node, ip + ":")));
+}
+
+/// Returns whether a write to the address `to` never arrives.
+pub(crate) fn is_too_large(to: &str, bytes: usize) -> bool {
+    let is_hit =
+        |(node, host): &(NodeId, String)| *node == madsim::plugin::node() || to.starts_with(host);
+    bytes > SMALL_MTU_BYTES && SMALL_MTU.with_borrow(|it| it.as_ref().is_some_and(is_hit))
 }
 
 /// Returns the time since the last injected stall.
@@ -100,6 +116,7 @@ pub(crate) async fn until_stalled(
 pub fn stop() {
     set(Mischief::default());
     SLOW_MS.take();
+    SMALL_MTU.take();
     hide_ends(false);
 }
 

@@ -202,6 +202,8 @@ mistakes! {
     FoundsDespiteArchive = "founds-despite-archive",
     /// Retention removes the messages of a restored old moment by their original age.
     ExpiresRestoredMoment = "expires-restored-moment",
+    /// Members send each other no full packets unless they have large entries.
+    SmallProbes = "small-probes",
 }
 
 thread_local! {

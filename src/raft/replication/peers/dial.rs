@@ -34,6 +34,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// An idle connection sends a keepalive at this interval.
 const KEEPALIVE: Duration = Duration::from_millis(500);
+/// A message is padded to a full packet at this interval. A link that drops large packets then stalls like a cut one,
+/// instead of passing heartbeats and votes.
+const FULL_PACKET_PERIOD: Duration = Duration::from_millis(200);
 /// Messages are encoded up to this many bytes before they are written.
 const WRITE_BYTES: usize = 1 << 20;
 /// Minimum and maximum reconnect backoff.
@@ -190,8 +193,13 @@ async fn greet(
             }
         };
         let mut frames = FrameBuffer::default();
+        frames.pad_next(keepalive::full_packet_bytes(tls::socket(&stream)));
         frames.put_plain(&hello());
         let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
+        #[cfg(madsim)]
+        if crate::mischief::is_too_large(address, frames.bytes()) {
+            std::future::pending::<()>().await;
+        }
         let asked = Instant::now();
         write_all(reader.get_mut(), &mut frames, CONNECT_TIMEOUT).await?;
         let answer = reader.next().await?.ok_or(DialError::NoAnswer)?;
@@ -247,10 +255,16 @@ async fn write_loop(
     peer: &Peer,
     queued: &mut mpsc::Receiver<Envelope>,
 ) -> io::Error {
+    let (full_bytes, mut pad_at) =
+        (keepalive::full_packet_bytes(tls::socket(&stream)), Instant::now());
     let (mut reader, mut writer) = tokio::io::split(stream);
     let mut frames = FrameBuffer::default();
     let (mut alarm, mut last_write) = (Alarm::new(), Instant::now());
     loop {
+        if last_write >= pad_at {
+            pad_at = last_write + FULL_PACKET_PERIOD;
+            frames.pad_next(full_bytes);
+        }
         tokio::select! {
             biased;
             closed = closed(&mut reader) => return closed,
@@ -262,6 +276,11 @@ async fn write_loop(
         }
         #[cfg(madsim)]
         crate::mischief::link_delay(peer.id).await;
+        #[cfg(madsim)]
+        if crate::mischief::is_too_large(&peer.address(), frames.bytes()) {
+            sleep(SILENCE_MAX).await;
+            return io::ErrorKind::TimedOut.into();
+        }
         if let Err(error) = write(&mut writer, &mut frames).await {
             return error;
         }
