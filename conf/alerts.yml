@@ -27,6 +27,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} of {{ $labels.node_id }} does not vote."
+      - alert: RaftmqMemberStalled
+        expr: max by (cluster, node_id, member) (raftmq_raft_stalled_seconds > 10 or raftmq_log_sync_pending_seconds > 10)
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.node_id }} stores or applies nothing."
       - alert: RaftmqFollowerBehind
         expr: max by (cluster, node_id, peer) (raftmq_raft_peer_lag_entries) > 10000
         for: 10m

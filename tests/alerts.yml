@@ -4,6 +4,10 @@ tests:
   - name: a group that is well, with a restart and a few refused sends
     interval: 1m
     input_series:
+      - series: 'raftmq_raft_stalled_seconds{cluster="C",node_id="a",member="n0"}'
+        values: 1x60
+      - series: 'raftmq_log_sync_pending_seconds{cluster="C",node_id="a",member="n0"}'
+        values: 1x60
       - series: 'raftmq_raft_serving{cluster="C",node_id="a",member="n0"}'
         values: 1x60
       - series: 'raftmq_raft_peer_connected{cluster="C",node_id="a",member="n0",peer="n1"}'
@@ -45,6 +49,10 @@ tests:
   - name: a group with every fault
     interval: 1m
     input_series:
+      - series: 'raftmq_raft_stalled_seconds{cluster="C",node_id="a",member="n0"}'
+        values: 0x60
+      - series: 'raftmq_log_sync_pending_seconds{cluster="C",node_id="a",member="n0"}'
+        values: 60x60
       - series: 'raftmq_raft_serving{cluster="C",node_id="a",member="n0"}'
         values: 0x60
       - series: 'raftmq_raft_peer_connected{cluster="C",node_id="a",member="n0",peer="n1"}'
@@ -111,6 +119,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a", member: "n0"}
             exp_annotations: {summary: "n0 of a does not vote."}
+      - alertname: RaftmqMemberStalled
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: C, node_id: a, member: n0}
+            exp_annotations: {summary: "n0 of a stores or applies nothing."}
       - alertname: RaftmqFollowerBehind
         eval_time: 30m
         exp_alerts:

@@ -4,6 +4,7 @@
 //! state that this task last published.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use raft_log::{GroupMembers, LogIndex, Position, Term};
@@ -259,6 +260,14 @@ impl<P> ReplicaHandle<P> {
     /// Subscribes to the disk usage of the members needed for a quorum.
     pub fn disks(&self) -> watch::Receiver<GroupDisks> {
         self.inner.disks.group()
+    }
+
+    /// Returns the group's commit index, which may be beyond this member's log.
+    #[doc(hidden)]
+    pub fn group_commit(&self) -> LogIndex {
+        let status = self.inner.status.borrow();
+        let heard = LogIndex(self.inner.roster.leader_commit.load(Ordering::Relaxed));
+        if status.role == Role::Leader { status.commit } else { status.commit.max(heard) }
     }
 
     /// Returns the number of queued proposals.

@@ -29,6 +29,7 @@ use super::failover::Failover;
 use super::gateways::Gateways;
 use super::group_settings::LiveSettings;
 use super::produce::Producing;
+use super::progress::Progress;
 use super::registration::registrar::Registrar;
 use super::retention::kept_topics::KeptTopics;
 use super::static_topics::GroupAddresses;
@@ -97,6 +98,8 @@ pub struct Core {
     pub drain: Drain,
     /// Tracks whether this member is partitioned from its group.
     pub failover: Failover,
+    /// Tracks whether this member applies what its group commits.
+    pub progress: Progress,
     /// True while the broker is stopping.
     pub stopping: watch::Sender<bool>,
 }
@@ -127,6 +130,11 @@ impl Core {
             }
         }
         self.replica.leader_client_addr()
+    }
+
+    /// Returns whether pulls go to the leader, because this member's log does not grow.
+    pub fn forwards_pulls(&self) -> bool {
+        !self.serving() && self.progress.is_stalled() && self.leader_elsewhere().is_some()
     }
 
     /// The address of the group's balancer, if it has one. In a rehearsal's copied file it is the real group's.

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use raft_log::LogIndex;
 use raftmq_grpc::FrontEnd;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
@@ -58,6 +59,7 @@ pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
     let gateway = front_end.as_deref().map(FrontEnd::gateway);
     let (mut status, mut led_at) = (core.status.clone(), Instant::now());
     let (mut known, mut last_leader, mut shedding_since) = (None, None::<String>, None);
+    let mut forwarded_pulls = false;
     while !matches!(timeout(POLL_PERIOD, status.changed()).await, Ok(Err(_))) {
         let name_servers = name_server_list::in_effect(&core);
         if core.registrar.set_addresses(&name_servers) {
@@ -88,8 +90,24 @@ pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
         is_cut_off.store(led_at.elapsed() >= cut_off_after, Ordering::Relaxed);
         let was_led = last_leader.is_some() && led_at.elapsed() < election_timeout / 2;
         expects_leader.store(was_led, Ordering::Relaxed);
+        forwarded_pulls = observe_progress(&core, forwarded_pulls);
         shedding_since = sheds_clients(&core).then(|| shed(&core, shedding_since));
     }
+}
+
+/// Samples this member's progress. Returns whether it forwards pulls now.
+fn observe_progress(core: &Core, forwarded_pulls: bool) -> bool {
+    let committed = if core.is_member() { core.replica.group_commit() } else { LogIndex(0) };
+    core.progress.observe(core.view.applied(), committed, Instant::now());
+    let forwards_pulls = core.forwards_pulls();
+    if forwards_pulls && !forwarded_pulls {
+        tracing::warn!(
+            broker = core.config.broker_name,
+            "this member applies nothing while its group commits: check its disk; pulls go to the leader"
+        );
+        core.consuming.release_waiting();
+    }
+    forwards_pulls
 }
 
 /// Sheds remoting clients, so that they move to other members. Returns the time at which shedding began.

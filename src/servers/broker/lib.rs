@@ -78,6 +78,7 @@ pub mod monitoring;
 pub mod observe;
 mod operate;
 mod produce;
+mod progress;
 mod propose;
 mod registration;
 pub mod released;

@@ -46,6 +46,7 @@ use super::error::BrokerError;
 use super::failover::{self, Failover};
 use super::group_settings::LiveSettings;
 use super::produce::{Producing, forwarding};
+use super::progress::Progress;
 use super::registration::registrar::Registrar;
 use super::registration::{history, name_servers};
 use super::retention::kept_topics::KeptTopics;
@@ -224,6 +225,7 @@ pub async fn start<H: Host>(
         stats: BrokerStats::new(raftmq_base::clock::now_ms()),
         drain: Drain::default(),
         failover: Failover::default(),
+        progress: Progress::new(config.raft_election_timeout_ms),
         stopping: watch::channel(false).0,
         config,
     });

@@ -30,6 +30,9 @@ const ALL_CLOCKS: &str =
 /// Downtime after which a peer link counts as broken. A normal reconnect takes less.
 const LINK_DOWN_AFTER_S: u64 = 3;
 
+/// Time without progress after which a member is reported. A busy disk takes less.
+const STALLED_AFTER_S: u64 = 3;
+
 /// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
@@ -326,6 +329,16 @@ impl<'a> Group<'a> {
             if status.role.eq_ignore_ascii_case("recovering") {
                 let what = "it may have lost votes or entries, so it does not vote yet";
                 let advice = "start all other members: it needs an answer from each of them";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+            let stalled_s =
+                said.runtime.get("raftStalledSeconds").and_then(|it| it.parse::<u64>().ok());
+            if let Some(stalled_s) = stalled_s.filter(|it| *it >= STALLED_AFTER_S) {
+                let what = format!(
+                    "has stored or applied nothing for {stalled_s} s, although entries wait"
+                );
+                let advice =
+                    "its disk hangs or is full: look at dmesg, iostat and df on its machine";
                 findings.push(warning(self.place(*member), what, advice));
             }
             let lag = committed.saturating_sub(status.applied);

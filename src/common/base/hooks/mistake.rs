@@ -204,6 +204,8 @@ mistakes! {
     ExpiresRestoredMoment = "expires-restored-moment",
     /// Members send each other no full packets unless they have large entries.
     SmallProbes = "small-probes",
+    /// A follower that applies nothing keeps answering pulls from its own log.
+    ServesWhileStalled = "serves-while-stalled",
 }
 
 thread_local! {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::Message as _;
+use raft::eraftpb::MessageType;
 use raft_log::{Claim, GroupMembers};
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_base::open_files::{self, OpenFiles};
@@ -255,6 +256,12 @@ impl Acceptor {
             let parcel = wire::decode(frame).map_err(io::Error::other)?;
             if parcel.from() != peer.id || parcel.to() != self.identity.member {
                 return Err(io::Error::other("message has the wrong sender or recipient"));
+            }
+            if let Envelope::Raft(message) = &parcel
+                && message.get_msg_type() == MessageType::MsgHeartbeat
+            {
+                // Noted here, because a hung disk can block the Raft task.
+                self.identity.roster.leader_commit.store(message.index, Ordering::Relaxed);
             }
             let Ok(place) = events.reserve().await else {
                 break; // The member stops.

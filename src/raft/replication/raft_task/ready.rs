@@ -168,6 +168,10 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             let to = message.to;
             self.lineage.stamp(&mut message);
             self.commit_notices.sent(&message);
+            if message.get_msg_type() == MessageType::MsgHeartbeat {
+                // Raft limits `commit` to what the follower has acknowledged, and does not use `index` here.
+                message.index = self.raft.raft.raft_log.committed;
+            }
             if message.get_msg_type() == MessageType::MsgSnapshot {
                 self.peers.send_snapshot(message);
             } else if !self.peers.send(Envelope::Raft(message)) {

@@ -77,8 +77,8 @@ pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
         Ok(CheckedPull { reset: Some(_), .. }) if !core.serving() => {
             refused(core, request, principal, no_leader());
         }
-        // A removed member gets no more messages, and clients may keep its address for half a minute.
-        Ok(_) if !core.serving() && !core.is_member() => {
+        // A removed or stalled member gets no more messages, and clients may keep its address for half a minute.
+        Ok(_) if !core.serving() && !core.is_member() || core.forwards_pulls() => {
             refused(core, request, principal, no_leader())
         }
         // This follower lacks rewritten messages that the leader has, so the consumer would skip them.

@@ -61,6 +61,10 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
         ("raftMembersVersion".to_owned(), members.version.to_string()),
         ("raftUnusedName".to_owned(), MemberName(highest_id.saturating_add(1)).to_string()),
     ]);
+    let stalled = core.progress.stalled_for().max(core.replica.figures().sync_pending_for());
+    if stalled.as_secs() > 0 {
+        info.insert("raftStalledSeconds".to_owned(), stalled.as_secs().to_string());
+    }
     let lineage = core.replica.lineage();
     if let Some(history) = &lineage.watch().borrow().history {
         info.insert("raftHistory".to_owned(), history.to_string());

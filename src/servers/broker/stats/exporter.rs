@@ -3,8 +3,8 @@
 //! The port is open from the very beginning of startup until the end of shutdown, so that a long recovery does not look
 //! like a dead process.
 //!
-//! Invariant: every process that can answer is live. Only a member that takes part in the group and knows the leader
-//! is ready. Behind a balancer it stays ready during a short election.
+//! Invariant: every process that can answer is live. Only a member that takes part in the group, knows the leader
+//! and makes progress is ready. Behind a balancer it stays ready during a short election.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -123,6 +123,9 @@ fn unready(status: &ReplicaStatus, core: &Core) -> Option<&'static str> {
     match (status.role, status.leader) {
         (Role::Recovering, _) => {
             Some("this member may have lost votes or entries and is recovering")
+        }
+        _ if !status.serving && core.progress.is_stalled() => {
+            Some("this member applies nothing while its group commits")
         }
         _ if stays_ready_during_election(core) => None,
         (_, None) => Some("no leader is known"),

@@ -459,6 +459,8 @@ fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
     gauge("raftmq_raft_commit_lag_entries", help, lag);
     let help = "Committed entries that are not applied yet.";
     gauge("raftmq_raft_apply_lag_entries", help, status.commit.0.saturating_sub(applied));
+    let help = "Seconds for which the member has applied nothing while committed entries wait.";
+    gauge("raftmq_raft_stalled_seconds", help, core.progress.stalled_for().as_secs());
     let help = "Seconds for which the present write or sync of the log has been running.";
     gauge(
         "raftmq_log_sync_pending_seconds",

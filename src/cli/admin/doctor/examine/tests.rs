@@ -229,3 +229,10 @@ fn an_unreachable_name_server_is_a_warning_unless_it_is_the_only_one() {
     };
     assert_eq!(one(&none).severity, Severity::Error);
 }
+
+#[test]
+fn doctor_warns_of_a_member_that_makes_no_progress() {
+    let finding = with(|said| drop(said.runtime.insert("raftStalledSeconds".into(), "9".into())));
+    assert_eq!(finding.severity, Severity::Warning);
+    assert!(finding.what.contains("nothing for 9 s"), "{finding:?}");
+}
