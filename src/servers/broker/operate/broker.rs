@@ -8,7 +8,6 @@ use raftmq_net::tls;
 use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
 use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus};
 use raftmq_protocol::fastjson::JsonBody;
-use raftmq_protocol::liveness::NAME_SERVERS_REACHED;
 use raftmq_protocol::names;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::MASTER_ID;
@@ -20,10 +19,10 @@ use raftmq_state_machine::{GroupView, Write};
 use super::retirement::is_retired;
 use crate::answer::{Failure, Outcome, success, success_with};
 use crate::core::Core;
-use crate::disk::DISK_IS_FULL;
 use crate::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::produce::delayed::queue_of_level;
 use crate::registration::{history, name_server_list};
+use crate::role::candidate;
 use crate::stats::counters::{BrokerStats, MidnightTotals, shown_rates};
 use crate::stats::store;
 
@@ -110,10 +109,8 @@ pub fn raft_status(core: &Core) -> Outcome {
     };
     let mut answer = success_with(body.encode());
     answer.ext_fields.insert("members", members.encode().as_str());
-    answer.ext_fields.insert(NAME_SERVERS_REACHED, core.registrar.reached() as u64);
     answer.ext_fields.insert(FILE_SETTINGS, file_settings(core).as_str());
-    answer.ext_fields.insert(LACKS_ARCHIVE, core.lacks_archive());
-    answer.ext_fields.insert(DISK_IS_FULL, core.disk.is_full());
+    candidate::describe(core, &mut answer.ext_fields);
     history::describe(&core.replica, &mut answer);
     Ok(answer)
 }

@@ -1,23 +1,19 @@
 //! Transfers leadership to the member named by `preferredLeaderId`, so that the leaders of several groups stay spread
-//! over the nodes. A leader also transfers if it cannot reach half of its name servers and another member reaches more,
-//! if its config lacks the group's archive and another member's has it, or if its disk is full and another is not.
+//! over the nodes. A leader also transfers to a member with a lower [handicap](super::candidate).
 //!
-//! Invariant: only a serving leader transfers, and only to a member that has been connected and caught up for a while,
-//! never to one that is flapping or stopping. The criteria never undo each other's transfers, and name servers that no
-//! member reaches cause none.
+//! Invariant: only a serving leader transfers. Unless its clients are waiting, the successor has been connected and
+//! caught up for a while, and is neither flapping nor stopping.
 
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::{ExtFields, RemotingCommand};
 use raftmq_protocol::code::request;
-use raftmq_protocol::liveness::NAME_SERVERS_REACHED;
 use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus};
 use tokio::time::{Duration, sleep};
 
+use super::candidate::{self, Candidate, Handicap};
 use crate::core::Core;
-use crate::disk::DISK_IS_FULL;
-use crate::group_settings::LACKS_ARCHIVE;
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,13 +24,17 @@ const LAG_ENTRIES_MAX: u64 = 256;
 
 /// Checks once a second whether leadership should be transferred.
 pub async fn keep_preferred(core: Arc<Core>) {
-    let preferred = core.config.preferred_raft_ids();
     let mut fit = (None, 0);
     loop {
         sleep(POLL_PERIOD).await;
-        let candidate = if core.is_stopping() { None } else { successor(&core, &preferred).await };
+        let found =
+            if core.is_stopping() || !core.serving() { None } else { successor(&core).await };
+        let candidate = found.map(|(id, _)| id);
         fit = if candidate == fit.0 { (candidate, fit.1 + 1) } else { (candidate, 1) };
-        let (Some(member), FIT_POLLS..) = fit else { continue };
+        let Some((member, _)) = found.filter(|(_, is_urgent)| *is_urgent || fit.1 >= FIT_POLLS)
+        else {
+            continue;
+        };
         fit = (None, 0);
         match core.replica.transfer_leader(Some(member)).await {
             Ok(leader) => {
@@ -53,63 +53,40 @@ pub async fn keep_preferred(core: Arc<Core>) {
     }
 }
 
-/// The member that should lead instead of this one, for any of the reasons.
-async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
-    let status = core.status.borrow().clone();
-    let (own, all) = (core.registrar.reached(), core.registrar.addresses().len());
-    let (lacks_archive, is_full) = (core.lacks_archive(), core.disk.is_full());
-    if !lacks_archive
-        && !is_full
-        && !misses_half_of_name_servers(own, all)
-        && better_leader(&status, preferred).is_none()
-    {
+/// Returns the member that should lead instead of this one, and whether clients are waiting for that.
+async fn successor(core: &Core) -> Option<(u64, bool)> {
+    let (status, members, mut report) =
+        (core.status.borrow().clone(), core.members(), ExtFields::default());
+    candidate::describe(core, &mut report);
+    let own = Candidate::read(status.member, &report, &report);
+    if own.handicap == Handicap::default() && better_leader(&status, &own.preferred).is_none() {
         return None;
     }
-    let fit = status
-        .peers
-        .iter()
-        .filter(|peer| can_take_over(&status, peer) && !core.replica.is_fuller(peer.id));
-    let asked = fit.map(|peer| async move {
+    let is_willing =
+        |peer: &PeerStatus| can_take_over(&status, peer) && !core.replica.is_fuller(peer.id);
+    // A member whose disk was slow or is full still serves more than a leader that serves nobody.
+    let is_last_resort = |peer: &PeerStatus| {
+        own.handicap.is_outage() && members.votes(peer.id) && status.reaches(peer)
+    };
+    let ask = async |peer: &PeerStatus| {
         let question = RemotingCommand::request(request::RAFT_STATUS);
-        let answer = core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await;
-        let fields = answer.ok()?.ext_fields;
-        // Earlier releases report none of these fields.
-        let reached =
-            fields.get(NAME_SERVERS_REACHED).and_then(|it| it.parse().ok()).unwrap_or(own);
-        Some(Candidate {
-            id: peer.id,
-            reached,
-            lacks_archive: fields.get(LACKS_ARCHIVE) == Some("true"),
-            is_full: fields.get(DISK_IS_FULL).map_or(is_full, |it| it == "true"),
-        })
-    });
-    let mut members = vec![Candidate { id: status.member, reached: own, lacks_archive, is_full }];
-    members.extend(join_all(asked).await.into_iter().flatten());
-    better_leader(&status, &ranked(preferred, members, all))
-}
-
-struct Candidate {
-    id: u64,
-    /// The number of name servers that the candidate can reach.
-    reached: usize,
-    lacks_archive: bool,
-    is_full: bool,
-}
-
-fn misses_half_of_name_servers(reached: usize, name_servers: usize) -> bool {
-    reached < name_servers && reached * 2 <= name_servers
-}
-
-/// Ranks the members by suitability as leader. `members` must start with the current leader.
-fn ranked(preferred: &[u64], mut members: Vec<Candidate>, all: usize) -> Vec<u64> {
-    // The sort is stable, so among equals the leader stays.
-    members.sort_by_key(|Candidate { id, reached, lacks_archive, is_full }| {
-        let missed = if misses_half_of_name_servers(*reached, all) { all - reached } else { 0 };
-        let preference = preferred.iter().position(|it| it == id).unwrap_or(usize::MAX);
-        // The archive comes before free space, because retention waits for the archive.
-        (missed, *lacks_archive, *is_full, preference)
-    });
-    members.into_iter().map(|member| member.id).collect()
+        let answer =
+            core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await.ok()?;
+        let other = Candidate::read(peer.id, &answer.ext_fields, &report);
+        (is_willing(peer) || other.handicap.ends_outage_of(own.handicap)).then_some(other)
+    };
+    let mut asked =
+        Vec::from_iter(status.peers.iter().filter(|peer| is_willing(peer) || is_last_resort(peer)));
+    // The first among equals is chosen.
+    asked.sort_by_key(|peer| !is_willing(peer));
+    let asked = Vec::from_iter(asked.into_iter().map(|peer| ask(peer)));
+    let others = Vec::from_iter(join_all(asked).await.into_iter().flatten());
+    let next = own.successor(&others)?;
+    let is_urgent = next.handicap.ends_outage_of(own.handicap);
+    if is_urgent {
+        tracing::warn!(broker = core.config.broker_name, handicap = ?own.handicap, "this leader cannot serve");
+    }
+    Some((next.id, is_urgent))
 }
 
 /// The member that should lead instead of this one: the first fit member of `preferred`, unless this member comes
@@ -150,33 +127,6 @@ mod tests {
             peers: peers.collect(),
             ..ReplicaStatus::default()
         }
-    }
-
-    #[test]
-    fn leader_choice_ranks_name_server_reachability_above_the_preferred_leader_setting() {
-        let first = |preferred: &[u64], reached: [usize; 3]| {
-            let member =
-                |(id, reached)| Candidate { id, reached, lacks_archive: false, is_full: false };
-            ranked(preferred, (1..).zip(reached).map(member).collect(), 3)[0]
-        };
-        assert_eq!(first(&[1], [0, 3, 3]), 2);
-        assert_eq!(first(&[1, 3], [1, 2, 2]), 3);
-        assert_eq!(first(&[], [2, 3, 3]), 1, "most name servers know the leader");
-        assert_eq!(first(&[], [0, 0, 0]), 1, "all name servers are down");
-        assert_eq!(first(&[2], [3, 1, 3]), 1, "the preferred member would hand back");
-        assert_eq!(first(&[2], [0, 0, 0]), 2);
-    }
-
-    #[test]
-    fn a_preferred_leader_with_a_full_disk_ranks_below_members_with_free_space() {
-        let first = |preferred: &[u64], full: [bool; 3]| {
-            let member =
-                |(id, is_full)| Candidate { id, reached: 1, lacks_archive: false, is_full };
-            ranked(preferred, (1..).zip(full).map(member).collect(), 1)[0]
-        };
-        assert_eq!(first(&[2], [false, true, false]), 1);
-        assert_eq!(first(&[1], [true, false, false]), 2);
-        assert_eq!(first(&[], [true; 3]), 1, "a transfer would gain nothing");
     }
 
     #[test]
