@@ -6,6 +6,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -19,6 +20,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Duration, sleep, timeout};
+use tokio_util::io::InspectReader;
 
 use super::{FrontEnd, service};
 
@@ -26,10 +28,10 @@ use super::{FrontEnd, service};
 const CALLS_MAX: u32 = 1_024;
 /// Timeout for a new connection's handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// Interval between HTTP/2 keepalive pings to an idle client.
-const PING_INTERVAL: Duration = Duration::from_secs(30);
+/// Interval between HTTP/2 keepalive pings to an idle client. A reply must come within a message's first lease.
+const PING_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for the reply to a keepalive ping.
-const PING_TIMEOUT: Duration = Duration::from_secs(20);
+const PING_TIMEOUT: Duration = Duration::from_secs(48);
 /// A connection is closed when the client's host is unresponsive at the TCP level for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The TCP-level timeout for a load balancer. It is shorter, because the balancer is nearby and its clients reconnect
@@ -197,6 +199,8 @@ async fn serve_calls(
     peer: SocketAddr,
     front_end: Arc<FrontEnd>,
 ) -> Result<(), String> {
+    let reads = front_end.renewals.connection_began(peer);
+    let stream = InspectReader::new(stream, move |_| _ = reads.fetch_add(1, Ordering::Relaxed));
     let answering = Arc::clone(&front_end);
     // Boxed, because hyper and tokio move a call's future several times.
     let service =

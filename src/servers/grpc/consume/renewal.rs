@@ -4,12 +4,14 @@
 //! lease is short, because the response that carries the message can be lost when a leader, front end or connection
 //! fails.
 //!
-//! Invariants: a lease is renewed only while the connection that received the message is open. The client keeps using
-//! the original receipt handle, and the renewal table maps it to the current one.
+//! Invariants: a lease is renewed only if the client was heard on its connection since the lease was granted. A frozen
+//! balancer keeps connections open, so an open one proves nothing. The client keeps using the original receipt handle,
+//! and the renewal table maps it to the current one.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -22,7 +24,11 @@ use crate::wire::{Code, Status};
 
 /// Duration of the first lease of a message that is not consumed in order.
 pub const FIRST_LEASE_MS: i64 = 3_600;
-/// Duration of renewed leases, and of first leases that cannot use `FIRST_LEASE_MS`.
+/// Duration of its renewed leases.
+const STEP_MS: i64 = 10_000;
+/// With more messages under renewal, short leases would load the brokers' logs.
+const SHORT_STEPS_MAX: usize = 32_768;
+/// Duration of leases that cannot be short.
 pub const LEASE_MS: i64 = 60_000;
 const LEASE: Duration = Duration::from_millis(LEASE_MS.cast_unsigned());
 /// Interval between scans for leases that are due.
@@ -41,6 +47,8 @@ const CHANGES_MAX: usize = 8_192;
 pub struct Renewals {
     /// Renewal state per message, indexed by [`key`].
     messages: Mutex<HashMap<String, Renewal>>,
+    /// The number of reads from each open connection.
+    reads: Mutex<HashMap<SocketAddr, Arc<AtomicU64>>>,
     /// Connections closed since the last scan, each with the time window in which responses to it may have been lost.
     ended: Mutex<HashMap<SocketAddr, RangeInclusive<Instant>>>,
 }
@@ -77,6 +85,8 @@ struct Lease {
     handle: Handle,
     granted: Instant,
     length: Duration,
+    /// The number of reads from the client's connection when the lease was granted. `None` without a connection.
+    reads: Option<u64>,
 }
 
 /// A pending change of a lease's duration. Zero releases the message.
@@ -103,7 +113,9 @@ impl Renewals {
     pub fn add(&self, holder: &Arc<LeaseHolder>, handle: Handle) {
         let (key, began) = (key(&holder.group, &holder.topic, &handle.to_string()), Instant::now());
         let length = Duration::from_millis(handle.invisible_ms().unsigned_abs()).min(LEASE);
-        let lease = Arc::new(Some(Lease { handle, granted: began, length }).into());
+        let lease = Arc::new(
+            Some(Lease { handle, granted: began, length, reads: self.reads_from(holder) }).into(),
+        );
         let mut messages = self.messages.lock();
         if messages.len() < MESSAGES_MAX {
             messages.insert(
@@ -127,10 +139,21 @@ impl Renewals {
         Ok(lease.map_or(given, |lease| lease.handle))
     }
 
+    /// Returns the counter for the reads from a new connection.
+    #[cfg(any(not(madsim), test))]
+    pub fn connection_began(&self, peer: SocketAddr) -> Arc<AtomicU64> {
+        Arc::clone(self.reads.lock().entry(peer).or_default())
+    }
+
+    fn reads_from(&self, holder: &LeaseHolder) -> Option<u64> {
+        Some(self.reads.lock().get(&holder.peer)?.load(Ordering::Relaxed))
+    }
+
     /// Records that a connection closed. Messages sent to it within the last `doubt` may be lost, and are released.
     #[cfg(any(not(madsim), test))]
     pub fn connection_ended(&self, peer: SocketAddr, doubt: Duration) {
         let now = Instant::now();
+        self.reads.lock().remove(&peer);
         self.ended.lock().insert(peer, now.checked_sub(doubt).unwrap_or(now)..=now);
     }
 
@@ -138,7 +161,9 @@ impl Renewals {
     fn due(&self, is_alive: impl Fn(&str) -> bool) -> Vec<Change> {
         let (ended, now) = (std::mem::take(&mut *self.ended.lock()), Instant::now());
         let (mut due, mut under_way) = (Vec::new(), 0);
-        self.messages.lock().retain(|_, Renewal { holder, began, plan, lease }| {
+        let mut messages = self.messages.lock();
+        let is_crowded = messages.len() > SHORT_STEPS_MAX;
+        messages.retain(|_, Renewal { holder, began, plan, lease }| {
             if !is_alive(&holder.client_id) || now - *began >= RENEWED_MAX {
                 *plan = Plan::Release;
             } else if let Some(doubt) =
@@ -154,9 +179,12 @@ impl Renewals {
             let Some(held) = lease.as_ref().filter(|it| now < it.granted + it.length) else {
                 return false;
             };
+            let was_heard = || held.reads.is_none() || held.reads != self.reads_from(holder);
             let invisible_ms = match plan {
                 // Renew after a quarter of the lease, so that the remainder outlasts a leader election.
-                Plan::Renew if now >= held.granted + held.length / 4 => LEASE_MS,
+                Plan::Renew if now >= held.granted + held.length / 4 && was_heard() => {
+                    if is_crowded || holder.is_in_order { LEASE_MS } else { STEP_MS }
+                }
                 Plan::Release => 0,
                 Plan::Renew | Plan::Lapse => return true,
             };
@@ -190,12 +218,16 @@ impl Change {
     async fn renew(mut self, front_end: Arc<FrontEnd>) {
         let Some(Lease { handle, .. }) = &*self.lease else { return };
         let (LeaseHolder { group, topic, .. }, granted) = (&*self.holder, Instant::now());
+        let (reads, length) = (
+            front_end.renewals.reads_from(&self.holder),
+            Duration::from_millis(self.invisible_ms.unsigned_abs()),
+        );
         match front_end
             .set_invisible(group, topic, handle, self.invisible_ms, granted + CHANGE_TIMEOUT)
             .await
         {
             Ok(handle) if self.invisible_ms > 0 => {
-                *self.lease = Some(Lease { handle, granted, length: LEASE })
+                *self.lease = Some(Lease { handle, granted, length, reads })
             }
             Err(status) if status.code() != Code::InvalidReceiptHandle => {
                 tracing::debug!(
@@ -261,7 +293,7 @@ mod tests {
         renewals.add(&holder(1, false), handle(1, FIRST_LEASE_MS));
         assert_eq!(due(&renewals, true), []);
         advance(SECOND).await;
-        assert_eq!(due(&renewals, true), [(1, LEASE_MS)]);
+        assert_eq!(due(&renewals, true), [(1, STEP_MS)]);
         assert_eq!(due(&renewals, false), [(1, 0)]);
         advance(3 * SECOND).await;
         assert_eq!(due(&renewals, true), []);
@@ -278,6 +310,17 @@ mod tests {
         renewals.add(&holder(2, false), handle(4, LEASE_MS));
         renewals.connection_ended(former.peer, 5 * SECOND);
         advance(30 * SECOND).await;
-        assert_eq!(due(&renewals, true), [(1, 0), (2, LEASE_MS)]);
+        assert_eq!(due(&renewals, true), [(1, 0), (2, STEP_MS)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_is_not_renewed_while_its_open_connection_is_silent() {
+        let (renewals, holder) = (Renewals::default(), holder(1, false));
+        let reads = renewals.connection_began(holder.peer);
+        renewals.add(&holder, handle(1, FIRST_LEASE_MS));
+        advance(2 * SECOND).await;
+        assert_eq!(due(&renewals, true), []);
+        reads.fetch_add(1, Ordering::Relaxed);
+        assert_eq!(due(&renewals, true), [(1, STEP_MS)]);
     }
 }
