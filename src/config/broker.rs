@@ -28,6 +28,8 @@ settings_with_tls! {
         costly_keys: Vec<String>,
         /// The configured directories for new segments. Empty if the log uses only its main directory.
         segment_paths: Paths,
+        /// The name server that this process hosts.
+        name_server: Option<Box<super::NamesrvConfig>>,
     };
 
     "Identity and network" => {
@@ -49,6 +51,9 @@ settings_with_tls! {
         [Equal, Important] namesrv_addr: Vec<String> = "namesrvAddr", "", "", Any,
             "The name servers, host:port;host:port; this broker registers with every one. \
             Default: the environment's NAMESRV_ADDR.";
+        [Member] namesrv_listen_port: u16 = "namesrvListenPort", "0", "", Between(0, 65_535),
+            "The port of a name server in this process, with this file's bindAddress, accounts and TLS. namesrvAddr \
+             then defaults to this port on the hosts of dLegerPeers. 0: none. (Not a key of RocketMQ.)";
         [Equal] register_name_server_period_ms: u64 = "registerNameServerPeriod", "30000", "ms",
             Between(1_000, 60_000),
             "Interval between this broker's periodic registrations with the name servers. Changes are registered \
@@ -166,14 +171,15 @@ settings_with_tls! {
             "Must be true if a group is configured below: every group is a Raft group. (RocketMQ's default is false.)";
         [Equal, Important] dleger_group: String = "dLegerGroup", "", "", Any,
             "The Raft group's name, the same for all its members, by convention equal to brokerName. Required together \
-             with dLegerPeers and dLegerSelfId; a file with none of the three starts a single-member group without \
+             with dLegerPeers; a file with neither of them nor dLegerSelfId starts a single-member group without \
              replication.";
         [Equal, Important] dleger_peers: Vec<PeerAddress> = "dLegerPeers", "", "", Any,
             "The initial members, n0-host:port;n1-host:port;n2-host:port. These are the Raft transport ports, which \
              must differ from every listenPort.";
         [Member, Important] dleger_self_id: String = "dLegerSelfId", "", "", Any,
             "The member of dLegerPeers that uses this file. At the name server the leader has \
-             brokerId 0, and a follower its member number plus one.";
+             brokerId 0, and a follower its member number plus one. Default: the member that has an address of this \
+             machine, which is then also the default of brokerIP1.";
         [Member] raft_joins_group: bool = "raftJoinsGroup", "false", "", Any,
             "If true, a member with an empty directory does not bootstrap a group. It contacts the other members in \
              dLegerPeers, and waits until raftmq admin addMember or replaceMember has added it. Set it on every member \

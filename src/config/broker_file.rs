@@ -3,7 +3,7 @@
 use super::budget::ENTRY_BYTES_MAX;
 use super::{
     BrokerConfig, Configuration, Environment, KeySpec, KeyTrait, MetricsExporterType, PeerAddress,
-    Problem, Properties, Setting as _, Warning, access, alone, broker_rules, storage,
+    Problem, Properties, Setting as _, Warning, access, alone, broker_rules, shared_file, storage,
 };
 
 /// Read-only keys that a broker reports with its settings. Their values depend on its current role.
@@ -71,6 +71,7 @@ impl BrokerConfig {
                 "metricsPromExporterPort",
                 if is_exported { self.metrics_prom_exporter_port } else { 0 },
             ),
+            ("namesrvListenPort", self.namesrv_listen_port),
             ("mqttPort", self.mqtt_port),
             ("amqpPort", self.amqp_port),
         ];
@@ -121,6 +122,7 @@ impl Configuration for BrokerConfig {
         properties: &Properties,
         environment: &Environment,
     ) -> Result<(Self, Vec<Warning>), Problem> {
+        let properties = &shared_file::complete(properties, environment)?;
         let (mut config, mut warnings) =
             BrokerConfig::read_among(Self::keys(), properties, environment)?;
         storage::check_separators(properties)?;
@@ -128,6 +130,7 @@ impl Configuration for BrokerConfig {
             let fix = "name the balancer's host:port, or remove groupAddressOnly".to_owned();
             return Err(Problem::Missing { key: "groupAddress", fix });
         }
+        config.name_server = shared_file::name_server(&config, properties, environment)?;
         config.segment_paths = storage::segment_paths(&config, properties, &mut warnings);
         config.costly_keys =
             warnings.iter().filter_map(dangerous_ignored_key).map(str::to_owned).collect();

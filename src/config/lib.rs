@@ -38,6 +38,7 @@ mod proxy;
 mod reference;
 pub mod released;
 mod setting;
+mod shared_file;
 mod storage;
 mod table;
 mod tls;

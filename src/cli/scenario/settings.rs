@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use raftmq_base::text_file;
-use raftmq_config::{BrokerConfig, Configuration as _, Environment, KeyTrait, Properties, Warning};
+use raftmq_config::{
+    BrokerConfig, Configuration as _, Environment, KeyTrait, PeerAddress, Properties, Setting as _,
+    Warning,
+};
 
 /// Prefixes of deployment-specific keys, which name other machines, open ports or start processes. Like per-member
 /// keys, they are not imported.
@@ -52,7 +55,14 @@ impl Settings {
     }
 
     pub(crate) fn parse(text: &str) -> Result<Settings, String> {
-        let file = Properties::parse(text).map_err(|error| error.to_string())?;
+        let mut file = Properties::parse(text).map_err(|error| error.to_string())?;
+        // A file that all members share names none of them, and this machine need not be one.
+        if file.get("dLegerSelfId").is_none_or(str::is_empty)
+            && let Some(Ok(peers)) = file.get("dLegerPeers").map(Vec::<PeerAddress>::parse)
+            && let Some(first) = peers.first()
+        {
+            file.set("dLegerSelfId", &first.name);
+        }
         let (config, warnings) = BrokerConfig::with_warnings(&file, &Environment::fixed())
             .map_err(|error| error.to_string())?;
         let is_taken = |key: &str| {
