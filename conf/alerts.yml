@@ -33,6 +33,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} of {{ $labels.node_id }} stores or applies nothing."
+      - alert: RaftmqGroupAddressFailing
+        expr: max by (cluster, node_id, member) (raftmq_group_address_failing) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.node_id }} does not find its group at groupAddress."
       - alert: RaftmqFollowerBehind
         expr: max by (cluster, node_id, peer) (raftmq_raft_peer_lag_entries) > 10000
         for: 10m

@@ -26,6 +26,7 @@ use raftmq_config::{
 use raftmq_daemon::logging::Logging;
 use raftmq_daemon::stop::StopRequest;
 use raftmq_daemon::{spare_thread, watchdog};
+use raftmq_floating_ip::{FloatingIp, capabilities, guard};
 use raftmq_grpc::{Proxy, ProxyError};
 use raftmq_harness::quickstart;
 use raftmq_namesrv::{NameServer, NamesrvError};
@@ -86,6 +87,14 @@ enum Command {
     /// Kills its parent process if the parent hangs; brokers start it automatically.
     #[command(name = watchdog::SUBCOMMAND, hide = true)]
     Watchdog(WatchdogArgs),
+    /// Removes the group's address when its parent process dies; a leader starts it automatically.
+    #[command(name = guard::SUBCOMMAND, hide = true)]
+    AddressGuard {
+        /// The address.
+        ip: std::net::Ipv4Addr,
+        /// Its network interface.
+        interface: String,
+    },
     /// Prints a shell completion script.
     Completion(CompletionArgs),
 }
@@ -219,12 +228,17 @@ fn main() -> ExitCode {
         Command::Disk(arguments) => raftmq_offline::disk::run(&arguments),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
-        Command::Console(tool) => tool.run(raftmq_admin::console::run),
+        Command::Console(tool) => {
+            drop_capabilities();
+            tool.run(raftmq_admin::console::run)
+        }
         Command::Quickstart(tool) => tool.run(quickstart::run),
         Command::Chaos(arguments) => raftmq_harness::chaos::run(arguments),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))
         }
+        Command::AddressGuard { ip, interface } => guard::run(&FloatingIp { ip, interface })
+            .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS),
         Command::Mirror(tool) => tool.run(raftmq_mirror::run),
         Command::Completion(arguments) => completion(&arguments),
     }
@@ -383,6 +397,9 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
         return print(text);
     }
     let configs = Vec::from_iter(brokers.into_iter().map(|(_, config)| config));
+    if configs.iter().all(|config| config.held_address().is_none()) {
+        drop_capabilities();
+    }
     if let Some(first) = configs.iter().find(|config| !config.log_dir.as_os_str().is_empty()) {
         let name = format!("broker-{:05}", first.listen_port);
         if let Err(code) = redirect_logging(logging, &first.log_dir, &name, first.log_files_max) {
@@ -405,6 +422,13 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
         raftmq_broker::run(configs, stop.received()).await
     };
     run(brokers, BrokerError::exit_code)
+}
+
+/// Gives up what the broker's unit grants for holding an address. Call it before any thread starts.
+fn drop_capabilities() {
+    if let Err(error) = capabilities::give_up() {
+        tracing::warn!(%error, "this process keeps network capabilities that it does not need");
+    }
 }
 
 /// Starts a watchdog that kills this process if it hangs, provided that any of its brokers sets `watchdogTimeoutMs`.

@@ -4,6 +4,8 @@ tests:
   - name: a group that is well, with a restart and a few refused sends
     interval: 1m
     input_series:
+      - series: 'raftmq_group_address_failing{cluster="C",node_id="a",member="n0"}'
+        values: 0x60
       - series: 'raftmq_raft_stalled_seconds{cluster="C",node_id="a",member="n0"}'
         values: 1x60
       - series: 'raftmq_log_sync_pending_seconds{cluster="C",node_id="a",member="n0"}'
@@ -49,6 +51,8 @@ tests:
   - name: a group with every fault
     interval: 1m
     input_series:
+      - series: 'raftmq_group_address_failing{cluster="C",node_id="a",member="n0"}'
+        values: 1x60
       - series: 'raftmq_raft_stalled_seconds{cluster="C",node_id="a",member="n0"}'
         values: 0x60
       - series: 'raftmq_log_sync_pending_seconds{cluster="C",node_id="a",member="n0"}'
@@ -124,6 +128,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: C, node_id: a, member: n0}
             exp_annotations: {summary: "n0 of a stores or applies nothing."}
+      - alertname: RaftmqGroupAddressFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: C, node_id: a, member: n0}
+            exp_annotations: {summary: "n0 of a does not find its group at groupAddress."}
       - alertname: RaftmqFollowerBehind
         eval_time: 30m
         exp_alerts:

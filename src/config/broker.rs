@@ -74,11 +74,18 @@ settings_with_tls! {
              limit. (Not a key of RocketMQ.)";
     }
 
-    "Behind a load balancer" => {
+    "One address for the group" => {
         [Equal] group_address: Address = "groupAddress", "", "", Any,
-            "The host:port of a load balancer in front of this group's members. Stock clients get it as the master's \
-             address, so they need neither a new route after a failover nor route aliases. Set the same value on all \
-             members of a group. The leader's value applies.";
+            "The host:port that the leader holds, or that of a load balancer in front of this group's members. Stock \
+             clients get it as the master's address, so they need neither a new route after a failover nor route \
+             aliases. Set the same value on all members of a group. The leader's value applies.";
+        [Equal] group_address_held_by_leader: bool = "groupAddressHeldByLeader", "false", "", Any,
+            "Whether the leader puts groupAddress on its own network interface, once all voters have this setting. It \
+             must be an unused IPv4 address of the members' subnet, with listenPort. The process needs CAP_NET_ADMIN \
+             and CAP_NET_RAW.";
+        [Equal] group_address_check_enable: bool = "groupAddressCheckEnable", "true", "", Any,
+            "Whether members and doctor connect to groupAddress, and report if this group does not answer there. \
+             Switch it off if only clients can reach the load balancer.";
         [Equal] group_address_only: bool = "groupAddressOnly", "false", "", Any,
             "Whether routes for applications list only groupAddress and no member addresses. Use it for clients that \
              cannot reach the members, or should not wait for an unresponsive member. The leader's value applies.";

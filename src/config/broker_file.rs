@@ -126,10 +126,7 @@ impl Configuration for BrokerConfig {
         let (mut config, mut warnings) =
             BrokerConfig::read_among(Self::keys(), properties, environment)?;
         storage::check_separators(properties)?;
-        if config.group_address_only && config.group_address.0.is_none() {
-            let fix = "name the balancer's host:port, or remove groupAddressOnly".to_owned();
-            return Err(Problem::Missing { key: "groupAddress", fix });
-        }
+        super::group_address::check(&config)?;
         config.name_server = shared_file::name_server(&config, properties, environment)?;
         config.segment_paths = storage::segment_paths(&config, properties, &mut warnings);
         config.costly_keys =

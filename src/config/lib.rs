@@ -30,6 +30,7 @@ mod delay_levels;
 mod environment;
 mod error;
 pub mod group;
+mod group_address;
 mod ignored;
 mod namesrv;
 pub mod preflight;
@@ -134,10 +135,10 @@ fn interpret<C: Configuration>(
     Ok((config, warnings))
 }
 
-/// Checks brokers that are to run in one process: no two may share a port or a directory.
+/// Checks brokers that are to run in one process: no two may share a port, a directory or a held address.
 pub fn check_together(brokers: &[(String, BrokerConfig)]) -> Result<(), ConfigError> {
     let mut ports: BTreeMap<u16, &str> = BTreeMap::new();
-    let mut directories = BTreeMap::new();
+    let (mut directories, mut held) = (BTreeMap::new(), BTreeMap::new());
     for (origin, config) in brokers {
         let clash = |key, value: String, other: &str, fix: &str| ConfigError {
             origin: origin.clone(),
@@ -153,6 +154,16 @@ pub fn check_together(brokers: &[(String, BrokerConfig)]) -> Result<(), ConfigEr
                 let fix = "use each port for one key of one broker";
                 return Err(clash(key, port.to_string(), other, fix));
             }
+        }
+        if let Some(address) = config.held_address()
+            && let Some(other) = held.insert(*address.ip(), origin)
+        {
+            return Err(clash(
+                "groupAddress",
+                address.ip().to_string(),
+                other,
+                "give each group its own IP address",
+            ));
         }
         let directory = &config.store_path_root_dir;
         if let Some(other) = directories.insert(directory.clone(), origin) {

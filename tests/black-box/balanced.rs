@@ -13,7 +13,8 @@ use crate::support::poll;
 use crate::support::wire::{Answer, Wire};
 
 /// No test connects to the address.
-const BALANCED: &str = "groupAddress=mq.invalid:10911\ngroupAddressOnly=true\n";
+const BALANCED: &str =
+    "groupAddress=mq.invalid:10911\ngroupAddressOnly=true\ngroupAddressCheckEnable=false\n";
 const LIMIT: Duration = Duration::from_secs(60);
 const NOT_AVAILABLE: i32 = 14;
 const IDS_CHANGED: i32 = 40;

@@ -41,6 +41,7 @@ const TUNING: &[(&str, &[&str])] = &[
     ("compactionLiveBytesMax", &["8192"]),
     ("exactlyOnceBytesMax", &["1500"]),
     ("mqttKeepAliveMax", &["5"]),
+    ("groupAddressCheckEnable", &["false"]),
 ];
 
 /// Returns the configuration lines for a machine's member of a group.

@@ -11,7 +11,7 @@ const NOT_DRAWN: &[(&str, &str)] = &[
     ("the simulation has no TLS and no HTTP", "tls* grpcServerPort metrics* console* objectStore*"),
     (
         "a simulated machine has one address, and no process of the operating system",
-        "bindAddress vipChannelEnable watchdogTimeoutMs logDir logFilesMax namesrvListenPort",
+        "bindAddress vipChannelEnable watchdogTimeoutMs logDir logFilesMax namesrvListenPort groupAddressHeldByLeader",
     ),
     ("no balancer is simulated", "groupAddressOnly proxyProtocolAddresses"),
     ("a run sets the field itself, below the key's minimum", "memoryBudgetBytes sendQueueBytesMax"),

@@ -285,6 +285,7 @@ impl<'a> PermissionCollector<'a> {
             | request::CONTROLLER_ELECT_MASTER
             | request::CHECK_TRANSACTION_STATE
             | request::COMPARE_STATE
+            | request::GET_HELD_CONNECTIONS
             | request::TRANSFER_LEADER
             | request::RAISE_FEATURE_LEVEL
             | request::CHANGE_MEMBERS

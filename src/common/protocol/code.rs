@@ -199,6 +199,8 @@ pub mod request {
         STORE_SUBSCRIPTIONS = 9042,
         /// raftmq extension: the leader executes the [`crate::gateway::operation::Operation`] in the body. No fields.
         UPDATE_GATEWAY = 9043,
+        /// raftmq extension: a follower asks for the TCP connections at the address that the leader holds.
+        GET_HELD_CONNECTIONS = 9044,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
         PEEK_MESSAGE = 200_052,

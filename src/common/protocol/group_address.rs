@@ -1,6 +1,6 @@
-//! Header fields for a broker group's load balancer address, which forwards to any ready member.
+//! Header fields for a broker group's address, which its leader or a load balancer holds.
 
-/// In a leader's registration: the load balancer's address.
+/// In a leader's registration and in the response to `RAFT_STATUS`: the group's address.
 pub const ADDRESS: &str = "raftGroupAddress";
 /// In a leader's registration: the broker id under which routes list the leader's direct address. Absent if routes list
 /// only the load balancer.

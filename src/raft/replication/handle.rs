@@ -114,6 +114,8 @@ impl ReplicaStatus {
 pub(super) enum Command {
     ReadIndex(oneshot::Sender<Result<LogIndex, Refusal>>),
     TransferLeader { to: Option<u64>, reply: oneshot::Sender<Result<u64, Refusal>> },
+    ConfirmLead(oneshot::Sender<Result<LogIndex, Refusal>>),
+    Resign,
     GiveUpLeading,
     ChangeMembers(Reconfiguration, ChangeReply),
     Shutdown(oneshot::Sender<()>),
@@ -295,6 +297,12 @@ impl<P> ReplicaHandle<P> {
         self.ask(Command::ReadIndex).await
     }
 
+    /// Waits until a majority has confirmed that this member leads. Unlike a read index, this waits for no disk.
+    #[doc(hidden)]
+    pub async fn confirm_lead(&self) -> Result<(), Refusal> {
+        self.ask(Command::ConfirmLead).await.map(drop)
+    }
+
     /// Hands leadership to `to`, or to the connected member whose log is most complete. Returns the
     /// id of the new leader.
     ///
@@ -303,6 +311,13 @@ impl<P> ReplicaHandle<P> {
     /// within [`handover_limit`](super::handover_limit): this member still leads, and serves.
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<u64, Refusal> {
         self.ask(|reply| Command::TransferLeader { to, reply }).await
+    }
+
+    /// Stops leading without a successor, so that the others hold an election. This needs no message to arrive.
+    #[doc(hidden)]
+    pub async fn resign(&self) {
+        // A member whose Raft task has exited does not lead.
+        let _ = self.inner.commands.send(Command::Resign).await;
     }
 
     /// Tells the peers not to hand leadership to this member any more, because it is about to stop.

@@ -27,6 +27,7 @@ use super::disk::LogDisk;
 use super::drain::Drain;
 use super::failover::Failover;
 use super::gateways::Gateways;
+use super::group_address::GroupAddress;
 use super::group_settings::LiveSettings;
 use super::produce::Producing;
 use super::progress::Progress;
@@ -98,6 +99,8 @@ pub struct Core {
     pub drain: Drain,
     /// Tracks whether this member is partitioned from its group.
     pub failover: Failover,
+    /// What this member knows about the group's address.
+    pub address: GroupAddress,
     /// Tracks whether this member applies what its group commits.
     pub progress: Progress,
     /// True while the broker is stopping.
@@ -137,7 +140,7 @@ impl Core {
         !self.serving() && self.progress.is_stalled() && self.leader_elsewhere().is_some()
     }
 
-    /// The address of the group's balancer, if it has one. In a rehearsal's copied file it is the real group's.
+    /// The group's address, if it has one. In a rehearsal's copied file it is the real group's.
     pub fn group_address(&self) -> Option<&str> {
         self.config.group_address.0.as_deref().filter(|_| !is_rehearsal(&self.replica))
     }

@@ -339,6 +339,7 @@ async fn call_handler(
         request::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(core),
         request::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
         request::GET_READ_INDEX => follower_read::read_index(&core.replica).await,
+        request::GET_HELD_CONNECTIONS => Ok(core.address.answer_follower(command)),
         request::RAFT_STATUS => broker::raft_status(core),
         request::COMPARE_STATE => consistency::comparison::answer(core, command).await,
         request::RAISE_FEATURE_LEVEL => role::feature_level::raise_on_request(core).await,

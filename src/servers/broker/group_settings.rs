@@ -21,6 +21,7 @@ use tokio::time::{Duration, sleep};
 
 use super::audit_record::{Operator, on_behalf};
 use super::core::Core;
+use super::group_address::{self, HELD_KEY};
 use super::registration::name_server_list;
 use super::role::duties::bootstrap;
 
@@ -167,6 +168,7 @@ pub async fn adopt_files(core: Arc<Core>, term: Term) {
         let stored = core.stored_settings();
         let has_news = !pending(core.live.own(), &stored).is_empty()
             || has_new_voters(&stored, core.members().version)
+            || group_address::agreed(&core) != group_address::offered(&core)
             || name_server_list::is_outdated(&core, [&own_list].into_iter());
         if has_news && core.view.level() >= level::GROUP_SETTINGS {
             adopt(&core, &own_list).await;
@@ -198,6 +200,15 @@ async fn adopt(core: &Core, own_list: &String) {
     let lists = files.iter().filter_map(|file| file.get(name_server_list::KEY));
     if name_server_list::is_outdated(core, lists.chain([own_list])) {
         settings.insert(name_server_list::KEY.to_owned(), StoredSetting::default());
+    }
+    let held = group_address::offered(core);
+    if group_address::agreed(core) != held
+        && files.iter().all(|file| file.get(HELD_KEY).map_or("", String::as_str) == held)
+    {
+        settings.insert(
+            HELD_KEY.to_owned(),
+            StoredSetting { value: held.to_owned(), ..StoredSetting::default() },
+        );
     }
     let changes =
         |key: &&String| stored.get(*key).is_some_and(|old| old.value != settings[*key].value);

@@ -55,6 +55,7 @@ mod fields;
 mod follower_read;
 mod forward;
 mod gateways;
+mod group_address;
 mod group_settings;
 mod static_topics;
 mod stats;

@@ -44,6 +44,7 @@ use super::dispatch::Dispatcher;
 use super::drain::Drain;
 use super::error::BrokerError;
 use super::failover::{self, Failover};
+use super::group_address::{self, GroupAddress};
 use super::group_settings::LiveSettings;
 use super::produce::{Producing, forwarding};
 use super::progress::Progress;
@@ -158,6 +159,11 @@ pub async fn start<H: Host>(
     };
     let open::Store { mut log, group, storage, key_file } =
         open::open(host, &config, &effects, &mut options, distrust).await?;
+    #[cfg(not(madsim))]
+    let floating_ip = match log.history_file().load() {
+        Ok(Some(record)) if record.history.is_rehearsal() => None,
+        _ => group_address::hold::prepare(&config)?,
+    };
     let gateway_ports = gateways::listen(&config, secured.clients.clone()).await?;
     let live = LiveSettings::new(GroupSettings::of(&config));
     let root = &config.store_path_root_dir;
@@ -225,6 +231,7 @@ pub async fn start<H: Host>(
         stats: BrokerStats::new(raftmq_base::clock::now_ms()),
         drain: Drain::default(),
         failover: Failover::default(),
+        address: GroupAddress::default(),
         progress: Progress::new(config.raft_election_timeout_ms),
         stopping: watch::channel(false).0,
         config,
@@ -236,8 +243,8 @@ pub async fn start<H: Host>(
     if let Some(exporter) = &exporter {
         exporter.attach_broker(&core);
     }
-    let heartbeats = RemotingClient::secured(ClientOptions::default(), security, None);
-    let registering = Some(tokio::spawn(name_servers::run(core.clone(), heartbeats)));
+    let new_client = || RemotingClient::secured(ClientOptions::default(), security.clone(), None);
+    let registering = Some(tokio::spawn(name_servers::run(core.clone(), new_client())));
     let mut tasks = Vec::from([
         tokio::spawn(pull::answer_woken(core.clone())),
         tokio::spawn(forwarding::run(core.clone())),
@@ -272,6 +279,14 @@ pub async fn start<H: Host>(
     if core.config.route_alias_enable {
         tasks.push(tokio::spawn(aliases::keep_registered(core.clone())));
     }
+    if core.group_address().is_some() && core.config.group_address_check_enable {
+        tasks.push(tokio::spawn(group_address::check::run(core.clone(), security.clone())));
+    }
+    #[cfg(not(madsim))]
+    tasks.extend(
+        floating_ip
+            .map(|it| tokio::spawn(group_address::hold::run(core.clone(), it, new_client()))),
+    );
     // Opened last, after this broker has all its configured ports.
     #[cfg(not(madsim))]
     vip_port::open(&core.config, &host.disk(), &server).await;

@@ -143,6 +143,7 @@ fn row(code: i32) -> (Option<HandledBy>, Purpose) {
         | request::SEND_REPLY_MESSAGE_V2
         | request::CHECK_TRANSACTION_STATE
         | request::COMPARE_STATE
+        | request::GET_HELD_CONNECTIONS
         | request::CHECK_ACCESS => (Some(HandledBy::Anyone), Purpose::Other),
         _ => (None, Purpose::Other),
     }

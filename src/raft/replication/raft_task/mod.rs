@@ -590,10 +590,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     fn take_command(&mut self, command: Option<Command>) {
         match command {
             Some(Command::ReadIndex(reply)) if self.leading.is_some() => self.reads.push(reply),
-            Some(Command::ReadIndex(reply)) => {
+            Some(Command::ConfirmLead(reply)) if self.leading.is_some() => {
+                self.reads.confirm(reply)
+            }
+            Some(Command::ReadIndex(reply) | Command::ConfirmLead(reply)) => {
                 let _ = reply.send(Err(self.not_leader()));
             }
             Some(Command::TransferLeader { to, reply }) => self.start_transfer(to, Some(reply)),
+            Some(Command::Resign) => self.resign(),
             Some(Command::GiveUpLeading) => self.give_up_leading(),
             Some(Command::ChangeMembers(change, reply)) => self.members.ask(change, reply),
             Some(Command::Shutdown(reply)) => self.start_stop(Some(reply)),

@@ -21,6 +21,8 @@ pub(super) struct Reads {
     asked: VecDeque<(u64, Vec<Reply>)>,
     /// Confirmed reads that wait for their index to be applied; ascending.
     confirmed: VecDeque<(LogIndex, Vec<Reply>)>,
+    /// Callers that wait only for the confirmation of a round.
+    confirming: Vec<(u64, Reply)>,
     rounds: u64,
 }
 
@@ -30,9 +32,16 @@ impl Reads {
         self.gathered.push(reply);
     }
 
+    /// Answers as soon as the next round is confirmed.
+    pub fn confirm(&mut self, reply: Reply) {
+        self.confirming.push((self.rounds + 1, reply));
+    }
+
     /// Starts a round with all gathered reads. Returns the round's number as the context for raft.
     pub(super) fn ask(&mut self) -> Option<Vec<u8>> {
-        if self.gathered.is_empty() {
+        if self.gathered.is_empty()
+            && self.confirming.last().is_none_or(|(round, _)| *round <= self.rounds)
+        {
             return None;
         }
         self.rounds += 1;
@@ -44,6 +53,9 @@ impl Reads {
     pub fn confirmed(&mut self, context: &[u8], index: LogIndex, applied: LogIndex) {
         let Ok(round) = context.try_into().map(u64::from_be_bytes) else { return };
         // A confirmed round also confirms the earlier ones.
+        for (_, reply) in self.confirming.extract_if(.., |(asked, _)| *asked <= round) {
+            let _ = reply.send(Ok(index));
+        }
         while self.asked.front().is_some_and(|(asked, _)| *asked <= round) {
             if let Some((_, replies)) = self.asked.pop_front() {
                 let last = self.confirmed.back();
@@ -73,7 +85,10 @@ impl Reads {
     /// Leadership ended. Fails all unconfirmed reads. Confirmed reads are still answered.
     pub fn fail(&mut self, refusal: &Refusal) {
         let asked = self.asked.drain(..).flat_map(|(_, replies)| replies);
-        for reply in asked.chain(self.gathered.drain(..)) {
+        for reply in asked
+            .chain(self.gathered.drain(..))
+            .chain(self.confirming.drain(..).map(|(_, reply)| reply))
+        {
             let _ = reply.send(Err(refusal.clone()));
         }
     }
@@ -115,5 +130,18 @@ mod tests {
         reads.fail(&Refusal::NotLeader { leader: Some(2) });
         assert!(asked_answer.try_recv().unwrap().is_err());
         assert!(gathered_answer.try_recv().unwrap().is_err());
+    }
+
+    #[test]
+    fn a_lead_is_confirmed_by_a_later_round_without_waiting_for_apply() {
+        let (mut reads, (reply, mut answer)) = (Reads::default(), oneshot::channel());
+        reads.push(oneshot::channel().0);
+        let earlier = reads.ask().unwrap();
+        reads.confirm(reply);
+        let round = reads.ask().unwrap();
+        reads.confirmed(&earlier, LogIndex(5), LogIndex(0));
+        assert!(answer.try_recv().is_err() && reads.ask().is_none());
+        reads.confirmed(&round, LogIndex(5), LogIndex(0));
+        assert!(answer.try_recv().unwrap().is_ok());
     }
 }

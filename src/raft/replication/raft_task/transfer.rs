@@ -141,6 +141,17 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.set_yields(self.transfer.is_some());
     }
 
+    /// Does nothing unless the connected peers are a majority by themselves.
+    pub(super) fn resign(&mut self) {
+        let is_other = |id| id != self.options.member && self.is_connected(id);
+        if self.leading.is_some() && self.members.current.is_quorum(is_other) {
+            self.step_down();
+            let raft = &mut self.raft.raft;
+            // The longest timeout, so that the others campaign first.
+            raft.set_randomized_election_timeout(2 * raft.election_timeout() - 1);
+        }
+    }
+
     pub(super) fn give_up_leading(&mut self) {
         self.recovery.yields_for_good = true;
         self.set_yields(true);

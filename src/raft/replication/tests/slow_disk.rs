@@ -123,3 +123,23 @@ async fn a_deposed_leader_stops_serving_while_its_disk_stalls() {
     successor.write_all(&frames.take_chunks().concat()).await.unwrap();
     cluster.wait_status(1, "it to step down", |it| !it.serving && it.leader == Some(2)).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_resigns_only_if_the_others_are_a_majority() {
+    for is_whole in [true, false] {
+        let settings = Settings { election_timeout_ms: 600_000, ..Settings::default() };
+        let mut cluster = Cluster::running_on(settings, |_| HeldDisk::default()).await;
+        let leader = cluster.leader().await;
+        cluster.converge(leader).await;
+        if !is_whole {
+            cluster.kill(leader % 3 + 1).await;
+        }
+        cluster
+            .wait_status(leader, "its connections", |it| {
+                it.peers.iter().all(|peer| peer.connected) == is_whole
+            })
+            .await;
+        cluster.handle(leader).resign().await;
+        assert_eq!(cluster.handle(leader).confirm_lead().await.is_err(), is_whole);
+    }
+}

@@ -34,6 +34,7 @@ use crate::answer::{Failure, refuse, respond};
 use crate::core::Core;
 use crate::failover::sheds_clients;
 use crate::forward::{forward_pull, is_forwarded, no_leader};
+use crate::group_address::check_staying;
 use crate::static_topics;
 use crate::storage::restored::offset_after_restore;
 use crate::{long_names, repair_wait};
@@ -68,7 +69,9 @@ enum PullAction {
 
 /// Handles a pull request.
 pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
-    if let Err(failure) = static_topics::check_translated(&core.view, &request.command) {
+    if let Err(failure) =
+        static_topics::check_translated(&core.view, &request.command).and(check_staying(core))
+    {
         return refuse(request.responder, &failure);
     }
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
@@ -506,6 +509,9 @@ pub async fn answer_woken(core: Arc<Core>) {
 /// Answers a pull that may not wait any longer.
 pub fn fetch_last(core: &Arc<Core>, mut pull: Pull) {
     pull.deadline = None;
+    if let Err(failure) = check_staying(core) {
+        return fail(pull, &failure);
+    }
     if core.view.topic(&pull.topic).is_none() && core.serving() {
         let failure = Failure::no_topic(&pull.topic);
         return fail(pull, &failure);

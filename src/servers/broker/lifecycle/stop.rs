@@ -96,6 +96,8 @@ async fn hand_over(core: &Core) {
         Err(_) => return tracing::warn!("stopping without a successor: none took over in time"),
     }
     let deadline = Instant::now() + SUCCESSOR_LIMIT;
+    // A client that reconnects must not meet a closed port at the group's address.
+    _ = timeout(SUCCESSOR_LIMIT, core.address.released()).await;
     loop {
         core.registrar.register_now().await;
         if core.registrar.leader_is_elsewhere() || Instant::now() >= deadline {

@@ -8,6 +8,7 @@ use raftmq_net::tls;
 use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
 use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus};
 use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::group_address::ADDRESS;
 use raftmq_protocol::names;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::MASTER_ID;
@@ -19,6 +20,7 @@ use raftmq_state_machine::{GroupView, Write};
 use super::retirement::is_retired;
 use crate::answer::{Failure, Outcome, success, success_with};
 use crate::core::Core;
+use crate::group_address;
 use crate::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::produce::delayed::queue_of_level;
 use crate::registration::{history, name_server_list};
@@ -112,6 +114,7 @@ pub fn raft_status(core: &Core) -> Outcome {
     answer.ext_fields.insert(FILE_SETTINGS, file_settings(core).as_str());
     candidate::describe(core, &mut answer.ext_fields);
     history::describe(&core.replica, &mut answer);
+    core.group_address().inspect(|it| answer.ext_fields.insert(ADDRESS, *it));
     Ok(answer)
 }
 
@@ -188,6 +191,7 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     let certificates = certificate_expiries(&core.config).await;
     let mut table = super::replication::members_info(core);
     table.extend(crate::storage::report::runtime_info(core));
+    table.extend(group_address::runtime_info(core));
     let mut put = |key: &str, value: String| {
         table.insert(key.to_owned(), value);
     };
@@ -214,6 +218,8 @@ pub async fn runtime_info(core: &Core) -> Outcome {
 fn file_settings(core: &Core) -> String {
     let mut texts = core.live.own().texts();
     texts.insert(name_server_list::KEY, name_server_list::of_file(&core.config));
+    let held = Some(group_address::offered(core)).filter(|it| !it.is_empty());
+    texts.extend(held.map(|it| (group_address::HELD_KEY, it.to_owned())));
     serde_json::json!(texts).to_string()
 }
 

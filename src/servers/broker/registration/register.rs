@@ -259,7 +259,7 @@ async fn register(
     fields.insert("bodyCrc32", 0);
     fields.insert("raftTerm", term.0);
     fields.insert(NAME_SERVERS, core.registrar.addresses().len() as u64);
-    if let Some(address) = core.group_address() {
+    if let Some(address) = core.group_address().filter(|_| !core.address.is_another_groups()) {
         fields.insert(group_address::ADDRESS, address);
         if !core.config.group_address_only {
             fields.insert(group_address::LEADER_ID, core.config.follower_broker_id());

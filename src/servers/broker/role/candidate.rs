@@ -9,16 +9,21 @@ use raftmq_replication::Role;
 
 use crate::core::Core;
 use crate::disk::DISK_IS_FULL;
+use crate::group_address::{self, Reach};
 use crate::group_settings::LACKS_ARCHIVE;
 
 /// Fields of the response to `RAFT_STATUS`.
 const IS_STALLED: &str = "isStalled";
+const MISSES_GATEWAY: &str = "missesGateway";
+const LACKS_ADDRESS: &str = "lacksGroupAddress";
 const PREFERRED: &str = "preferredLeaders";
 
 /// The reasons why a member should not lead, the gravest first. Less is better.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Handicap {
+    lacks_address: bool,
     is_stalled: bool,
+    misses_gateway: bool,
     /// The share of its name servers that the member misses, if that is at least half.
     missed_percent: usize,
     /// Before free space, because retention waits for the archive.
@@ -34,7 +39,7 @@ impl Handicap {
 
     /// Returns whether a member with this handicap would serve clients that the leader does not.
     pub fn ends_outage_of(self, leader: Handicap) -> bool {
-        let gravest = |it: Handicap| it.is_stalled;
+        let gravest = |it: Handicap| (it.lacks_address, it.is_stalled, it.misses_gateway);
         gravest(self) < gravest(leader)
     }
 }
@@ -53,6 +58,10 @@ pub fn describe(core: &Core, fields: &mut ExtFields) {
         || core.drain.has_begun()
         || core.status.borrow().role == Role::Recovering;
     fields.insert(IS_STALLED, is_absent || core.progress.is_stalled());
+    fields.insert(LACKS_ADDRESS, group_address::is_lacking(core));
+    // A follower must do better than a leader, so that a gateway that fails or returns for all moves nothing.
+    let tolerated = if core.serving() { Reach::Fair } else { Reach::Good };
+    fields.insert(MISSES_GATEWAY, core.address.reach() > tolerated);
     fields.insert(NAME_SERVERS, core.registrar.addresses().len() as u64);
     fields.insert(NAME_SERVERS_REACHED, core.registrar.reached() as u64);
     fields.insert(LACKS_ARCHIVE, core.lacks_archive());
@@ -69,7 +78,9 @@ impl Candidate {
             .map(|key| text(key).parse::<u16>().map_or(0, usize::from));
         let missed_percent = 100 * all.saturating_sub(reached) / all.max(1);
         let handicap = Handicap {
+            lacks_address: text(LACKS_ADDRESS) == "true",
             is_stalled: text(IS_STALLED) == "true",
+            misses_gateway: text(MISSES_GATEWAY) == "true",
             missed_percent: if missed_percent >= 50 { missed_percent } else { 0 },
             lacks_archive: text(LACKS_ARCHIVE) == "true",
             is_full: text(DISK_IS_FULL) == "true",

@@ -10,38 +10,68 @@ use futures_util::future::join_all;
 use raftmq_net::remoting::{ExtFields, RemotingCommand};
 use raftmq_protocol::code::request;
 use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus};
-use tokio::time::{Duration, sleep};
+use tokio::time::{Duration, Instant, timeout};
 
 use super::candidate::{self, Candidate, Handicap};
 use crate::core::Core;
+use crate::group_address::{self, Reach};
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of consecutive checks that must find the same member eligible. They outlast a shutdown without a drain.
 const FIT_POLLS: u32 = 5;
+/// How long each poll of a [`Backoff`] is remembered. Longer than a poll at every member of a group.
+const BACKOFF_MEMORY: Duration = Duration::from_secs(30);
 /// A member may lack this many entries and still count as up to date.
 const LAG_ENTRIES_MAX: u64 = 256;
+
+/// Slows repeated handovers down. Stalls and packet loss may come from the load, which moves with the lead.
+#[derive(Default)]
+struct Backoff(Option<(u32, Instant)>);
+
+impl Backoff {
+    /// The number of consecutive checks that must find the trouble.
+    fn polls(&self) -> u32 {
+        let is_recent = |(polls, at): &(u32, Instant)| at.elapsed() < BACKOFF_MEMORY * *polls;
+        self.0.filter(is_recent).map_or(1, |(polls, _)| polls)
+    }
+
+    fn handed_over(&mut self) {
+        self.0 = Some((self.polls().saturating_mul(2), Instant::now()));
+    }
+}
 
 /// Checks once a second whether leadership should be transferred.
 pub async fn keep_preferred(core: Arc<Core>) {
     let mut fit = (None, 0);
+    let mut backoff = Backoff::default();
     loop {
-        sleep(POLL_PERIOD).await;
+        _ = timeout(POLL_PERIOD, core.address.reach_fell.notified()).await;
         let found =
             if core.is_stopping() || !core.serving() { None } else { successor(&core).await };
         let candidate = found.map(|(id, _)| id);
         fit = if candidate == fit.0 { (candidate, fit.1 + 1) } else { (candidate, 1) };
-        let Some((member, _)) = found.filter(|(_, is_urgent)| *is_urgent || fit.1 >= FIT_POLLS)
-        else {
+        let Some((member, is_urgent)) = found else { continue };
+        let may_be_load =
+            is_urgent && core.address.reach() != Reach::Silent && !group_address::is_lacking(&core);
+        if may_be_load && fit.1 < backoff.polls() || !is_urgent && fit.1 < FIT_POLLS {
             continue;
-        };
+        }
         fit = (None, 0);
         match core.replica.transfer_leader(Some(member)).await {
             Ok(leader) => {
+                if may_be_load {
+                    backoff.handed_over();
+                }
                 tracing::info!(
                     broker = core.config.broker_name, leader = %MemberName(leader),
                     name_servers_reached = core.registrar.reached(), "preferred leader leads"
                 );
+            }
+            // The handover's own messages are lost on such a link.
+            Err(_) if is_urgent && core.address.reach() >= Reach::Lossy => {
+                backoff.handed_over();
+                core.replica.resign().await;
             }
             Err(refusal) => {
                 tracing::info!(
@@ -156,5 +186,16 @@ mod tests {
         }
         let deposed = ReplicaStatus { serving: false, ..two_fit };
         assert_eq!(better_leader(&deposed, &[2]), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_handover_under_load_doubles_the_wait_until_a_quiet_time() {
+        let mut backoff = Backoff::default();
+        for polls in [1, 2, 4] {
+            assert_eq!(backoff.polls(), polls);
+            backoff.handed_over();
+        }
+        tokio::time::advance(BACKOFF_MEMORY * 8).await;
+        assert_eq!(backoff.polls(), 1);
     }
 }

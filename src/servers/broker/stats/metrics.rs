@@ -461,6 +461,13 @@ fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
     gauge("raftmq_raft_apply_lag_entries", help, status.commit.0.saturating_sub(applied));
     let help = "Seconds for which the member has applied nothing while committed entries wait.";
     gauge("raftmq_raft_stalled_seconds", help, core.progress.stalled_for().as_secs());
+    gauge(
+        "raftmq_group_address_held",
+        "1 if the member holds its group's address.",
+        core.address.is_held().into(),
+    );
+    let help = "1 if the group's address does not lead to this group alone, as the member sees it.";
+    gauge("raftmq_group_address_failing", help, core.address.is_failing().into());
     let help = "Seconds for which the present write or sync of the log has been running.";
     gauge(
         "raftmq_log_sync_pending_seconds",

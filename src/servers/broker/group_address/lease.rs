@@ -1,0 +1,198 @@
+//! One period in which this member holds the group's address.
+//!
+//! Invariant: every renewal follows a fresh confirmation of this member's lead by a majority.
+
+use std::convert::Infallible;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::io;
+
+use raftmq_floating_ip::guard::Guard;
+use raftmq_floating_ip::{Arp, Connections, FloatingIp};
+use tokio::sync::watch;
+use tokio::time::{Duration, Instant, sleep, timeout};
+
+use crate::core::Core;
+
+/// The kernel counts an address's lifetime in whole seconds.
+const LIFETIME_MIN_S: u64 = 2;
+/// The interval between renewals, and between updates of the list of connections.
+pub(super) const PERIOD: Duration = Duration::from_millis(200);
+/// Switches that inspect ARP allow a port few frames a second.
+const ANNOUNCE_PERIOD: Duration = Duration::from_secs(2);
+/// Linux answers one stray packet of a connection in half a second.
+const TICKLE_PAUSE: Duration = Duration::from_millis(550);
+const TICKLE_ROUNDS: u32 = 6;
+/// The holder ends its lease so long before the kernel would, because its resets need the address.
+const RESET_MARGIN: Duration = Duration::from_millis(200);
+/// Listing connections takes at most this share of a core.
+const LISTING_ONE_IN: u32 = 50;
+
+/// Calls the kernel, which may wait for its lock on the network configuration.
+pub(super) async fn blocking<T: Send + 'static>(
+    address: &FloatingIp,
+    call: impl FnOnce(&FloatingIp) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let address = address.clone();
+    tokio::task::spawn_blocking(move || call(&address)).await?
+}
+
+pub(super) fn lifetime(core: &Core) -> Duration {
+    Duration::from_secs(core.config.raft_election_timeout_ms.div_ceil(1_000).max(LIFETIME_MIN_S))
+}
+
+/// Returns whether the address was added or renewed.
+async fn renew(core: &Core, address: &FloatingIp) -> io::Result<bool> {
+    let (asked, lifetime) = (Instant::now(), lifetime(core));
+    if timeout(lifetime / 2, core.replica.confirm_lead()).await != Ok(Ok(())) || !core.serving() {
+        return Ok(false);
+    }
+    // The process may have been frozen since the confirmation.
+    blocking(address, move |it| match asked.elapsed() < lifetime / 2 {
+        true => it.lease(lifetime.as_secs() as u32).map(|()| true),
+        false => Ok(false),
+    })
+    .await
+}
+
+/// Provokes resets from whoever holds the address.
+async fn tickle(address: FloatingIp, connections: Connections) {
+    for _ in 0..TICKLE_ROUNDS {
+        let connections = connections.clone();
+        if let Err(error) = blocking(&address, move |it| connections.tickle(it.ip)).await {
+            return tracing::warn!(%error, "waiting clients are not told that the group's address has moved");
+        }
+        sleep(TICKLE_PAUSE).await;
+    }
+}
+
+pub(super) struct Lease<'a> {
+    core: &'a Core,
+    address: &'a FloatingIp,
+    arp: Arp,
+    taken: Instant,
+    renewed: watch::Sender<Instant>,
+}
+
+impl<'a> Lease<'a> {
+    /// Adds the address, if a majority confirms the lead.
+    pub async fn take(core: &'a Core, address: &'a FloatingIp) -> io::Result<Option<Lease<'a>>> {
+        let arp = Arp::open(address)?;
+        let is_taken = renew(core, address).await?;
+        let taken = Instant::now();
+        Ok(is_taken.then(|| Lease {
+            core,
+            address,
+            arp,
+            taken,
+            renewed: watch::Sender::new(taken),
+        }))
+    }
+
+    /// Keeps the address until a successor announces it or the lease ends. Returns the time of the last renewal.
+    pub async fn keep(&self, inherited: Connections) -> io::Result<Instant> {
+        tokio::select! {
+            biased;
+            () = self.expired() => {}
+            () = self.announce(&inherited) => {}
+            Err(error) = self.keep_renewing() => return Err(error),
+            Err(error) = self.list_connections(&inherited) => return Err(error),
+            claimed = self.claimed_by_successor() => claimed?,
+        }
+        Ok(*self.renewed.borrow())
+    }
+
+    fn age(&self) -> Duration {
+        self.renewed.borrow().elapsed()
+    }
+
+    async fn expired(&self) {
+        while let Some(left) = lifetime(self.core).checked_sub(self.age() + RESET_MARGIN) {
+            sleep(left).await;
+        }
+    }
+
+    async fn keep_renewing(&self) -> io::Result<Infallible> {
+        let guard = blocking(self.address, Guard::start).await;
+        if let Err(error) = &guard {
+            tracing::warn!(%error, "after a crash, the group's address stays until its lease ends");
+        }
+        loop {
+            sleep(PERIOD).await;
+            if renew(self.core, self.address).await? {
+                self.renewed.send_replace(Instant::now());
+            }
+        }
+    }
+
+    async fn announce(&self, inherited: &Connections) {
+        let (mut round, mut renewed) = (0, self.renewed.subscribe());
+        loop {
+            // A frame that cannot be sent is like a lost one.
+            _ = self.arp.announce();
+            if round == 0 {
+                tokio::spawn(tickle(self.address.clone(), inherited.clone()));
+            }
+            if round < TICKLE_ROUNDS {
+                round += 1;
+                sleep(TICKLE_PAUSE).await;
+            } else {
+                // Another machine with the address answers a probe, but not an announcement.
+                *self.core.address.obstacle.lock() = None;
+                _ = self.arp.probe();
+                sleep(ANNOUNCE_PERIOD).await;
+            }
+            // A deposed leader must not draw the clients back.
+            renewed.mark_unchanged();
+            _ = renewed.changed().await;
+        }
+    }
+
+    async fn list_connections(&self, inherited: &Connections) -> io::Result<Infallible> {
+        loop {
+            let (own, took) = blocking(self.address, |it| {
+                let began = Instant::now();
+                Ok((Connections::at(it.ip)?, began.elapsed()))
+            })
+            .await?;
+            // A successor finishes the resets if this member fails before they are done.
+            let is_tickling = self.taken.elapsed() < TICKLE_PAUSE * TICKLE_ROUNDS;
+            let list =
+                [own.as_bytes(), if is_tickling { inherited.as_bytes() } else { &[] }].concat();
+            let version = BuildHasherDefault::<DefaultHasher>::new().hash_one(&list).to_string();
+            self.core.address.held.send_replace(Some((version, list.into())));
+            sleep((took * LISTING_ONE_IN).clamp(PERIOD, ANNOUNCE_PERIOD)).await;
+        }
+    }
+
+    async fn claimed_by_successor(&self) -> io::Result<()> {
+        loop {
+            let mac = self.arp.claim().await?;
+            if !self.core.serving() || self.age() > lifetime(self.core) / 2 {
+                return Ok(());
+            }
+            // Until then it is the predecessor, whose lease has not ended.
+            if self.taken.elapsed() > 2 * lifetime(self.core) {
+                *self.core.address.obstacle.lock() = Some(format!("the machine {mac} has it"));
+            }
+        }
+    }
+}
+
+impl Drop for Lease<'_> {
+    fn drop(&mut self) {
+        let before = Connections::at(self.address.ip);
+        // The resets come first, because they need the address as their source.
+        if let Err(error) = Connections::reset_at(self.address.ip) {
+            tracing::warn!(%error, "connections at the group's address stay open here until they time out");
+        }
+        if let Err(error) = self.address.remove() {
+            tracing::warn!(%error, "the group's address stays until its lease ends");
+        }
+        self.core.address.held.send_replace(None);
+        // A reset can be lost, a client can come just after it, and the successor may know of neither.
+        for connections in [before, Connections::at(self.address.ip)].into_iter().flatten() {
+            tokio::spawn(tickle(self.address.clone(), connections));
+        }
+        tracing::info!(ip = %self.address.ip, "released the group's address");
+    }
+}

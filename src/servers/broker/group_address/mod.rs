@@ -1,0 +1,120 @@
+//! The one address at which clients reach a group: held by its leader, or by a load balancer.
+//!
+//! Invariant: every member forwards to the leader, so a second holder costs connections, never messages.
+
+pub mod check;
+// A simulated machine has no kernel.
+#[cfg(not(madsim))]
+mod gateway;
+#[cfg(not(madsim))]
+pub mod hold;
+#[cfg(not(madsim))]
+mod lease;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use raftmq_net::remoting::RemotingCommand;
+use tokio::sync::{Notify, watch};
+
+use crate::answer::{Failure, success, success_with};
+use crate::core::Core;
+
+/// Key of an internal replicated setting: the address that all voters' files have told the leader to hold. It is in the
+/// log because a new leader cannot ask its dead predecessor.
+pub const HELD_KEY: &str = "heldGroupAddress";
+/// Field of `GET_HELD_CONNECTIONS` and its response: a hash of the list, so that an unchanged one is not sent again.
+const VERSION: &str = "version";
+
+/// How well a member reaches the gateway towards its clients. Less is better.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    #[default]
+    Good,
+    /// Good enough to keep leading, but not to be handed the lead.
+    Fair,
+    Lossy,
+    Silent,
+}
+
+/// What a member knows about its group's address.
+#[derive(Default)]
+pub struct GroupAddress {
+    /// The connections at the address and their version, while this member holds it.
+    held: watch::Sender<Option<(String, Bytes)>>,
+    /// Why this leader does not hold the address, or not alone.
+    obstacle: Mutex<Option<String>>,
+    failure: Mutex<Option<check::Failure>>,
+    gateway: Mutex<(Option<std::net::Ipv4Addr>, Reach)>,
+    /// Notified when the gateway's reach gets worse.
+    pub reach_fell: Notify,
+}
+
+impl GroupAddress {
+    pub fn is_held(&self) -> bool {
+        self.held.borrow().is_some()
+    }
+
+    /// Waits until this member does not hold the address.
+    pub async fn released(&self) {
+        _ = self.held.subscribe().wait_for(Option::is_none).await;
+    }
+
+    pub fn reach(&self) -> Reach {
+        self.gateway.lock().1
+    }
+
+    #[cfg(not(madsim))]
+    pub fn is_failing(&self) -> bool {
+        self.failure.lock().is_some() || self.obstacle.lock().is_some()
+    }
+
+    /// Returns whether another group answers at the address and has it in its own files.
+    pub fn is_another_groups(&self) -> bool {
+        self.failure.lock().as_ref().is_some_and(|it| it.is_another_groups)
+    }
+
+    /// Answers `GET_HELD_CONNECTIONS`.
+    pub fn answer_follower(&self, question: &RemotingCommand) -> RemotingCommand {
+        let Some((version, list)) = self.held.borrow().clone() else { return success() };
+        let is_known = question.ext_fields.get(VERSION) == Some(&version);
+        success_with(if is_known { Bytes::new() } else { list }).with_ext(VERSION, version)
+    }
+}
+
+/// Returns the address that this member can hold, or an empty text.
+pub fn offered(core: &Core) -> &str {
+    core.group_address().filter(|_| core.config.group_address_held_by_leader).unwrap_or_default()
+}
+
+/// Returns the address that the group's leaders hold, or an empty text.
+pub fn agreed(core: &Core) -> String {
+    core.stored_settings().get(HELD_KEY).map(|it| it.value.clone()).unwrap_or_default()
+}
+
+/// Returns whether nobody would hold the group's address while this member leads.
+pub fn is_lacking(core: &Core) -> bool {
+    !["", offered(core)].contains(&agreed(core).as_str())
+}
+
+/// Refuses a pull at a former leader that is about to reset its connections. A client repeats a failed pull soon, but
+/// may wait 30 s for one that is lost with its connection.
+pub fn check_staying(core: &Core) -> Result<(), Failure> {
+    match !core.serving() && core.address.is_held() {
+        true => Err(Failure::unavailable("the group's address is moving; pull again")),
+        false => Ok(()),
+    }
+}
+
+/// What `doctor` needs to know, as a part of the runtime information.
+pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
+    let (gateway, reach) = *core.address.gateway.lock();
+    let all = [
+        ("groupAddress", core.group_address().map(str::to_owned)),
+        ("groupAddressFailure", core.address.failure.lock().as_ref().map(|it| it.what.clone())),
+        ("groupAddressObstacle", core.address.obstacle.lock().clone()),
+        ("unreachedGateway", gateway.filter(|_| reach >= Reach::Lossy).map(|it| it.to_string())),
+    ];
+    all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+}
