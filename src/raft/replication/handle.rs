@@ -347,6 +347,18 @@ impl<P> ReplicaHandle<P> {
         &self.inner.roster.lineage
     }
 
+    /// Returns the peers that were heard a moment ago.
+    #[doc(hidden)]
+    pub fn heard_peers(&self) -> Vec<u64> {
+        self.inner
+            .roster
+            .table()
+            .values()
+            .filter(|peer| peer.is_alive())
+            .map(|peer| peer.id)
+            .collect()
+    }
+
     /// For how long this member has had no connection to a peer.
     pub fn absence_of(&self, peer: u64) -> Duration {
         self.inner.roster.table().get(&peer).map_or(Duration::ZERO, |peer| peer.absence())

@@ -121,6 +121,7 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     findings.extend(facts.fenced.iter().map(super::history::fenced));
     findings.extend(super::differences::between(&groups).into_iter().map(Finding::doctor_only));
     findings.extend(super::retention::compare(&groups));
+    findings.extend(super::address::examine(facts, &groups));
     for group in groups {
         group.histories(&mut findings);
         group.silent_members(facts, &mut findings);
@@ -307,7 +308,11 @@ impl<'a> Group<'a> {
 
     fn leader(&self, findings: &mut Vec<Finding>) {
         let (newest, serving) = (self.newest_term(), self.leaders().count());
-        if serving == 0 && self.voters_among(self.said.keys()) >= self.quorum() {
+        let mut named = self.said.values().filter_map(|(_, said)| said.status.leader);
+        if serving == 0
+            && !named.any(|leader| self.is_out_of_reach(leader))
+            && self.voters_among(self.said.keys()) >= self.quorum()
+        {
             let what = "no member leads: the group's queues can be neither written nor read";
             let advice = "an election takes about a second; if there is still no leader, run \
                           raftStatus and check that the members reach each other on the ports in \

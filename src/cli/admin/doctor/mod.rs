@@ -5,6 +5,7 @@
 //! Informational findings do not affect the exit code.
 
 mod access;
+mod address;
 mod chinese;
 mod differences;
 mod examine;
@@ -48,6 +49,8 @@ struct ClusterState {
     fenced: BTreeSet<(String, String)>,
     /// Brokers that disappeared from a name server without a clean shutdown.
     ended: Vec<EndedBroker>,
+    /// The groups whose address was dialed, each with what was wrong there.
+    dialed: BTreeMap<String, Option<String>>,
 }
 
 /// A broker, possibly known only through its peers.
@@ -167,11 +170,21 @@ async fn gather(admin: &Admin) -> ClusterState {
             }
         }
     }
+    if facts.brokers.values().any(|broker| broker.said.is_err()) {
+        // Whom the others still hear after the timeout tells a frozen member from an unreachable one.
+        let again = facts.brokers.iter_mut().map(|(address, broker)| async move {
+            let said = broker.said.as_mut().ok()?;
+            said.runtime = admin.runtime_info(address).await.ok()?;
+            Some(())
+        });
+        join_all(again).await;
+    }
     facts
 }
 
 /// Adds the checks that scan every topic, which are too expensive for `status`.
 async fn run_deep_checks(admin: &Admin, mut facts: ClusterState) -> ClusterState {
+    facts.dialed = address::dial(admin, &facts).await;
     let groups: BTreeSet<_> = facts.brokers.values().map(|broker| &broker.group).collect();
     let has_several = groups.len() > 1;
     let answered = facts

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use raftmq_base::member_name::MemberName;
 use raftmq_net::remoting::InvokeError;
 use raftmq_protocol::code::response;
 use raftmq_protocol::ended::{EndedBroker, ExitReport, NO_AUTHORIZING_BROKER};
@@ -130,6 +131,13 @@ impl Group<'_> {
         silent.map(|(_, why)| *why)
     }
 
+    /// Returns whether a member did not answer this machine, although a peer hears it.
+    pub(super) fn is_out_of_reach(&self, member: u64) -> bool {
+        let mut heard = self.reported("raftHeard").flat_map(|names| names.split(", "));
+        !self.said.contains_key(&member)
+            && heard.any(|name| MemberName::parse(name) == Some(MemberName(member)))
+    }
+
     fn advice_for(&self, facts: &ClusterState, member: u64, cause: Option<Cause>) -> String {
         let own = facts.ended.iter().filter(|ended| ended.broker_name == self.name);
         let words =
@@ -154,11 +162,22 @@ impl Group<'_> {
             }
             return;
         }
-        let (left, quorum) = (self.voters_among(self.said.keys()), self.quorum());
+        let running = self
+            .members
+            .iter()
+            .filter(|it| self.said.contains_key(it) || self.is_out_of_reach(**it));
+        let (left, quorum) = (self.voters_among(running), self.quorum());
         for member in self.members.iter().copied().filter(|member| !self.said.contains_key(member))
         {
             let (place, why) = (self.place(member), self.why_silent(member));
             if let Some((what, advice)) = why.and_then(|why| Cause::of(why).of_running(why)) {
+                findings.push(warning(place, what, advice));
+                continue;
+            }
+            if self.is_out_of_reach(member) {
+                let what = "runs, and its peers hear it, but this machine does not reach it";
+                let advice =
+                    "check the network between this machine and its listenPort, and its brokerIP1";
                 findings.push(warning(place, what, advice));
                 continue;
             }
@@ -240,5 +259,15 @@ mod tests {
             facts.brokers.clear();
             assert_eq!(examine(&facts)[0].advice, advice, "also when the whole group is gone");
         }
+    }
+
+    #[test]
+    fn a_leader_that_only_doctor_cannot_reach_is_not_reported_as_down() {
+        let mut facts = healthy();
+        facts.brokers.remove("h:1");
+        let follower = facts.brokers.get_mut("h:2").unwrap().said.as_mut().unwrap();
+        follower.status.leader = Some(1);
+        follower.runtime.insert("raftHeard".into(), "n0, n2".into());
+        assert!(one(&facts).what.contains("this machine does not reach it"));
     }
 }

@@ -324,6 +324,11 @@ impl Peer {
         Ok(())
     }
 
+    /// Returns whether a frame of the peer has arrived a moment ago.
+    pub fn is_alive(&self) -> bool {
+        self.inbound.lock().as_ref().is_some_and(|inbound| inbound.heard.elapsed() < ALIVE)
+    }
+
     fn is_current(&self, sequence: u64) -> bool {
         self.inbound.lock().as_ref().is_some_and(|inbound| inbound.sequence == sequence)
     }

@@ -59,6 +59,7 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
     let highest_id = members.addresses.keys().max().copied().unwrap_or(0);
     let mut info = BTreeMap::from([
         ("raftMembersVersion".to_owned(), members.version.to_string()),
+        ("raftHeard".to_owned(), MemberName::list(&core.replica.heard_peers())),
         ("raftUnusedName".to_owned(), MemberName(highest_id.saturating_add(1)).to_string()),
     ]);
     let stalled = core.progress.stalled_for().max(core.replica.figures().sync_pending_for());
