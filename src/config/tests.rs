@@ -497,11 +497,12 @@ fn every_sample_config_loads_without_warnings() {
             continue;
         } else {
             brokers += 1;
-            BrokerConfig::with_warnings(&properties, &Environment::fixed()).unwrap().1
+            let machine = Environment { ip: "10.77.0.11".to_owned(), ..Environment::fixed() };
+            BrokerConfig::with_warnings(&properties, &machine).unwrap().1
         };
         assert_eq!(found, [], "{}", path.display());
     }
-    assert_eq!(brokers, 3 + 9 + 3);
+    assert_eq!(brokers, 3 + 9 + 3 + 3);
 }
 
 #[test]

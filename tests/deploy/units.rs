@@ -43,7 +43,6 @@ const SETTINGS: &[(&str, &str, &str)] = &[
     ("Service", "ProtectKernelModules", "yes"),
     ("Service", "ProtectKernelTunables", "yes"),
     ("Service", "ProtectSystem", "strict"),
-    ("Service", "RestrictAddressFamilies", "AF_INET AF_INET6 AF_UNIX"),
     ("Service", "RestrictNamespaces", "yes"),
     ("Service", "RestrictRealtime", "yes"),
     ("Service", "RestrictSUIDSGID", "yes"),
@@ -52,8 +51,16 @@ const SETTINGS: &[(&str, &str, &str)] = &[
     ("Service", "SystemCallErrorNumber", "EPERM"),
     ("Install", "WantedBy", "multi-user.target"),
 ];
-/// The only setting that may be empty.
-const EMPTY: &str = "CapabilityBoundingSet";
+/// (key, the name server's value, the broker's value)
+const PRIVILEGES: [(&str, &str, &str); 3] = [
+    ("CapabilityBoundingSet", "", "CAP_NET_ADMIN CAP_NET_RAW"),
+    ("AmbientCapabilities", "", "CAP_NET_ADMIN CAP_NET_RAW"),
+    (
+        "RestrictAddressFamilies",
+        "AF_INET AF_INET6 AF_UNIX",
+        "AF_INET AF_INET6 AF_UNIX AF_NETLINK AF_PACKET",
+    ),
+];
 
 pub fn check(name: &str, text: &str) -> Problems {
     let mut problems = Problems::new();
@@ -67,9 +74,12 @@ pub fn check(name: &str, text: &str) -> Problems {
         settings.get(&("Service".to_owned(), key.to_owned())).cloned().unwrap_or_default()
     };
     let number = |key: &str| of_service(key).parse::<i64>().unwrap_or(-1);
-    expect(&mut problems, of_service(EMPTY).is_empty(), || format!("{EMPTY} is to be empty"));
-
     let is_broker = name.contains("broker");
+    for (key, of_name_server, of_broker) in PRIVILEGES {
+        let wanted = if is_broker { of_broker } else { of_name_server };
+        expect(&mut problems, of_service(key) == wanted, || format!("{key} is not {wanted:?}"));
+    }
+
     let mut fatal = MISTAKEN.to_vec();
     fatal.extend(if is_broker { fatal_codes() } else { Vec::new() });
     fatal.sort_unstable();
@@ -118,7 +128,9 @@ fn parse(text: &str, problems: &mut Problems) -> BTreeMap<(String, String), Stri
             continue;
         };
         let known = SETTINGS.iter().any(|(of, name, _)| *of == section && *name == key);
-        expect(problems, known || key == EMPTY, || format!("[{section}] {key}: unknown"));
+        expect(problems, known || PRIVILEGES.iter().any(|it| it.0 == key), || {
+            format!("[{section}] {key}: unknown")
+        });
         let before = settings.insert((section.clone(), key.to_owned()), value.to_owned());
         expect(problems, before.is_none(), || format!("[{section}] {key}: given twice"));
     }

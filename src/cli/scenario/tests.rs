@@ -134,3 +134,14 @@ fn the_scenario_summary_counts_skipped_faults() {
     Change { action: Action::FlipBit, machine: 1, begins: true }.left_out(&mut run_record);
     assert_eq!(run_record.figures().pop(), Some(("left out", "1 of the faults".to_owned())));
 }
+
+#[test]
+fn a_shared_file_is_read_on_any_machine_and_gives_a_run_no_address_to_hold() {
+    let file = "dLegerGroup=g\ndLegerPeers=n0-10.0.0.1:1\nnamesrvListenPort=9876\n\
+                groupAddress=10.0.0.9:10911\ngroupAddressHeldByLeader=true";
+    let settings = Settings::parse(file).unwrap();
+    assert_eq!(
+        (settings.text(), settings.equipment),
+        (String::new(), [Equipment::Balancer].into())
+    );
+}
