@@ -1,6 +1,7 @@
 """A flow is a topic with one producer and one consumer. This file turns what they print into figures.
 
-They print `acknowledged|failed|delivered TOPIC TIME_MS NUMBER`. The number is the message's body.
+They print `acknowledged|failed|delivered TOPIC TIME_MS NUMBER`. The number is the message's body, padded with
+spaces to more than one packet.
 """
 
 from collections import Counter
@@ -8,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from plans import Mode
 from servers import QUEUES
 
 # A message's key is its number modulo this.
@@ -26,7 +28,12 @@ class Flow:
 JAVA_5, JAVA_5_ORDERED = Flow("java5", "Java 5.5.0"), Flow("java5-ordered", "5.5.0 in order", ordered=True)
 JAVA_4, JAVA_4_ORDERED = Flow("java4", "Java 4.9.8"), Flow("java4-ordered", "4.9.8 in order", ordered=True)
 GRPC, GO = Flow("grpc", "gRPC Java"), Flow("go", "Go")
-FLOWS = [JAVA_5, JAVA_5_ORDERED, JAVA_4, JAVA_4_ORDERED, GRPC, GO]
+MQTT, AMQP = Flow("mqtt", "MQTT Paho"), Flow("amqp", "AMQP Pika")
+REMOTING = [JAVA_5, JAVA_5_ORDERED, JAVA_4, JAVA_4_ORDERED, GO]
+
+
+def flows_of(mode: Mode) -> list[Flow]:
+    return [*REMOTING, GRPC, *([MQTT, AMQP] if mode == Mode.LEADER else [])]
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,8 @@ from waiting import SiteError
 # As in conf/three-machines.
 MEMBER_ADDRESSES = ("10.77.0.10", "10.77.0.11", "10.77.0.12")
 GROUP_ADDRESS = "10.77.0.100"
+# As in conf/cluster.
+HELD_ADDRESS = "10.77.0.200"
 GATEWAY = "10.77.0.1"
 NAME_SERVER_PORT, REMOTING_PORT, GRPC_PORT, METRICS_PORT = 9876, 10911, 8081, 5557
 
@@ -51,6 +53,9 @@ class Machine:
 
     def execute(self, *command: str | Path, text: str = "") -> str:
         return execute(*self.enter, *command, text=text)
+
+    def has(self, address: str) -> bool:
+        return f"-- {address}\n" in Path(f"/proc/{self.anchor.pid}/net/fib_trie").read_text()
 
     def log(self, name: str) -> Path:
         return self.folder / f"{name}.log"

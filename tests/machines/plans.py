@@ -4,10 +4,13 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
+from network import GROUP_ADDRESS, HELD_ADDRESS
+
 PROJECT = Path(__file__).resolve().parents[2]
 
 
 class Mode(StrEnum):
+    LEADER = "leader"
     BALANCER = "balancer"
     FIREWALLED = "firewalled"
     DIRECT = "direct"
@@ -23,4 +26,8 @@ class Plan:
 
     @property
     def balanced(self) -> bool:
-        return self.mode != Mode.DIRECT
+        return self.mode in (Mode.BALANCER, Mode.FIREWALLED)
+
+    @property
+    def group_address(self) -> str:
+        return HELD_ADDRESS if self.mode == Mode.LEADER else GROUP_ADDRESS

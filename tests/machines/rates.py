@@ -18,6 +18,7 @@ FOLLOWER_RATIO_MIN = 0.7
 def measure(plan: Plan, scratch: Path) -> dict[str, list[float]]:
     """Sends a second, for each way and round."""
     servers = Servers(plan, scratch)
+    servers.start()
     servers.create_topic(TOPIC)
     leader, follower = servers.others(servers.holder())
     servers.hand_over(leader)

@@ -1,12 +1,12 @@
-"""Runs the files of conf/three-machines on the three machines, and asks the servers how they are."""
+"""Runs the files of conf/cluster or conf/three-machines on the three machines, and asks the servers how they are."""
 
 import http.client
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
 from network import (
-    GROUP_ADDRESS,
     METRICS_PORT,
     NAME_SERVER_PORT,
     REMOTING_PORT,
@@ -15,10 +15,12 @@ from network import (
     at_all_members,
     execute,
 )
-from plans import PROJECT, Plan
+from plans import PROJECT, Mode, Plan
 from waiting import SiteError, require
 
 CONF = PROJECT / "conf/three-machines"
+CLUSTER = PROJECT / "conf/cluster"
+UNIT = PROJECT / "conf/deploy/raftmq-broker@.service"
 BALANCER_KEYS = ("groupAddress", "proxyProtocolAddresses")
 QUEUES = 4
 HTTP_TIMEOUT_S = 3
@@ -62,33 +64,49 @@ def start_balancer(machine: Machine) -> None:
     machine.start("keepalived", "keepalived", "--dont-fork", "--log-console", "--no-syslog")
 
 
+def as_service(without: str = "") -> list[str]:
+    """Runs a command without root, with the capabilities of the broker's unit."""
+    names = re.findall(r"^AmbientCapabilities=(.*)", UNIT.read_text(), re.MULTILINE)[0].split()
+    given = ",".join(["-all", *(name.lower().replace("cap_", "+") for name in names if name != without)])
+    sets = [f"--{name}={given}" for name in ("inh-caps", "ambient-caps", "bounding-set")]
+    return ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "--no-new-privs", *sets]
+
+
 class Servers:
     def __init__(self, plan: Plan, scratch: Path) -> None:
         self.plan, self.stores = plan, scratch / "stores"
         self.network = Network(plan.keep or scratch)
         self.machines = self.network.members
         self.brokers: dict[Machine, subprocess.Popen[bytes]] = {}
+        # Where a user without root can run it.
+        scratch.chmod(0o755)
+        self.program = shutil.copy(plan.program, scratch)
+
+    def start(self) -> None:
         for machine in self.machines:
-            machine.start("namesrv", plan.program, "namesrv", "-c", CONF / "namesrv.conf")
+            if self.plan.mode != Mode.LEADER:
+                machine.start("namesrv", self.program, "namesrv", "-c", CONF / "namesrv.conf")
             self.start_member(machine)
-            if plan.balanced:
+            if self.plan.balanced:
                 start_balancer(machine)
         self.await_health()
 
-    def start_member(self, machine: Machine) -> None:
-        command: list[str | Path] = [self.plan.program, "broker", "-c", self.member_file(machine)]
-        self.brokers[machine] = machine.start("broker", *command, home=self.stores / machine.name)
-
-    def member_file(self, machine: Machine) -> Path:
-        shipped = CONF / f"{machine.name}.conf"
-        if self.plan.balanced and not self.plan.settings:
-            return shipped
+    def start_member(self, machine: Machine, *more: str) -> None:
+        shipped = CLUSTER / "broker-a.conf" if self.plan.mode == Mode.LEADER else CONF / f"{machine.name}.conf"
         lines = shipped.read_text().splitlines()
-        if not self.plan.balanced:
+        if self.plan.mode == Mode.DIRECT:
             lines = [line for line in lines if not line.startswith(BALANCER_KEYS)] + ["routeAliasEnable=true"]
-        changed = machine.folder / shipped.name
-        changed.write_text("\n".join([*lines, *self.plan.settings, ""]))
-        return changed
+        self.brokers[machine] = self.start_service(machine, "broker", [*lines, *more])
+
+    def start_service(
+        self, machine: Machine, name: str, lines: list[str], without: str = ""
+    ) -> subprocess.Popen[bytes]:
+        home = self.stores / machine.name / name
+        home.mkdir(parents=True, exist_ok=True)
+        shutil.chown(home, "nobody")
+        file = home / "broker.conf"
+        file.write_text("\n".join([*lines, *self.plan.settings, ""]))
+        return machine.start(name, *as_service(without), self.program, "broker", "-c", file, home=home)
 
     def admin(self, line: str) -> str:
         return execute(self.plan.program, "admin", *line.split(), "-n", at_all_members(NAME_SERVER_PORT))
@@ -106,9 +124,11 @@ class Servers:
     def leader(self) -> Machine:
         return only("leader", [it for it in self.machines if metric(it, "raftmq_raft_serving")])
 
+    def holders(self, address: str = "") -> list[Machine]:
+        return [it for it in self.machines if it.has(address or self.plan.group_address)]
+
     def holder(self) -> Machine:
-        holders = [it for it in self.machines if it.execute("ip", "address", "show", "to", GROUP_ADDRESS)]
-        return only("holder of the group's address", holders)
+        return only("holder of the group's address", self.holders())
 
     def hand_over(self, machine: Machine) -> None:
         leader = self.leader()
@@ -124,7 +144,7 @@ class Servers:
         try:
             leader = self.leader()
             if not self.plan.balanced:
-                return True
+                return self.plan.mode == Mode.DIRECT or self.holder() is leader
             all_up = all(len(servers_up(it, "ready")) == len(self.machines) for it in self.machines)
             return all_up and servers_up(self.holder(), "leader") == [leader.name]
         except SiteError:

@@ -5,13 +5,14 @@ import re
 import subprocess
 from pathlib import Path
 
-from flows import FLOWS, GO, GRPC, JAVA_4, JAVA_4_ORDERED, JAVA_5, JAVA_5_ORDERED, KEYS, History
-from network import GROUP_ADDRESS, GRPC_PORT, NAME_SERVER_PORT, Machine, at_all_members, execute
-from plans import PROJECT
+from flows import AMQP, GO, GRPC, JAVA_4, JAVA_4_ORDERED, JAVA_5, JAVA_5_ORDERED, KEYS, MQTT, History, flows_of
+from network import GRPC_PORT, NAME_SERVER_PORT, Machine, at_all_members, execute
+from plans import PROJECT, Mode, Plan
 from waiting import require
 
 SOURCES = Path(__file__).resolve().parent / "clients"
 OFFICIAL = PROJECT / "tests/clients"
+PYTHON = OFFICIAL / "gateways/target/python/venv/bin/python"
 BUILT = PROJECT / "target/machines"
 MAIN_CLASSES = {"java-5.5.0": "Remoting", "java-4.9.8": "Remoting", "v5-java": "Grpc"}
 LIGHT_JVM = ["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
@@ -26,18 +27,19 @@ def build() -> None:
         sources = [SOURCES / "Events.java", SOURCES / f"{main}.java"]
         execute("javac", "-proc:none", "-cp", libraries, "-d", BUILT / suite, *sources)
         (BUILT / suite / "classpath").write_text(f"{BUILT / suite}:{libraries}")
+    execute(OFFICIAL / "prepare", "gateways-python")
     go_build = ["go", "build", "-buildvcs=false", "-mod=readonly"]
     subprocess.run([*go_build, "-o", BUILT / "go", SOURCES / "client.go"], cwd=OFFICIAL / "go", check=True)
 
 
 class Clients:
-    def __init__(self, machine: Machine, balanced: bool) -> None:
+    def __init__(self, machine: Machine, plan: Plan) -> None:
         self.machine = machine
-        self.by_topic = {flow.topic: History() for flow in FLOWS}
+        self.by_topic = {flow.topic: History() for flow in flows_of(plan.mode)}
         self.read_bytes: dict[Path, int] = {}
         name_servers = at_all_members(NAME_SERVER_PORT)
-        endpoints = f"{GROUP_ADDRESS}:{GRPC_PORT}" if balanced else at_all_members(GRPC_PORT)
-        # Sites take turns, because among many starting JVMs a client misses the deadline of its first call.
+        endpoints = f"{plan.group_address}:{GRPC_PORT}" if plan.mode != Mode.DIRECT else at_all_members(GRPC_PORT)
+        # Sites and JVMs take turns, because among many starting JVMs a client misses the deadline of its first call.
         with open(__file__) as turn:
             fcntl.flock(turn, fcntl.LOCK_EX)
             self.start_java("v5-java", endpoints, GRPC.topic)
@@ -45,11 +47,14 @@ class Clients:
             self.start_java("java-4.9.8", name_servers, JAVA_4.topic, JAVA_4_ORDERED.topic, str(KEYS))
             for role in ("consume", "produce"):
                 self.start(f"go-{role}", BUILT / "go", role, name_servers, GO.topic)
+            if plan.mode == Mode.LEADER:
+                self.start("gateways", PYTHON, SOURCES / "reconnecting.py", plan.group_address, MQTT.topic, AMQP.topic)
             require("all producers send", lambda: all(it.acknowledged for it in self.histories().values()))
 
     def start_java(self, suite: str, *arguments: str) -> None:
         options = [f"-Duser.home={self.machine.folder / suite}", "-cp", (BUILT / suite / "classpath").read_text()]
         self.start(suite, "java", *LIGHT_JVM, *options, MAIN_CLASSES[suite], *arguments)
+        require(f"{suite} sends", lambda: EVENT.search(self.machine.log(suite).read_bytes()))
 
     def start(self, name: str, *command: str | Path) -> None:
         self.machine.start(name, *command)

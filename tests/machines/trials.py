@@ -2,14 +2,15 @@
 
 import json
 import sys
+import threading
 import time
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
-from faults import ALL_CUT, FAULTS, Fault
-from flows import FLOWS, GRPC, Figures, Flow
+from faults import ALL_CUT, FAULTS, INJECTIONS, Fault
+from flows import REMOTING, Figures, Flow, flows_of
 from network import CLIENT_ADDRESS, GRPC_PORT, Machine, set_rules
 from plans import Mode, Plan
 from servers import Servers, ask_haproxy
@@ -21,6 +22,7 @@ REACTION_S = 4
 # A trial includes the messages that were on their way when its fault began.
 LEAD_S = 0.5
 ALL_CUT_S = 120
+HOLDER_POLL_S = 0.05
 
 
 @dataclass
@@ -41,6 +43,8 @@ class Outcome:
     acknowledged: int = 0
     lost: int = 0
     overtaken: int = 0
+    # The longest time for which several machines had the group's address.
+    overlap_s: float = 0
     problems: list[str] = field(default_factory=list)
 
 
@@ -55,7 +59,7 @@ def play(plan: Plan, turns: list[tuple[int, Fault]], hold_s: float, scratch: Pat
         site.outcome.problems.append(str(error))
     ended = time.time()
     within(PATIENCE_S, lambda: site.clients.have_delivered(began, ended))
-    for flow in FLOWS:
+    for flow in flows_of(plan.mode):
         site.audit(flow, began, ended)
     return site.outcome
 
@@ -64,12 +68,23 @@ class Site:
     def __init__(self, plan: Plan, scratch: Path) -> None:
         self.plan, self.outcome = plan, Outcome()
         self.servers = Servers(plan, scratch)
-        for flow in FLOWS:
+        self.servers.start()
+        threading.Thread(target=self.watch_holders, daemon=True).start()
+        for flow in flows_of(plan.mode):
             self.servers.create_topic(flow.topic, flow.ordered)
         if plan.mode == Mode.FIREWALLED:
             self.servers.network.hide_members()
-        self.clients = Clients(self.servers.network.clients, plan.balanced)
+        self.clients = Clients(self.servers.network.clients, plan)
         self.await_clients()
+
+    def watch_holders(self) -> None:
+        single_at = time.monotonic()
+        while True:
+            time.sleep(HOLDER_POLL_S)
+            if len(self.servers.holders()) > 1:
+                self.outcome.overlap_s = max(self.outcome.overlap_s, time.monotonic() - single_at)
+            else:
+                single_at = time.monotonic()
 
     def await_clients(self) -> None:
         now = time.time()
@@ -93,6 +108,8 @@ class Site:
         """Picks the victim, and drives the gRPC clients there: they stay at whichever endpoint takes them."""
         leader = self.servers.leader()
         victim = leader if fault.hits_leader else self.servers.others(leader)[0]
+        if self.plan.mode == Mode.LEADER:
+            return victim
         elsewhere = f"iifname clients ip daddr != {victim.address} tcp dport {GRPC_PORT}"
         set_rules("ip", "steering", forward=[f"{elsewhere} reject with tcp reset"])
         for other in self.servers.others(victim):
@@ -108,14 +125,13 @@ class Site:
         label = f"run {run}, {fault.name} at {victim.name}" + (" with the address" if hits_holder else "")
         term, began = self.servers.term(), time.time() - LEAD_S
         announce(label)
-        fault.begin(self.servers, victim)
-        if fault == ALL_CUT:
-            time.sleep(hold_s or ALL_CUT_S)
-            began = time.time()
-        else:
-            self.await_recovery(fault, victim, hold_s)
-        announce(f"{label}: healing")
-        fault.heal(self.servers, victim)
+        with INJECTIONS[fault](self.servers, victim):
+            if fault == ALL_CUT:
+                time.sleep(hold_s or ALL_CUT_S)
+                began = time.time()
+            else:
+                self.await_recovery(hold_s)
+            announce(f"{label}: healing")
         try:
             self.servers.await_health()
             self.await_clients()
@@ -126,12 +142,10 @@ class Site:
             raise SiteError(f"{label}: {error}") from error
         self.outcome.trials.append(Trial(fault, label, began, ended, self.servers.term() - term))
 
-    def await_recovery(self, fault: Fault, victim: Machine, hold_s: float) -> None:
+    def await_recovery(self, hold_s: float) -> None:
         """If the clients do not recover while the fault lasts, the figures show it."""
         began = time.time()
-        if fault.stop_signal:
-            require("the member has ended", lambda: self.servers.brokers[victim].poll() is not None)
-        moment = max(time.time(), began + max(REACTION_S, hold_s))
+        moment = began + max(REACTION_S, hold_s)
         within(
             hold_s + PATIENCE_S,
             lambda: self.clients.steady_since(moment) and self.clients.have_delivered(began - LEAD_S, moment),
@@ -150,8 +164,8 @@ class Site:
         self.outcome.acknowledged += len(history.acknowledged)
         self.outcome.lost += len(lost)
         self.outcome.overtaken += len(overtaken)
-        # A message of gRPC is born at the front end that took it.
-        born_hosts = set() if flow == GRPC else {message["bornHost"].rpartition(":")[0] for message in messages}
+        # A message of another protocol is born at the front end that took it.
+        born_hosts = set() if flow not in REMOTING else {message["bornHost"].rpartition(":")[0] for message in messages}
         findings = {
             "lost": lost,
             "out of order": overtaken,

@@ -3,12 +3,15 @@
 from collections.abc import Iterator
 
 from faults import ALL_CUT, FAULTS
-from flows import FLOWS, GO, GRPC, Flow
+from flows import GO, GRPC, Flow, flows_of
 from plans import Mode
 from trials import Outcome, Trial
 
 BALANCED_LIMIT_S = 5
 BALANCED_GO_LIMIT_S = 12
+# Where the leader holds the address. Go keeps its own limit.
+LEADER_LIMITS_S = {"stop": 2, "hand-over": 2, "loss-30": 10}
+LEASE_S = 2
 DIRECT_LIMIT_S = 35
 # The clients' own time limits, which no server can shorten. A pull may go to the former leader just before the route is
 # renewed. The client waits 30 s for it, and 3 s before the next: Java if the machine is silent, Go in any case.
@@ -25,10 +28,11 @@ def limits_s(mode: Mode, trial: Trial, flow: Flow) -> tuple[float, float]:
     if trial.fault == ALL_CUT:
         return HEALED_SEND_LIMIT_S, DIRECT_LIMIT_S
     if mode == Mode.DIRECT:
-        java_meets_silence = trial.fault.cuts_clients and flow not in (GO, GRPC)
+        java_meets_silence = trial.fault.name.endswith(("-silent", "cut-clients")) and flow not in (GO, GRPC)
         route_s = DIRECT_LIMIT_S + (LOST_LOOKUP_S if java_meets_silence else 0)
         return route_s, route_s + (LOST_PULL_S if java_meets_silence or flow == GO else 0)
-    limit_s = BALANCED_GO_LIMIT_S if flow == GO else BALANCED_LIMIT_S
+    special_s = LEADER_LIMITS_S if mode == Mode.LEADER else {}
+    limit_s = BALANCED_GO_LIMIT_S if flow == GO else special_s.get(trial.fault.name, BALANCED_LIMIT_S)
     return limit_s, limit_s
 
 
@@ -71,18 +75,22 @@ def report(mode: Mode, outcomes: list[Outcome]) -> bool:
     for fault in FAULTS.values():
         if runs := [trial for trial in trials if trial.fault == fault]:
             counts = [str(len(runs)), str(max(trial.elections for trial in runs))]
-            producers.append([fault.name, *(producer_cell(runs, flow) for flow in FLOWS), *counts])
-            consumers.append([fault.name, *(consumer_cell(runs, flow) for flow in FLOWS)])
-    head = ["fault", *(flow.title for flow in FLOWS)]
+            producers.append([fault.name, *(producer_cell(runs, flow) for flow in flows_of(mode)), *counts])
+            consumers.append([fault.name, *(consumer_cell(runs, flow) for flow in flows_of(mode))])
+    head = ["fault", *(flow.title for flow in flows_of(mode))]
     print(f"Mode: {mode}. Each figure is the worst of its runs. Times are seconds.\n")
     print_table("Producers: longest pause / failed sends / stored twice", [*head, "runs", "elections"], producers)
     print_table("Consumers: longest pause / longest wait of a message", head, consumers)
+    overlap_s = max(it.overlap_s for it in outcomes)
     print(
         f"Acknowledged: {sum(it.acknowledged for it in outcomes)}. Lost: {sum(it.lost for it in outcomes)}.",
         f"Out of order: {sum(it.overtaken for it in outcomes)}.",
+        f"Longest time with two holders of the address: {overlap_s:.1f}.",
     )
     problems = [problem for outcome in outcomes for problem in outcome.problems]
     problems += [excess for trial in trials for excess in excesses(mode, trial)]
+    if mode == Mode.LEADER and overlap_s > LEASE_S:
+        problems.append("two machines had the address for longer than its lease")
     for problem in problems:
         print(f"FAILED: {problem}")
     return not problems

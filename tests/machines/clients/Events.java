@@ -6,6 +6,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 /** Paces the sends of the Java clients, and prints the lines that flows.py reads. */
 final class Events {
     private static final long SEND_PAUSE_MS = 200;
+    private static final String PADDED = "%-2000s";
 
     interface Sender {
         void send(int number, byte[] body) throws Exception;
@@ -18,7 +19,7 @@ final class Events {
             int number = next.getAndIncrement();
             String body = Integer.toString(number);
             try {
-                sender.send(number, body.getBytes(StandardCharsets.UTF_8));
+                sender.send(number, String.format(PADDED, body).getBytes(StandardCharsets.UTF_8));
                 print("acknowledged", topic, body);
             } catch (Exception problem) {
                 print("failed", topic, body + " " + problem.toString().replace('\n', ' '));
@@ -27,7 +28,7 @@ final class Events {
     }
 
     static void delivered(String topic, String body) {
-        print("delivered", topic, body);
+        print("delivered", topic, body.trim());
     }
 
     private static void print(String event, String topic, String rest) {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -36,7 +35,7 @@ func produce(nameServers []string, topic string) error {
 		return err
 	}
 	for number := 0; ; number++ {
-		message := primitive.NewMessage(topic, []byte(strconv.Itoa(number)))
+		message := primitive.NewMessage(topic, []byte(fmt.Sprintf("%-2000d", number)))
 		result, err := client.SendSync(context.Background(), message)
 		if err != nil || result.Status != primitive.SendOK {
 			fmt.Println("failed", topic, time.Now().UnixMilli(), number, err)
@@ -55,7 +54,7 @@ func consume(nameServers []string, topic string) error {
 	}
 	report := func(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, message := range messages {
-			fmt.Println("delivered", topic, time.Now().UnixMilli(), string(message.Body))
+			fmt.Println("delivered", topic, time.Now().UnixMilli(), strings.TrimSpace(string(message.Body)))
 		}
 		return consumer.ConsumeSuccess, nil
 	}
