@@ -14,6 +14,7 @@ use simulation::dice::Dice;
 use simulation::features::Feature;
 use simulation::parameters::Parameters;
 use simulation::run::with_cluster;
+use simulation::workload::{message, transfer_leader};
 use tokio::time::{Instant, sleep};
 
 const VIRTUAL_LIMIT: Duration = Duration::from_secs(900);
@@ -287,4 +288,22 @@ fn a_leader_transfers_leadership_if_it_alone_cannot_reach_the_name_server() {
             assert_eq!(cluster.leader(0), Some(0));
         });
     }
+}
+
+#[test]
+fn a_pull_that_waits_beyond_the_end_is_redirected_when_its_member_begins_to_lead() {
+    with_group(0, "", |cluster, producer| async move {
+        let leader = cluster.leader(0).unwrap();
+        let (next, pull) =
+            ((leader + 1) % MEMBERS, message::long_poll("TOOLS_CONSUMER", TOPIC, 0, 1 << 20));
+        let address = client_address(0, next);
+        let transfer = async {
+            sleep(LIMIT / 3).await;
+            transfer_leader(0, leader, Some(next)).await;
+        };
+        assert_eq!(
+            tokio::join!(producer.code(&address, pull), transfer).0,
+            Some(response::PULL_OFFSET_MOVED)
+        );
+    });
 }

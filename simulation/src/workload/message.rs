@@ -14,6 +14,7 @@ use crate::dice::Dice;
 const NUMBER_BYTES: usize = 8;
 /// The sysFlag of a pull that brings its own subscription.
 const FLAG_SUBSCRIPTION: i32 = 4;
+const FLAG_SUSPEND: i32 = 2;
 
 /// The body of a message, between eight bytes and about `bytes_max` long.
 pub fn body(number: u64, bytes_max: u64) -> Vec<u8> {
@@ -77,6 +78,13 @@ pub fn pull(group: &str, topic: &str, queue_id: i32, offset: i64) -> RemotingCom
         broker_name: None,
     };
     header.request(request::PULL_MESSAGE)
+}
+
+/// Builds a pull that waits for messages as long as the Java client's.
+pub fn long_poll(group: &str, topic: &str, queue_id: i32, offset: i64) -> RemotingCommand {
+    pull(group, topic, queue_id, offset)
+        .with_ext("sysFlag", FLAG_SUBSCRIPTION | FLAG_SUSPEND)
+        .with_ext("suspendTimeoutMillis", 15_000)
 }
 
 /// Builds the request that sends the message at a position back for a retry. A negative level dead-letters it.

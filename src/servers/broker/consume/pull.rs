@@ -488,6 +488,9 @@ fn park(core: &Arc<Core>, pull: Pull, deadline: Instant) {
             let max_offset = core.view.max_offset(&topic, queue_id);
             if max_offset > offset {
                 core.consuming.long_polling.arrived(&topic, queue_id, max_offset);
+            } else if max_offset < offset && core.serving() {
+                // This member has begun to lead meanwhile.
+                core.consuming.long_polling.release_all();
             }
         }
         Err(parked) => fetch_last(core, parked.pull),

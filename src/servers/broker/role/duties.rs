@@ -173,6 +173,8 @@ pub async fn follow_role(core: Arc<Core>) {
                 core.consuming.on_step_down(&Refusal::NotLeader { leader });
             }
             if change.began_serving {
+                // Only a leader can tell a consumer that its offset is beyond the end, before the queue grows past it.
+                core.consuming.long_polling.release_all();
                 tokio::spawn(feature_level::begin(core.clone(), term));
                 tokio::spawn(bootstrap(core.clone(), term));
                 tokio::spawn(group_settings::adopt_files(core.clone(), term));
