@@ -127,6 +127,14 @@ features! {
     OlderFiles = "older-files", Needs(2, |it| it.has(Recovery) || it.has(Restore));
     /// The empty members start long before the restored one.
     SlowStart = "slow-start", Needs(2, |it| it.has(Restore));
+    /// In the final phase, the disk of a consumer's member hangs.
+    HungDisk = "hung-disk", Needs(3, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, the link between the leader and a consumer's member is cut.
+    CutLink = "cut-link", Needs(4, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, all links lose packets.
+    PacketLoss = "packet-loss", Needs(4, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, the leader's links to its peers drop large packets.
+    SmallMtu = "small-mtu", Needs(4, Parameters::keeps_log_in_epilogue);
 }
 
 /// The simulated length of an hour of retention with [`Feature::Turnover`].

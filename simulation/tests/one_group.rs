@@ -307,3 +307,29 @@ fn a_pull_that_waits_beyond_the_end_is_redirected_when_its_member_begins_to_lead
         );
     });
 }
+
+#[test]
+fn routes_do_not_give_a_group_the_address_at_which_another_group_answers() {
+    let first = client_address(0, 0);
+    let more_settings = format!("groupAddress={first}\n").leak();
+    with_cluster(
+        Parameters { more_settings, groups: 2, ..Parameters::calm(0) },
+        VIRTUAL_LIMIT,
+        |_| async move {
+            let client = RemotingClient::new(ClientOptions::default(), None);
+            let mut producer =
+                Producer { client, route: Vec::new(), renewed_at: Instant::now(), turn: 0 };
+            for group in 0..2 {
+                while producer.send_to(&client_address(group, 0)).await != Some(response::SUCCESS) {
+                    sleep(PAUSE).await;
+                }
+            }
+            sleep(LIMIT).await;
+            producer.renew().await;
+            assert_eq!(
+                Vec::from_iter(producer.route.iter().map(|(_, master)| *master == first)),
+                [true, false]
+            );
+        },
+    );
+}

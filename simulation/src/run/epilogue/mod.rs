@@ -11,6 +11,7 @@
 mod between_restores;
 mod cleanup;
 mod founding;
+mod grey_faults;
 mod recovery;
 mod restore;
 mod slips;
@@ -105,6 +106,7 @@ impl Epilogue<'_> {
             self.start(&all);
             self.acknowledges(&all).await?;
             sleep(QUIET).await;
+            self.play_grey_faults().await?;
             self.slip().await?;
             match kind {
                 Kind::Recovery => self.recover().await?,
