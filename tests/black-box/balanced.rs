@@ -115,6 +115,21 @@ fn an_offset_commit_on_a_new_connection_without_a_pull_triggers_a_consumer_rebal
 }
 
 #[test]
+fn a_go_consumer_that_pulls_only_its_retry_queue_after_a_reconnect_is_rebalanced() {
+    let (cluster, [leader, ..]) = start(BALANCED);
+    let (mut former, mut back) = (cluster.connect(leader), cluster.connect(leader));
+    join(&mut former, "go");
+    back.language = "GO";
+    let mut retries = pull(1);
+    retries["topic"] = "%RETRY%reader".into();
+    for code in [15, 11] {
+        back.request(code, retries.clone(), b"").unwrap();
+    }
+    while back.receive().unwrap().code != IDS_CHANGED {}
+    assert_eq!(listed(&mut back), json!(["raftmq@rebalance"]));
+}
+
+#[test]
 fn a_draining_broker_does_not_trigger_a_rebalance_of_a_go_consumer() {
     let (mut cluster, [leader, ..]) = start(&format!("{BALANCED}drainTimeoutMs=35000"));
     let (mut former, mut back) = (cluster.connect(leader), cluster.connect(leader));

@@ -16,6 +16,7 @@ use raftmq_net::remoting::{Connection, Language, RemotingCommand};
 use raftmq_protocol::body::ConsumerIdList;
 use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::names::RETRY_PREFIX;
 use tokio::time::{Duration, Instant, sleep};
 
 use crate::answer::success_with;
@@ -44,6 +45,9 @@ struct Watched {
     since: Instant,
     /// Whether each queue was pulled, keyed by a hash of group and queue. False means only a commit was seen.
     queues: BTreeMap<u64, bool>,
+    /// Whether a topic other than a retry topic was pulled. A Go client that drops and retakes its retry queue stops
+    /// committing its other queues, so their lost pulls show only here.
+    pulls_topic: bool,
     rebalanced: BTreeSet<String>,
     unlisted: BTreeSet<String>,
 }
@@ -90,6 +94,7 @@ pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connec
     let watched = connections.entry(connection.id()).or_insert_with(|| Watched {
         since: Instant::now(),
         queues: BTreeMap::new(),
+        pulls_topic: false,
         rebalanced: BTreeSet::new(),
         unlisted: BTreeSet::new(),
     });
@@ -97,6 +102,8 @@ pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connec
         return watched.queues.clear();
     }
     let is_pull = command.code != request::UPDATE_CONSUMER_OFFSET;
+    watched.pulls_topic |=
+        is_pull && names[1].is_some_and(|topic| !topic.starts_with(RETRY_PREFIX));
     if let Some(was_pulled) = watched.queues.get_mut(&queue) {
         *was_pulled |= is_pull;
     } else if watched.queues.len() < QUEUES_MAX {
@@ -126,7 +133,7 @@ async fn rebalance(
         return;
     }
     let begins = core.clients.lost_pulls.with(&connection, |watched| {
-        watched.queues.get(&queue) == Some(&false)
+        (watched.queues.get(&queue) == Some(&false) || !watched.pulls_topic)
             && watched.rebalanced.insert(group.clone())
             && watched.unlisted.insert(group.clone())
     });
