@@ -3,12 +3,14 @@
 //! A body is sent only once. So a queue must hold each body at most once, and an acknowledged body must be at
 //! the queue offset that its answer named.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
+
+use raftmq_cli_common::ledger::{Ledger, Totals};
 
 use super::wire::{Answer, Record, SUCCESS, Wire};
 
@@ -75,23 +77,24 @@ impl Acknowledged {
 
     /// Reads every queue from its first offset and compares it with the acknowledged messages.
     pub fn assert_stored(&self, wire: &mut Wire, topic: &str, queues: i32) {
-        let mut bodies = BTreeSet::new();
-        let mut found = 0;
+        let (mut ledger, mut numbers) = (Ledger::default(), BTreeMap::new());
+        for (&(queue, offset), body) in &self.0 {
+            let number = ledger.enter();
+            ledger.acknowledged(number, Some((queue as usize, offset)));
+            numbers.insert(body.clone(), number);
+        }
         for queue in 0..queues {
             assert_eq!(wire.min_offset(topic, queue).unwrap(), 0, "minimum of queue {queue}");
             let records = wire.pull_all(topic, queue, 0).unwrap();
             assert_eq!(wire.max_offset(topic, queue).unwrap(), records.len() as i64);
             assert_dense(&records, queue);
             for record in records {
-                let place = (queue, record.queue_offset);
-                if let Some(body) = self.0.get(&place) {
-                    assert!(*body == record.body, "another message at {place:?}");
-                    found += 1;
-                }
-                assert!(bodies.insert(record.body), "stored twice, again at {place:?}");
+                let number = *numbers.entry(record.body).or_insert_with(|| ledger.enter());
+                ledger.read_back(Some(number), Some((queue as usize, record.queue_offset)));
             }
         }
-        assert_eq!(found, self.0.len(), "acknowledged messages read back");
+        let totals @ Totals { missing, stored_twice, .. } = ledger.totals();
+        assert_eq!((missing, stored_twice), (0, 0), "{totals:?}");
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftmq_cli_common::ledger::Ledger;
 use raftmq_cli_common::progress;
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
@@ -109,6 +110,7 @@ pub(super) async fn run(
             slots: Slots::new(WINDOW),
             again: VecDeque::new(),
             sends: Vec::new(),
+            ledger: Ledger::default(),
             tally: Tally::new(start),
             watch: StallDetector::new(&broker.name, &broker.address, start),
             broker_index: index,
@@ -180,16 +182,6 @@ async fn kill_leader(
     }
 }
 
-/// The state of one message.
-#[derive(Debug, Clone, Copy)]
-struct SendState {
-    /// When the message was first written, or its scheduled time if the write was noticeably late.
-    begun: Instant,
-    writes: u8,
-    acknowledged: bool,
-    found: u8,
-}
-
 struct Tally {
     acknowledged: u64,
     sent_again: u64,
@@ -243,7 +235,9 @@ struct Sender {
     slots: Slots<usize>,
     /// Sends that have to be repeated.
     again: VecDeque<usize>,
-    sends: Vec<SendState>,
+    /// When each message was first written, or its scheduled time if the write was noticeably late.
+    sends: Vec<Instant>,
+    ledger: Ledger,
     tally: Tally,
     watch: StallDetector,
     broker_index: usize,
@@ -317,6 +311,7 @@ impl Sender {
         while pipe.out.len() < OUT_BYTES_TARGET && !self.slots.is_full() {
             let Some(send) = self.again.pop_front() else { break };
             self.tally.sent_again += 1;
+            self.ledger.resent(send);
             self.write_one(pipe, send);
         }
         loop {
@@ -329,15 +324,14 @@ impl Sender {
                 return Some(due.max(now + Duration::from_millis(1)));
             }
             let begun = if now - due > TIMER_SLACK { due } else { now };
-            self.sends.push(SendState { begun, writes: 0, acknowledged: false, found: 0 });
+            self.sends.push(begun);
+            self.ledger.enter();
             self.write_one(pipe, next);
         }
     }
 
     fn write_one(&mut self, pipe: &mut Pipe, send: usize) {
         let Some(slot) = self.slots.take(send) else { return self.again.push_front(send) };
-        let state = &mut self.sends[send];
-        state.writes = state.writes.saturating_add(1);
         let id = UniqueId { run: self.run, sequence: self.sequence_base + send as u64 };
         let template = &self.templates[send % self.templates.len()];
         template.write(&mut pipe.out, slot, raftmq_base::clock::now_ms(), id);
@@ -352,19 +346,17 @@ impl Sender {
         while let Some(answer) = pipe.next_response()? {
             let Some(send) = self.slots.answer(answer.slot) else { continue };
             if STORED.contains(&answer.code) {
-                if !self.sends[send].acknowledged {
-                    self.sends[send].acknowledged = true;
-                    self.tally.acknowledge(now);
-                    let begun = self.sends[send].begun;
-                    if let Some(interval) = timeline.at(now) {
-                        interval.by_broker[self.broker_index] += 1;
-                        interval.latency.record(now - begun);
-                    }
-                    if !acknowledged && let Some(silence) = self.watch.heard(now, begun) {
-                        timeline.silent(silence);
-                    }
-                    acknowledged = true;
+                self.ledger.acknowledged(send, None);
+                self.tally.acknowledge(now);
+                let begun = self.sends[send];
+                if let Some(interval) = timeline.at(now) {
+                    interval.by_broker[self.broker_index] += 1;
+                    interval.latency.record(now - begun);
                 }
+                if !acknowledged && let Some(silence) = self.watch.heard(now, begun) {
+                    timeline.silent(silence);
+                }
+                acknowledged = true;
                 continue;
             }
             *self.tally.refused.entry(answer.code).or_default() += 1;
@@ -434,7 +426,7 @@ async fn read_back(
     senders: &[Sender],
     report: &mut FailoverReport,
 ) -> Result<(), BenchError> {
-    let mut found: Vec<Vec<SendState>> = senders.iter().map(|s| s.sends.clone()).collect();
+    let mut ledgers = Vec::from_iter(senders.iter().map(|sender| sender.ledger.clone()));
     let mut ranges = queue_ranges(directory).await?;
     // Addresses may have changed, but the order of broker groups and queues has not.
     for (range, before) in ranges.iter_mut().zip(before) {
@@ -453,18 +445,16 @@ async fn read_back(
         let Some(at) = key.find(record) else { return };
         let id = record.get(at + 9..at + 41).and_then(UniqueId::parse);
         let Some(id) = id.filter(|id| id.run == run) else { return };
-        let sender = found.get_mut((id.sequence >> 40) as usize);
-        let send = (id.sequence & ((1 << 40) - 1)) as usize;
-        if let Some(state) = sender.and_then(|sends| sends.get_mut(send)) {
-            state.found = state.found.saturating_add(1);
+        if let Some(ledger) = ledgers.get_mut((id.sequence >> 40) as usize) {
+            ledger.read_back(Some((id.sequence & ((1 << 40) - 1)) as usize), None);
         }
     };
     pull_all(ranges, &options, &mut visit).await?;
-    for state in found.iter().flatten() {
-        report.read_back += u64::from(state.found);
-        report.lost += u64::from(state.acknowledged && state.found == 0);
-        report.duplicates += u64::from(state.found > 1);
-        report.unexplained_duplicates += u64::from(state.found > 1 && state.writes == 1);
+    for totals in ledgers.iter().map(Ledger::totals) {
+        report.read_back += totals.read_back;
+        report.lost += totals.missing;
+        report.duplicates += totals.stored_twice;
+        report.unexplained_duplicates += totals.unexplained;
     }
     Ok(())
 }
