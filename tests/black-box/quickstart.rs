@@ -45,6 +45,7 @@ fn the_demo_loses_nothing_and_can_be_run_again() {
         assert_eq!(value(&table, "sent"), 4000, "{table}");
         assert_eq!(value(&table, "acknowledged"), 4000, "{table}{problem}");
         assert_eq!(value(&table, "lost"), 0, "{table}{problem}");
+        assert!(!directory.path().join("demo/store-n0").exists());
         // The name server's port is free again, so the processes have ended.
         TcpListener::bind((Ipv4Addr::LOCALHOST, base)).unwrap();
     }

@@ -2,11 +2,12 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
+use std::path::Path;
+use std::process::{ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use raftmq_harness::supervisor::Supervised;
 pub use rustix::process::Signal;
 use rustix::process::{Pid, kill_process};
 
@@ -20,8 +21,7 @@ const FULL_MEMBERS_LIMIT: Duration = Duration::from_secs(60);
 /// A running child. Standard output can be awaited line by line; both outputs go to a file.
 pub struct Process {
     name: String,
-    child: Child,
-    log: PathBuf,
+    supervised: Supervised,
     lines: Receiver<String>,
 }
 
@@ -29,12 +29,12 @@ impl Process {
     /// Starts the command. Its output is appended to `log`.
     pub fn spawn(name: &str, mut command: Command, log: &Path) -> Process {
         let file = File::options().create(true).append(true).open(log).unwrap();
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file.try_clone().unwrap());
-        let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        let output = BufReader::new(child.stdout.take().unwrap());
+        let spawned = Supervised::spawn(&mut command, log, Some(Stdio::piped()));
+        let mut supervised = spawned.unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        let output = BufReader::new(supervised.child.stdout.take().unwrap());
         let (sender, lines) = channel();
         std::thread::spawn(move || copy_lines(output, file, |line| sender.send(line).is_ok()));
-        Process { name: name.to_owned(), child, log: log.to_owned(), lines }
+        Process { name: name.to_owned(), supervised, lines }
     }
 
     /// Waits for the next line that contains `part`. Panics if the process ends or the time is over before.
@@ -68,32 +68,33 @@ impl Process {
 
     /// Writes a line to the process's standard input.
     pub fn say(&mut self, line: &str) {
-        let input: &mut ChildStdin = self.child.stdin.as_mut().unwrap();
+        let input: &mut ChildStdin = self.supervised.child.stdin.as_mut().unwrap();
         writeln!(input, "{line}").unwrap();
         input.flush().unwrap();
     }
 
     /// Sends SIGKILL without waiting for the end, so that a test can kill several processes at once.
     pub fn send_kill(&mut self) {
-        self.child.kill().unwrap();
+        self.supervised.child.kill().unwrap();
     }
 
     /// Sends SIGKILL and waits until the process is gone and its ports are free.
     pub fn kill(&mut self) {
-        let _ = self.child.kill();
-        self.child.wait().unwrap();
+        self.supervised.kill();
     }
 
     /// Sends SIGTERM, the orderly stop.
     pub fn terminate(&mut self) {
-        signal(Signal::TERM, self.id());
+        self.supervised.signal(Signal::TERM).unwrap();
     }
 
     /// Sends SIGSTOP and waits until no thread of the process runs any more.
     pub fn pause(&mut self) {
-        signal(Signal::STOP, self.id());
+        self.supervised.signal(Signal::STOP).unwrap();
         poll::until("the process is stopped", STOP_LIMIT, || {
-            let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();
+            let stat =
+                std::fs::read_to_string(format!("/proc/{}/stat", self.supervised.child.id()))
+                    .unwrap();
             // The state follows the name in parentheses, which may contain anything.
             stat.rsplit(')').next().unwrap().trim_start().starts_with('T').then_some(())
         });
@@ -101,12 +102,12 @@ impl Process {
 
     /// Sends SIGSTOP to a process whose watchdog will kill it.
     pub fn send_pause(&mut self) {
-        signal(Signal::STOP, self.id());
+        self.supervised.signal(Signal::STOP).unwrap();
     }
 
     /// Sends SIGCONT.
     pub fn resume(&mut self) {
-        signal(Signal::CONT, self.id());
+        self.supervised.signal(Signal::CONT).unwrap();
     }
 
     /// Waits for the process to end by itself. Panics if it hangs, so that its log is shown.
@@ -116,16 +117,16 @@ impl Process {
 
     /// The exit status, if the process has ended.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().unwrap()
+        self.supervised.child.try_wait().unwrap()
     }
 
     pub fn id(&self) -> u32 {
-        self.child.id()
+        self.supervised.child.id()
     }
 
     /// Everything in the log, including the output of earlier processes with the same log.
     pub fn output(&self) -> String {
-        String::from_utf8_lossy(&std::fs::read(&self.log).unwrap()).into_owned()
+        String::from_utf8_lossy(&std::fs::read(&self.supervised.log).unwrap()).into_owned()
     }
 
     /// Whether the log contains a text, including the output of earlier processes.
@@ -135,10 +136,7 @@ impl Process {
 
     /// The last lines of the log.
     pub fn tail(&self) -> String {
-        let text = std::fs::read(&self.log).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
-        let lines: Vec<&str> = text.lines().collect();
-        let tail = lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n");
+        let tail = self.supervised.tail(LOG_TAIL_LINES);
         format!("--- {}, last lines ---\n{tail}\n", self.name)
     }
 }
@@ -159,8 +157,7 @@ pub fn signal(signal: Signal, process: u32) {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.kill();
         if std::thread::panicking() {
             eprintln!("{}", self.tail());
         }

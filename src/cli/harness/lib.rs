@@ -9,5 +9,7 @@
 )]
 
 pub mod chaos;
-mod child;
+mod load;
 pub mod quickstart;
+#[doc(hidden)]
+pub mod supervisor;

@@ -1,11 +1,15 @@
 //! The recorded events of a scenario run, for its HTML report. Times are relative to the start of the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
 /// Width of the time buckets in which sends are counted.
 pub(crate) const STEP: Duration = Duration::from_millis(100);
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSES_MAX: usize = 100_000;
+/// Answers that a dead leader sent may still arrive for this long after its death.
+const LATE_RESPONSE_WINDOW: Duration = Duration::from_millis(200);
 /// Label of the intervals in which a machine is leader.
 pub(crate) const LEADS: &str = "leads";
 
@@ -32,6 +36,8 @@ pub struct RunRecord {
     pub(crate) faults_left_out: usize,
     last_acknowledged: Option<Duration>,
     longest_pause: Range<Duration>,
+    /// The times of at least `PAUSE_MIN` between two acknowledged sends, the latest `PAUSES_MAX`.
+    pauses: VecDeque<Range<Duration>>,
 }
 
 impl RunRecord {
@@ -79,12 +85,24 @@ impl RunRecord {
         {
             self.longest_pause = last..at;
         }
+        let last = self.last_acknowledged.filter(|last| is_acknowledged && at - *last >= PAUSE_MIN);
+        self.pauses.extend(last.map(|last| last..at));
+        self.pauses.drain(..self.pauses.len().saturating_sub(PAUSES_MAX));
         self.last_acknowledged = self.last_acknowledged.max(is_acknowledged.then_some(at));
     }
 
     /// The longest time without an acknowledged send, after the first one.
     pub fn longest_pause(&self) -> Range<Duration> {
         self.longest_pause.clone()
+    }
+
+    /// The time from a leader's death to the end of the pause that it caused.
+    pub fn outage_from(&self, died_at: Duration) -> Option<Duration> {
+        let near = self
+            .pauses
+            .iter()
+            .filter(|it| it.end > died_at && it.start < died_at + LATE_RESPONSE_WINDOW);
+        Some(near.max_by_key(|it| it.end - it.start)?.end - died_at)
     }
 
     /// Returns the run's summary statistics as name-value pairs.

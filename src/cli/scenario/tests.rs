@@ -145,3 +145,10 @@ fn a_shared_file_is_read_on_any_machine_and_gives_a_run_no_address_to_hold() {
         (String::new(), [Equipment::Balancer].into())
     );
 }
+
+#[test]
+fn an_outage_ends_neither_with_a_late_answer_nor_with_an_unrelated_pause() {
+    let (ms, mut run_record) = (Duration::from_millis, RunRecord::new(3));
+    [0, 1, 30, 250, 260, 9_000].into_iter().for_each(|at| run_record.count_send(ms(at), true));
+    assert_eq!(run_record.outage_from(ms(2)), Some(ms(248)));
+}

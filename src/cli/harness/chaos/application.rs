@@ -13,8 +13,7 @@ use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::load;
-use crate::child::pid_of;
+use crate::load;
 
 /// Grace period for the application to commit its offsets and exit.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
@@ -41,7 +40,10 @@ impl Application {
             .spawn();
         let child = child
             .map_err(|error| io::Error::other(format!("{program:?} cannot be started: {error}")))?;
-        Ok(Some(Application { group: pid_of(&child), child }))
+        Ok(Some(Application {
+            group: child.id().and_then(|id| Pid::from_raw(id.cast_signed())),
+            child,
+        }))
     }
 
     /// Returns the exit status if the application has exited. The caller should then drop it.

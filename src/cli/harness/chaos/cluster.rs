@@ -3,7 +3,7 @@
 //! Invariant: a disk is wiped or corrupted only while all members are healthy, so the group can survive every timeline.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
@@ -16,17 +16,15 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::site::Site;
-use crate::child::Server;
+use crate::supervisor::Supervisor;
 
 const STATUS_PERIOD: Duration = Duration::from_millis(50);
 const STATUS_LIMIT: Duration = Duration::from_secs(1);
 /// Delay before restarting a process that exited unexpectedly, as a service manager would.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
-const LOG_TAIL_BYTES: u64 = 4 << 10;
 
 #[derive(Default)]
 struct Machine {
-    server: Option<Server>,
     is_stopping: bool,
     is_frozen: bool,
     failed_at: Option<Instant>,
@@ -38,6 +36,7 @@ struct Machine {
 pub(super) struct Cluster {
     /// The members, and then the name server.
     machines: Vec<Machine>,
+    supervisor: Supervisor,
     pub site: Site,
     pub client: Client,
     /// The most recent leader.
@@ -60,22 +59,13 @@ fn follow(client: &Client, address: String) -> watch::Receiver<Option<RaftStatus
     status
 }
 
-fn last_log_line(log: &Path) -> io::Result<String> {
-    let (mut file, mut bytes) = (File::options().read(true).open(log)?, Vec::new());
-    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LOG_TAIL_BYTES)))?;
-    file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes)
-        .lines()
-        .last()
-        .unwrap_or_default()
-        .replace(char::is_control, " "))
-}
-
 impl Cluster {
     /// No process runs before the first [`Cluster::supervise`].
     pub(super) fn new(site: Site, client: Client) -> Cluster {
         let machines = (0..=site.configs.len()).map(|_| Machine::default()).collect();
-        Cluster { machines, site, client, last_leader: 0 }
+        let supervisor =
+            Supervisor::new((0..=site.configs.len()).map(|it| vec![site.file_of(it)]).collect());
+        Cluster { machines, supervisor, site, client, last_leader: 0 }
     }
 
     fn statuses(&self) -> impl Iterator<Item = Option<RaftStatus>> {
@@ -101,54 +91,50 @@ impl Cluster {
     /// unexpectedly, each with its exit status and last log line.
     pub(super) fn supervise(&mut self, playback: &Playback) -> io::Result<Vec<(usize, String)>> {
         let mut failures = Vec::new();
+        while let Some((number, status, server)) = self.supervisor.reap() {
+            // A process that is still starting has no signal handler yet, so the stop signal may kill it.
+            let has_failed =
+                !self.machines[number].is_stopping || status.code().is_some_and(|code| code != 0);
+            failures
+                .extend(has_failed.then(|| (number, format!("({status}): {}", server.tail(1)))));
+            self.machines[number] =
+                Machine { failed_at: has_failed.then(Instant::now), ..Machine::default() };
+        }
         for (number, machine) in self.machines.iter_mut().enumerate() {
-            let Some(server) = &mut machine.server else {
+            if self.supervisor.pid(number).is_none() {
                 if !playback.is_down(number)
                     && machine.failed_at.is_none_or(|at| at.elapsed() >= RESTART_DELAY)
                 {
-                    let is_member = number < self.site.configs.len();
-                    let subcommand = if is_member { "broker" } else { "namesrv" };
-                    machine.server = Some(Server::start(subcommand, &self.site.file_of(number))?);
-                    machine.status =
-                        is_member.then(|| follow(&self.client, self.site.direct(number)));
+                    self.supervisor.start(number)?;
+                    machine.status = (number < self.site.configs.len())
+                        .then(|| follow(&self.client, self.site.direct(number)));
                 }
-                continue;
-            };
-            if let Some(status) = server.child.try_wait()? {
-                // A process that is still starting has no signal handler yet, so the stop signal may kill it.
-                let has_failed =
-                    !machine.is_stopping || status.code().is_some_and(|code| code != 0);
-                if has_failed {
-                    failures.push((number, format!("({status}): {}", last_log_line(&server.log)?)));
-                }
-                *machine =
-                    Machine { failed_at: has_failed.then(Instant::now), ..Machine::default() };
             } else if machine.is_frozen != playback.has(number, Action::Freeze) {
                 machine.is_frozen = !machine.is_frozen;
-                server.signal(if machine.is_frozen { Signal::STOP } else { Signal::CONT })?;
+                self.supervisor
+                    .signal(number, if machine.is_frozen { Signal::STOP } else { Signal::CONT })?;
             }
         }
         self.last_leader = self.leader().unwrap_or(self.last_leader);
-        self.site.wire(playback, self.last_leader, |number| self.machines[number].server.is_some());
+        self.site.wire(playback, self.last_leader, |number| self.supervisor.pid(number).is_some());
         Ok(failures)
     }
 
     /// Injects a fault. `position` is the log position for a bit flip. Returns false if the fault must be skipped.
-    pub(super) async fn inject_fault(&mut self, change: Change, position: u64) -> io::Result<bool> {
+    pub(super) fn inject_fault(&mut self, change: Change, position: u64) -> io::Result<bool> {
         let number = change.machine;
         match change.action {
             Action::LoseDisk | Action::FlipBit if !self.is_healthy() => return Ok(false),
             Action::FlipBit => return self.flip_bit(number, position),
-            Action::Kill => self.kill(number).await?,
+            Action::Kill => self.kill(number),
             Action::LoseDisk => {
-                self.kill(number).await?;
+                self.kill(number);
                 fs::remove_dir_all(self.site.store_of(number))?;
             }
+            Action::Restart if self.supervisor.pid(number).is_none() => return Ok(false),
             Action::Restart => {
-                let machine = &mut self.machines[number];
-                let Some(server) = &machine.server else { return Ok(false) };
-                machine.is_stopping = true;
-                server.signal(Signal::TERM)?;
+                self.machines[number].is_stopping = true;
+                self.supervisor.signal(number, Signal::TERM)?;
             }
             Action::Freeze | Action::Partition | Action::Silence | Action::Delay => {}
             Action::PowerLoss | Action::SlowDisk => unreachable!("such a file was refused"),
@@ -156,11 +142,9 @@ impl Cluster {
         Ok(true)
     }
 
-    async fn kill(&mut self, number: usize) -> io::Result<()> {
-        match std::mem::take(&mut self.machines[number]).server {
-            Some(mut server) => server.child.kill().await,
-            None => Ok(()),
-        }
+    fn kill(&mut self, number: usize) {
+        self.supervisor.kill(number);
+        self.machines[number] = Machine::default();
     }
 
     /// Flips a bit in the record at `position`. Returns false if the member has no record there.
@@ -180,9 +164,9 @@ impl Cluster {
     }
 
     /// Ends all processes, waits for them, and removes the directory unless it is to be kept.
-    pub(super) async fn remove(mut self, keeps_directory: bool) -> io::Result<()> {
+    pub(super) fn remove(mut self, keeps_directory: bool) -> io::Result<()> {
         for number in 0..self.machines.len() {
-            self.kill(number).await?;
+            self.kill(number);
         }
         self.site.dir.disable_cleanup(keeps_directory);
         if keeps_directory { Ok(()) } else { self.site.dir.close() }

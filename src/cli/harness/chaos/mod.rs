@@ -5,8 +5,7 @@
 
 mod application;
 mod cluster;
-mod ledger;
-mod load;
+
 mod relay;
 mod run;
 mod site;
@@ -27,7 +26,7 @@ use raftmq_scenario::{Action, Scenario, parse_duration, quoted};
 use self::cluster::Cluster;
 use self::run::{Measured, Run};
 use self::site::Site;
-use crate::child::interrupted;
+use crate::supervisor::interrupted;
 
 const EXIT_NO_VERDICT: u8 = 2;
 const EXIT_INTERRUPTED: u8 = 130;
@@ -159,7 +158,7 @@ impl ChaosArgs {
         if let Some(application) = run.application {
             application.stop().await;
         }
-        run.cluster.remove(self.keep).await?;
+        run.cluster.remove(self.keep)?;
         verdict
     }
 

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::Failure;
 use super::application::{Application, describe_groups};
 use super::cluster::Cluster;
-use super::load::{self, Load, PROGRESS_TIMEOUT, RunRecords};
+use crate::load::{self, Load, LoadOptions, PROGRESS_TIMEOUT, RunRecords};
 
 const TICK: Duration = Duration::from_millis(10);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
@@ -44,10 +44,8 @@ pub(super) struct Measured {
 
 impl Run {
     pub(super) fn new(cluster: Cluster, scenario: &Scenario) -> Run {
-        let (records, playback) = (
-            Arc::new(Mutex::new(RunRecords::new(scenario.machines.len()))),
-            Playback::new(scenario),
-        );
+        let (records, playback) =
+            (RunRecords::shared(scenario.machines.len()), Playback::new(scenario));
         Run {
             cluster,
             application: None,
@@ -66,7 +64,13 @@ impl Run {
     ) -> Result<Measured, Failure> {
         let queues = self.start().await?;
         self.records.lock().began = Instant::now();
-        let mut load = Load::start(&self.cluster.client, queues, scenario, &self.records).await?;
+        let options = LoadOptions {
+            sends_per_second: scenario.sends_per_second as u32,
+            body_bytes: scenario.body_bytes as usize,
+            senders_per_queue: 1,
+            messages_max: usize::MAX,
+        };
+        let mut load = Load::start(&self.cluster.client, queues, options, &self.records).await?;
         self.application = Application::start(command, self.cluster.site.environment())?;
         self.play_faults(scenario).await?;
         self.tell("the faults are over");
@@ -84,7 +88,7 @@ impl Run {
             self.find(format!("sends still fail after the last fault: {refusal}"));
         }
         self.tell("reading everything back");
-        let lost = self.beside(load.count_lost()).await??;
+        let lost = self.beside(load.read_back()).await??.lost;
         if let Some(application) = self.application.take()
             && let Some(status) = application.stop().await
             && status.code().is_some_and(|code| ![0, EXIT_TERMINATED].contains(&code))
@@ -111,8 +115,8 @@ impl Run {
             }
             if self.cluster.is_healthy() {
                 match load::prepare(
-                    &self.cluster.client,
-                    &self.cluster.site.direct(self.cluster.last_leader),
+                    &Admin::new(&self.cluster.client),
+                    &[self.cluster.site.direct(self.cluster.last_leader)],
                 )
                 .await
                 {
@@ -133,16 +137,15 @@ impl Run {
         let (began, mut progress_at) = (self.records.lock().began, PROGRESS_PERIOD);
         while began.elapsed() < scenario.duration || !self.playback.is_over() {
             for change in self.playback.advance(began.elapsed(), self.cluster.last_leader) {
-                let position = self.records.lock().recent.front().copied().unwrap_or(u64::MAX);
-                let line =
-                    match !change.begins || self.cluster.inject_fault(change, position).await? {
-                        true => self.playback.record(
-                            change,
-                            began.elapsed(),
-                            &mut self.records.lock().run_record,
-                        ),
-                        false => Some(change.left_out(&mut self.records.lock().run_record)),
-                    };
+                let position = self.records.lock().recent.front().map_or(u64::MAX, |it| it.1);
+                let line = match !change.begins || self.cluster.inject_fault(change, position)? {
+                    true => self.playback.record(
+                        change,
+                        began.elapsed(),
+                        &mut self.records.lock().run_record,
+                    ),
+                    false => Some(change.left_out(&mut self.records.lock().run_record)),
+                };
                 line.inspect(|line| self.tell(line));
             }
             self.tick().await?;
@@ -200,17 +203,20 @@ impl Run {
         }
     }
 
-    fn judge(&mut self, scenario: &Scenario, lost: usize) -> Vec<(&'static str, String)> {
+    fn judge(&mut self, scenario: &Scenario, lost: u64) -> Vec<(&'static str, String)> {
         let RunRecords { run_record, ledger, .. } = &*self.records.lock();
         self.findings.extend((lost > 0).then(|| format!("{lost} acknowledged messages are lost")));
         self.findings.extend(
-            (ledger.damaged > 0)
-                .then(|| format!("{} received bodies were never sent", ledger.damaged)),
+            (ledger.totals().unknown > 0)
+                .then(|| format!("{} received bodies were never sent", ledger.totals().unknown)),
         );
         self.findings.extend(scenario.missed_by(run_record));
         [
             run_record.figures(),
-            vec![("lost", lost.to_string()), ("duplicated", ledger.duplicated().to_string())],
+            vec![
+                ("lost", lost.to_string()),
+                ("duplicated", ledger.totals().duplicated.to_string()),
+            ],
         ]
         .concat()
     }

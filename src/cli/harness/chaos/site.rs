@@ -13,7 +13,7 @@ use raftmq_scenario::{Action, Equipment, Playback, Settings};
 use tempfile::TempDir;
 
 use super::relay::{HIDDEN, Relay, Route};
-use crate::child::WORKSTATION_DISK;
+use crate::supervisor::WORKSTATION_DISK;
 
 /// Member defaults, which the user's file may override. The short drain timeout keeps a restart from taking 35 s.
 const DEFAULTS: [(&str, &str); 4] = [

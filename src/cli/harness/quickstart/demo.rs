@@ -1,40 +1,29 @@
-//! The demo: it kills the leader while messages are sent, and then accounts for every message.
+//! The demo: it kills the leader under the checked load, and then accounts for every message.
 
-use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use raftmq_base::output;
-use raftmq_client::{
-    Admin, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer, ProducerOptions,
-    PushConsumer,
-};
-use raftmq_protocol::topic::TopicConfig;
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use raftmq_cli_common::ledger::Totals;
+use raftmq_client::Admin;
+use raftmq_protocol::queue::MessageQueue;
+use tokio::time::{Instant, sleep};
 
 use super::QuickstartError;
 use super::group::Group;
-use super::layout::Layout;
-use super::report::{Ledger, Summary};
+use super::layout::{Layout, MEMBERS};
+use crate::load::{self, Load, LoadOptions, PROGRESS_TIMEOUT, RunRecords};
 
-const TOPIC: &str = "QuickstartDemo";
-const QUEUES: i32 = 8;
 /// Slow enough that the leader dies while messages are sent.
-const SENDS_PER_SECOND: u32 = 2000;
-const BODY_BYTES: usize = 256;
-/// How long the consumer may be idle before the missing messages count as lost.
-const CONSUMER_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-const ROUTE_LIMIT: Duration = Duration::from_secs(60);
-
-/// The data that the tasks of the demo share.
-struct DemoState {
-    ledger: Mutex<Ledger>,
-    /// Notified when a message was acknowledged, given up or consumed.
-    progress: Notify,
-}
+const LOAD: LoadOptions = LoadOptions {
+    sends_per_second: 2_000,
+    body_bytes: 256,
+    senders_per_queue: 16,
+    messages_max: 0,
+};
+const POLL_PERIOD: Duration = Duration::from_millis(20);
+const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
 
 /// Runs the demo and prints its table.
 pub(super) async fn run(layout: Layout, messages: u32) -> Result<ExitCode, QuickstartError> {
@@ -42,208 +31,76 @@ pub(super) async fn run(layout: Layout, messages: u32) -> Result<ExitCode, Quick
         "starting a NameServer and three brokers in {}",
         layout.dir.display()
     ));
-    let mut group = Group::start(layout).await?;
+    let mut group = Group::start(layout.clone()).await?;
     let roles = group.await_leader().await?;
-    output::remark(roles.describe(&group.layout).trim_end());
-    let summary = exchange(&mut group, messages).await;
-    group.stop().await;
-    let summary = summary?;
-    output::announce(&summary);
-    // Zero loss is not a success if the group rejected every send.
-    let is_refused = summary.acknowledged == 0 && messages > 0;
-    Ok(if summary.lost == 0 && !is_refused { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    output::remark(group.describe(&roles));
+    let (queues, records) = (create_topic(&group).await?, RunRecords::shared(MEMBERS.into()));
+    let options = LoadOptions { messages_max: messages as usize, ..LOAD };
+    let mut load = Load::start(&group.client, queues, options, &records).await?;
+    let killed_at = kill_leader_midway(&mut group, &records, messages.into()).await;
+    load.stop_sending().await;
+    let Totals { sent, acknowledged, consumed, lost, duplicated, .. } = load.read_back().await?;
+    load.shutdown().await;
+    drop(group);
+    let failover = killed_at.and_then(|at| records.lock().run_record.outage_from(at));
+    let failover =
+        failover.map_or("not measured".to_owned(), |it| format!("{} ms", it.as_millis()));
+    output::announce(format_args!(
+        "sent          {sent:>8}\n\
+         acknowledged  {acknowledged:>8}\n\
+         consumed      {consumed:>8}\n\
+         lost          {lost:>8}\n\
+         duplicated    {duplicated:>8}  (sent again because the answer died with the leader)\n\
+         failover      {failover:>8}  (leader killed to next acknowledgement)"
+    ));
+    // Zero loss is not a success if the group rejected every send. After a failure the stores are evidence.
+    if lost > 0 || acknowledged == 0 && messages > 0 {
+        return Ok(ExitCode::FAILURE);
+    }
+    layout.remove_stores().map(|()| ExitCode::SUCCESS)
 }
 
-async fn exchange(group: &mut Group, messages: u32) -> Result<Summary, QuickstartError> {
-    create_topic(group).await?;
-    let demo_state = Arc::new(DemoState { ledger: Mutex::default(), progress: Notify::new() });
-    let consumer = consume(group, &demo_state).await?;
-    let options = ProducerOptions::new("quickstart_producer");
-    let producer = Producer::start(&group.client, options)?;
-    let sending = tokio::spawn(send_all(producer.clone(), demo_state.clone(), messages));
-    watch(group, &demo_state, messages).await?;
-    if let Err(error) = sending.await {
-        tracing::warn!(%error, "the sending task ended abnormally");
-    }
-    await_consumer(&demo_state, messages).await;
-    let summary = demo_state.ledger.lock().summary(u64::from(messages));
-    let leave = async {
-        consumer.shutdown().await;
-        producer.shutdown().await;
-    };
-    if timeout(Duration::from_secs(5), leave).await.is_err() {
-        tracing::warn!("clients did not leave in time");
-    }
-    Ok(summary)
-}
-
-async fn create_topic(group: &Group) -> Result<(), QuickstartError> {
-    let admin = Admin::new(&group.client);
-    let started = Instant::now();
-    let topic = TopicConfig::new(TOPIC, QUEUES, 6);
+async fn create_topic(group: &Group) -> Result<Vec<MessageQueue>, QuickstartError> {
+    let (admin, started) = (Admin::new(&group.client), Instant::now());
     loop {
-        if let Some(leader) = leader(group).await {
-            let address = group.layout.client_address(leader);
-            match admin.update_topic(&address, &topic, None).await {
-                Ok(()) if admin.route(TOPIC).await.is_ok() => return Ok(()),
-                Ok(()) => {}
-                Err(error) => tracing::debug!(%error, "topic not created yet"),
-            }
+        // A follower forwards the requests.
+        match load::prepare(&admin, &[group.layout.client_address(0)]).await {
+            Err(_) if started.elapsed() < PROGRESS_TIMEOUT => sleep(POLL_PERIOD).await,
+            queues => return Ok(queues?),
         }
-        if started.elapsed() > ROUTE_LIMIT {
-            return Err(QuickstartError::NoRoute(TOPIC.to_owned()));
-        }
-        sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// The port of the leader that the NameServer knows; none if it does not answer at once.
-async fn leader(group: &Group) -> Option<u16> {
-    group.roles().await.ok()?.leader()
-}
-
-async fn consume(
-    group: &Group,
-    demo_state: &Arc<DemoState>,
-) -> Result<PushConsumer, QuickstartError> {
-    let mut options = ConsumerOptions::new("quickstart_consumer").subscribe(TOPIC, "*");
-    options.consume_from = ConsumeFrom::First;
-    options.consume_batch_max = 32;
-    let demo_state = demo_state.clone();
-    let consumer = PushConsumer::start(&group.client, options, move |messages| {
-        let demo_state = demo_state.clone();
-        async move {
-            let mut ledger = demo_state.ledger.lock();
-            messages.iter().for_each(|message| ledger.consumed(&message.message_id()));
-            drop(ledger);
-            demo_state.progress.notify_waiters();
-            ConsumeResult::Success
-        }
-    });
-    Ok(consumer.await?)
-}
-
-/// Sends at a steady pace. Returns when every send has its outcome.
-async fn send_all(producer: Producer, demo_state: Arc<DemoState>, messages: u32) {
-    let start = Instant::now();
-    let body = vec![b'x'; BODY_BYTES];
-    let (done, mut all_done) = tokio::sync::mpsc::channel::<()>(1);
-    for number in 0..messages {
-        sleep_until(start + Duration::from_secs(1) * number / SENDS_PER_SECOND).await;
-        let message = Message::new(TOPIC, body.clone()).with_key(&number.to_string());
-        let (demo_state, done) = (demo_state.clone(), done.clone());
-        producer
-            .send_async(message, move |outcome| {
-                {
-                    let mut ledger = demo_state.ledger.lock();
-                    match outcome {
-                        Ok(result) => ledger.acknowledged(&result.message_id, Instant::now()),
-                        Err(error) => {
-                            tracing::warn!(%error, "send given up");
-                            ledger.failed += 1;
-                        }
-                    }
-                }
-                demo_state.progress.notify_waiters();
-                drop(done);
-            })
-            .await;
-    }
-    // No task sends on this channel. It closes when the last callback has run.
-    drop(done);
-    all_done.recv().await;
-}
-
-/// Shows the progress, and kills the leader after half of the messages.
-async fn watch(
+/// Shows the progress until the last send has begun, or sends stall. Returns when the leader was killed.
+async fn kill_leader_midway(
     group: &mut Group,
-    demo_state: &DemoState,
-    messages: u32,
-) -> Result<(), QuickstartError> {
-    let mut killed = false;
-    let mut line = ProgressLine::new();
-    let messages = u64::from(messages);
+    records: &Mutex<RunRecords>,
+    messages: u64,
+) -> Option<Duration> {
+    let (began, mut killed_at, mut shown_at) = (records.lock().began, None, Instant::now());
     loop {
-        let progress = demo_state.progress.notified();
-        let (summary, failed) = {
-            let ledger = demo_state.ledger.lock();
-            (ledger.summary(messages), ledger.failed)
-        };
-        line.show(&summary, killed);
-        if summary.acknowledged + failed >= messages {
-            line.end(&summary, killed);
-            return Ok(());
-        }
-        if !killed
-            && summary.acknowledged >= messages * 2 / 5
-            && let Some(leader) = leader(group).await
+        let Totals { sent, acknowledged, consumed, .. } = records.lock().ledger.totals();
+        let pause = records.lock().run_record.longest_pause();
+        if sent == messages
+            || pause.end - pause.start > PROGRESS_TIMEOUT
+            || acknowledged == 0 && began.elapsed() > PROGRESS_TIMEOUT
         {
-            group.kill_broker(leader)?;
-            demo_state.ledger.lock().killed(Instant::now());
-            killed = true;
-            line.interrupt(&format!("kill -9 of the leader, broker n{leader}"));
+            return killed_at;
         }
-        // Throttle the updates, because each summary scans the whole ledger.
-        let _ = timeout(Duration::from_millis(100), progress).await;
-        sleep(Duration::from_millis(20)).await;
-    }
-}
-
-/// Waits until every acknowledged message was consumed, or the consumer receives nothing any more.
-async fn await_consumer(demo_state: &DemoState, messages: u32) {
-    let mut line = ProgressLine::new();
-    loop {
-        let progress = demo_state.progress.notified();
-        tokio::pin!(progress);
-        progress.as_mut().enable();
-        let summary = demo_state.ledger.lock().summary(u64::from(messages));
-        line.show(&summary, true);
-        if summary.lost == 0 || timeout(CONSUMER_IDLE_TIMEOUT, progress).await.is_err() {
-            line.end(&summary, true);
-            return;
+        if shown_at.elapsed() >= PROGRESS_PERIOD {
+            output::remark(format_args!(
+                "{acknowledged}/{messages} acknowledged, {consumed} consumed"
+            ));
+            shown_at = Instant::now();
         }
-    }
-}
-
-/// A progress line. On a terminal it is rewritten in place; elsewhere a new line is printed each second.
-struct ProgressLine {
-    terminal: bool,
-    next: Instant,
-}
-
-impl ProgressLine {
-    fn new() -> ProgressLine {
-        ProgressLine { terminal: std::io::stderr().is_terminal(), next: Instant::now() }
-    }
-
-    fn show(&mut self, summary: &Summary, killed: bool) {
-        let now = Instant::now();
-        if now < self.next {
-            return;
+        if killed_at.is_none()
+            && acknowledged >= messages * 2 / 5
+            && let Ok(Some(leader)) = group.roles().await.map(|roles| roles.leader())
+        {
+            killed_at = Some(began.elapsed());
+            group.supervisor.kill(leader.into());
+            output::remark(format_args!("kill -9 of the leader, broker n{leader}"));
         }
-        let pause = if self.terminal { 100 } else { 1000 };
-        self.next = now + Duration::from_millis(pause);
-        let leader = if killed { ", leader killed" } else { "" };
-        let (acknowledged, sent) = (summary.acknowledged, summary.sent);
-        let text =
-            format!("{acknowledged}/{sent} acknowledged, {} consumed{leader}", summary.consumed);
-        if self.terminal {
-            let _ = write!(std::io::stderr(), "\r{text:<70}");
-        } else {
-            output::remark(text);
-        }
-    }
-
-    fn interrupt(&mut self, text: &str) {
-        let clear = if self.terminal { "\r" } else { "" };
-        output::remark(format_args!("{clear}{text:<70}"));
-    }
-
-    fn end(&mut self, summary: &Summary, killed: bool) {
-        if self.terminal {
-            self.next = Instant::now();
-            self.show(summary, killed);
-            output::remark("");
-        }
+        sleep(POLL_PERIOD).await;
     }
 }

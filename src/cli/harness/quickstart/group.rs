@@ -1,18 +1,19 @@
 //! The four processes of a quickstart.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+
 use std::time::Duration;
 
 use raftmq_client::{Admin, Client, ClientOptions};
 use raftmq_net::spare_port;
 use raftmq_protocol::route::MASTER_ID;
+use raftmq_scenario::quoted;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
 use super::QuickstartError;
 use super::layout::{BROKER_NAME, Layout, MEMBERS};
-use crate::child::Server;
+use crate::supervisor::Supervisor;
 
 const LEADER_LIMIT: Duration = Duration::from_secs(60);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -21,14 +22,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(20);
 pub(super) struct Group {
     pub layout: Layout,
     pub client: Client,
-    name_server: Process,
-    brokers: Vec<Process>,
-}
-
-struct Process {
-    role: String,
-    server: Server,
-    reported: bool,
+    pub supervisor: Supervisor,
 }
 
 /// The broker id of each member, as the NameServer reports it.
@@ -38,19 +32,6 @@ pub(super) struct Roles(BTreeMap<u16, i64>);
 impl Roles {
     pub(super) fn leader(&self) -> Option<u16> {
         self.0.iter().find(|(_, id)| **id == MASTER_ID).map(|(member, _)| *member)
-    }
-
-    /// Describes the roles, one line for each member.
-    pub(super) fn describe(&self, layout: &Layout) -> String {
-        let line = |member: u16| {
-            let role = match self.0.get(&member) {
-                Some(&MASTER_ID) => "leader",
-                Some(_) => "follower",
-                None => "not registered",
-            };
-            format!("broker n{member}   {}  {role}\n", layout.client_address(member))
-        };
-        (0..MEMBERS).map(line).collect()
     }
 }
 
@@ -63,15 +44,18 @@ impl Group {
             }
         }
         layout.write()?;
-        let name_server = spawn("namesrv", "NameServer", &layout.name_server_config())?;
-        let mut brokers = Vec::new();
-        for member in 0..MEMBERS {
-            let role = format!("broker n{member}");
-            brokers.push(spawn("broker", &role, &layout.broker_config(member))?);
+        let files = (0..MEMBERS)
+            .map(|member| layout.broker_config(member))
+            .chain([layout.name_server_config()]);
+        let mut supervisor = Supervisor::new(files.map(|file| vec![file]).collect());
+        for machine in (0..=usize::from(MEMBERS)).rev() {
+            supervisor
+                .start(machine)
+                .map_err(|source| QuickstartError::Spawn { role: role_of(machine), source })?;
         }
         let options = ClientOptions::new(&layout.name_server()).with_instance_name("quickstart");
         let client = Client::start(options).await?;
-        Ok(Group { layout, client, name_server, brokers })
+        Ok(Group { layout, client, supervisor })
     }
 
     /// The present roles.
@@ -91,7 +75,10 @@ impl Group {
     pub(super) async fn await_leader(&mut self) -> Result<Roles, QuickstartError> {
         let started = Instant::now();
         loop {
-            self.check_running()?;
+            if let Some((machine, status, server)) = self.supervisor.reap() {
+                let (role, log) = (role_of(machine), server.log.clone());
+                return Err(QuickstartError::Ended { role, status: status.to_string(), log });
+            }
             if let Ok(roles) = self.roles().await
                 && roles.leader().is_some()
                 && roles.0.len() == usize::from(MEMBERS)
@@ -105,45 +92,38 @@ impl Group {
         }
     }
 
-    fn check_running(&mut self) -> Result<(), QuickstartError> {
-        for process in std::iter::once(&mut self.name_server).chain(&mut self.brokers) {
-            if let Some(status) = process.server.child.try_wait()? {
-                let (role, log) = (process.role.clone(), process.server.log.clone());
-                return Err(QuickstartError::Ended { role, status: status.to_string(), log });
-            }
-        }
-        Ok(())
+    /// Describes the roles, one line for each member.
+    pub(super) fn describe(&self, roles: &Roles) -> String {
+        let line = |member: u16| {
+            let role = match roles.0.get(&member) {
+                Some(&MASTER_ID) => "leader",
+                Some(_) => "follower",
+                None => "not registered",
+            };
+            let pid = self.supervisor.pid(member.into()).map(|pid| format!("  (pid {pid})"));
+            format!(
+                "broker n{member}   {}  {role}{}",
+                self.layout.client_address(member),
+                pid.unwrap_or_default()
+            )
+        };
+        Vec::from_iter((0..MEMBERS).map(line)).join("\n")
     }
 
-    /// A line for each broker that has ended since the last call.
-    pub(super) fn ended_brokers(&mut self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for process in self.brokers.iter_mut().filter(|process| !process.reported) {
-            if let Ok(Some(status)) = process.server.child.try_wait() {
-                process.reported = true;
-                lines.push(format!("{} ended ({status})", process.role));
-            }
-        }
-        lines
-    }
-
-    /// Kills a broker at once and without a shutdown, like a power failure.
-    pub(super) fn kill_broker(&mut self, member: u16) -> Result<(), QuickstartError> {
-        Ok(self.brokers[usize::from(member)].server.child.start_kill()?)
-    }
-
-    /// Ends all processes and waits for them.
-    pub(super) async fn stop(mut self) {
-        for process in self.brokers.iter_mut().chain([&mut self.name_server]) {
-            if let Err(error) = process.server.child.kill().await {
-                tracing::warn!(role = process.role, %error, "process not stopped");
-            }
-        }
+    /// Names the next server that has ended, and the command that starts it again.
+    pub(super) fn next_ended(&mut self) -> Option<String> {
+        let (machine, status, server) = self.supervisor.reap()?;
+        let subcommand = if machine < usize::from(MEMBERS) { "broker" } else { "namesrv" };
+        let (role, file) =
+            (role_of(machine), quoted(&server.log.with_extension("conf").to_string_lossy()));
+        Some(format!("{role} ended ({status})\nTo restart it: raftmq {subcommand} -c {file}"))
     }
 }
 
-fn spawn(subcommand: &str, role: &str, config: &Path) -> Result<Process, QuickstartError> {
-    let failed = |source| QuickstartError::Spawn { role: role.to_owned(), source };
-    let server = Server::start(subcommand, config).map_err(failed)?;
-    Ok(Process { role: role.to_owned(), server, reported: false })
+fn role_of(machine: usize) -> String {
+    if machine < usize::from(MEMBERS) {
+        format!("broker n{machine}")
+    } else {
+        "NameServer".to_owned()
+    }
 }

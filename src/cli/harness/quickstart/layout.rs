@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use super::QuickstartError;
-use crate::child::WORKSTATION_DISK;
+use crate::supervisor::WORKSTATION_DISK;
 
 /// Number of members in the group.
 pub(super) const MEMBERS: u16 = 3;
@@ -151,6 +151,14 @@ impl Layout {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Removes the members' data, and keeps their logs.
+    pub(super) fn remove_stores(&self) -> Result<(), QuickstartError> {
+        (0..MEMBERS).try_for_each(|member| {
+            let path = self.dir.join(format!("store-n{member}"));
+            fs::remove_dir_all(&path).map_err(|source| QuickstartError::File { path, source })
+        })
     }
 
     /// Writes the configuration files.

@@ -10,7 +10,6 @@ mod demo;
 mod group;
 mod layout;
 pub mod released;
-mod report;
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -23,7 +22,7 @@ use raftmq_base::output;
 use raftmq_client::ClientError;
 use tokio::time::sleep;
 
-use crate::child::interrupted;
+use crate::supervisor::interrupted;
 use group::{Group, Roles};
 use layout::Layout;
 
@@ -70,8 +69,6 @@ enum QuickstartError {
     Ended { role: String, status: String, log: PathBuf },
     #[error("no leader within {0:?}; the logs are in {1}")]
     NoLeader(Duration, PathBuf),
-    #[error("topic {0} has no route after it was created")]
-    NoRoute(String),
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(transparent)]
@@ -124,7 +121,7 @@ async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
     let console =
         Console::on_loopback(&group.layout.name_server(), group.layout.console_port()).await?;
     output::announce(format_args!("NameServer  {}", group.layout.name_server()));
-    output::announce(shown.describe(&group.layout).trim_end());
+    output::announce(group.describe(&shown));
     output::announce(format_args!("gRPC        {}", group.layout.grpc_endpoints()));
     for (protocol, ports) in &group.layout.gateway_ports {
         let endpoints = ports.map(|port| format!("127.0.0.1:{port}")).join(";");
@@ -132,10 +129,7 @@ async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
     }
     output::announce(format_args!("console     {}", console.url()));
     output::announce(format_args!("data        {}", group.layout.dir.display()));
-    output::announce(format_args!(
-        "Try: raftmq admin raftStatus -n {}",
-        group.layout.name_server()
-    ));
+    output::announce(format_args!("Try: raftmq admin status -n {}", group.layout.name_server()));
     output::announce("Stop with Ctrl-C.");
     tokio::select! {
         never = console.serve() => match never {},
@@ -147,12 +141,12 @@ async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
 async fn print_role_changes(mut group: Group, mut shown: Roles) -> Infallible {
     loop {
         sleep(Duration::from_millis(500)).await;
-        for ended in group.ended_brokers() {
+        while let Some(ended) = group.next_ended() {
             output::announce(ended);
         }
         let Ok(roles) = group.roles().await else { continue };
         if roles != shown {
-            output::announce(roles.describe(&group.layout).trim_end());
+            output::announce(group.describe(&roles));
             shown = roles;
         }
     }
