@@ -466,7 +466,7 @@ impl<'a> Group<'a> {
                 let Some(value) = file.get(key) else { continue };
                 members.entry(value).or_default().push(MemberName(**member).to_string());
             }
-            if members.len() > 1 {
+            if members.len() > 1 && !(key == "dLegerPeers" && agree_on_others(&members)) {
                 let each: Vec<String> = members
                     .iter()
                     .map(|(value, members)| format!("{key}={value} on {}", members.join(", ")))
@@ -509,6 +509,26 @@ impl<'a> Group<'a> {
             ),
         });
     }
+}
+
+/// Whether lists of `dLegerPeers`, each with the members that have it, differ only in a member's own host. A member
+/// listens on that host, and behind NAT or a proxy the others reach it at another.
+fn agree_on_others(lists: &BTreeMap<&str, Vec<String>>) -> bool {
+    let (mut hosts, mut shapes) = (BTreeMap::new(), BTreeSet::new());
+    for (list, members) in lists {
+        let mut shape = Vec::new();
+        for (name, address) in
+            list.split(';').map(|peer| peer.split_once('-').unwrap_or((peer, "")))
+        {
+            let (host, port) = address.rsplit_once(':').unwrap_or_default();
+            if *members != [name] && *hosts.entry(name).or_insert(host) != host {
+                return false;
+            }
+            shape.push((name, port));
+        }
+        shapes.insert(shape);
+    }
+    shapes.len() == 1
 }
 
 #[cfg(test)]

@@ -236,3 +236,13 @@ fn doctor_warns_of_a_member_that_makes_no_progress() {
     assert_eq!(finding.severity, Severity::Warning);
     assert!(finding.what.contains("nothing for 9 s"), "{finding:?}");
 }
+
+#[test]
+fn peer_lists_may_differ_only_in_the_host_on_which_a_member_listens() {
+    let others = ("n0-a:1;n1-b:1;n2-c:1", vec!["n0".to_owned(), "n1".to_owned()]);
+    let agrees = |list| agree_on_others(&[others.clone(), (list, vec!["n2".to_owned()])].into());
+    assert!(agrees("n0-a:1;n1-b:1;n2-0.0.0.0:1"));
+    assert!(
+        !["n0-x:1;n1-b:1;n2-c:1", "n0-a:1;n1-b:1;n2-c:2", "n0-a:1;n2-c:1"].into_iter().any(agrees)
+    );
+}
