@@ -211,6 +211,9 @@ fn choose(arguments: &Arguments) -> Result<SelectedRun, ExitCode> {
 fn from_file(scenario: Scenario, named: String, seed: u64) -> Result<SelectedRun, String> {
     let parameters = scenarios::file::parameters(&scenario, seed)?;
     scenario.warnings().into_iter().for_each(print::line);
+    if !scenario.more_groups.is_empty() {
+        print::line("warning: the simulation plays only the first broker group of the files");
+    }
     let ignored = Vec::from_iter(scenarios::file::ignored_keys(&scenario)).join(", ");
     if !ignored.is_empty() {
         print::line(format_args!("the simulation has its own values for {ignored}"));
@@ -226,8 +229,17 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
     // A failed check may have aborted the run before lost messages were counted.
     figures.extend(findings.is_empty().then(|| ("lost", "0".to_owned())));
     let again = &record::again(again);
-    let page =
-        Page { title, run_record: &run_record, figures: &figures, findings, groups: "", again };
+    let verdict = if findings.is_empty() { "passed" } else { "failed" };
+    let page = Page {
+        title,
+        verdict,
+        remarks: &[],
+        run_record: &run_record,
+        figures: &figures,
+        findings,
+        groups: "",
+        again,
+    };
     #[allow(clippy::disallowed_methods, reason = "it belongs to no run")]
     std::fs::write(path, page.html())
 }

@@ -69,6 +69,14 @@ pub fn ignored_keys(scenario: &Scenario) -> BTreeSet<&'static str> {
 /// When the scenario is too large, or its settings do not fit together.
 pub fn parameters(scenario: &Scenario, seed: u64) -> Result<Parameters, String> {
     let Scenario { machines, duration, sends_per_second, body_bytes, .. } = scenario;
+    if let Some(fault) =
+        scenario.faults.iter().find(|it| Action::OF_APPLICATION.contains(&it.action))
+    {
+        return Err(format!(
+            "line {}: the simulation has no application; use raftmq chaos",
+            fault.line
+        ));
+    }
     if *duration > DURATION_MAX
         || duration.as_secs() * sends_per_second * (body_bytes + RECORD_BYTES) > LOG_BYTES_MAX
     {
@@ -144,6 +152,7 @@ fn kind_of(action: Action) -> Kind {
         Action::FlipBit => Kind::BitRot,
         Action::PowerLoss => Kind::PowerOne,
         Action::SlowDisk => Kind::SlowDisk,
+        _ => unreachable!("faults of the application were refused"),
     }
 }
 
@@ -198,12 +207,7 @@ impl Stage {
             Action::Restart => drop(tokio::spawn(async move { cluster.stop(machine).await })),
             Action::FlipBit => return self.rot(machine, dice, false).is_some(),
             Action::LoseDisk if !cluster.lose_disk(machine) => return false,
-            Action::LoseDisk
-            | Action::Freeze
-            | Action::Partition
-            | Action::Silence
-            | Action::Delay
-            | Action::SlowDisk => {}
+            _ => {}
         }
         self.counts.struck(kind_of(action));
         true

@@ -11,9 +11,10 @@ use raftmq_base::text_file;
 use serde::Deserialize;
 use toml::Spanned;
 
-use crate::{Action, Fault, Scenario, Settings, Target};
+use crate::{Action, Fault, REFUSAL, Scenario, Settings, Target};
 
-const DURATION_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// The longest run.
+pub const DURATION_MAX: Duration = Duration::from_secs(24 * 3_600);
 const DELAY_MAX: Duration = Duration::from_secs(10);
 const MACHINES: RangeInclusive<u64> = 3..=7;
 const SENDS_PER_SECOND: RangeInclusive<u64> = 1..=2_000;
@@ -77,6 +78,32 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     })
 }
 
+/// Reads one fault by the rules of a file's row. It begins at zero.
+///
+/// # Errors
+/// When a value is invalid. The message gives the fix.
+pub fn parse_fault(
+    action: Action,
+    on: &str,
+    [lasts, by]: [Option<&str>; 2],
+    members: usize,
+) -> Result<Fault, String> {
+    let text = |it: &str| Spanned::new(0..0, it.to_owned());
+    let row = Row {
+        at: text("0s"),
+        action: Spanned::new(0..0, action),
+        on: text(on),
+        lasts: lasts.map(text),
+        by: by.map(text),
+    };
+    let scenario = Scenario {
+        machines: vec![Settings::default(); members],
+        duration: DURATION_MAX,
+        ..Scenario::default()
+    };
+    row.checked(&scenario, 0).map_err(|(_, advice)| advice)
+}
+
 fn duration(text: &Text) -> Result<Duration, SpannedError> {
     parse_duration(text.get_ref()).map_err(|advice| (text.span(), advice))
 }
@@ -131,25 +158,44 @@ impl Scenario {
     /// Returns warnings about unknown keys in the broker configuration files. Without them, a run would appear to have
     /// tested a mistyped setting.
     pub fn warnings(&self) -> BTreeSet<String> {
-        let all = self.machines.iter().flat_map(|settings| &settings.warnings);
+        let all = self.groups().flatten().flat_map(|settings| &settings.warnings);
         all.map(|warning| format!("warning: {}", printable(warning))).collect()
     }
 
-    /// Loads the machines' settings from broker configuration files: one file for all machines, or one for each.
+    /// The members' settings in each broker group.
+    pub fn groups(&self) -> impl Iterator<Item = &Vec<Settings>> {
+        [&self.machines].into_iter().chain(&self.more_groups)
+    }
+
+    /// Loads broker configuration files. Each `brokerName` is a group, with one file for all machines or one for each.
+    /// With `may_grow`, the files can raise the number of machines.
     ///
     /// # Errors
     /// When a file is invalid, or the number of files is wrong.
-    pub fn use_brokers(&mut self, paths: &[impl AsRef<Path>]) -> Result<(), String> {
-        let count = self.machines.len();
-        if paths.len() != 1 && paths.len() != count {
+    pub fn use_brokers(
+        &mut self,
+        paths: &[impl AsRef<Path>],
+        may_grow: bool,
+    ) -> Result<(), String> {
+        let mut groups: Vec<Vec<Settings>> = Vec::new();
+        for path in paths {
+            let settings = Settings::read(path.as_ref()).map_err(|error| printable(&error))?;
+            let name = settings.values.get("brokerName");
+            match groups.iter_mut().find(|it| it[0].values.get("brokerName") == name) {
+                Some(group) => group.push(settings),
+                None => groups.push(vec![settings]),
+            }
+        }
+        let count =
+            groups.iter().map(Vec::len).filter(|_| may_grow).fold(self.machines.len(), usize::max);
+        if groups.is_empty() || groups.iter().any(|it| ![1, count].contains(&it.len())) {
             return Err(format!(
-                "name one broker file for all machines, or one for each of the {count}"
+                "for each brokerName, name one broker file for all machines, or one for each of the {count}"
             ));
         }
-        let each = paths.iter().map(|path| Settings::read(path.as_ref()));
-        let each: Vec<Settings> =
-            each.collect::<Result<_, _>>().map_err(|error| printable(&error))?;
-        self.machines = each.into_iter().cycle().take(count).collect();
+        self.more_groups =
+            groups.into_iter().map(|it| it.into_iter().cycle().take(count).collect()).collect();
+        self.machines = self.more_groups.remove(0);
         Ok(())
     }
 }
@@ -167,6 +213,7 @@ impl File {
                 .unwrap_or(usual.sends_per_second),
             body_bytes: number(self.load.body_bytes, BODY_BYTES)?.unwrap_or(usual.body_bytes),
             faults: Vec::new(),
+            more_groups: Vec::new(),
             longest_pause: self.expect.longest_pause.as_ref().map(duration).transpose()?,
         };
         if let Some(lost) = self.expect.lost.filter(|lost| *lost.get_ref() > 0) {
@@ -178,7 +225,7 @@ impl File {
         if let Some(brokers) = self.brokers {
             let paths =
                 Vec::from_iter(brokers.get_ref().iter().map(|name| path.with_file_name(name)));
-            scenario.use_brokers(&paths).or_else(|advice| refuse(&brokers, advice))?;
+            scenario.use_brokers(&paths, false).or_else(|advice| refuse(&brokers, advice))?;
         }
         let line_of = line_finder(text);
         for row in &self.faults {
@@ -194,7 +241,12 @@ impl Row {
         if at >= scenario.duration {
             return refuse(&self.at, "the run is over by then; raise its duration");
         }
+        let target = self.target(scenario.machines.len())?;
         let until = match (&self.lasts, action) {
+            (Some(lasts), _) if target == Target::Application && action != Action::RefuseSend => {
+                return refuse(lasts, "this fault hits one message; remove `for`");
+            }
+            _ if target == Target::Application => at,
             (Some(lasts), Action::FlipBit) => {
                 return refuse(lasts, "a bit flips at once; remove `for`");
             }
@@ -211,13 +263,22 @@ impl Row {
                 return refuse(by, "only delay and slow-disk take `by`; remove it");
             }
             (None, true) => return refuse(&self.action, "say how much, such as by = \"200ms\""),
+            (None, false) if action == Action::RefuseSend => {
+                self.lasts.as_ref().map_or(Ok(REFUSAL), duration)?
+            }
             (None, false) => Duration::ZERO,
         };
-        Ok(Fault { at, until, action, target: self.target(scenario.machines.len())?, by, line })
+        Ok(Fault { at, until, action, target, by, line })
     }
 
     fn target(&self, machines: usize) -> Result<Target, SpannedError> {
         match (self.on.get_ref().as_str(), self.action.get_ref()) {
+            ("application", action) if Action::OF_APPLICATION.contains(action) => {
+                Ok(Target::Application)
+            }
+            (_, action) if Action::OF_APPLICATION.contains(action) => {
+                refuse(&self.on, "this fault hits the application; write application")
+            }
             ("leader", _) => Ok(Target::Leader),
             ("follower", _) => Ok(Target::Follower),
             ("all", Action::LoseDisk | Action::FlipBit) => {

@@ -16,13 +16,16 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use self::dice::Dice;
-pub use self::file::parse_duration;
+pub use self::file::{DURATION_MAX, parse_duration, parse_fault};
 pub use self::playback::{Change, Playback};
-pub use self::run_record::RunRecord;
+pub use self::run_record::{RunRecord, Traffic};
 pub use self::settings::{Equipment, Settings};
 
 /// Fault-free period at the start and end of a generated timeline. Consecutive faults are at least half this far apart.
 const QUIET_PERIOD: Duration = Duration::from_secs(6);
+
+/// How long `refuse-send` lasts by default. Stock clients give a send 3 s.
+pub const REFUSAL: Duration = Duration::from_secs(4);
 
 /// A fault-injection scenario: machines, workload, faults and expectations.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +34,8 @@ pub struct Scenario {
     pub title: String,
     /// The settings of each machine's broker.
     pub machines: Vec<Settings>,
+    /// The same for further broker groups on these machines.
+    pub more_groups: Vec<Vec<Settings>>,
     /// The run's length, from the first acknowledged send to the end of all faults.
     pub duration: Duration,
     /// Target send rate of the verified workload.
@@ -54,7 +59,7 @@ pub struct Fault {
     pub action: Action,
     /// The affected machines.
     pub target: Target,
-    /// The added network or disk latency.
+    /// The added network or disk latency, or the time for which sends are refused.
     pub by: Duration,
     /// The fault's line in the scenario file; zero if it was generated from a seed.
     pub line: usize,
@@ -74,9 +79,20 @@ pub enum Action {
     FlipBit,
     PowerLoss,
     SlowDisk,
+    KillAfterCommit,
+    KillBeforeCommit,
+    Redeliver,
+    DropAnswer,
+    RefuseSend,
 }
 
 impl Action {
+    /// The faults in the application's traffic. Each waits for a message that it can hit.
+    pub const OF_APPLICATION: [Action; 5] = {
+        use Action::{DropAnswer, KillAfterCommit, KillBeforeCommit, Redeliver, RefuseSend};
+        [KillAfterCommit, KillBeforeCommit, Redeliver, DropAnswer, RefuseSend]
+    };
+
     /// The faults that can be injected into real processes without root.
     pub const REAL: [Action; 8] = {
         use Action::{Delay, FlipBit, Freeze, Kill, LoseDisk, Partition, Restart, Silence};
@@ -96,7 +112,20 @@ impl Action {
             Action::FlipBit => "flip-bit",
             Action::PowerLoss => "power-loss",
             Action::SlowDisk => "slow-disk",
+            Action::KillAfterCommit => "kill-after-commit",
+            Action::KillBeforeCommit => "kill-before-commit",
+            Action::Redeliver => "redeliver",
+            Action::DropAnswer => "drop-answer",
+            Action::RefuseSend => "refuse-send",
         }
+    }
+
+    pub fn kills_application(self) -> bool {
+        matches!(self, Action::KillAfterCommit | Action::KillBeforeCommit)
+    }
+
+    pub fn needs_simulation(self) -> bool {
+        matches!(self, Action::PowerLoss | Action::SlowDisk)
     }
 }
 
@@ -112,6 +141,25 @@ pub enum Target {
     /// All members.
     All,
     NameServer,
+    Application,
+}
+
+impl std::fmt::Display for Fault {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let target = match self.target {
+            Target::Leader => "leader",
+            Target::Follower => "follower",
+            Target::Machine(number) => &format!("n{number}"),
+            Target::All => "all",
+            Target::NameServer => "name-server",
+            Target::Application => "application",
+        };
+        write!(f, "{:>9.3} s  {target}: {}", self.at.as_secs_f64(), self.action.name())?;
+        if self.until > self.at {
+            write!(f, " for {:?}", self.until - self.at)?;
+        }
+        Ok(())
+    }
 }
 
 impl Default for Scenario {
@@ -119,6 +167,7 @@ impl Default for Scenario {
         Scenario {
             title: String::new(),
             machines: vec![Settings::default(); 3],
+            more_groups: Vec::new(),
             duration: Duration::ZERO,
             sends_per_second: 200,
             body_bytes: 1_024,

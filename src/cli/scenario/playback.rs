@@ -1,6 +1,6 @@
 //! Plays back a timeline: reports when faults begin and end, and which are active on each machine.
 //!
-//! Machines are numbered from zero, and the name server comes after the members.
+//! Machines are numbered from zero, and the name server and the application come after the members.
 //!
 //! Invariant: faults may overlap. A machine is healthy again only when all its faults have ended.
 
@@ -38,8 +38,9 @@ pub struct Playback {
     members: usize,
     /// Pending faults in reverse order, so that the next one is last.
     coming: Vec<Fault>,
-    /// Active faults, keyed by machine and by their former index in `coming`.
+    /// Active faults, keyed by machine and by the number of faults that began before.
     lasting: BTreeMap<(usize, usize), Fault>,
+    begun: usize,
 }
 
 impl Playback {
@@ -48,7 +49,7 @@ impl Playback {
         let mut coming = scenario.faults.clone();
         coming.sort_by_key(|fault| fault.at);
         coming.reverse();
-        Playback { members: scenario.machines.len(), coming, lasting: BTreeMap::new() }
+        Playback { members: scenario.machines.len(), coming, lasting: BTreeMap::new(), begun: 0 }
     }
 
     /// Advances to `now`, measured from the timeline's start, and returns the faults that began or ended. `leader` is
@@ -61,8 +62,9 @@ impl Playback {
         while let Some(fault) = self.coming.pop_if(|fault| fault.at <= now) {
             for machine in self.machines_of(fault.target, leader) {
                 changes.push(Change { action: fault.action, machine, begins: true });
-                self.lasting.insert((machine, self.coming.len()), fault.clone());
+                self.lasting.insert((machine, self.begun), fault.clone());
             }
+            self.begun += 1;
         }
         changes
     }
@@ -77,11 +79,30 @@ impl Playback {
             Target::Machine(number) => vec![number],
             Target::All => (0..self.members).collect(),
             Target::NameServer => vec![self.members],
+            Target::Application => vec![self.members + 1],
         }
     }
 
     fn faults_of(&self, machine: usize) -> impl Iterator<Item = &Fault> {
         self.lasting.range((machine, 0)..(machine + 1, 0)).map(|(_, fault)| fault)
+    }
+
+    /// Adds a fault whose times count from `now`.
+    pub fn add(&mut self, now: Duration, fault: Fault) {
+        let fault = Fault { at: now + fault.at, until: now + fault.until, ..fault };
+        self.coming.insert(self.coming.partition_point(|it| it.at > fault.at), fault);
+    }
+
+    /// Drops the pending faults, and lets the active ones end at the next [`Playback::advance`].
+    pub fn heal(&mut self) {
+        self.coming.clear();
+        self.lasting.values_mut().for_each(|fault| fault.until = Duration::ZERO);
+    }
+
+    /// The time from `now` in which no fault is active.
+    pub fn calm_for(&self, now: Duration) -> Duration {
+        let until = self.coming.last().map_or(Duration::MAX, |fault| fault.at);
+        if self.lasting.is_empty() { until.saturating_sub(now) } else { Duration::ZERO }
     }
 
     /// Whether every fault has begun and ended.

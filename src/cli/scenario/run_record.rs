@@ -22,6 +22,15 @@ pub(crate) struct Span {
     pub until: Option<Duration>,
 }
 
+/// An event of the application that has a lane in the report.
+#[derive(Debug, Clone, Copy)]
+pub enum Traffic {
+    Acknowledged,
+    Failed,
+    Delivered,
+    Redelivered,
+}
+
 /// The record of a run: leadership and fault intervals, send counts, and an event log.
 #[derive(Debug, Clone, Default)]
 pub struct RunRecord {
@@ -31,6 +40,8 @@ pub struct RunRecord {
     open: BTreeMap<(usize, &'static str), usize>,
     /// Counts of acknowledged and failed sends per time bucket.
     pub(crate) sends: Vec<[u32; 2]>,
+    /// The same for the application's sends, and then for its first and its repeated deliveries.
+    pub(crate) application: [Vec<[u32; 2]>; 2],
     /// The timestamped lines of the event log.
     pub story: Vec<(Duration, String)>,
     pub(crate) faults_left_out: usize,
@@ -48,7 +59,11 @@ impl RunRecord {
 
     /// Returns a machine's display name. The name server is numbered after the members.
     pub fn name_of(&self, machine: usize) -> String {
-        if machine < self.members { format!("n{machine}") } else { "name-server".to_owned() }
+        match machine.checked_sub(self.members) {
+            None => format!("n{machine}"),
+            Some(0) => "name-server".to_owned(),
+            Some(_) => "application".to_owned(),
+        }
     }
 
     /// Opens or closes a machine's interval with this label. Returns whether it was open before.
@@ -77,9 +92,7 @@ impl RunRecord {
 
     /// Counts a completed send. Calls must be in time order.
     pub fn count_send(&mut self, at: Duration, is_acknowledged: bool) {
-        let step = (at.as_millis() / STEP.as_millis()) as usize;
-        self.sends.resize(self.sends.len().max(step + 1), [0; 2]);
-        self.sends[step][usize::from(!is_acknowledged)] += 1;
+        count(&mut self.sends, at, usize::from(!is_acknowledged));
         if let Some(last) = self.last_acknowledged
             && at - last > self.longest_pause.end - self.longest_pause.start
         {
@@ -89,6 +102,27 @@ impl RunRecord {
         self.pauses.extend(last.map(|last| last..at));
         self.pauses.drain(..self.pauses.len().saturating_sub(PAUSES_MAX));
         self.last_acknowledged = self.last_acknowledged.max(is_acknowledged.then_some(at));
+    }
+
+    pub fn count_traffic(&mut self, at: Duration, event: Traffic) {
+        count(&mut self.application[event as usize / 2], at, event as usize % 2);
+    }
+
+    /// The number of faults that took effect, counting one for each machine.
+    pub fn faults(&self) -> usize {
+        self.spans.iter().filter(|span| span.label != LEADS).count()
+    }
+
+    /// The sums of the application's lanes, if it had traffic.
+    pub fn application_figures(&self) -> Vec<(&'static str, String)> {
+        let sum = |at: usize| {
+            self.application[at / 2].iter().map(|it| u64::from(it[at % 2])).sum::<u64>().to_string()
+        };
+        let names = ["app sends", "app failures", "app received", "app repeats"].into_iter();
+        names
+            .zip((0..).map(sum))
+            .filter(|_| self.application.iter().any(|it| !it.is_empty()))
+            .collect()
     }
 
     /// The longest time without an acknowledged send, after the first one.
@@ -120,4 +154,10 @@ impl RunRecord {
         }
         figures
     }
+}
+
+fn count(steps: &mut Vec<[u32; 2]>, at: Duration, kind: usize) {
+    let step = (at.as_millis() / STEP.as_millis()) as usize;
+    steps.resize(steps.len().max(step + 1), [0; 2]);
+    steps[step][kind] += 1;
 }

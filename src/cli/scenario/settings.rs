@@ -45,6 +45,8 @@ pub struct Settings {
     pub equipment: BTreeSet<Equipment>,
     /// Warnings about unknown keys, as a broker would report them.
     pub warnings: Vec<String>,
+    /// The TLS keys, which a run takes only on request. It only reads the files that they name.
+    pub tls: BTreeMap<&'static str, String>,
 }
 
 impl Settings {
@@ -69,10 +71,11 @@ impl Settings {
             let is_of_site = DEPLOYMENT_KEY_PREFIXES.iter().any(|start| key.starts_with(start));
             !KeyTrait::Member.applies_to(key) && !is_of_site || key == "groupAddressOnly"
         };
-        let taken = BrokerConfig::KEYS.iter().filter(|spec| is_taken(spec.key));
-        let values = taken.filter_map(|spec| {
+        let given = BrokerConfig::KEYS.iter().filter_map(|spec| {
             Some((spec.key, spec.names().find_map(|it| file.get(it))?.to_owned()))
         });
+        let tls = given.clone().filter(|(key, _)| key.starts_with("tls")).collect();
+        let values = given.filter(|(key, _)| is_taken(key));
         let equipment = [
             (Equipment::Key, !config.encryption_key_file.as_os_str().is_empty()),
             (Equipment::Archive, config.archive_location().is_some()),
@@ -91,7 +94,7 @@ impl Settings {
             }),
             _ => None,
         }));
-        Ok(Settings { values: values.collect(), equipment: equipment.collect(), warnings })
+        Ok(Settings { values: values.collect(), equipment: equipment.collect(), warnings, tls })
     }
 
     /// Formats the values as a properties file. Line breaks are escaped, so a value cannot inject another key.

@@ -26,6 +26,8 @@ fn scenario_file_errors_give_the_line_number_and_advice() {
         ("at = '5s', do = 'kill', on = 'n0', fro = '1s'", "`for`"),
         ("at = '5s', do = 'delay', on = 'n0'", "say how much"),
         ("at = '5s', do = 'lose-disk', on = 'all'", "no copy"),
+        ("at = '5s', do = 'redeliver', on = 'n0'", "write application"),
+        ("at = '5s', do = 'redeliver', on = 'application', for = '1s'", "remove `for`"),
         ("at = '5s', do = 'kill', on = 'n0', for = '99999999999y'", "up to 24h"),
     ] {
         let error = with_faults(&format!("{{ {row} }}")).unwrap_err();
@@ -111,6 +113,8 @@ fn user_text_is_html_escaped_and_shell_quoted() {
         figures: &[],
         findings,
         groups: text,
+        remarks: findings,
+        verdict: "failed",
         again: text,
     }
     .html();

@@ -55,6 +55,7 @@ mod telemetry;
 pub mod wire;
 
 pub use self::message::{decompressed, plain_body};
+pub use self::route::full_name;
 
 use std::sync::{Arc, Weak};
 

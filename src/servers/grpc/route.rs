@@ -121,7 +121,7 @@ pub(super) fn resource(full_name: &str) -> Resource {
 }
 
 /// The reverse of [`resource`].
-pub(super) fn full_name(Resource { namespace, name }: &Resource) -> String {
+pub fn full_name(Resource { namespace, name }: &Resource) -> String {
     if namespace.is_empty() { name.clone() } else { format!("{namespace}%{name}") }
 }
 

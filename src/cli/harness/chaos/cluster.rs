@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::site::Site;
 use crate::supervisor::Supervisor;
 
-const STATUS_PERIOD: Duration = Duration::from_millis(50);
+const STATUS_PERIOD: Duration = Duration::from_millis(100);
 const STATUS_LIMIT: Duration = Duration::from_secs(1);
 /// Delay before restarting a process that exited unexpectedly, as a service manager would.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -28,8 +28,8 @@ struct Machine {
     is_stopping: bool,
     is_frozen: bool,
     failed_at: Option<Instant>,
-    /// Latest status reported by the current process.
-    status: Option<watch::Receiver<Option<RaftStatus>>>,
+    /// Latest status in each group, as the current process reported it.
+    statuses: Vec<watch::Receiver<Option<RaftStatus>>>,
 }
 
 /// The broker and name server processes under test.
@@ -39,8 +39,8 @@ pub(super) struct Cluster {
     supervisor: Supervisor,
     pub site: Site,
     pub client: Client,
-    /// The most recent leader.
-    pub last_leader: usize,
+    /// Each group's most recent leader. In a fault, `leader` means that of the first group.
+    pub last_leaders: Vec<usize>,
 }
 
 /// Polls a member's status until the receiver is dropped.
@@ -62,20 +62,28 @@ fn follow(client: &Client, address: String) -> watch::Receiver<Option<RaftStatus
 impl Cluster {
     /// No process runs before the first [`Cluster::supervise`].
     pub(super) fn new(site: Site, client: Client) -> Cluster {
-        let machines = (0..=site.configs.len()).map(|_| Machine::default()).collect();
+        let machines = (0..=site.members()).map(|_| Machine::default()).collect();
         let supervisor =
-            Supervisor::new((0..=site.configs.len()).map(|it| vec![site.file_of(it)]).collect());
-        Cluster { machines, supervisor, site, client, last_leader: 0 }
+            Supervisor::new((0..=site.members()).map(|it| site.files_of(it)).collect());
+        Cluster { machines, supervisor, last_leaders: vec![0; site.groups.len()], site, client }
     }
 
-    fn statuses(&self) -> impl Iterator<Item = Option<RaftStatus>> {
-        let members = self.machines.iter().take(self.site.configs.len());
-        members.map(|member| member.status.as_ref().filter(|_| !member.is_frozen)?.borrow().clone())
+    fn statuses(&self, group: usize) -> impl Iterator<Item = Option<RaftStatus>> {
+        let members = self.machines.iter().take(self.site.members());
+        members.map(move |member| {
+            member
+                .statuses
+                .get(group)
+                .filter(|_| !member.is_frozen && !member.is_stopping)?
+                .borrow()
+                .clone()
+        })
     }
 
     /// The member that serves in the highest term.
-    pub(super) fn leader(&self) -> Option<usize> {
-        let terms = self.statuses().map(|status| status.filter(|it| it.serving).map(|it| it.term));
+    pub(super) fn leader(&self, group: usize) -> Option<usize> {
+        let terms =
+            self.statuses(group).map(|status| status.filter(|it| it.serving).map(|it| it.term));
         terms.enumerate().filter_map(|(member, term)| Some((term?, member))).max().map(|it| it.1)
     }
 
@@ -84,7 +92,18 @@ impl Cluster {
         let takes_part = |it: RaftStatus| {
             it.serving || it.role.eq_ignore_ascii_case("follower") && it.leader.is_some()
         };
-        self.leader().is_some() && self.statuses().all(|status| status.is_some_and(takes_part))
+        (0..self.last_leaders.len()).all(|group| {
+            self.leader(group).is_some()
+                && self.statuses(group).all(|status| status.is_some_and(takes_part))
+        })
+    }
+
+    /// The direct address of each group's most recent leader.
+    pub(super) fn leader_addresses(&self) -> Vec<String> {
+        (0..)
+            .zip(&self.last_leaders)
+            .map(|(group, leader)| self.site.direct(group, *leader))
+            .collect()
     }
 
     /// Starts, freezes and resumes processes according to the active faults. Returns the machines whose process exited
@@ -106,8 +125,11 @@ impl Cluster {
                     && machine.failed_at.is_none_or(|at| at.elapsed() >= RESTART_DELAY)
                 {
                     self.supervisor.start(number)?;
-                    machine.status = (number < self.site.configs.len())
-                        .then(|| follow(&self.client, self.site.direct(number)));
+                    let groups =
+                        (0..self.site.groups.len()).filter(|_| number < self.site.members());
+                    machine.statuses = groups
+                        .map(|group| follow(&self.client, self.site.direct(group, number)))
+                        .collect();
                 }
             } else if machine.is_frozen != playback.has(number, Action::Freeze) {
                 machine.is_frozen = !machine.is_frozen;
@@ -115,8 +137,10 @@ impl Cluster {
                     .signal(number, if machine.is_frozen { Signal::STOP } else { Signal::CONT })?;
             }
         }
-        self.last_leader = self.leader().unwrap_or(self.last_leader);
-        self.site.wire(playback, self.last_leader, |number| self.supervisor.pid(number).is_some());
+        for group in 0..self.last_leaders.len() {
+            self.last_leaders[group] = self.leader(group).unwrap_or(self.last_leaders[group]);
+        }
+        self.site.wire(playback, &self.last_leaders, |number| self.supervisor.pid(number));
         Ok(failures)
     }
 
@@ -129,7 +153,9 @@ impl Cluster {
             Action::Kill => self.kill(number),
             Action::LoseDisk => {
                 self.kill(number);
-                fs::remove_dir_all(self.site.store_of(number))?;
+                for group in 0..self.site.groups.len() {
+                    fs::remove_dir_all(self.site.path_of("store", group, number))?;
+                }
             }
             Action::Restart if self.supervisor.pid(number).is_none() => return Ok(false),
             Action::Restart => {
@@ -137,7 +163,7 @@ impl Cluster {
                 self.supervisor.signal(number, Signal::TERM)?;
             }
             Action::Freeze | Action::Partition | Action::Silence | Action::Delay => {}
-            Action::PowerLoss | Action::SlowDisk => unreachable!("such a file was refused"),
+            action => unreachable!("{action:?} is no fault of a real machine"),
         }
         Ok(true)
     }
@@ -149,7 +175,7 @@ impl Cluster {
 
     /// Flips a bit in the record at `position`. Returns false if the member has no record there.
     fn flip_bit(&self, member: usize, position: u64) -> io::Result<bool> {
-        let config = &self.site.configs[member];
+        let config = &self.site.groups[0].configs[member];
         let offset = position % config.mapped_file_size_commit_log;
         let name = format!("{:020}", position - offset);
         let open = |dir: &Path| File::options().read(true).write(true).open(dir.join(&name)).ok();

@@ -1,127 +1,159 @@
 //! One run: the cluster starts, the timeline plays, the cluster recovers, and the messages are counted.
 
 use std::convert::Infallible;
-use std::ffi::OsString;
+use std::fs::File;
+use std::path::PathBuf;
+use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use raftmq_base::output;
-use raftmq_client::Admin;
+use raftmq_cli_common::ledger::Totals;
+use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::queue::MessageQueue;
-use raftmq_scenario::{Playback, Scenario};
+use raftmq_scenario::{Change, Playback, Scenario};
+use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
-use super::Failure;
-use super::application::{Application, describe_groups};
+use super::application::{Application, is_orderly};
 use super::cluster::Cluster;
+use super::finding::{Finding, Kind};
+use super::schedule::Schedule;
+use super::traffic::{Armed, SharedTraffic, Traffic};
+use super::verdict::Verdict;
+use super::{ChaosArgs, Failure};
 use crate::load::{self, Load, LoadOptions, PROGRESS_TIMEOUT, RunRecords};
 
-const TICK: Duration = Duration::from_millis(10);
+const TICK: Duration = Duration::from_millis(20);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
+/// The time for which the application is stopped before it is killed, in which its last commit reaches the log.
+const KILL_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of findings. A crash-looping process would add one per second.
 const FINDINGS_MAX: usize = 20;
-/// Exit code of a shell or JVM after SIGTERM.
-const EXIT_TERMINATED: i32 = 143;
 
 /// State of one chaos run.
-pub(super) struct Run {
+pub(super) struct Run<'a> {
+    pub arguments: &'a ChaosArgs,
     pub cluster: Cluster,
-    pub application: Option<Application>,
+    pub playback: Playback,
+    pub schedule: Option<Schedule>,
     pub records: Arc<Mutex<RunRecords>>,
-    /// Why the run fails.
-    pub findings: Vec<String>,
-    playback: Playback,
+    pub traffic: SharedTraffic,
+    pub journal: PathBuf,
+    pub environment: Vec<(&'static str, String)>,
+    pub application: Option<Application>,
+    /// How the application has ended by itself.
+    pub exit_status: Option<ExitStatus>,
+    /// The time in milliseconds and the name of each kill of the application.
+    pub kills: Vec<(u64, String)>,
+    /// When the last fault of any kind ends.
+    pub calm_since: Duration,
+    pub verdict: Verdict,
     told_leader: Option<usize>,
 }
 
-/// What a run has measured.
-pub(super) struct Measured {
-    pub figures: Vec<(&'static str, String)>,
-    /// The table of the application's groups.
-    pub groups: String,
-}
-
-impl Run {
-    pub(super) fn new(cluster: Cluster, scenario: &Scenario) -> Run {
-        let (records, playback) =
-            (RunRecords::shared(scenario.machines.len()), Playback::new(scenario));
-        Run {
+impl Run<'_> {
+    pub(super) fn new<'a>(
+        arguments: &'a ChaosArgs,
+        cluster: Cluster,
+        scenario: &Scenario,
+    ) -> Result<Run<'a>, Failure> {
+        let records = RunRecords::shared(scenario.machines.len());
+        let journal = std::path::absolute(
+            arguments
+                .journal
+                .clone()
+                .unwrap_or_else(|| cluster.site.dir.path().join("journal.jsonl")),
+        )?;
+        let file =
+            File::create(&journal).map_err(|error| format!("{}: {error}", journal.display()))?;
+        let (traffic, mut environment) =
+            (Traffic::new(file, Arc::clone(&records)), cluster.site.environment());
+        cluster.site.listen(&traffic)?;
+        environment.push(("RAFTMQ_JOURNAL", journal.display().to_string()));
+        Ok(Run {
+            arguments,
             cluster,
-            application: None,
+            playback: Playback::new(scenario),
+            schedule: arguments
+                .app_faults
+                .then(|| Schedule::new(scenario.duration, !arguments.until_exit)),
             records,
-            findings: Vec::new(),
-            playback,
+            traffic,
+            journal,
+            environment,
+            application: None,
+            exit_status: None,
+            kills: Vec::new(),
+            calm_since: Duration::ZERO,
+            verdict: Verdict {
+                title: scenario.title.clone(),
+                again: arguments.again(),
+                ..Verdict::default()
+            },
             told_leader: None,
-        }
+        })
     }
 
-    /// Runs the scenario alongside the application that `command` starts.
-    pub(super) async fn play(
-        &mut self,
-        scenario: &Scenario,
-        command: &[OsString],
-    ) -> Result<Measured, Failure> {
+    pub(super) fn now(&self) -> Duration {
+        self.records.lock().began.elapsed()
+    }
+
+    /// Runs the scenario alongside the application.
+    pub(super) async fn play(&mut self, scenario: &Scenario) -> Result<(), Failure> {
         let queues = self.start().await?;
-        self.records.lock().began = Instant::now();
+        let (sends_per_second, body_bytes) =
+            (scenario.sends_per_second as u32, scenario.body_bytes as usize);
         let options = LoadOptions {
-            sends_per_second: scenario.sends_per_second as u32,
-            body_bytes: scenario.body_bytes as usize,
+            sends_per_second,
+            body_bytes,
             senders_per_queue: 1,
             messages_max: usize::MAX,
         };
         let mut load = Load::start(&self.cluster.client, queues, options, &self.records).await?;
-        self.application = Application::start(command, self.cluster.site.environment())?;
-        self.play_faults(scenario).await?;
-        self.tell("the faults are over");
-        let healed_at = Instant::now();
-        while !self.cluster.is_healthy() && healed_at.elapsed() < PROGRESS_TIMEOUT {
-            self.tick().await?;
+        self.start_application()?;
+        self.play_timeline(scenario.duration).await?;
+        if !self.heal().await? {
+            self.find(
+                Kind::Cluster,
+                format!("not all members take part {PROGRESS_TIMEOUT:?} after the last fault"),
+            );
         }
-        if !self.cluster.is_healthy() {
-            self.find(format!(
-                "not all members take part {PROGRESS_TIMEOUT:?} after the last fault"
-            ));
-        }
+        self.tell("the cluster's faults are over");
         if !self.beside(load.stop_sending()).await? {
             let refusal = self.records.lock().refusal.clone();
-            self.find(format!("sends still fail after the last fault: {refusal}"));
+            self.find(Kind::Cluster, format!("sends still fail after the last fault: {refusal}"));
         }
         self.tell("reading everything back");
-        let lost = self.beside(load.read_back()).await??.lost;
-        if let Some(application) = self.application.take()
-            && let Some(status) = application.stop().await
-            && status.code().is_some_and(|code| ![0, EXIT_TERMINATED].contains(&code))
-        {
-            self.find(format!("the application has failed during shutdown ({status})"));
-        }
-        let (admin, leader) =
-            (Admin::new(&self.cluster.client), self.cluster.site.direct(self.cluster.last_leader));
-        let groups = describe_groups(&admin, &leader).await;
-        let groups = groups.unwrap_or_else(|error| format!("the groups cannot be read: {error}"));
-        Ok(Measured { figures: self.judge(scenario, lost), groups })
+        let Totals { lost, duplicated, unknown, .. } = self.beside(load.read_back()).await??;
+        self.verdict.figures =
+            vec![("lost", lost.to_string()), ("duplicated", duplicated.to_string())];
+        let problems = [
+            (lost > 0).then(|| format!("{lost} acknowledged messages are lost")),
+            (unknown > 0).then(|| format!("{unknown} received bodies were never sent")),
+            scenario.missed_by(&self.records.lock().run_record),
+        ];
+        self.verdict
+            .findings
+            .extend(problems.into_iter().flatten().map(|what| Finding::new(Kind::Cluster, what)));
+        self.judge_application().await
     }
 
-    /// Waits until all members are healthy and the workload's topic exists.
-    async fn start(&mut self) -> Result<Vec<MessageQueue>, Failure> {
-        let (began, mut obstacle) = (Instant::now(), "not all members take part".to_owned());
-        while began.elapsed() < PROGRESS_TIMEOUT {
+    /// Waits until all members are healthy and the topics exist. The run's time begins then.
+    pub(super) async fn start(&mut self) -> Result<Vec<MessageQueue>, Failure> {
+        let mut obstacle = "not all members take part".to_owned();
+        while self.now() < PROGRESS_TIMEOUT {
             if let Some((machine, how)) = self.cluster.supervise(&self.playback)?.pop() {
-                return Err(format!(
-                    "{} does not start {how}",
-                    self.records.lock().run_record.name_of(machine)
-                )
-                .into());
+                let name = self.records.lock().run_record.name_of(machine);
+                return Err(format!("{name} does not start {how}").into());
             }
             if self.cluster.is_healthy() {
-                match load::prepare(
-                    &Admin::new(&self.cluster.client),
-                    &[self.cluster.site.direct(self.cluster.last_leader)],
-                )
-                .await
-                {
-                    Ok(queues) if queues.is_empty() => obstacle = "no queue can be read".to_owned(),
-                    Ok(queues) => return Ok(queues),
+                match self.create_topics().await {
+                    Ok(queues) => {
+                        self.records.lock().began = Instant::now();
+                        return Ok(queues);
+                    }
                     Err(error) => obstacle = error.to_string(),
                 }
             }
@@ -133,23 +165,35 @@ impl Run {
         .into())
     }
 
-    async fn play_faults(&mut self, scenario: &Scenario) -> Result<(), Failure> {
-        let (began, mut progress_at) = (self.records.lock().began, PROGRESS_PERIOD);
-        while began.elapsed() < scenario.duration || !self.playback.is_over() {
-            for change in self.playback.advance(began.elapsed(), self.cluster.last_leader) {
-                let position = self.records.lock().recent.front().map_or(u64::MAX, |it| it.1);
-                let line = match !change.begins || self.cluster.inject_fault(change, position)? {
-                    true => self.playback.record(
-                        change,
-                        began.elapsed(),
-                        &mut self.records.lock().run_record,
-                    ),
-                    false => Some(change.left_out(&mut self.records.lock().run_record)),
-                };
-                line.inspect(|line| self.tell(line));
+    async fn create_topics(&self) -> Result<Vec<MessageQueue>, ClientError> {
+        let (admin, leaders) = (Admin::new(&self.cluster.client), self.cluster.leader_addresses());
+        for topic in &self.arguments.topics {
+            load::create_topic(&admin, &leaders, topic).await?;
+        }
+        load::prepare(&admin, &leaders).await
+    }
+
+    pub(super) fn start_application(&mut self) -> Result<(), Failure> {
+        if !self.arguments.command.is_empty() {
+            self.application = None;
+            let application =
+                Application::start(&self.arguments.command, &self.environment, Stdio::inherit())?;
+            self.traffic.lock().process_group = self.application.insert(application).group;
+        }
+        Ok(())
+    }
+
+    async fn play_timeline(&mut self, duration: Duration) -> Result<(), Failure> {
+        let mut progress_at = PROGRESS_PERIOD;
+        loop {
+            let is_over = self.now() >= duration && self.playback.is_over();
+            let has_ended =
+                if self.arguments.until_exit { self.application.is_none() } else { is_over };
+            if has_ended {
+                return Ok(());
             }
             self.tick().await?;
-            if began.elapsed() >= progress_at {
+            if self.now() >= progress_at {
                 let figures = self.records.lock().run_record.figures();
                 let figures =
                     Vec::from_iter(figures.iter().map(|(name, value)| format!("{name} {value}")))
@@ -157,40 +201,158 @@ impl Run {
                 output::remark(format_args!(
                     "{:>9} s  of {}: {figures}",
                     progress_at.as_secs(),
-                    scenario.duration.as_secs()
+                    duration.as_secs()
                 ));
                 progress_at += PROGRESS_PERIOD;
             }
         }
-        Ok(())
+    }
+
+    /// Ends the cluster's faults, and returns whether it has become healthy in time.
+    pub(super) async fn heal(&mut self) -> Result<bool, Failure> {
+        self.playback.heal();
+        let deadline = self.now() + PROGRESS_TIMEOUT;
+        self.until(|run| run.cluster.is_healthy() || run.now() > deadline).await?;
+        Ok(self.cluster.is_healthy())
+    }
+
+    /// Begins and ends the faults that are due. Returns their lines, as errors for those that were left out.
+    pub(super) fn advance(&mut self) -> Result<Vec<Result<String, String>>, Failure> {
+        let mut lines = Vec::new();
+        for change @ Change { action, machine, begins } in
+            self.playback.advance(self.now(), self.cluster.last_leaders[0])
+        {
+            let at = self.now();
+            if machine > self.cluster.site.members() {
+                let armed = Armed {
+                    action,
+                    protocol: None,
+                    at,
+                    lasts: self.playback.slower_by(machine, action),
+                };
+                self.traffic.lock().armed.extend(begins.then_some(armed));
+                lines
+                    .extend(begins.then(|| {
+                        Ok(format!("application: {} waits for a message", action.name()))
+                    }));
+                continue;
+            }
+            let group = &self.cluster.site.groups[0].configs[0].broker_name;
+            let position = self
+                .records
+                .lock()
+                .recent
+                .iter()
+                .find(|it| it.0 == *group)
+                .map_or(u64::MAX, |it| it.1);
+            if begins && !self.cluster.inject_fault(change, position)? {
+                lines.push(Err(change.left_out(&mut self.records.lock().run_record)));
+                continue;
+            }
+            let line = self.playback.record(change, at, &mut self.records.lock().run_record);
+            line.iter().filter(|_| begins).for_each(|line| self.traffic.lock().begin_fault(line));
+            lines.extend(line.map(Ok));
+            self.calm_since = self.calm_since.max(at);
+        }
+        lines.iter().for_each(|(Ok(line) | Err(line))| self.tell(line));
+        Ok(lines)
     }
 
     /// Runs one supervision step, then sleeps.
-    async fn tick(&mut self) -> Result<(), Failure> {
+    pub(super) async fn tick(&mut self) -> Result<(), Failure> {
+        self.advance()?;
         for (machine, how) in self.cluster.supervise(&self.playback)? {
             let name = self.records.lock().run_record.name_of(machine);
-            self.find(format!("{name} exited unexpectedly {how}"));
+            self.find(Kind::Cluster, format!("{name} exited unexpectedly {how}"));
         }
-        let (leader, at) = (self.cluster.leader(), self.records.lock().began.elapsed());
-        self.records.lock().run_record.set_leader(at, leader);
+        let (leader, now) = (self.cluster.leader(0), self.now());
+        self.records.lock().run_record.set_leader(now, leader);
         if std::mem::replace(&mut self.told_leader, leader) != leader {
             leader.inspect(|leader| self.tell(&format!("n{leader} leads")));
         }
-        if let Some(status) =
-            self.application.as_mut().map(Application::ended).transpose()?.flatten()
-        {
-            self.application = None;
-            match status.success() {
-                true => self.tell("the application has finished"),
-                false => self.find(format!("the application has failed ({status})")),
-            }
-        }
+        self.aim(now)?;
+        self.supervise_application(now)?;
         sleep(TICK).await;
         Ok(())
     }
 
+    /// Records the faults that have hit the application, and arms the next one.
+    fn aim(&mut self, now: Duration) -> Result<(), Failure> {
+        let mut traffic = self.traffic.lock();
+        for hit @ Armed { action, protocol, at, lasts } in std::mem::take(&mut traffic.hits) {
+            self.tell(&format!(
+                "application: {} on {}",
+                action.name(),
+                serde_json::to_string(&protocol)?.trim_matches('"')
+            ));
+            for (at, is_on) in [(at, true), (at + lasts, false)] {
+                self.records.lock().run_record.set(
+                    self.cluster.site.members() + 1,
+                    action.name(),
+                    at,
+                    is_on,
+                );
+            }
+            self.kills.extend(
+                traffic
+                    .fault
+                    .clone()
+                    .filter(|_| action.kills_application())
+                    .map(|it| (at.as_millis() as u64, it)),
+            );
+            self.schedule.iter_mut().for_each(|schedule| schedule.on_hit(hit));
+            self.calm_since = self.calm_since.max(at + lasts);
+        }
+        if let Some(schedule) = &mut self.schedule {
+            let calm = if self.cluster.is_healthy() {
+                self.playback.calm_for(now)
+            } else {
+                Duration::ZERO
+            };
+            schedule.step(&mut traffic, now, calm);
+        }
+        traffic
+            .journal_error
+            .take()
+            .map_or(Ok(()), |error| Err(format!("{}: {error}", self.journal.display()).into()))
+    }
+
+    fn supervise_application(&mut self, now: Duration) -> Result<(), Failure> {
+        let kill = self.traffic.lock().kill;
+        let Some(application) = &mut self.application else {
+            self.traffic.lock().kill = None;
+            return Ok(());
+        };
+        if kill.is_some_and(|kill| now >= kill.at + KILL_DELAY) {
+            application.signal(Signal::KILL);
+            if !application.is_running() {
+                self.tell("the application starts again");
+                self.start_application()?;
+                (self.traffic.lock().kill, self.calm_since) = (None, self.calm_since.max(now));
+            }
+        } else if let Some(status) = application.child.try_wait()? {
+            (self.traffic.lock().process_group, self.application, self.exit_status) =
+                (None, None, Some(status));
+            // A test suite that was terminated has not passed.
+            match status.success() || is_orderly(status) && !self.arguments.until_exit {
+                true => self.tell("the application has finished"),
+                false => self.find(Kind::Crash, format!("the application has failed ({status})")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Supervises the processes at least once, and until a condition holds.
+    pub(super) async fn until(&mut self, holds: impl Fn(&Self) -> bool) -> Result<(), Failure> {
+        self.tick().await?;
+        while !holds(self) {
+            self.tick().await?;
+        }
+        Ok(())
+    }
+
     /// Supervises the processes until `work` completes.
-    async fn beside<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
+    pub(super) async fn beside<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
         let mut ticking = async || -> Result<Infallible, Failure> {
             loop {
                 self.tick().await?;
@@ -203,34 +365,27 @@ impl Run {
         }
     }
 
-    fn judge(&mut self, scenario: &Scenario, lost: u64) -> Vec<(&'static str, String)> {
-        let RunRecords { run_record, ledger, .. } = &*self.records.lock();
-        self.findings.extend((lost > 0).then(|| format!("{lost} acknowledged messages are lost")));
-        self.findings.extend(
-            (ledger.totals().unknown > 0)
-                .then(|| format!("{} received bodies were never sent", ledger.totals().unknown)),
-        );
-        self.findings.extend(scenario.missed_by(run_record));
-        [
-            run_record.figures(),
-            vec![
-                ("lost", lost.to_string()),
-                ("duplicated", ledger.totals().duplicated.to_string()),
-            ],
-        ]
-        .concat()
-    }
-
-    fn tell(&self, line: &str) {
+    pub(super) fn tell(&self, line: &str) {
         let RunRecords { began, run_record, .. } = &mut *self.records.lock();
         output::remark(format_args!("{:>9.3} s  {line}", began.elapsed().as_secs_f64()));
         run_record.story.push((began.elapsed(), line.to_owned()));
     }
 
-    fn find(&mut self, finding: String) {
-        if self.findings.len() < FINDINGS_MAX {
-            self.tell(&finding);
-            self.findings.push(finding);
+    /// Fails the run, after the fault that began last.
+    pub(super) fn find(&mut self, kind: Kind, what: String) {
+        if self.verdict.findings.len() < FINDINGS_MAX {
+            self.tell(&what);
+            let traffic = self.traffic.lock();
+            let last = traffic
+                .topics
+                .values()
+                .map(|it| &it.last)
+                .chain(traffic.groups.values().flat_map(|it| &it.last));
+            let last = last.max_by_key(|it| it.at_ms).filter(|_| kind == Kind::Crash);
+            self.verdict.findings.push(Finding {
+                fault: traffic.fault.clone(),
+                ..Finding::new(kind, what).at(last)
+            });
         }
     }
 }

@@ -1,18 +1,22 @@
 //! The directory, the files and the network of a run.
 //!
-//! Invariant: every path in a file is below the run's own directory, and every address is one of its relays.
+//! Invariant: every path that a server writes is below the run's own directory, and every address is one of its relays.
 
 use std::fs;
-use std::hash::{BuildHasher as _, RandomState};
+
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use raftmq_config::{BrokerConfig, Configuration as _};
-use raftmq_scenario::{Action, Equipment, Playback, Settings};
+use raftmq_scenario::{Action, Equipment, Playback, Scenario, Settings};
+use ring::rand::{SystemRandom, generate};
 use tempfile::TempDir;
 
-use super::relay::{HIDDEN, Relay, Route};
+use super::journal::Protocol;
+use super::relay::{HIDDEN, Link, Relay, Route};
+use super::tap::Tap;
+use super::traffic::SharedTraffic;
 use crate::supervisor::WORKSTATION_DISK;
 
 /// Member defaults, which the user's file may override. The short drain timeout keeps a restart from taking 35 s.
@@ -29,32 +33,64 @@ struct Port {
     /// Environment variable that passes these ports to the application.
     variable: &'static str,
     needs: Option<Equipment>,
+    protocol: Protocol,
 }
 
 const PORTS: [Port; 4] = [
-    Port { key: "listenPort", variable: "RAFTMQ_BROKER_ADDR", needs: None },
-    Port { key: "grpcServerPort", variable: "RAFTMQ_GRPC_ADDR", needs: None },
-    Port { key: "mqttPort", variable: "RAFTMQ_MQTT_ADDR", needs: Some(Equipment::Mqtt) },
-    Port { key: "amqpPort", variable: "RAFTMQ_AMQP_ADDR", needs: Some(Equipment::Amqp) },
+    Port {
+        protocol: Protocol::Remoting,
+        key: "listenPort",
+        variable: "RAFTMQ_BROKER_ADDR",
+        needs: None,
+    },
+    Port {
+        protocol: Protocol::Grpc,
+        key: "grpcServerPort",
+        variable: "RAFTMQ_GRPC_ADDR",
+        needs: None,
+    },
+    Port {
+        protocol: Protocol::Mqtt,
+        key: "mqttPort",
+        variable: "RAFTMQ_MQTT_ADDR",
+        needs: Some(Equipment::Mqtt),
+    },
+    Port {
+        protocol: Protocol::Amqp,
+        key: "amqpPort",
+        variable: "RAFTMQ_AMQP_ADDR",
+        needs: Some(Equipment::Amqp),
+    },
 ];
 
 /// The relays of one member.
 struct Links {
     /// Relays for client connections, the remoting port first.
     incoming: Vec<(&'static Port, Relay)>,
-    /// Relays to each member's Raft port and to the name server. A member's relay to itself only reserves the port.
-    outgoing: Vec<Relay>,
+    raft: Relay,
+}
+
+/// The configuration and the relays of a broker group.
+pub(super) struct Group {
+    pub configs: Vec<BrokerConfig>,
+    /// Forwards to the leader, for configurations with a `groupAddress`.
+    balancer: Relay,
+    members: Vec<Links>,
 }
 
 /// The directory, configuration and relays of a run. Dropping it removes the directory.
 pub(super) struct Site {
     pub dir: TempDir,
     pub name_server: Relay,
-    /// The members' configurations.
-    pub configs: Vec<BrokerConfig>,
-    /// Forwards to the leader, for configurations with a `groupAddress`.
-    balancer: Relay,
-    members: Vec<Links>,
+    /// Each machine runs a member of each group.
+    pub groups: Vec<Group>,
+}
+
+/// 256 random bits in hexadecimal.
+pub(super) fn secret() -> io::Result<String> {
+    let bytes = generate::<[u8; 32]>(&SystemRandom::new())
+        .map_err(|_| io::Error::other("the kernel gives no random bytes"))?;
+    Ok(bytes.expose().map(|byte| format!("{byte:02x}")).concat())
 }
 
 fn write(path: &Path, text: &str) -> io::Result<()> {
@@ -70,7 +106,7 @@ impl Site {
     pub(super) fn build(
         parent: &Path,
         name_server_port: u16,
-        machines: &[Settings],
+        scenario: &Scenario,
     ) -> io::Result<Site> {
         let links = |settings: &Settings| {
             let ports = PORTS
@@ -80,10 +116,12 @@ impl Site {
                 incoming: ports
                     .map(|port| Ok((port, Relay::open(0)?)))
                     .collect::<io::Result<_>>()?,
-                outgoing: (0..=machines.len())
-                    .map(|_| Relay::open(0))
-                    .collect::<io::Result<_>>()?,
+                raft: Relay::open(0)?,
             })
+        };
+        let group = |machines: &Vec<Settings>| {
+            let members = machines.iter().map(links).collect::<io::Result<_>>()?;
+            Ok(Group { configs: Vec::new(), balancer: Relay::open(0)?, members })
         };
         let parent = std::path::absolute(parent)?;
         // A broker's file separates directories by these characters.
@@ -103,58 +141,75 @@ impl Site {
             name_server: Relay::open(name_server_port).map_err(failed(format!(
                 "port {name_server_port} cannot be used: choose another --port"
             )))?,
-            configs: Vec::new(),
-            balancer: Relay::open(0)?,
-            members: machines.iter().map(links).collect::<io::Result<_>>()?,
+            groups: scenario.groups().map(group).collect::<io::Result<_>>()?,
         };
-        site.write_files(machines)?;
+        site.write_files(scenario)?;
         Ok(site)
     }
 
-    fn write_files(&mut self, machines: &[Settings]) -> io::Result<()> {
-        // The key protects only this run's messages and is stored next to them.
-        let key: String =
-            (0..4).map(|part| format!("{:016x}", RandomState::new().hash_one(part))).collect();
-        write(&self.dir.path().join("master.key"), &key)?;
-        fs::create_dir(self.dir.path().join("archive"))?;
-        for (member, settings) in machines.iter().enumerate() {
-            let text = self.broker_settings(member, settings.clone()).text();
-            let config = BrokerConfig::from_text(&text);
-            self.configs.push(
-                config
-                    .map_err(|error| io::Error::other(format!("n{member}: {}", error.problem)))?,
-            );
-            write(&self.file_of(member), &text)?;
+    /// Starts the relays, with taps on the clients' ports.
+    pub(super) fn listen(&self, traffic: &SharedTraffic) -> io::Result<()> {
+        self.name_server.start(None);
+        for group in &self.groups {
+            group.balancer.start(Some(Tap::new(Protocol::Remoting, &group.configs[0], traffic)?));
+            for (links, config) in group.members.iter().zip(&group.configs) {
+                links.raft.start(None);
+                for (port, relay) in &links.incoming {
+                    relay.start(Some(Tap::new(port.protocol, config, traffic)?));
+                }
+            }
         }
-        let values = [
+        Ok(())
+    }
+
+    pub(super) fn members(&self) -> usize {
+        self.groups[0].members.len()
+    }
+
+    fn write_files(&mut self, scenario: &Scenario) -> io::Result<()> {
+        // The key protects only this run's messages and is stored next to them.
+        write(&self.dir.path().join("master.key"), &secret()?)?;
+        fs::create_dir(self.dir.path().join("archive"))?;
+        fs::create_dir(self.dir.path().join("application"))?;
+        for (group, machines) in scenario.groups().enumerate() {
+            for (member, settings) in machines.iter().enumerate() {
+                let text = self.broker_settings(group, member, settings.clone()).text();
+                let config = BrokerConfig::from_text(&text)
+                    .map_err(|error| io::Error::other(format!("n{member}: {}", error.problem)))?;
+                self.groups[group].configs.push(config);
+                write(&self.files_of(member)[group], &text)?;
+            }
+        }
+        let mut values = scenario.machines[0].tls.clone();
+        values.retain(|key, _| key.starts_with("tls.") && !key.starts_with("tls.peer."));
+        values.extend([
             ("bindAddress", HIDDEN.to_string()),
             ("listenPort", self.name_server.address.port().to_string()),
             ("kvConfigPath", self.dir.path().join("kvConfig.json").display().to_string()),
-        ];
-        write(
-            &self.file_of(machines.len()),
-            &Settings { values: values.into(), ..Settings::default() }.text(),
-        )
+        ]);
+        write(&self.files_of(self.members())[0], &Settings { values, ..Settings::default() }.text())
     }
 
-    fn broker_settings(&self, member: usize, mut settings: Settings) -> Settings {
-        let (links, store) = (&self.members[member], self.store_of(member).display().to_string());
+    fn broker_settings(&self, group: usize, member: usize, mut settings: Settings) -> Settings {
+        let Group { balancer, members, .. } = &self.groups[group];
+        let (links, store) =
+            (&members[member], self.path_of("store", group, member).display().to_string());
         let is_quickstart = settings == Settings::default();
-        let Settings { values, equipment, .. } = &mut settings;
+        let Settings { values, equipment, tls, .. } = &mut settings;
+        values.append(tls);
         let disk = (!values.keys().any(|key| key.starts_with("disk"))).then_some(WORKSTATION_DISK);
         let aliases = is_quickstart.then_some(("routeAliasEnable", "true"));
         for (key, value) in DEFAULTS.into_iter().chain(disk).chain(aliases) {
             values.entry(key).or_insert_with(|| value.to_owned());
         }
-        let peers =
-            links.outgoing.iter().take(self.members.len()).enumerate().map(|(peer, relay)| {
-                format!("n{peer}-{}", if peer == member { relay.hidden() } else { relay.address })
-            });
+        let peers = members.iter().map(|it| &it.raft).enumerate().map(|(peer, relay)| {
+            format!("n{peer}-{}", if peer == member { relay.hidden() } else { relay.address })
+        });
         values.extend([
-            ("brokerIP1", self.balancer.address.ip().to_string()),
+            ("brokerIP1", balancer.address.ip().to_string()),
             ("bindAddress", HIDDEN.to_string()),
             ("vipChannelEnable", "false".to_owned()),
-            ("namesrvAddr", links.outgoing[self.members.len()].address.to_string()),
+            ("namesrvAddr", self.name_server.address.to_string()),
             ("storePathRootDir", store.clone()),
             ("enableDLegerCommitLog", "true".to_owned()),
             ("dLegerGroup", values["brokerName"].clone()),
@@ -171,36 +226,38 @@ impl Site {
             Equipment::Disks => {
                 Some(("storePathCommitLog", format!("{store}/disk1,{store}/disk2")))
             }
-            Equipment::Balancer => Some(("groupAddress", self.balancer.address.to_string())),
+            Equipment::Balancer => Some(("groupAddress", balancer.address.to_string())),
             Equipment::Mqtt | Equipment::Amqp => None,
         }));
         settings
     }
 
-    /// Returns a machine's configuration file. The name server's index follows those of the members.
-    pub(super) fn file_of(&self, machine: usize) -> PathBuf {
-        let name = if machine < self.members.len() {
-            format!("broker-n{machine}")
-        } else {
-            "namesrv".to_owned()
-        };
-        self.dir.path().join(name).with_extension("conf")
+    /// The path of a member's `broker` file, without extension, or of its `store`.
+    pub(super) fn path_of(&self, kind: &str, group: usize, member: usize) -> PathBuf {
+        let suffix = if group == 0 { String::new() } else { format!("-{group}") };
+        self.dir.path().join(format!("{kind}-n{member}{suffix}"))
     }
 
-    /// The directory of everything that a member stores.
-    pub(super) fn store_of(&self, member: usize) -> PathBuf {
-        self.dir.path().join(format!("store-n{member}"))
+    /// Returns a machine's configuration files. The name server's index follows those of the members.
+    pub(super) fn files_of(&self, machine: usize) -> Vec<PathBuf> {
+        if machine == self.members() {
+            return vec![self.dir.path().join("namesrv.conf")];
+        }
+        (0..self.groups.len())
+            .map(|group| self.path_of("broker", group, machine).with_extension("conf"))
+            .collect()
     }
 
     /// Returns a member's direct address, which bypasses injected network faults.
-    pub(super) fn direct(&self, member: usize) -> String {
-        self.members[member].incoming[0].1.hidden().to_string()
+    pub(super) fn direct(&self, group: usize, member: usize) -> String {
+        self.groups[group].members[member].incoming[0].1.hidden().to_string()
     }
 
-    /// Returns the environment variables that give an application the cluster's addresses.
+    /// Returns the environment variables that give an application the cluster's addresses, and a directory.
     pub(super) fn environment(&self) -> Vec<(&'static str, String)> {
         let variables = PORTS.iter().map(|wanted| {
-            let relays = self.members.iter().flat_map(|links| &links.incoming);
+            let relays =
+                self.groups.iter().flat_map(|it| &it.members).flat_map(|links| &links.incoming);
             let relays = relays.filter(|(port, _)| port.key == wanted.key);
             (
                 wanted.variable,
@@ -209,25 +266,39 @@ impl Site {
         });
         let all =
             [("NAMESRV_ADDR", self.name_server.address.to_string())].into_iter().chain(variables);
-        all.filter(|(_, addresses)| !addresses.is_empty()).collect()
+        let dir = ("RAFTMQ_CHAOS_DIR", self.dir.path().join("application").display().to_string());
+        all.filter(|(_, addresses)| !addresses.is_empty()).chain([dir]).collect()
     }
 
     /// Configures all relays according to the active faults.
-    pub(super) fn wire(&self, playback: &Playback, leader: usize, runs: impl Fn(usize) -> bool) {
-        let (name_server, clients) = (self.members.len(), self.members.len() + 1);
-        let route = |from: usize, to: usize, behind: &Relay| Route {
-            target: runs(to).then(|| behind.hidden()),
+    pub(super) fn wire(
+        &self,
+        playback: &Playback,
+        leaders: &[usize],
+        pid_of: impl Fn(usize) -> Option<u32>,
+    ) {
+        let (name_server, clients) = (self.members(), self.members() + 1);
+        let link = |from: usize, to: usize| Link {
             is_cut: playback.is_cut(from, to),
             delay: playback.slower_by(from, Action::Delay) + playback.slower_by(to, Action::Delay),
         };
-        self.name_server.set(route(clients, name_server, &self.name_server));
-        self.balancer.set(route(clients, leader, &self.members[leader].incoming[0].1));
-        for (member, links) in self.members.iter().enumerate() {
-            links.incoming.iter().for_each(|(_, relay)| relay.set(route(clients, member, relay)));
-            for (to, relay) in links.outgoing.iter().enumerate().filter(|(to, _)| *to != member) {
-                let behind =
-                    self.members.get(to).map_or(&self.name_server, |peer| &peer.outgoing[to]);
-                relay.set(route(member, to, behind));
+        // `source` says whose link a connection takes, given the machine that opened it.
+        let route = |to: usize, behind: &Relay, source: &dyn Fn(usize) -> usize| Route {
+            target: pid_of(to).map(|_| behind.hidden()),
+            pids: (0..self.members()).map(&pid_of).chain([Some(std::process::id())]).collect(),
+            links: (0..self.members())
+                .chain([clients])
+                .map(|from| link(source(from), to))
+                .collect(),
+        };
+        self.name_server.set(route(name_server, &self.name_server, &|from| from));
+        for (Group { balancer, members, .. }, &leader) in self.groups.iter().zip(leaders) {
+            balancer.set(route(leader, &members[leader].incoming[0].1, &|_| clients));
+            for (member, Links { incoming, raft }) in members.iter().enumerate() {
+                incoming
+                    .iter()
+                    .for_each(|(_, relay)| relay.set(route(member, relay, &|_| clients)));
+                raft.set(route(member, raft, &|from| if from == clients { member } else { from }));
             }
         }
     }

@@ -1,15 +1,15 @@
-//! Draws the timeline chart: one lane per machine with its leadership and fault intervals, and the send rate below.
+//! Draws the timeline chart: one lane per machine with its leadership and fault intervals, and the rates below.
 
 use super::svg::{Anchor, Svg};
-use crate::RunRecord;
 use crate::run_record::{LEADS, STEP, Span};
+use crate::{Action, RunRecord};
 
 const WIDTH: f64 = 920.0;
-const LEFT: f64 = 92.0;
+const LEFT: f64 = 130.0;
 const RIGHT: f64 = WIDTH - 20.0;
 const LANE: f64 = 46.0;
 const BAR: f64 = 18.0;
-const SENDS_HEIGHT: f64 = 90.0;
+const SENDS_HEIGHT: f64 = 60.0;
 const COLUMNS_MAX: usize = 400;
 const LETTER_WIDTH: f64 = 7.0;
 const TICKS_S: [u64; 11] = [1, 2, 5, 10, 30, 60, 120, 300, 600, 3_600, 10_800];
@@ -25,10 +25,27 @@ pub(super) fn draw(run_record: &RunRecord) -> String {
     let told = run_record.story.last().map(|(at, _)| *at).unwrap_or_default();
     let length_s = told.max(STEP * run_record.sends.len().max(1) as u32).as_secs_f64();
     let mut picture = Picture { run_record, svg: Svg::default(), length_s };
-    let bottom = LANE * (run_record.members + 1) as f64 + SENDS_HEIGHT + BAR;
+    let has_span = |label: &&str| run_record.spans.iter().any(|it| it.label == *label);
+    let faults =
+        Vec::from_iter(Action::OF_APPLICATION.map(Action::name).into_iter().filter(has_span));
+    let [sends, deliveries] = &run_record.application;
+    let rates = [
+        (sends, ["application's sends", "failed"]),
+        (deliveries, ["its deliveries", "repeated"]),
+        (&run_record.sends, ["checked sends", "failed"]),
+    ];
+    let rates = Vec::from_iter(rates.into_iter().filter(|(steps, _)| !steps.is_empty()));
+    let fault_top =
+        |row: usize| LANE * (run_record.members + 1) as f64 + (BAR + 4.0) * row as f64 + 4.0;
+    let rate_bottom =
+        |rows: usize| fault_top(faults.len()) + (SENDS_HEIGHT + 2.0 * BAR) * rows as f64 - BAR;
+    let bottom = rate_bottom(rates.len());
     picture.axis(bottom);
     (0..=run_record.members).for_each(|machine| picture.lane(machine));
-    picture.sends(bottom);
+    (0..).zip(&faults).for_each(|(row, label)| picture.application_fault(label, fault_top(row)));
+    (1..)
+        .zip(rates)
+        .for_each(|(rows, (steps, names))| picture.rate(steps, names, rate_bottom(rows)));
     let (height, content) = (bottom + 2.0 * BAR + 6.0, picture.svg.into_text());
     let label = "Leaders, faults and sends over time";
     format!(
@@ -78,12 +95,22 @@ impl Picture<'_> {
         }
     }
 
-    /// Draws acknowledged sends as bars above the axis, and marks failed sends below it.
-    fn sends(&mut self, bottom: f64) {
-        let steps = self.run_record.sends.len().div_ceil(COLUMNS_MAX).max(1);
+    fn application_fault(&mut self, label: &str, top: f64) {
+        self.svg.text("", Anchor::End, (LEFT - 8.0, top + BAR - 5.0), label);
+        for Span { from, until, .. } in self.run_record.spans.iter().filter(|it| it.label == label)
+        {
+            let [left, right] = [*from, until.unwrap_or(*from)].map(|it| self.x(it.as_secs_f64()));
+            let title = format!("application: {label}, at {:.3} s", from.as_secs_f64());
+            self.svg.rect("band", (left, top), (right.max(left + 5.0), top + BAR), Some(&title));
+        }
+    }
+
+    /// Draws the first count of each step as a bar above the axis, and marks the second below it.
+    fn rate(&mut self, counts: &[[u32; 2]], [above_name, below_name]: [&str; 2], bottom: f64) {
+        let steps = counts.len().div_ceil(COLUMNS_MAX).max(1);
         let sums =
             |column: &[[u32; 2]]| [0, 1].map(|kind| column.iter().map(|it| it[kind]).sum::<u32>());
-        let columns = Vec::from_iter(self.run_record.sends.chunks(steps).map(sums));
+        let columns = Vec::from_iter(counts.chunks(steps).map(sums));
         let most = f64::from(columns.iter().map(|column| column[0]).max().unwrap_or(0).max(1));
         let column_s = STEP.as_secs_f64() * steps as f64;
         for (at, [acknowledged, failed]) in columns.into_iter().enumerate() {
@@ -91,7 +118,7 @@ impl Picture<'_> {
             let top = bottom - SENDS_HEIGHT * f64::from(acknowledged) / most;
             self.svg.rect("other", (left, top), (right, bottom), None);
             if failed > 0 {
-                let title = format!("{failed} failed");
+                let title = format!("{failed} {below_name}");
                 self.svg.rect("failed", (left, bottom + 4.0), (right, bottom + BAR), Some(&title));
             }
         }
@@ -99,8 +126,8 @@ impl Picture<'_> {
         let rate = format!("{:.0} a second", most / column_s);
         for (class, above, text) in [
             ("tick", SENDS_HEIGHT - 8.0, &*rate),
-            ("", SENDS_HEIGHT / 2.0, "sends"),
-            ("", 3.0 - BAR, "failed"),
+            ("", SENDS_HEIGHT / 2.0, above_name),
+            ("", 3.0 - BAR, below_name),
         ] {
             self.svg.text(class, Anchor::End, (LEFT - 8.0, bottom - above), text);
         }

@@ -21,6 +21,10 @@ pub struct Page<'a> {
     pub figures: &'a [(&'static str, String)],
     /// Why the run has failed; empty if it has passed.
     pub findings: &'a [String],
+    /// Observations that do not fail the run.
+    pub remarks: &'a [String],
+    /// `passed`, `failed` or `interrupted`.
+    pub verdict: &'static str,
     /// A table of the application's consumer groups, as text; empty without any.
     pub groups: &'a str,
     /// The command that repeats the run.
@@ -31,11 +35,11 @@ impl Page<'_> {
     /// The page as HTML.
     pub fn html(&self) -> String {
         let verdict =
-            ("verdict", if self.findings.is_empty() { "passed" } else { "failed" }.to_owned());
+            format!("<div class=\"{0}\"><dt>verdict</dt><dd>{0}</dd></div>", self.verdict);
         let figure = |(name, value): &(&str, String)| {
             format!("<div><dt>{name}</dt><dd>{}</dd></div>", escape(value))
         };
-        let figures: String = [verdict].iter().chain(self.figures).map(figure).collect();
+        let figures: String = self.figures.iter().map(figure).collect();
         let block = |heading: &str, text: &str| match text {
             "" => String::new(),
             _ => format!(
@@ -50,9 +54,10 @@ impl Page<'_> {
         format!(
             "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\">\
              <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\"><title>{title}</title>\
-             <style>{STYLE}{PAGE_STYLE}</style><main><h1>{title}</h1><dl class=\"head\">{figures}</dl>\
-             {}<div class=\"wide\">{}</div>{}{}{}</main></html>\n",
-            block("What failed", &self.findings.join("\n")),
+             <style>{STYLE}{PAGE_STYLE}</style><main><h1>{title}</h1><dl class=\"head\">{verdict}{figures}</dl>\
+             {}{}<div class=\"wide\">{}</div>{}{}{}</main></html>\n",
+            block("What failed", &self.findings.join("\n\n")),
+            block("Remarks", &self.remarks.join("\n\n")),
             lanes::draw(self.run_record),
             block("The application's groups", self.groups),
             block("To repeat it", self.again),

@@ -5,9 +5,9 @@
 /// CSS shared by HTML reports and standalone SVG charts. It follows the reader's light or dark theme.
 pub const STYLE: &str = "\
 :root{--paper:#ffffff;--ink:#1c2128;--soft:#57606a;--rule:#d8dee4;--panel:#f6f8fa;\
---main:#0a5cbf;--second:#a8480a;--third:#57606a;--bad:#c01f2e;--band:#f3c1c5}
+--main:#0a5cbf;--second:#a8480a;--third:#57606a;--good:#116329;--bad:#c01f2e;--band:#f3c1c5}
 @media (prefers-color-scheme:dark){:root{--paper:#0f1419;--ink:#e6edf3;--soft:#9aa5b1;--rule:#2d353e;\
---panel:#171d24;--main:#6cb0ff;--second:#f0a35c;--third:#9aa5b1;--bad:#ff7b82;--band:#5a2429}}
+--panel:#171d24;--main:#6cb0ff;--second:#f0a35c;--third:#9aa5b1;--good:#56d364;--bad:#ff7b82;--band:#5a2429}}
 svg text{font:12px system-ui,-apple-system,'Segoe UI',sans-serif;fill:var(--ink)}
 svg text.heading{font-size:14px;font-weight:600}
 svg text.title{font-size:18px;font-weight:600}
@@ -44,6 +44,7 @@ p.soft,dt{color:var(--soft)}
 dl.head{display:grid;grid-template-columns:repeat(auto-fit,minmax(130px,1fr));gap:10px;margin:18px 0}
 dl.head div{background:var(--panel);border:1px solid var(--rule);border-radius:6px;padding:8px 12px}
 dl.head dt{font-size:13px}dl.head dd{margin:0;font-size:20px;font-weight:600;font-variant-numeric:tabular-nums}
+dl.head .passed dd{color:var(--good)}dl.head .failed{border-color:var(--bad)}dl.head .failed dd{color:var(--bad)}
 .wide{overflow-x:auto}
 svg{display:block;width:100%;min-width:640px;height:auto}
 table{border-collapse:collapse;font-size:14px;font-variant-numeric:tabular-nums}
@@ -52,6 +53,6 @@ th{color:var(--soft);font-weight:500}
 td.n,th.n{text-align:right}
 td.break{overflow-wrap:anywhere}
 pre{background:var(--panel);border:1px solid var(--rule);border-radius:6px;padding:10px 12px;\
-overflow-x:auto;font-size:13px}
+white-space:pre-wrap;overflow-x:auto;font-size:13px}
 summary{cursor:pointer;color:var(--soft)}
 ";

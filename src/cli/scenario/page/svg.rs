@@ -97,6 +97,7 @@ pub fn escape(text: &str) -> String {
             '\n' | '\t' => escaped.push(character),
             // XML does not allow control characters, even escaped.
             control if control.is_control() => escaped.push('\u{FFFD}'),
+            '\u{FFFE}' | '\u{FFFF}' => escaped.push('\u{FFFD}'),
             other => escaped.push(other),
         }
     }

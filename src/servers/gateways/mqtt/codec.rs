@@ -44,7 +44,7 @@ impl ConnectionError {
 }
 
 /// Returns the lengths of the first packet and of its fixed header; `None` if the header is incomplete.
-fn lengths(input: &[u8]) -> Result<Option<(usize, usize)>, ConnectionError> {
+pub fn lengths(input: &[u8]) -> Result<Option<(usize, usize)>, ConnectionError> {
     let mut remaining = 0;
     for (at, byte) in input.iter().skip(1).take(4).enumerate() {
         remaining |= usize::from(byte & 0x7f) << (7 * at);

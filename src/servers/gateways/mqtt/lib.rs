@@ -18,7 +18,7 @@
 extern crate raftmq_base;
 
 mod backlog;
-mod codec;
+pub mod codec;
 mod connect;
 mod deliver;
 mod load;

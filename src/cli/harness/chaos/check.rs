@@ -1,0 +1,230 @@
+//! Runs the user's `--check`, and explains the messages that it names from the journal.
+//!
+//! Invariant: the exit code of the check decides. Its output only explains a failure.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use raftmq_base::output;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::time::timeout;
+
+use super::application::Application;
+use super::finding::{Finding, Kind};
+use super::journal::{self, Entry, Event};
+
+const TIME_MAX: Duration = Duration::from_secs(600);
+const LINE_BYTES_MAX: u64 = 64 << 10;
+const NAMES_MAX: usize = 10_000;
+/// The events that are kept of each kind for one name.
+const EVENTS_MAX: usize = 8;
+/// A kill this long after a commit may still have interrupted the work.
+const WORK_MS_MAX: u64 = 30_000;
+
+/// What a check has reported.
+#[derive(Default)]
+pub(super) struct Outcome {
+    /// `None` if it took too long.
+    status: Option<ExitStatus>,
+    /// Each name, and whether it is missing rather than a duplicate.
+    names: BTreeMap<String, bool>,
+    last_line: String,
+}
+
+pub(super) async fn run(command: &str, environment: &[(&str, String)]) -> io::Result<Outcome> {
+    let mut check =
+        Application::start(&["sh", "-c", command].map(Into::into), environment, Stdio::piped())?;
+    let mut stdout = BufReader::new(check.child.stdout.take().expect("it is piped"));
+    let (mut outcome, mut bytes) = (Outcome::default(), Vec::new());
+    let reading = async {
+        while (&mut stdout).take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await? > 0 {
+            outcome.take(String::from_utf8_lossy(&bytes).trim());
+            bytes.clear();
+        }
+        check.child.wait().await
+    };
+    outcome.status = timeout(TIME_MAX, reading).await.ok().transpose()?;
+    Ok(outcome)
+}
+
+impl Outcome {
+    fn take(&mut self, line: &str) {
+        match line.split_once(' ') {
+            Some((word @ ("missing" | "duplicate"), name)) if self.names.len() < NAMES_MAX => {
+                self.names.insert(name.trim().to_owned(), word == "missing");
+            }
+            _ if line.is_empty() => {}
+            _ => {
+                output::remark(format_args!("check: {line}"));
+                self.last_line = format!(": {}", output::escaped(line));
+            }
+        }
+    }
+
+    /// Returns one finding for each cause. `kills` has the time and the name of each kill of the application.
+    pub(super) fn findings(
+        &self,
+        journal: &Path,
+        kills: &[(u64, String)],
+    ) -> io::Result<Vec<Finding>> {
+        let status = match self.status {
+            Some(status) if status.success() => return Ok(Vec::new()),
+            Some(status) => status.to_string(),
+            None => format!("no end after {TIME_MAX:?}"),
+        };
+        let mut causes: BTreeMap<(Kind, &str), Vec<_>> = BTreeMap::new();
+        for (name, history) in self.histories(journal)? {
+            let (kind, what, entry) = if self.names[name] {
+                why_missing(&history, kills)
+            } else {
+                why_duplicate(&history)
+            };
+            causes.entry((kind, what)).or_default().push((name, entry));
+        }
+        let mut findings = Vec::new();
+        for ((kind, what), mut all) in causes {
+            all.sort_by_key(|(_, entry)| entry.as_ref().map(|it| it.at_ms));
+            let more =
+                if all.len() > 1 { format!(" and {} more", all.len() - 1) } else { String::new() };
+            findings.push(
+                Finding::new(kind, format!("{}{more}: {what}", output::escaped(all[0].0)))
+                    .at(all[0].1.as_ref()),
+            );
+        }
+        if findings.is_empty() {
+            findings.push(Finding::new(
+                Kind::CheckFailed,
+                format!("the check has failed ({status}){}", self.last_line),
+            ));
+        }
+        Ok(findings)
+    }
+
+    /// Finds the events of each name: as a key, an id or a whole body, or else as a word in a body.
+    fn histories(&self, journal: &Path) -> io::Result<impl Iterator<Item = (&str, Vec<Entry>)>> {
+        let mut found = BTreeMap::from_iter(
+            self.names.keys().map(|name| (name.as_str(), [Vec::<Entry>::new(), Vec::new()])),
+        );
+        for entry in journal::read(journal)? {
+            let entry @ Entry { message, .. } = &entry?;
+            let whole =
+                message.keys.iter().chain([&message.id, &message.body]).map(|it| (0, it.as_str()));
+            let words = message
+                .body
+                .split(|it: char| !it.is_alphanumeric() && !"-_".contains(it))
+                .map(|it| (1, it));
+            for (rank, name) in std::collections::BTreeSet::from_iter(whole.chain(words)) {
+                let Some(history) = found.get_mut(name).map(|it| &mut it[rank]) else { continue };
+                if history.iter().filter(|it| it.event == entry.event).count() < EVENTS_MAX {
+                    history.push(entry.clone());
+                }
+            }
+        }
+        Ok(found
+            .into_iter()
+            .map(|(name, [whole, words])| (name, if whole.is_empty() { words } else { whole })))
+    }
+}
+
+/// A kind of finding, its text, and the event that shows it.
+type Cause = (Kind, &'static str, Option<Entry>);
+
+fn first(history: &[Entry], events: &[Event]) -> Option<Entry> {
+    history.iter().find(|it| events.contains(&it.event)).cloned()
+}
+
+fn why_missing(history: &[Entry], kills: &[(u64, String)]) -> Cause {
+    use Event::{
+        Acknowledged, AnswerDropped, Committed, Delivered, Refused, Unanswered, Unconfirmed,
+    };
+    // In a pipeline the key passes several topics. It was lost in the last one that it was sent to.
+    let last_send = history.iter().rfind(|it| it.group.is_empty());
+    let start = last_send
+        .and_then(|last| history.iter().position(|it| it.message.topic == last.message.topic));
+    let history = &history[start.unwrap_or(0)..];
+    let of_topic = Vec::from_iter(
+        history.iter().filter(|it| it.message.topic == history[0].message.topic).cloned(),
+    );
+    let Some(stored) = first(&of_topic, &[Acknowledged, AnswerDropped, Delivered]) else {
+        return match first(history, &[Refused, Unanswered, Unconfirmed]) {
+            None => (Kind::NeverSent, "missing, and no such send reached a broker", None),
+            failed => (
+                Kind::SendFailureIgnored,
+                "missing, because the send failed and was not repeated",
+                failed,
+            ),
+        };
+    };
+    let Some(mut commit) = first(history, &[Committed]) else {
+        return (
+            Kind::NeverConsumed,
+            "missing; it is stored, but no consumer has committed it",
+            Some(stored),
+        );
+    };
+    // The commit that triggers a kill is recorded just after it, so the delivery gives the time.
+    let delivered_ms = first(history, &[Delivered]).map_or(commit.at_ms, |it| it.at_ms);
+    let kill =
+        kills.iter().find(|(at_ms, _)| (delivered_ms..commit.at_ms + WORK_MS_MAX).contains(at_ms));
+    commit.fault = kill.map(|it| it.1.clone()).or(commit.fault);
+    (Kind::CommitBeforeProcessing, "missing, although the consumer had committed it", Some(commit))
+}
+
+fn why_duplicate(history: &[Entry]) -> Cause {
+    let deliveries = Vec::from_iter(history.iter().filter(|it| it.event == Event::Delivered));
+    let again = (0..deliveries.len())
+        .find(|at| deliveries[..*at].iter().any(|it| it.group == deliveries[*at].group));
+    let Some(again) = again.map(|at| deliveries[at].clone()) else {
+        return (
+            Kind::NotIdempotent,
+            "processed twice, although it was not delivered twice",
+            history.last().cloned(),
+        );
+    };
+    let cause = first(history, &[Event::AnswerDropped, Event::CommitDropped]).unwrap_or(again);
+    (Kind::NotIdempotent, "delivered twice, and processed twice", Some(cause))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
+    use super::*;
+    use crate::chaos::journal::{Message, Protocol};
+
+    fn kinds(line: &str, events: &[(&str, Event)]) -> Vec<&'static str> {
+        let journal = tempfile::NamedTempFile::new().unwrap();
+        for &(topic, event) in events {
+            let group = if matches!(event, Event::Delivered | Event::Committed) { "g" } else { "" }
+                .to_owned();
+            let message = Message::new(topic, "id", vec!["key".to_owned()], br#"{"order":"o-17"}"#);
+            Entry { at_ms: 1, event, protocol: Protocol::Grpc, group, message, fault: None }
+                .write(journal.as_file())
+                .unwrap();
+        }
+        let mut outcome = Outcome { status: Some(ExitStatus::from_raw(256)), ..Outcome::default() };
+        outcome.take(line);
+        outcome.findings(journal.path(), &[]).unwrap().iter().map(|it| it.kind).collect()
+    }
+
+    #[test]
+    fn the_journal_gives_the_cause_of_what_a_check_names_by_key_id_or_word() {
+        let [sent, refused, got, done] =
+            [Event::Acknowledged, Event::Refused, Event::Delivered, Event::Committed]
+                .map(|it| ("In", it));
+        for (line, events, kind) in [
+            ("missing key", &[refused, refused][..], "send-failure-ignored"),
+            ("missing key", &[sent, got, ("Out", Event::Refused), done], "send-failure-ignored"),
+            ("missing o-17", &[refused, got, sent, done], "commit-before-processing"),
+            ("missing id", &[sent, got], "never-consumed"),
+            ("missing o-1", &[sent, got, done], "never-sent"),
+            ("duplicate key", &[sent, got, got, done], "not-idempotent"),
+            ("the sums differ", &[sent], "check-failed"),
+        ] {
+            assert_eq!(kinds(line, events), [kind], "{line}");
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Chooses the next fault for `--app-faults`: each fault once a round, on each protocol on which it can hit.
+//!
+//! Invariants: a fault is armed only while the cluster is calm, so that a finding has one cause. A refusal follows the
+//! last kill, because a restart revives a producer that has given up.
+
+use std::time::Duration;
+
+use raftmq_scenario::{Action, REFUSAL};
+
+use super::journal::Protocol;
+use super::traffic::{Armed, Traffic};
+
+const ROUND: Duration = Duration::from_secs(60);
+/// The application's time to show all its kinds of traffic.
+const WARM_UP: Duration = Duration::from_secs(5);
+/// The time between two faults. A stock client has noticed a dropped answer by then.
+const SPACING: Duration = Duration::from_millis(3_500);
+/// The calm that a kill needs: many applications cannot start during an outage.
+const RESTART: Duration = Duration::from_secs(10);
+/// A fault that finds no message for this long gives way to the others.
+const TURN: Duration = Duration::from_secs(8);
+
+#[derive(Default)]
+pub(super) struct Schedule {
+    may_kill: bool,
+    rounds: u64,
+    round: u64,
+    done: Vec<(Action, Protocol)>,
+    passed_over: Vec<(Action, Protocol)>,
+    current: Option<Armed>,
+    next_at: Duration,
+}
+
+fn calm_needed(action: Action) -> Duration {
+    if action.kills_application() { RESTART } else { SPACING }
+}
+
+impl Schedule {
+    pub(super) fn new(duration: Duration, may_kill: bool) -> Schedule {
+        Schedule { may_kill, rounds: duration.as_secs() / ROUND.as_secs(), ..Schedule::default() }
+    }
+
+    /// The faults that this round still owes, in their order.
+    pub(super) fn owed(&self, traffic: &Traffic) -> Vec<(Action, Protocol)> {
+        let actions = Action::OF_APPLICATION
+            .into_iter()
+            .filter(|it| self.may_kill || !it.kills_application());
+        let possible =
+            actions.flat_map(|action| traffic.possible.iter().filter(move |it| it.0 == action));
+        possible.filter(|it| !self.done.contains(it)).copied().collect()
+    }
+
+    pub(super) fn is_over(&self, traffic: &Traffic, now: Duration) -> bool {
+        now >= self.next_at
+            && self.owed(traffic).is_empty()
+            && traffic.connected_at.is_some_and(|at| now >= at + WARM_UP)
+    }
+
+    pub(super) fn on_hit(&mut self, hit: Armed) {
+        self.done.retain(|it| it.0 != Action::RefuseSend || !hit.action.kills_application());
+        self.done.extend(hit.protocol.map(|protocol| (hit.action, protocol)));
+        self.next_at = hit.at
+            + hit.lasts
+            + if hit.action == Action::DropAnswer { SPACING } else { SPACING / 2 };
+    }
+
+    /// Arms or withdraws a fault. `calm` is the time for which the cluster stays healthy.
+    pub(super) fn step(&mut self, traffic: &mut Traffic, now: Duration, calm: Duration) {
+        if let Some(current) = self.current.filter(|it| traffic.armed.contains(it)) {
+            if now < current.at + TURN && calm >= calm_needed(current.action) {
+                return;
+            }
+            traffic.armed.retain(|it| *it != current);
+            self.passed_over.extend(
+                current
+                    .protocol
+                    .filter(|_| now >= current.at + TURN)
+                    .map(|it| (current.action, it)),
+            );
+        }
+        let round = now.as_secs() / ROUND.as_secs();
+        if (self.round + 1..self.rounds).contains(&round) {
+            (self.round, self.done, self.passed_over) = (round, Vec::new(), Vec::new());
+        }
+        if now < self.next_at || traffic.connected_at.is_none_or(|at| now < at + WARM_UP) {
+            return;
+        }
+        let fitting = self.owed(traffic).into_iter().filter(|it| calm >= calm_needed(it.0));
+        let next =
+            fitting.min_by_key(|fault| self.passed_over.iter().filter(|it| *it == fault).count());
+        self.current = next.map(|(action, protocol)| {
+            let lasts = if action == Action::RefuseSend { REFUSAL } else { Duration::ZERO };
+            Armed { action, protocol: Some(protocol), at: now, lasts }
+        });
+        traffic.armed.extend(self.current);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Plays two minutes. In the first 30 s the cluster is never calm enough for a kill.
+    fn hits(may_kill: bool, finds_message: impl Fn(Action) -> bool) -> Vec<(Action, Protocol)> {
+        let (mut schedule, mut traffic, mut hits) =
+            (Schedule::new(ROUND, may_kill), Traffic::default(), Vec::new());
+        traffic.connected();
+        traffic.possible.extend(Action::OF_APPLICATION.map(|it| (it, Protocol::Grpc)));
+        traffic.possible.push((Action::RefuseSend, Protocol::Amqp));
+        for now_s in 0..120 {
+            schedule.step(
+                &mut traffic,
+                Duration::from_secs(now_s),
+                if now_s < 30 { SPACING } else { RESTART },
+            );
+            if let Some(hit) = traffic.armed.pop_if(|it| finds_message(it.action)) {
+                schedule.on_hit(hit);
+                hits.push((hit.action, hit.protocol.unwrap()));
+            }
+        }
+        hits
+    }
+
+    #[test]
+    fn each_protocol_is_refused_again_after_the_last_kill() {
+        let hits = hits(true, |_| true);
+        assert_eq!(
+            hits[4..6],
+            [Action::KillAfterCommit, Action::KillBeforeCommit].map(|it| (it, Protocol::Grpc))
+        );
+        assert_eq!(hits[6..], [Protocol::Grpc, Protocol::Amqp].map(|it| (Action::RefuseSend, it)));
+    }
+
+    #[test]
+    fn a_fault_that_finds_no_message_does_not_block_the_others() {
+        assert_eq!(hits(false, |action| action != Action::Redeliver).len(), 3);
+    }
+}
