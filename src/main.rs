@@ -72,6 +72,8 @@ enum Command {
     Key(raftmq_offline::key::KeyArgs),
     /// Drains or replaces one of a stopped member's log disks.
     Disk(raftmq_offline::disk::DiskArgs),
+    #[command(flatten)]
+    Everyday(admin::everyday::Command),
     /// Inspects and manages a cluster.
     Admin(Tool<admin::AdminArgs>),
     /// Serves a web console to inspect and manage a cluster.
@@ -210,7 +212,7 @@ fn main() -> ExitCode {
         }
     };
     let logging = match command_line.command {
-        Command::Chaos(_) => Logging::start_quiet(),
+        Command::Chaos(_) | Command::Everyday(_) => Logging::start_quiet(),
         _ => Logging::start(),
     };
     contained::end_on_panic();
@@ -226,6 +228,7 @@ fn main() -> ExitCode {
         Command::Key(arguments) => raftmq_offline::key::run(&arguments),
         Command::Restore(arguments) => raftmq_offline::backup::restore(&arguments),
         Command::Disk(arguments) => raftmq_offline::disk::run(&arguments),
+        Command::Everyday(command) => admin::everyday::run(command),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => {

@@ -20,6 +20,7 @@ mod cluster;
 mod common;
 pub mod console;
 mod doctor;
+pub mod everyday;
 mod gateways;
 mod group;
 mod message;
@@ -46,21 +47,29 @@ const TIMEOUT_BUDGET: Duration = Duration::from_secs(3);
 /// Runs one admin command. Exit code 0 on success, otherwise 1, or 2 where `doctor` found errors, with
 /// a message on standard error.
 pub fn run(arguments: AdminArgs) -> ExitCode {
+    run_to_end("admin", dispatch(arguments))
+}
+
+fn run_to_end(name: &str, command: impl Future<Output = Result<(), AdminError>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let done = runtime.map_err(AdminError::from).and_then(|rt| rt.block_on(dispatch(arguments)));
+    let done = runtime.map_err(AdminError::from).and_then(|rt| rt.block_on(command));
     match done {
         Ok(()) => ExitCode::SUCCESS,
         // A closed output pipe is not an error.
         Err(AdminError::Unwritten(unwritten)) if unwritten.is_unread() => ExitCode::SUCCESS,
         Err(error) => {
-            output::remark(format_args!("admin: {error}"));
+            output::remark(format_args!("{name}: {error}"));
             error.exit_code()
         }
     }
 }
 
 async fn dispatch(AdminArgs { command }: AdminArgs) -> Result<(), AdminError> {
-    execute_command(&connect(&command.target_address(), command.unit_name()).await?, &command).await
+    execute_command(
+        &connect(&command.target_address(), "admin", command.unit_name()).await?,
+        &command,
+    )
+    .await
 }
 
 /// Runs a command with the name servers and the user of `admin`.
@@ -175,10 +184,11 @@ pub(crate) async fn execute_command(
 
 async fn connect(
     name_servers: &Option<String>,
+    instance_name: &str,
     unit_name: Option<&str>,
 ) -> Result<Admin, AdminError> {
     let name_servers = name_servers.as_deref().ok_or(AdminError::NoNameServer)?;
-    let mut options = ClientOptions::new(name_servers).with_instance_name("admin");
+    let mut options = ClientOptions::new(name_servers).with_instance_name(instance_name);
     options.request_timeout = TIMEOUT_BUDGET;
     options.unit_name = unit_name.map(str::to_owned);
     let security = ClientSecurity::default().with_credentials(sign_in::credentials()?);

@@ -7,6 +7,7 @@
 
 mod crash;
 mod damage;
+mod everyday;
 mod failover;
 mod gateways;
 mod grpc_answers;

@@ -1,0 +1,305 @@
+//! `raftmq consume`: prints a topic's messages, alone or as a member of a consumer group.
+//!
+//! Invariant: a group's offset passes only messages that were written to the output.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::{Args, ValueEnum, ValueHint};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use raftmq_base::clock;
+use raftmq_base::output::{self, Unwritten};
+use raftmq_client::{
+    Admin, ClientError, ConsumeFrom, LitePullConsumer, LitePullOptions, ReceivedMessage,
+};
+use raftmq_protocol::code::response;
+use raftmq_protocol::heartbeat::ConsumeType;
+use raftmq_protocol::properties::KEYS;
+use raftmq_protocol::reserved::{is_internal, is_reserved};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::table::{cell, columns};
+use crate::common::AdminError;
+use crate::search::{Search, Span, plain_body};
+
+const POLL_PERIOD: Duration = Duration::from_millis(200);
+/// How often `--follow` looks for new queues.
+const ROUTE_PERIOD: Duration = Duration::from_secs(5);
+/// A member that gets nothing for this long has read all: a queue's last messages may have been removed.
+const IDLE_MAX: Duration = Duration::from_secs(10);
+const KEY_COLUMNS: usize = 16;
+const TAG_COLUMNS: usize = 8;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// Time, key, tag and body, cut to the terminal's width.
+    Table,
+    /// One object on each line, which `raftmq produce --json` reads.
+    Json,
+    /// The whole body and a line break.
+    Body,
+}
+
+#[derive(Debug, Args)]
+pub struct ConsumeArgs {
+    /// The topic.
+    #[arg(value_hint = ValueHint::Other)]
+    topic: String,
+    /// Wait for new messages until Ctrl-C.
+    #[arg(short, long)]
+    follow: bool,
+    /// Begin at now, at -5m, or at an ISO time such as 2027-01-31T12:00. Default: the oldest message.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time_ms)]
+    from: Option<i64>,
+    /// Read as this consumer group, and commit its offsets. --from applies only where it has none.
+    #[arg(short, long)]
+    group: Option<String>,
+    /// Stop after this many messages.
+    #[arg(short, long)]
+    count: Option<u64>,
+    /// Output format.
+    #[arg(short, long, value_enum, default_value = "table")]
+    output: Format,
+}
+
+fn time_ms(text: &str) -> Result<i64, &'static str> {
+    let ago = |text| {
+        Some(
+            clock::now_ms()
+                .saturating_sub(humantime::parse_duration(text).ok()?.as_millis().try_into().ok()?),
+        )
+    };
+    let local = || TimeZone::system().to_timestamp(text.parse::<DateTime>().ok()?).ok();
+    let time_ms = match text.strip_prefix('-') {
+        Some(duration) => ago(duration),
+        None if text == "now" => Some(clock::now_ms()),
+        None => text.parse().ok().or_else(local).map(Timestamp::as_millisecond),
+    };
+    time_ms
+        .map(|it| it.max(0))
+        .ok_or("write now, a time ago such as -5m, or an ISO time such as 2027-01-31T12:00")
+}
+
+pub async fn run(admin: &Admin, mut arguments: ConsumeArgs) -> Result<(), AdminError> {
+    let spans = Span::all(admin, &arguments.topic, (arguments.from, None)).await?;
+    if spans.is_empty() {
+        return Err(AdminError::Impossible(
+            "the topic has no readable queue: see raftmq admin topicRoute".to_owned(),
+        ));
+    }
+    if arguments.output == Format::Table {
+        print_row(["TIME", "KEY", "TAG", "BODY"])?;
+    }
+    match arguments.group.take() {
+        Some(group) => arguments.read_as(admin, &group, spans).await,
+        None => arguments.read(admin, spans).await,
+    }
+}
+
+fn print_row([time, key, tag, body]: [&str; 4]) -> Result<(), Unwritten> {
+    let (width, cuts) = columns().map_or((0, false), |it| (it, true));
+    let row = format!(
+        "{time:<19}  {}  {}  {body}",
+        cell(key, KEY_COLUMNS, cuts),
+        cell(tag, TAG_COLUMNS, cuts)
+    );
+    output::line(cell(&row, width, cuts).trim_end())
+}
+
+/// A queue that is being read.
+struct Cursor {
+    span: Span,
+    fetched: VecDeque<ReceivedMessage>,
+    /// When a queue that had nothing new is asked again.
+    due: Instant,
+}
+
+impl Cursor {
+    async fn fill(&mut self, search: &mut Search<'_>) -> Result<(), ClientError> {
+        while self.fetched.is_empty() && self.span.count() > 0 && self.due <= Instant::now() {
+            let before = self.span.first;
+            self.fetched
+                .extend(search.step(&mut self.span).await?.into_iter().map(|it| it.message));
+            if self.span.first == i64::MAX {
+                (self.span.first, self.due) = (before, Instant::now() + POLL_PERIOD);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ConsumeArgs {
+    fn cursor(&self, span: Span) -> Cursor {
+        let end = if self.follow { i64::MAX } else { span.end };
+        Cursor { span: Span { end, ..span }, fetched: VecDeque::new(), due: Instant::now() }
+    }
+
+    /// Merges the queues by the time at which their messages were stored.
+    async fn read(&mut self, admin: &Admin, spans: Vec<Span>) -> Result<(), AdminError> {
+        let mut search = Search::new(admin, None, None).expect("it has no filter to parse");
+        let mut cursors = Vec::from_iter(spans.into_iter().map(|span| self.cursor(span)));
+        let mut routed_at = Instant::now();
+        while self.count != Some(0) {
+            let mut outage = None;
+            for cursor in &mut cursors {
+                if outage.as_ref() != Some(&cursor.span.queue.broker_name) {
+                    match cursor.fill(&mut search).await {
+                        Ok(()) => continue,
+                        Err(error)
+                            if !self.follow || error.code() == Some(response::NO_PERMISSION) =>
+                        {
+                            return Err(error.into());
+                        }
+                        Err(error) => {
+                            output::remark(format_args!("consume: {error}; trying again"))
+                        }
+                    }
+                }
+                (outage, cursor.due) =
+                    (Some(cursor.span.queue.broker_name.clone()), Instant::now() + ROUTE_PERIOD);
+            }
+            let heads = cursors.iter_mut().map(|it| &mut it.fetched).filter(|it| !it.is_empty());
+            match heads
+                .min_by_key(|it| (it[0].store_timestamp_ms, it[0].physical_offset))
+                .and_then(VecDeque::pop_front)
+            {
+                Some(message) => self.print(&message)?,
+                None if self.follow => sleep(POLL_PERIOD).await,
+                None => break,
+            }
+            if self.follow && routed_at.elapsed() > ROUTE_PERIOD {
+                let mut spans =
+                    Span::all(admin, &self.topic, (self.from, None)).await.unwrap_or_default();
+                spans.retain(|span| cursors.iter().all(|it| it.span.queue != span.queue));
+                cursors.extend(spans.into_iter().map(|span| self.cursor(span)));
+                routed_at = Instant::now();
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_as(
+        &mut self,
+        admin: &Admin,
+        group: &str,
+        spans: Vec<Span>,
+    ) -> Result<(), AdminError> {
+        // A member with another subscription would take queues of the application, and change its filter.
+        if let Some(members) = crate::group::connection::of_group(admin, group, None).await?
+            && (members.consume_type != ConsumeType::Actively
+                || members
+                    .subscription_table
+                    .values()
+                    .any(|it| it.topic != self.topic || it.sub_string != "*"))
+        {
+            return Err(AdminError::Impossible(format!(
+                "an application is consuming as {group}: choose another --group, or none"
+            )));
+        }
+        let mut options = LitePullOptions::new(group).subscribe(&*self.topic, "*");
+        (options.auto_commit, options.poll_messages_max) = (false, 1);
+        options.consumer.consume_from =
+            self.from.map_or(ConsumeFrom::First, ConsumeFrom::Timestamp);
+        let consumer = LitePullConsumer::start(admin.client(), options).await?;
+        let mut ends = BTreeMap::new();
+        for Span { queue, first, end } in spans {
+            if consumer.committed(&queue).await?.unwrap_or(first) < end {
+                ends.insert((queue.broker_name, queue.queue_id), end);
+            }
+        }
+        let (mut received_at, mut committed_at) = (Instant::now(), Instant::now());
+        let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
+        while self.count != Some(0)
+            && (self.follow || !ends.is_empty() && received_at.elapsed() < IDLE_MAX)
+        {
+            let polled = tokio::select! {
+                biased;
+                _ = &mut interrupted => break,
+                polled = consumer.poll(POLL_PERIOD) => polled,
+            };
+            for message in polled {
+                self.print(&message)?;
+                ends.retain(|(name, id), end| {
+                    (name, *id) != (&message.broker_name, message.queue_id)
+                        || message.queue_offset + 1 < *end
+                });
+                received_at = Instant::now();
+            }
+            // A commit that fails during a failover is covered by the next one.
+            if received_at > committed_at
+                && committed_at.elapsed() > POLL_PERIOD
+                && consumer.commit().await.is_ok()
+            {
+                committed_at = Instant::now();
+            }
+        }
+        consumer.commit().await?;
+        consumer.shutdown().await;
+        Ok(())
+    }
+
+    fn print(&mut self, message: &ReceivedMessage) -> Result<(), Unwritten> {
+        self.count = self.count.map(|left| left - 1);
+        let body = plain_body(&message.body, message.compression())
+            .unwrap_or_else(|| message.body.clone());
+        let time = Timestamp::from_millisecond(message.store_timestamp_ms).unwrap_or_default();
+        match self.output {
+            Format::Table => {
+                let time = TimeZone::system().to_datetime(time).strftime("%F %T").to_string();
+                print_row([
+                    &time,
+                    message.property(KEYS).unwrap_or("-"),
+                    message.tag().unwrap_or("-"),
+                    &String::from_utf8_lossy(&body),
+                ])
+            }
+            Format::Body if std::io::stdout().is_terminal() => {
+                output::line(String::from_utf8_lossy(&body))
+            }
+            Format::Body => Ok(std::io::stdout().write_all(&[&body, &b"\n"[..]].concat())?),
+            Format::Json => {
+                // Sent again, the properties of clients and brokers would act again.
+                let is_system = |name: &str| is_reserved(name) || is_internal(name);
+                let (system, properties): (BTreeMap<_, _>, _) =
+                    message.properties().partition(|it| is_system(it.0));
+                let stored = json!({
+                    "id": message.message_id(),
+                    "time": time.to_string(),
+                    "topic": self.topic,
+                    "brokerName": message.broker_name,
+                    "queueId": message.queue_id,
+                    "offset": message.queue_offset,
+                    "properties": system,
+                });
+                let (key, tag) = (message.property(KEYS), message.tag());
+                let mut json =
+                    json!({"key": key, "tag": tag, "properties": properties, "stored": stored});
+                match str::from_utf8(&body) {
+                    Ok(text) => json["body"] = text.into(),
+                    Err(_) => json["bodyBase64"] = STANDARD.encode(&body).into(),
+                }
+                output::line(json)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_is_relative_or_an_iso_time() {
+        assert_eq!(time_ms("1970-01-01T08:00:01+08:00"), Ok(1_000));
+        assert_eq!(time_ms("2027-01-31 00:01").unwrap() - time_ms("2027-01-31").unwrap(), 60_000);
+        let (before, ago, after) = (clock::now_ms(), time_ms("-5m").unwrap(), clock::now_ms());
+        assert!((before..=after).contains(&(ago + 300_000)));
+        assert!(time_ms("5m").is_err() && time_ms("-5").is_err());
+    }
+}
