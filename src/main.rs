@@ -250,8 +250,31 @@ fn main() -> ExitCode {
 fn completion(arguments: &CompletionArgs) -> ExitCode {
     // Buffer the script: writing directly to stdout would panic on a broken pipe.
     let mut script = Vec::new();
-    clap_complete::generate(arguments.shell, &mut CommandLine::command(), "raftmq", &mut script);
+    clap_complete::generate(
+        arguments.shell,
+        &mut with_hints(CommandLine::command()),
+        "raftmq",
+        &mut script,
+    );
     print(String::from_utf8_lossy(&script))
+}
+
+/// Keeps shells from offering file names for topics, groups and the like.
+fn with_hints(command: clap::Command) -> clap::Command {
+    let is_name = |id: &str| {
+        ["topic", "group", "cluster", "broker", "key", "tag", "name"]
+            .iter()
+            .any(|it| id.starts_with(it))
+    };
+    let hinted = |arg: clap::Arg| match arg.get_value_hint() {
+        clap::ValueHint::Unknown
+            if arg.get_action().takes_values() && is_name(arg.get_id().as_str()) =>
+        {
+            arg.value_hint(clap::ValueHint::Other)
+        }
+        _ => arg,
+    };
+    command.mut_args(hinted).mut_subcommands(with_hints)
 }
 
 fn print(text: impl std::fmt::Display) -> ExitCode {
@@ -282,6 +305,15 @@ fn arguments(given: impl Iterator<Item = OsString>) -> Vec<OsString> {
         // clap has only one-letter short flags, so replace RocketMQ's multi-letter flag with the long form.
         let flags = arguments.iter_mut().filter(|word| *word == admin::BROKER_NAME_FLAG);
         flags.for_each(|flag| *flag = admin::BROKER_NAME_LONG_FLAG.into());
+    }
+    if arguments.get(1).is_some_and(|command| command == "admin") {
+        // In some of mqadmin's commands `-o` is an offset or a boolean, which a format never is.
+        for at in 3..arguments.len() {
+            if arguments[at - 1] == "-o" && ["json", "table"].iter().any(|it| arguments[at] == *it)
+            {
+                arguments[at - 1] = "--output".into();
+            }
+        }
     }
     arguments
 }
@@ -574,5 +606,11 @@ mod tests {
         }
         assert!(matches!(parse("raftmq quickstart").unwrap().command, Command::Quickstart(_)));
         assert!(parse("raftmq").is_err());
+    }
+
+    #[test]
+    fn the_short_output_flag_works_where_mqadmin_gives_it_another_meaning() {
+        let line = "mqadmin updateTopic -t T -c C -o true -o json".split(' ').map(OsString::from);
+        CommandLine::try_parse_from(arguments(line)).unwrap();
     }
 }

@@ -204,7 +204,7 @@ settings_with_tls! {
         [Equal] raft_slow_sync_ms: u64 = "raftSlowSyncMs", "100", "ms", Between(0, 60_000),
             "If the leader's fsync takes at least this long, averaged over two seconds, and a follower's takes a \
              quarter of that or less, the leader transfers leadership to the most up-to-date follower. It does so at \
-             most once a minute. 0: never. (Not a key of RocketMQ.)";
+             most once a minute. 0: only if its disk stalls. (Not a key of RocketMQ.)";
         [Equal] raft_doubt_wait_ms: u64 = "raftDoubtWaitMs", "30000", "ms", Between(0, 604_800_000),
             "A member whose log may lack its end, as after a power loss, rejoins once all other voters have reported \
              where their logs end. If one of them does not respond for this long, the member continues with a \

@@ -36,7 +36,7 @@ fn doctor_reports_healthy_then_degraded_then_no_quorum_as_members_die() {
     let mut cluster = Cluster::start_with(LOOPBACK);
     // A new group has no findings at all: there is no earlier version to which it could go back.
     let said = comes_to(&cluster, 0, |said| said.lines().count() == 1);
-    assert_eq!(said, "1 name servers, 1 groups, 3 of 3 brokers answered, 0 findings\n");
+    assert_eq!(said, "1 name server, 1 group, 3 of 3 brokers answered, 0 findings\n");
 
     let (leader, _) = cluster.await_leader(None);
     let status = cluster.ask_admin(&["status"]);

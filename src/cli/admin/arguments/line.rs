@@ -61,7 +61,7 @@ pub enum AdminCommand {
     HaStatus(HaStatusArgs),
     /// Show the effective settings of a broker or cluster.
     GetBrokerConfig(BrokersArgs),
-    /// Change a setting of a running broker until it restarts.
+    /// Change a setting of a running broker. A group's setting survives restarts.
     UpdateBrokerConfig(UpdateBrokerConfigArgs),
     /// Disable writes to a broker group.
     WipeWritePerm(BrokerNameArgs),

@@ -119,13 +119,14 @@ fn report(facts: &ClusterState, findings: &[Finding]) -> String {
     for Finding { severity, place, what, advice, .. } in findings {
         text.push_str(&format!("{:<8}{place}: {what}\n        {advice}\n", severity.name()));
     }
+    let counted = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let groups: BTreeSet<_> = facts.brokers.values().map(|broker| &broker.group).collect();
     let answered = facts.brokers.values().filter(|broker| broker.said.is_ok()).count();
     text.push_str(&format!(
-        "{} name servers, {} groups, {answered} of {} brokers answered, {} findings\n",
-        facts.name_servers.len(),
-        groups.len(),
-        facts.brokers.len(),
+        "{}, {}, {answered} of {} answered, {} findings\n",
+        counted(facts.name_servers.len(), "name server"),
+        counted(groups.len(), "group"),
+        counted(facts.brokers.len(), "broker"),
         findings.iter().filter(|finding| finding.severity > Severity::Information).count(),
     ));
     text

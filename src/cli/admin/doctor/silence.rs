@@ -187,7 +187,7 @@ impl Group<'_> {
             } else if left >= quorum {
                 let all = self.voters_among(self.members.iter());
                 let what = format!(
-                    "does not answer: {left} of {all} members are left, and {quorum} must be"
+                    "does not answer: {left} of {all} members are left, and a majority needs {quorum}"
                 );
                 warning(place, what, advice)
             } else {

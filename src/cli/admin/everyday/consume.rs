@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Args, ValueEnum, ValueHint};
+use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -49,7 +49,6 @@ enum Format {
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {
     /// The topic.
-    #[arg(value_hint = ValueHint::Other)]
     topic: String,
     /// Wait for new messages until Ctrl-C.
     #[arg(short, long)]

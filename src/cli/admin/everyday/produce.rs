@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Args, ValueHint};
+use clap::Args;
 use raftmq_base::output;
 use raftmq_client::{Admin, Message, Producer, ProducerOptions};
 use serde::Deserialize;
@@ -25,7 +25,6 @@ const LINE_BYTES_MAX: u64 = 32 << 20;
 #[derive(Debug, Args, Default)]
 pub struct ProduceArgs {
     /// The topic.
-    #[arg(value_hint = ValueHint::Other)]
     topic: String,
     /// Each line is an object with body or bodyBase64, and optionally key, tag, properties and delay.
     #[arg(long)]

@@ -17,6 +17,11 @@ const SENT: [Column; 4] = [
 const GROUP: &str = "CLIENT_INNER_PRODUCER";
 
 pub async fn send(admin: &Admin, arguments: &SendMessageArgs) -> Result<(), AdminError> {
+    if arguments.body == "-" {
+        raftmq_base::output::remark(
+            "admin: the body is a dash; raftmq produce reads standard input",
+        );
+    }
     let mut message = Message::new(&*arguments.topic, arguments.body.clone().into_bytes());
     if let Some(tag) = &arguments.tag {
         message = message.with_tag(tag);

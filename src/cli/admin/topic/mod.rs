@@ -189,6 +189,15 @@ pub(super) async fn status(admin: &Admin, arguments: &TopicStatusArgs) -> Result
 
 pub(super) async fn delete(admin: &Admin, arguments: &DeleteTopicArgs) -> Result<(), AdminError> {
     let (topic, cluster) = (&arguments.topic, &arguments.cluster);
+    // Scripts rely on deleting twice, so a mistyped name gets only a warning.
+    if admin.route(topic).await.is_err_and(|it| {
+        matches!(it, raftmq_client::ClientError::NoRoute(_))
+            || it.code() == Some(response::TOPIC_NOT_EXIST)
+    }) {
+        output::remark(format_args!(
+            "admin: warning: the name servers know no topic {topic}; raftmq topics lists them"
+        ));
+    }
     let brokers = delete_in_brokers(admin, cluster, topic).await?;
     // Update the name servers before printing, so that a closed pipe cannot leave the topic half deleted.
     let forgotten = admin.delete_topic_in_name_servers(cluster, topic).await;

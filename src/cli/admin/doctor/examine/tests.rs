@@ -93,7 +93,10 @@ fn an_unreachable_member_is_a_warning_and_a_lost_quorum_an_error() {
     facts.brokers.get_mut("h:3").unwrap().said = Err("refused".to_owned());
     let finding = one(&facts);
     assert_eq!((finding.severity, finding.place.as_str()), (Severity::Warning, "g n2"));
-    assert!(finding.what.contains("2 of 3 members are left, and 2 must be"), "{finding:?}");
+    assert!(
+        finding.what.contains("2 of 3 members are left, and a majority needs 2"),
+        "{finding:?}"
+    );
     facts.brokers.remove("h:2");
     let severities: Vec<_> = examine(&facts).iter().map(|finding| finding.severity).collect();
     assert_eq!(severities, [Severity::Error, Severity::Error]);
