@@ -26,6 +26,8 @@ settings_with_tls! {
         /// Dangerous ignored keys in the file: ignoring them stores messages in a different location, or for less time,
         /// than the operator expects.
         costly_keys: Vec<String>,
+        /// Keys whose value is meant as true and counts as false, such as `true # on`.
+        misread_switches: Vec<String>,
         /// The configured directories for new segments. Empty if the log uses only its main directory.
         segment_paths: Paths,
         /// The name server that this process hosts.

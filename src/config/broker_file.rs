@@ -118,6 +118,10 @@ impl Configuration for BrokerConfig {
         Self::KEYS
     }
 
+    fn note_coercions(&mut self, coercions: &[Warning]) {
+        self.misread_switches = coercions.iter().filter_map(misread_switch).collect();
+    }
+
     fn with_warnings(
         properties: &Properties,
         environment: &Environment,
@@ -133,6 +137,13 @@ impl Configuration for BrokerConfig {
             warnings.iter().filter_map(dangerous_ignored_key).map(str::to_owned).collect();
         Ok((config, warnings))
     }
+}
+
+fn misread_switch(warning: &Warning) -> Option<String> {
+    let Warning::CountsAs { key, value, counts_as } = warning else { return None };
+    let value = value.trim_start_matches(['"', '\'']).to_ascii_lowercase();
+    (counts_as == "false" && ["t", "y", "on", "1", "enable"].iter().any(|it| value.starts_with(it)))
+        .then(|| key.clone())
 }
 
 fn dangerous_ignored_key(warning: &Warning) -> Option<&str> {
@@ -212,5 +223,21 @@ mod tests {
         assert_eq!(log_of("/absent/a,/absent/b"), Path::new("/absent/a"));
         let stored = tempfile::Builder::new().prefix("a,b").tempdir().unwrap();
         assert_eq!(log_of(stored.path().to_str().unwrap()), stored.path());
+    }
+
+    #[test]
+    fn a_switch_that_is_meant_as_true_and_counts_as_false_is_reported() {
+        for (value, count) in
+            [("true # on", 1), ("\"true\"", 1), ("yes", 1), ("false # off", 0), ("no", 0)]
+        {
+            assert_eq!(
+                BrokerConfig::from_text(&format!("authenticationEnabled={value}"))
+                    .unwrap()
+                    .misread_switches
+                    .len(),
+                count,
+                "{value}"
+            );
+        }
     }
 }

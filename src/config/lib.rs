@@ -79,6 +79,9 @@ pub trait Configuration: Sized {
         environment: &Environment,
     ) -> Result<(Self, Vec<Warning>), Problem>;
 
+    /// Learns which values of its file were coerced.
+    fn note_coercions(&mut self, _coercions: &[Warning]) {}
+
     /// Parses `text` without machine-dependent defaults. For tests and programs that embed the broker.
     fn from_text(text: &str) -> Result<Self, ConfigError> {
         read("text", text, &[], &Environment::fixed())
@@ -122,7 +125,8 @@ fn interpret<C: Configuration>(
         properties.set(key, value);
     }
     let mut warnings = tolerated::coerce_like_rocketmq(&mut properties, C::keys());
-    let (config, others) = C::with_warnings(&properties, environment)?;
+    let (mut config, others) = C::with_warnings(&properties, environment)?;
+    config.note_coercions(&warnings);
     warnings.extend(others);
     let is_secret = |key: &str| {
         C::keys().iter().any(|spec| spec.is_secret && spec.names().any(|name| name == key))

@@ -1,11 +1,25 @@
 //! Findings about settings that have no effect, so that messages are not kept as the operator expects.
 
 use super::BrokerReport;
-use super::examine::{Finding, Group, warning};
+use super::examine::{Finding, Group, error, warning};
 
 impl Group<'_> {
     pub(super) fn ignored(&self, findings: &mut Vec<Finding>) {
         for (member, (_, said)) in &self.said {
+            if let Some(keys) = listed(said, "misreadSwitches") {
+                let what =
+                    format!("its file seems to switch these on, but they count as false: {keys}");
+                let advice = "write only true after the equals sign, without quotes or a comment, and restart it";
+                // Without accounts, everybody has full access.
+                let finding =
+                    if keys.split(',').any(|key| key.starts_with("auth") || key.starts_with("acl"))
+                    {
+                        error
+                    } else {
+                        warning
+                    };
+                findings.push(finding(self.place(*member), what, advice));
+            }
             if let Some(keys) = listed(said, "costlyIgnoredKeys") {
                 let what = format!(
                     "its file has keys about storing messages that are not in force: {keys}"
@@ -45,5 +59,13 @@ mod tests {
             let finding = with(|said| drop(said.runtime.insert(key.into(), list.into())));
             assert!(finding.severity == Severity::Warning && finding.what.ends_with(list));
         }
+    }
+
+    #[test]
+    fn misread_authentication_is_an_error() {
+        let finding = with(|said| {
+            drop(said.runtime.insert("misreadSwitches".into(), "authenticationEnabled".into()))
+        });
+        assert_eq!(finding.severity, Severity::Error);
     }
 }

@@ -204,6 +204,7 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     put(FILE_SETTINGS, file_settings(core));
     put(LACKS_ARCHIVE, core.lacks_archive().to_string());
     put("retired", is_retired(&core.view).to_string());
+    put("misreadSwitches", core.config.misread_switches.join(","));
     put("costlyIgnoredKeys", core.config.costly_keys.join(","));
     put("ignoredTopicAttributes", ignored_attributes(&core.view));
     put("certificatesEndMs", certificates);
