@@ -128,6 +128,10 @@ fn exported_metrics_match_the_messages_sent_and_pulled() {
     assert_eq!(samples.one("rocketmq_messages_out_total", &group), taken);
     assert_eq!(samples.one("rocketmq_consumer_lag_messages", &group), sent - taken);
     assert_eq!(samples.one("rocketmq_consumer_ready_messages", &group), sent - taken);
+    assert_eq!(
+        samples.one("rocketmq_send_to_dlq_messages_total", &[r#"consumer_group="reader""#]),
+        0.0
+    );
     let age_ms = samples.one("rocketmq_consumer_lag_latency_milliseconds", &group);
     assert!(age_ms >= 0.0);
     assert!(samples.one("rocketmq_storage_message_reserve_time_milliseconds", &[]) >= 0.0);

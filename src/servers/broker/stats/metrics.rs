@@ -110,10 +110,15 @@ fn stored(view: &GroupView, config: &BrokerConfig, page: &mut Page) {
     }
     let help = "Messages that were moved to a dead letter topic.";
     let mut family = page.family("rocketmq_send_to_dlq_messages_total", Counter, help, &[]);
-    for traffic in &dead {
-        let group = traffic.topic.strip_prefix(&*names::dead_letter_topic("")).unwrap_or_default();
-        let labels = [("consumer_group", group), ("topic", &*traffic.topic)];
-        family.sample(&labels, traffic.put.totals().messages);
+    // A series that first appears with 1 has no increase, so an alert would miss a group's first dead letter.
+    let groups = view.groups().0.into_iter().filter(|(group, _)| !names::is_system_group(group));
+    let mut counts = std::collections::BTreeMap::from_iter(
+        groups.map(|(group, _)| (names::kept_topic(names::dead_letter_topic(&group)), 0)),
+    );
+    counts.extend(dead.iter().map(|it| (it.topic.to_string(), it.put.totals().messages)));
+    for (topic, count) in counts {
+        let group = topic.strip_prefix(names::DEAD_LETTER_PREFIX).unwrap_or_default();
+        family.sample(&[("consumer_group", group), ("topic", &topic)], count);
     }
 }
 
