@@ -57,6 +57,17 @@ await run({
     assert.equal(await leader().textContent(), (await admin("status")).groups[0].leader);
   },
 
+  async "the overview warns of dead letters, and a dead letter is not shown as consumed"() {
+    await see("dead letters: 70", page.locator(".verdict.warn"));
+    await screenshot("dead-letters");
+    await open("messages", { topic: "%DLQ%billing" });
+    const id = await rows("Found").getByRole("link").first().textContent();
+    await open("messages", { by: "id", topic: "Orders", id });
+    await rows("Found").getByRole("link").click();
+    await see("Dead letter", rows("Consumer groups", "billing"));
+    await open("overview");
+  },
+
   async "a topic is created with the keyboard alone"() {
     await page.getByRole("link", { name: "Topics" }).press("Enter");
     await loaded();
@@ -104,6 +115,17 @@ await run({
     assert.equal(await page.textContent("h1"), HOSTILE);
   },
 
+  async "the live tail shows each new message once"() {
+    await open("topic", { name: "Re%41|funds" });
+    await press("Live tail");
+    for (const text of ["first", "second"]) {
+      await admin(`sendMessage -t Re%41|funds -p ${text}`);
+      await rows("Found", text).waitFor();
+    }
+    assert.equal(await rows("Found").count(), 4);
+    await screenshot("tail");
+  },
+
   async "a topic is deleted only after its name was typed"() {
     await open("topic", { name: "Re%41|funds" });
     await press("Delete topic");
@@ -135,9 +157,10 @@ await run({
   },
 
   async "messages are found by key and by both ids"() {
+    await openMessage("Orders", "order-77");
+    await see(/^Consumed$/, rows("Consumer groups", "billing"));
     await openMessage("Orders", "order-7");
     assert.equal(await body(), '{\n  "order": 7,\n  "account": 12345678901234567890,\n  "note": "a, b: {c}"\n}');
-    await see(/^Consumed$/, rows("Consumer groups", "billing"));
     const [unique, byOffset] = await card("Origin").locator("code").allTextContents();
     for (const [Topic, id] of [
       ["Orders", unique],
@@ -257,6 +280,8 @@ await run({
     await figure("Lag", 100);
     await open("groups");
     await see(/^100$/, rows("All groups", "reports"));
+    await open("overview");
+    await see("the lag has grown from 0 to 100");
     await follow("reports");
     await act("Skip to the end");
     await figure("Lag", 0);
@@ -264,6 +289,7 @@ await run({
     assert.equal(await admin("getConsumerConfig -g reports"), null);
     await open("audit");
     await see("retryMaxTimes: 16 → 7");
+    assert.ok(await page.locator(".scroll").evaluate((it) => it.scrollWidth <= it.clientWidth), "all columns fit");
   },
 
   async "another site changes nothing, even with a token"() {
@@ -309,6 +335,14 @@ await run({
 
   async "a failover is seen without reloading, and is in the history"() {
     const dead = (await admin("status")).groups[0].leader;
+    const samples = () =>
+      page.evaluate(async (leader) => {
+        const { parts } = await (await import("./parts/timeline.js")).loadTimeline(3_600_000);
+        return parts.flatMap((part) => part.rows).filter((row) => row.isLeader && `n${row.leader - 1}` === leader)
+          .length;
+      }, dead);
+    // By the third sample, the followers have copied the first.
+    for (const count of [1, 2, 3]) await until(async () => (await samples()) >= count);
     await ask("KILL", dead);
     const killedMs = Date.now();
     await see(`took over from ${dead}`);
@@ -323,6 +357,9 @@ await run({
     const successor = await leader().textContent();
     await open("history");
     await rows("Elections", successor).first().waitFor();
+    await page.reload();
+    await loaded();
+    assert.ok((await samples()) > 0, "a new tab has the dead leader's samples");
     await screenshot("elections");
   },
 

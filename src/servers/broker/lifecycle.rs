@@ -276,6 +276,10 @@ pub async fn start<H: Host>(
     if core.access.authorizer.authenticates() {
         tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
     }
+    // The simulation has no console.
+    if cfg!(not(madsim)) {
+        tasks.push(tokio::spawn(crate::stats::sample::copy_leader_timeline(core.clone())));
+    }
     if core.config.route_alias_enable {
         tasks.push(tokio::spawn(aliases::keep_registered(core.clone())));
     }

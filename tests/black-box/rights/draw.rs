@@ -209,6 +209,7 @@ impl Draw<'_> {
                 "GROUP_TABLE",
                 "CLIENT_TABLE",
                 "GROUP_TIMELINE",
+                "LEADER_TIMELINE",
                 "POP_TABLE",
                 "INVENTORY_TABLE",
                 "STAGE_TABLE",

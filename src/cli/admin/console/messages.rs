@@ -28,6 +28,11 @@ const STEP_LIMIT: Duration = Duration::from_millis(500);
 #[derive(Deserialize)]
 #[serde(tag = "by", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Search {
+    /// The newest messages beyond the `ends` that the last call returned.
+    Tail {
+        topic: String,
+        ends: Vec<Span>,
+    },
     /// An offset id, or with a topic also a unique id.
     Id {
         topic: Option<String>,
@@ -80,6 +85,18 @@ pub async fn find(admin: &Admin, search: Search) -> Result<Value, ApiError> {
         }
         Search::Time { topic, begin_ms, end_ms } => {
             return newest(admin, Span::all(admin, &topic, (begin_ms, end_ms)).await?).await;
+        }
+        Search::Tail { topic, mut ends } => {
+            let mut spans = Span::all(admin, &topic, (None, None)).await?;
+            for span in &mut spans {
+                let before = ends.extract_if(.., |it| it.queue == span.queue).last();
+                span.first = before.map_or(span.first, |it| it.end.max(span.first));
+            }
+            // A broker group that has left the route keeps its place.
+            ends.extend(spans.clone());
+            let mut found = newest(admin, spans).await?;
+            found["ends"] = json!(ends);
+            return Ok(found);
         }
         Search::Rest { rest } => return newest(admin, rest).await,
         Search::Offset { topic, broker_name, queue_id, offset } => {

@@ -18,6 +18,8 @@ use super::api_error::ApiError;
 
 /// Maximum number of a group's consumers that are queried for their queue assignments.
 const READERS_MAX: usize = 64;
+/// A topic's page shows the lag of this many groups, each of which takes a request.
+const LAGS_MAX: usize = 200;
 const CONSUMER_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One of the tables that brokers have for the console.
@@ -71,7 +73,16 @@ pub async fn topic(admin: &Admin, topic: &str) -> Result<Value, ApiError> {
     let at = async |broker: &BrokerAddress| {
         let config = admin.topic_config(&broker.address, topic).await?;
         let groups = admin.groups_of_topic(&broker.address, topic).await?;
-        Ok::<_, ApiError>(json!({"broker": described(broker), "config": config, "groups": groups}))
+        let stats = groups
+            .iter()
+            .take(LAGS_MAX)
+            .map(|group| admin.consume_stats(&broker.address, group, Some(topic)));
+        let lags = Vec::from_iter(
+            join_all(stats).await.into_iter().map(|it| it.ok().map(|it| it.total_diff())),
+        );
+        Ok::<_, ApiError>(
+            json!({"broker": described(broker), "config": config, "groups": groups, "lags": lags}),
+        )
     };
     Ok(try_join_all(brokers.iter().map(at)).await?.into())
 }

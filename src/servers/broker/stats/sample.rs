@@ -1,7 +1,11 @@
 //! Samples the counters that make up a member's metric history.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use raftmq_base::metrics::history::SAMPLE_PERIOD_MS;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
 use raftmq_state_machine::GroupView;
 
 use super::timeline::{POINTS_PER_LAGS, Reading};
@@ -37,4 +41,23 @@ pub(super) fn lag_of(view: &GroupView, group: &str) -> i64 {
         let queues = topics.iter().flat_map(|topic| Progress::in_topic(state, group, topic));
         queues.map(|(_, progress)| progress.lag()).fold(0, i64::saturating_add)
     })
+}
+
+/// Copies the leader's samples, so that the console's charts survive it.
+pub async fn copy_leader_timeline(core: Arc<Core>) {
+    let period = Duration::from_millis(SAMPLE_PERIOD_MS.unsigned_abs());
+    loop {
+        tokio::time::sleep(period).await;
+        let Some(leader) = core.leader_elsewhere() else { continue };
+        let begin_ms = core.stats.timeline.lock().copied_until_ms();
+        let ask = RemotingCommand::request(request::VIEW_BROKER_STATS_DATA)
+            .with_ext("statsName", "TIMELINE")
+            .with_ext("statsKey", begin_ms);
+        if let Ok(answer) = core.client.invoke(&leader, ask, period).await {
+            core.stats
+                .timeline
+                .lock()
+                .copy(serde_json::from_slice(&answer.body).unwrap_or_default());
+        }
+    }
 }

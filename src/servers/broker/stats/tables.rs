@@ -47,6 +47,9 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
             let points = core.stats.timeline.lock().since(key.parse().unwrap_or(0));
             success_json(&points)
         }
+        "LEADER_TIMELINE" => {
+            success_json(&core.stats.timeline.lock().of_leaders_since(key.parse().unwrap_or(0)))
+        }
         "GROUP_TIMELINE" => success_json(&core.stats.timeline.lock().of_group(key)),
         _ => return None,
     })

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use raftmq_base::metrics::histogram::Snapshot;
 use raftmq_base::metrics::history::SAMPLE_PERIOD_MS;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 const SPAN_MS: i64 = 6 * 3_600_000;
 const POINTS_MAX: usize = (SPAN_MS / SAMPLE_PERIOD_MS) as usize;
@@ -24,6 +24,8 @@ const LAGGING_GROUPS_MAX: usize = 200;
 pub(super) struct Timeline {
     points: VecDeque<Point>,
     lags: VecDeque<Lags>,
+    /// Copies of the leaders' points. Only a leader sees the traffic, and its own points die with it.
+    of_leaders: VecDeque<Point>,
     last: Option<Reading>,
     pub(super) readings: usize,
 }
@@ -40,7 +42,7 @@ pub(super) struct Reading {
 }
 
 /// A data point: the activity between two counter readings.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Point {
     at_ms: i64,
@@ -66,6 +68,22 @@ impl Timeline {
     /// Returns the data points from `begin_ms` on.
     pub fn since(&self, begin_ms: i64) -> Vec<Point> {
         self.points.iter().filter(|point| point.at_ms >= begin_ms).copied().collect()
+    }
+
+    pub fn of_leaders_since(&self, begin_ms: i64) -> Vec<Point> {
+        self.of_leaders.iter().filter(|point| point.at_ms >= begin_ms).copied().collect()
+    }
+
+    /// The time of the next point to copy from a leader.
+    pub(super) fn copied_until_ms(&self) -> i64 {
+        self.of_leaders.back().map_or(0, |point| point.at_ms.saturating_add(1))
+    }
+
+    pub(super) fn copy(&mut self, points: Vec<Point>) {
+        points
+            .into_iter()
+            .filter(|point| point.is_leader)
+            .for_each(|point| push(&mut self.of_leaders, point, POINTS_MAX));
     }
 
     /// Returns a group's lag over time, with `None` where it was not recorded.

@@ -264,4 +264,14 @@ export default {
   "{0} s ago": "{0} 秒前",
   "{0} to {1} of {2}": "第 {0} 至 {1} 条，共 {2} 条",
   "{0} took over from {1} at {2}": "{0} 已于 {2} 接替 {1}",
+  "dead letters: {0}": "死信：{0}",
+  "Fix the consumer and resend them. They count until they expire or their topic is deleted.":
+    "请修复消费者并重发。死信在过期或其主题被删除前都会计入。",
+  "the lag has grown from {0} to {1}": "堆积已从 {0} 增至 {1}",
+  "Start more consumers, or find out what slows them.": "请增加消费者，或查明消费变慢的原因。",
+  "Dead letter": "死信",
+  "Failed and retried": "失败后已重试",
+  "Too fast to show: {0}": "过快未显示：{0}",
+  Pause: "暂停",
+  "Live tail": "实时跟踪",
 };

@@ -15,12 +15,12 @@ export default function audit() {
       (_, row) => above(row.user, row.address),
     ),
     text(t("Broker group"), (row) => row.brokerName),
-    text(
+    prose(
       t("Resource"),
       (row) => `${row.resource} ${row.request}`,
       (_, row) => above(row.resource, row.request),
     ),
-    prose(t("Before → after"), difference, (change) => h("code", change)),
+    prose(t("Before → after"), difference, (change) => h("code.change", change)),
   ]);
   return { title: t("Audit log"), everyMs: 10_000, load: () => listed("auditLog"), view: ({ rows }) => list(rows) };
 }

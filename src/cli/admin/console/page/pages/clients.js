@@ -2,14 +2,14 @@
 
 import { brokerTable } from "../api.js";
 import { groupLink } from "../parts/small.js";
-import { prose, table, text } from "../parts/table.js";
+import { prose, tableWithInternal, text } from "../parts/table.js";
 import { t } from "../words.js";
 
 const KINDS = { consumer: t("Consumer"), producer: t("Producer") };
 
 export default function clients() {
   const group = (name, row) => (row.kind === "consumer" ? groupLink(name) : name);
-  const list = table(t("Connected clients"), [
+  const list = tableWithInternal(t("Connected clients"), [
     prose(t("Client"), (row) => row.id),
     text(t("Type"), (row) => KINDS[row.kind]),
     text(t("Group"), (row) => row.group, group),
@@ -25,7 +25,15 @@ async function load() {
   // A client has a connection to each broker group, and is listed once.
   const rows = new Map();
   for (const [id, kind, group, address, language, version] of parts.flatMap((part) => part.rows)) {
-    rows.set(`${kind} ${group} ${id}`, { id, kind, group, address, language, version });
+    rows.set(`${kind} ${group} ${id}`, {
+      id,
+      kind,
+      group,
+      address,
+      language,
+      version,
+      isInternal: group === "CLIENT_INNER_PRODUCER",
+    });
   }
   return { rows: [...rows.values()], problems };
 }

@@ -20,10 +20,16 @@ export default function groups() {
     count(t("Out per second"), (row) => row.rate),
     count(t("Dead letters so far"), (row) => row.dead, letters),
   ]);
-  return { title: t("Consumer groups"), everyMs: 5000, load, actions: createGroup, view: ({ rows }) => list(rows) };
+  return {
+    title: t("Consumer groups"),
+    everyMs: 5000,
+    load: loadGroups,
+    actions: createGroup,
+    view: ({ rows }) => list(rows),
+  };
 }
 
-async function load() {
+export async function loadGroups() {
   const { parts, problems } = await brokerTable("GROUP_TABLE");
   const rows = new Map();
   for (const [name, isInternal, members, lag, rate, dead] of parts.flatMap((part) => part.rows)) {

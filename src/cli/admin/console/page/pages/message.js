@@ -1,6 +1,6 @@
 // One message: its body, its properties, and what became of it.
 
-import { resendOne } from "../acts/dead-letters.js";
+import { DEAD_LETTER_PREFIX, resendOne } from "../acts/dead-letters.js";
 import { attempt, call } from "../api.js";
 import { h } from "../dom.js";
 import { bodyViewer } from "../parts/body.js";
@@ -11,6 +11,8 @@ import { t, time } from "../words.js";
 /** How the command fails for a message that was not traced, which is usual. */
 const NO_TRACE = /has no (trace|route)/;
 const TRACKS = {
+  DEAD_LETTER: ["bad", t("Dead letter")],
+  RETRIED: ["warn", t("Failed and retried")],
   CONSUMED: ["good", t("Consumed")],
   CONSUMED_BUT_FILTERED: ["plain", t("Filtered out")],
   NOT_CONSUME_YET: ["warn", t("Not consumed yet")],
@@ -47,6 +49,7 @@ export default function message({ topic, brokerName, queueId, offset }) {
         attempt("queryMsgByOffset", { ...queue, offset }),
         attempt("queryMsgTraceById", { msgId: found.id }),
       ]);
+      await Promise.all(tracks.answer?.tracks.map((row) => noteFailure(row, found)) ?? []);
       return { ...found, tracks, trace, drawBody: bodyViewer(found.body) };
     },
     actions: resendOne,
@@ -57,6 +60,25 @@ export default function message({ topic, brokerName, queueId, offset }) {
       traceList(found.trace.answer ?? [], h("span.quiet", !NO_TRACE.test(found.trace.failure) && found.trace.failure)),
     ],
   };
+}
+
+/** A group's offset also passes a message that failed. Only the group's own topics show that. */
+async function noteFailure(row, { id, offsetId, storedMs, queue }) {
+  // A message without a unique id is in no index.
+  const search =
+    id === offsetId ? { by: "content", sql: `ORIGIN_MESSAGE_ID = '${offsetId}'`, beginMs: storedMs } : { by: "id", id };
+  const retries = `%RETRY%${row.consumerGroup}`;
+  for (const [topic, type] of [
+    [DEAD_LETTER_PREFIX + row.consumerGroup, "DEAD_LETTER"],
+    [retries, "RETRIED"],
+    [`${retries}_${queue.topic}`, "RETRIED"],
+  ]) {
+    const { messages = [], error } = await call("messages", { ...search, topic }).catch((error) => ({ error }));
+    if (topic !== queue.topic && messages.some((it) => it.storedMs >= storedMs))
+      return Object.assign(row, { trackType: type });
+    if (error && error.status !== 404 && type === "DEAD_LETTER" && row.trackType === "CONSUMED")
+      row.trackType = error.message;
+  }
 }
 
 function origin({ id, offsetId, queue, offset, bornMs, bornHost, storedMs, attempts }) {

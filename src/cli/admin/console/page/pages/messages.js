@@ -6,6 +6,7 @@ import { address, go, h, refresh, submitted, update } from "../dom.js";
 import { exporter, goOn, progress } from "../parts/scan.js";
 import { button, countField, field, link, switcher, timeField } from "../parts/small.js";
 import { buttons, moment, prose, table, text } from "../parts/table.js";
+import { tail } from "../parts/tail.js";
 import { number, sum, t } from "../words.js";
 
 const WAYS = [
@@ -14,6 +15,7 @@ const WAYS = [
   ["key", t("By key")],
   ["id", t("By id")],
   ["offset", t("By offset")],
+  ["tail", t("Live tail")],
 ];
 const NOTHING = { messages: [], spans: [], rest: [] };
 /** What a broker group answers at most for a key. */
@@ -44,16 +46,22 @@ export default function messages(query) {
   };
   const isScan = query.by === "content";
   let shown = {};
+  const live = isAsked && query.by === "tail" && tail(query.topic?.trim());
   const load = async () => {
+    if (live) return live.load().catch(failed);
     shown.isStopped = true;
     shown = isAsked ? await call("messages", search(query)).catch(failed) : { ...NOTHING };
     if (isScan && shown.rest.length > 0) goOn(shown, search(query));
     return shown;
   };
-  const beside = (found) => [isScan ? progress(found, search(query)) : extent(found), exporter(found)];
+  const beside = (found) => [
+    live ? live.controls() : isScan ? progress(found, search(query)) : extent(found),
+    exporter(found),
+  ];
   return {
     title: areDead ? t("Dead letters") : t("Messages"),
     load,
+    everyMs: live && 1000,
     actions: ({ spans }) => !isScan && resendAll(spans),
     view: (found) => [form(query, state), isAsked && list(found.messages, beside(found))],
   };

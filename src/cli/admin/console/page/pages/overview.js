@@ -4,6 +4,7 @@ import { attempt } from "../api.js";
 import { h } from "../dom.js";
 import { act } from "../parts/act.js";
 import { chart } from "../parts/chart.js";
+import { consumerFindings } from "../parts/consumer-findings.js";
 import { badge, card, choice, facts, figures, link } from "../parts/small.js";
 import { elections, lag, latency, loadTimeline, SAMPLE_MS, throughput } from "../parts/timeline.js";
 import { language, memberName, NONE, number, sum, t, timeOfDay } from "../words.js";
@@ -29,11 +30,16 @@ export default function overview() {
   const [rates, commits] = [chart(t("Messages per second")), chart(t("Commit latency, ms"))];
   /** By broker group: its last `leader`, and the `change` that this page saw. */
   const seen = new Map();
+  let consumers = [];
   let timeline = { parts: [], askedMs: 0 };
   const renewTimeline = async () => {
     if (Date.now() - timeline.askedMs < SAMPLE_MS / 2) return;
     // If name servers are silent, the findings say so.
-    timeline = { ...(await loadTimeline(SPAN_MS).catch(() => timeline)), askedMs: Date.now() };
+    [timeline, consumers] = await Promise.all([
+      loadTimeline(SPAN_MS).catch(() => timeline),
+      consumerFindings().catch(() => consumers),
+    ]);
+    timeline.askedMs = Date.now();
   };
   let closer = { findings: [], askedMs: 0 };
   const renewCloser = async () => {
@@ -56,7 +62,7 @@ export default function overview() {
       const [{ groups, answers }, { parts }] = [status, timeline];
       const marks = elections(parts).map((election) => election.atMs);
       return [
-        verdict([...status.findings, ...closer.findings]),
+        verdict([...status.findings, ...closer.findings, ...consumers]),
         figures(
           [t("In per second"), sum(groups, (group) => group.inTps)],
           [t("Out per second"), sum(groups, (group) => group.outTps)],

@@ -41,7 +41,10 @@ export default function topic({ name = "" }) {
     ],
     { hasSearch: false },
   );
-  const groupList = table(t("Consumer groups"), [text(t("Name"), (group) => group, groupLink)]);
+  const groupList = table(t("Consumer groups"), [
+    text(t("Name"), (row) => row.name, groupLink),
+    count(t("Lag"), (row) => row.lag),
+  ]);
   return {
     title: name,
     section: "topics",
@@ -52,11 +55,15 @@ export default function topic({ name = "" }) {
         places.some(({ broker }) => broker.name === part.broker.name),
       );
       const sizeBytes = sum(sizes, (part) => part.rows[0] ?? Number.NaN);
-      const groups = [...new Set(places.flatMap((place) => place.groups))];
+      const names = [...new Set(places.flatMap((place) => place.groups))];
+      const lagAt = (place, group) =>
+        place.groups.includes(group) ? (place.lags[place.groups.indexOf(group)] ?? Number.NaN) : 0;
+      const groups = names.map((group) => ({ name: group, lag: sum(places, (place) => lagAt(place, group)) }));
       return { places, sizeBytes, sizeRows: sizes.map((part) => part.rows), ...status, groups };
     },
     actions: ({ places }) => [
       button(t("Messages"), () => go("messages", { topic: name })),
+      button(t("Live tail"), () => go("messages", { by: "tail", topic: name })),
       places.length > 0 && [sendMessage(name), changeTopic(name, places), deleteTopic(name, places)],
     ],
     view: ({ places, queues, groups, topicPutTps, sizeBytes, sizeRows }) => [

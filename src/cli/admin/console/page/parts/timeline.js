@@ -16,13 +16,27 @@ const told = new Map();
 
 export async function loadTimeline(spanMs) {
   const beginMs = Date.now() - spanMs;
-  const { parts, problems } = await brokerTable("TIMELINE", beginMs, true);
+  const [{ parts, problems }, copies] = await Promise.all(
+    ["TIMELINE", "LEADER_TIMELINE"].map((name) => brokerTable(name, beginMs, true)),
+  );
   for (const { broker, rows } of parts) {
     const earlier = told.get(broker.address)?.rows.filter((row) => row.atMs < (rows[0]?.atMs ?? Infinity)) ?? [];
     told.set(broker.address, { broker, rows: [...earlier, ...rows].slice(-STEPS_MAX) });
   }
   const within = ({ broker, rows }) => ({ broker, rows: rows.filter((row) => row.atMs >= beginMs) });
-  return { parts: [...told.values()].map(within), problems };
+  const own = [...told.values()].map(within);
+  return { parts: [...own, ...ofFormerLeaders(own, copies.parts)], problems };
+}
+
+/** Followers copy their leader's samples. Those that no member has told as its own count as one more member. */
+function ofFormerLeaders(own, copies) {
+  const parts = byBrokerGroup(copies).map(([name, members]) => {
+    const rows = new Map(members.flatMap((part) => part.rows).map((row) => [row.atMs, row]));
+    const known = own.filter((part) => part.broker.name === name).flatMap((part) => part.rows);
+    for (const row of known) if (row.isLeader) rows.delete(row.atMs);
+    return { broker: { name }, rows: [...rows.values()].sort((a, b) => a.atMs - b.atMs) };
+  });
+  return parts.filter((part) => part.rows.length > 0);
 }
 
 /** One line from many: at each step, `join` gets the value that each line had last, unless that is too old. */
