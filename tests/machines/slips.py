@@ -13,7 +13,7 @@ SMALL = "mappedFileSizeCommitLog=16777216"
 
 
 def play(plan: Plan, scratch: Path) -> bool:
-    plan.settings.append(SMALL)
+    plan.settings.extend([SMALL, "diskMaxUsedSpaceRatio=95"])
     servers = Servers(plan, scratch)
     for step in (wrong_starts, first_takeover, firewalls, more_groups, rehearsal):
         step(servers)
