@@ -1,5 +1,8 @@
 //! `raftmq chaos` injects real faults, can detect a failure, and cleans up after itself.
 
+mod application;
+mod serve;
+
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -68,6 +71,23 @@ impl Chaos {
     fn await_no_process(&self) {
         poll::until("no process is left", LIMIT, || (self.processes() == 0).then_some(()));
     }
+}
+
+/// A command in `directory` that finds the built program as `raftmq`.
+fn installed(program: impl AsRef<std::ffi::OsStr>, directory: &Path) -> Command {
+    let folder = Path::new(env!("CARGO_BIN_EXE_raftmq")).parent().unwrap();
+    let mut command = Command::new(program);
+    command
+        .current_dir(directory)
+        .env("PATH", format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()));
+    command
+}
+
+/// A copy of a folder of `docs/examples`.
+fn example(name: &str) -> TempDir {
+    let copy = tempfile::tempdir().unwrap();
+    shell(&format!("cp -r '{}/docs/examples/{name}/.' .", env!("CARGO_MANIFEST_DIR")), copy.path());
+    copy
 }
 
 fn shell(script: &str, dir: &Path) {
@@ -164,6 +184,7 @@ fn ctrl_c_removes_the_chaos_directory_and_all_processes_even_frozen_ones() {
     });
     signal(Signal::INT, chaos.process.id());
     assert_eq!(chaos.exit_code(), Some(130));
+    chaos.await_story("verdict       interrupted", 1);
     assert!(!chaos.own.exists());
     chaos.await_no_process();
 }

@@ -1,0 +1,155 @@
+//! `raftmq chaos` finds and names the bugs of an application, and passes a correct one, on each protocol.
+
+use serde_json::Value;
+
+use super::{SETTINGS, example, installed};
+use crate::support::certificates::{self, Authority};
+use crate::support::{accounts, official};
+
+/// The flags of the manual's command.
+const AUDITED: &str = "--app-faults --topic Orders --check ./audit";
+const THREE_BUGS: &str = "ignores-errors commits-early books-twice";
+const THEIR_NAMES: [&str; 3] =
+    ["send-failure-ignored", "commit-before-processing", "not-idempotent"];
+
+/// Runs without faults of the cluster in a copy of the shop's folder, with a broker file for each of `settings`.
+/// Checks the kinds of the findings, and returns the verdict.
+fn expect(kinds: &[&str], settings: &[&str], arguments: &str) -> Value {
+    let (home, mut files) = (example("shop"), String::new());
+    for (number, lines) in settings.iter().enumerate() {
+        std::fs::write(
+            home.path().join(number.to_string()),
+            format!("{SETTINGS}raftElectionTimeoutMs=3000\n{lines}"),
+        )
+        .unwrap();
+        files += &format!("-c {number} ");
+    }
+    let line = format!(
+        "exec raftmq chaos --duration 2s --dir . --json v.json --junit v.xml {files}{arguments} 2>&1"
+    );
+    let output =
+        installed("sh", home.path()).args(["-c", &line]).env("HOME", home.path()).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(i32::from(!kinds.is_empty())), "{said}");
+    let [json, xml] =
+        ["v.json", "v.xml"].map(|it| std::fs::read_to_string(home.path().join(it)).unwrap());
+    let verdict: Value = serde_json::from_str(&json).unwrap();
+    let found = Vec::from_iter(
+        verdict["findings"].as_array().unwrap().iter().map(|it| it["kind"].as_str().unwrap()),
+    );
+    assert_eq!((&found[..], xml.contains("<failure ")), (kinds, !kinds.is_empty()), "{said}");
+    verdict
+}
+
+fn expect_to_pass_each_fault(protocol: &str, settings: &str, arguments: &str) {
+    let verdict = expect(&[], &[settings], arguments);
+    for fault in
+        ["kill-after-commit", "kill-before-commit", "redeliver", "drop-answer", "refuse-send"]
+    {
+        assert!(
+            verdict["story"].to_string().contains(&format!("{fault} on {protocol}")),
+            "{fault}: {verdict:#}"
+        );
+    }
+    assert!(verdict["figures"]["app_repeats"].as_u64() >= Some(2), "{verdict:#}");
+}
+
+fn java_shop(bugs: &str) -> String {
+    let jars = official::prepared_java().join("lib/*");
+    format!(
+        "{AUDITED} -- java -XX:TieredStopAtLevel=1 -Duser.home=. -cp '{}' Shop.java {bugs}",
+        jars.display()
+    )
+}
+
+fn python(suite: &str, arguments: &str) -> String {
+    format!(
+        "{AUDITED} -- '{}/venv/bin/python' {arguments}",
+        official::prepared(suite, &["python3"]).display()
+    )
+}
+
+#[test]
+fn a_correct_java_shop_passes_each_fault() {
+    expect_to_pass_each_fault("remoting", "", &java_shop(""));
+}
+
+#[test]
+fn python_shops_that_are_correct_pass_each_fault_on_grpc_mqtt_and_amqp() {
+    expect_to_pass_each_fault("grpc", "", &python("v5-python", "shop.py"));
+    for (protocol, argument) in [("amqp", "amqp"), ("mqtt", "4"), ("mqtt", "5")] {
+        let shop = format!("'{}/gateways/chaos_shop.py' {argument}", official::suites().display());
+        expect_to_pass_each_fault(
+            protocol,
+            "mqttPort=1883\namqpPort=5672",
+            &python("gateways-python", &shop),
+        );
+    }
+}
+
+#[test]
+fn python_shop_that_gives_up_is_found() {
+    expect(&["stopped-sending"], &[""], &python("v5-python", "shop.py gives-up"));
+}
+
+#[test]
+fn stock_shops_have_each_bug_named_with_its_fault() {
+    for shop in [java_shop(THREE_BUGS), python("v5-python", &format!("shop.py {THREE_BUGS}"))] {
+        let findings = &expect(&THEIR_NAMES, &[""], &shop)["findings"];
+        assert!(
+            findings[1]["fault"].as_str().unwrap().starts_with("kill-after-commit"),
+            "{findings}"
+        );
+        assert_eq!(findings[0]["example"]["topic"], "Orders");
+    }
+}
+
+#[test]
+fn absence_and_a_backlog_fail_only_with_the_flag() {
+    let remarks = expect(&[], &[""], "-- sleep 1000")["remarks"].to_string();
+    assert!(
+        remarks.contains("never-connected") && remarks.contains("no fault was injected"),
+        "{remarks}"
+    );
+    expect(&["never-connected"], &[""], "--app-faults -- true");
+    let leaves_two = "sh -c 'seq 3 | raftmq produce T && raftmq consume T -g g -c 1'";
+    expect(
+        &["stopped-consuming"],
+        &[""],
+        &format!("--app-faults --until-exit --topic T -- {leaves_two}"),
+    );
+}
+
+#[test]
+fn a_crash_or_a_hang_at_sigterm_fails_the_run() {
+    for handler in ["kill -KILL $$", "sleep 300"] {
+        expect(&["crash"], &[""], &format!("-- sh -c 'trap \"{handler}\" TERM; sleep 300 & wait'"));
+    }
+}
+
+#[test]
+fn two_groups_with_accounts_and_mutual_tls_are_healthy_and_journaled() {
+    let files = tempfile::tempdir().unwrap();
+    let authority = Authority::new(files.path(), "authority");
+    let own = authority.sign("server");
+    let tls =
+        ["tls.server", "tls.peer"].map(|it| certificates::lines(it, &own, &authority)).concat();
+    let file = |name| {
+        format!(
+            "{}{tls}tls.server.mode=enforcing\ntls.server.need.client.auth=require\nbrokerName={name}",
+            accounts::SETTINGS
+        )
+    };
+    let ((user, secret), certificate, key) =
+        (accounts::operator(accounts::SETTINGS).unwrap(), own.0.display(), own.1.display());
+    let arguments = format!(
+        "--keep-tls --until-exit --topic T --check 'test $(grep -c acknowledged $RAFTMQ_JOURNAL) = 16' -- sh -ec '
+         export RAFTMQ_ACCESS_KEY={user} RAFTMQ_SECRET_KEY={secret}
+         raftmq topics && exit 1
+         export TLS_CERT_PATH={certificate} TLS_KEY_PATH={key}
+         seq 16 | raftmq produce T
+         raftmq topics | grep \"^T  *16 \"
+         for try in $(seq 20); do raftmq admin status && exit; sleep 1; done; exit 1'"
+    );
+    expect(&[], &[&file("a"), &file("b")], &arguments);
+}
