@@ -1,11 +1,7 @@
-//! The table of permissions that each request needs.
+//! The permissions that a request needs, by its row in [`raftmq_protocol::requests`].
 //!
-//! Invariant: every request that a broker or name server handles has a row in this table. A request without a row needs
-//! the permission to update the cluster, so a forgotten row fails closed.
-//!
-//! The table follows RocketMQ's and is stricter for two requests: in some RocketMQ versions, lite pull (361) and group
-//! updates (200) need no permission. A row covers the resources that a request names. Individual messages are
-//! authorized when they are found ([`super::principal`]).
+//! Invariant: an unknown request needs the permission to update the cluster. A row covers the resources that a request
+//! names. Individual messages are authorized when they are found ([`super::principal`]).
 
 use std::borrow::Cow;
 
@@ -14,12 +10,12 @@ use raftmq_protocol::body::{
     BatchAckBody, CheckClientBody, GroupConfigList, LiteSubscriptionBody, LockBatchRequest,
     QueryAssignmentBody, RequestModeBody, TopicConfigList,
 };
-use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::heartbeat::HeartbeatData;
 use raftmq_protocol::lite_topic;
 use raftmq_protocol::names::{self, RETRY_PREFIX};
+use raftmq_protocol::requests::{self, Access, Body, Query, Right};
 use smallvec::SmallVec;
 
 use super::policy::{Action, ResourceKind};
@@ -74,246 +70,73 @@ pub fn of<'a>(
     cluster: &'a str,
 ) -> Result<Option<Needs<'a>>, BodyError> {
     let mut gather = PermissionCollector { command, cluster, needs: Needs::new() };
-    let has_row = gather.row()?;
-    Ok(has_row.then_some(gather.needs))
+    let Some(row) = requests::row(command.code) else { return Ok(None) };
+    row.rights.iter().try_for_each(|right| gather.right(*right))?;
+    Ok(Some(gather.needs))
+}
+
+fn actions(access: Access) -> &'static [Action] {
+    match access {
+        Access::Pub => PUB,
+        Access::Sub => SUB,
+        Access::Create => CREATE,
+        Access::Update => UPDATE,
+        Access::Delete => DELETE,
+        Access::Get => GET,
+        Access::SubOrGet => SUB_OR_GET,
+        Access::SubOrUpdate => SUB_OR_UPDATE,
+        Access::AnyUse => ANY_USE,
+    }
 }
 
 impl<'a> PermissionCollector<'a> {
-    /// Collects the request's required permissions. Returns false for an unknown request code.
-    fn row(&mut self) -> Result<bool, BodyError> {
-        match self.command.code {
-            request::SEND_MESSAGE => self.topic(self.field("topic"), PUB),
-            request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE => {
-                self.topic(self.field("b"), PUB);
+    fn right(&mut self, right: Right) -> Result<(), BodyError> {
+        match right {
+            Right::Cluster(access) => self.cluster(actions(access)),
+            Right::TopicIfNamed(field, _)
+            | Right::GroupIfNamed(field, _)
+            | Right::Topics(field, _)
+                if self.named(field).is_none() => {}
+            Right::TopicOrAll(field, access) if self.named(field).is_none() => {
+                self.all(ResourceKind::Topic, actions(access))
             }
-            request::RECALL_MESSAGE => self.topic(self.field("topic"), PUB),
-            request::END_TRANSACTION => self.topic_if_named("topic", PUB),
-            request::PULL_MESSAGE
-            | request::LITE_PULL_MESSAGE
-            | request::POP_MESSAGE
-            | request::POP_LITE_MESSAGE
-            | request::PEEK_MESSAGE
-            | request::NOTIFICATION
-            | request::POLLING_INFO
-            | request::ACK_MESSAGE
-            | request::CHANGE_MESSAGE_INVISIBLETIME => {
-                self.consumes(self.field("consumerGroup"), self.field("topic"), SUB);
-            }
-            request::QUERY_CONSUMER_OFFSET => {
-                self.consumes(self.field("consumerGroup"), self.field("topic"), SUB_OR_GET);
-            }
-            request::UPDATE_CONSUMER_OFFSET => {
-                self.consumes(self.field("consumerGroup"), self.field("topic"), SUB_OR_UPDATE);
-            }
-            request::CONSUMER_SEND_MSG_BACK => self.group(self.field("group"), SUB),
-            request::UNREGISTER_CLIENT => {
-                if let Some(group) = self.named("consumerGroup") {
-                    self.group(group.into(), SUB);
+            Right::Topic(field, access)
+            | Right::TopicIfNamed(field, access)
+            | Right::TopicOrAll(field, access) => self.topic(self.field(field), actions(access)),
+            Right::Topics(field, access) => {
+                for topic in
+                    self.named(field).unwrap_or_default().split(';').filter(|it| !it.is_empty())
+                {
+                    self.topic(topic.into(), actions(access));
                 }
             }
-            request::GET_CONSUMER_LIST_BY_GROUP => {
-                self.group(self.field("consumerGroup"), SUB_OR_GET);
+            Right::RoutedTopic(access) => {
+                self.topic(self.named("topic").unwrap_or_default().trim().into(), actions(access))
             }
-            request::HEART_BEAT
-            | request::LOCK_BATCH_MQ
-            | request::UNLOCK_BATCH_MQ
-            | request::CHECK_CLIENT_CONFIG
-            | request::QUERY_ASSIGNMENT
-            | request::LITE_SUBSCRIPTION_CTL
-            | request::BATCH_ACK_MESSAGE => self.consumer_in_body()?,
-            // A reply goes to a client, whatever topic the request names.
-            request::SEND_REPLY_MESSAGE | request::SEND_REPLY_MESSAGE_V2 => {
-                self.topic(names::reply_topic(self.cluster).into(), PUB);
+            Right::ReplyTopic => self.topic(names::reply_topic(self.cluster).into(), PUB),
+            Right::Group(field, access) | Right::GroupIfNamed(field, access) => {
+                self.group(self.field(field), actions(access))
             }
-            _ => return self.operator_row(),
+            Right::Consumes(group, access) => {
+                self.consumes(self.field(group), self.field("topic"), actions(access))
+            }
+            Right::ListTopics => self.all(ResourceKind::Topic, LIST),
+            Right::ListGroups => self.all(ResourceKind::Group, LIST),
+            Right::In(body) => self.in_body(body)?,
+            Right::OfQuery => {
+                for right in
+                    Query::named(&self.field("statsName")).into_iter().flat_map(Query::rights)
+                {
+                    self.right(*right)?;
+                }
+            }
         }
-        Ok(true)
+        Ok(())
     }
 
-    /// Collects the permissions for requests from admin tools, brokers and name servers.
-    fn operator_row(&mut self) -> Result<bool, BodyError> {
-        match self.command.code {
-            request::GET_ROUTEINFO_BY_TOPIC => self.topic(self.routed_topic(), ANY_USE),
-            request::QUERY_MESSAGE
-            | request::SEARCH_OFFSET_BY_TIMESTAMP
-            | request::GET_MAX_OFFSET
-            | request::GET_MIN_OFFSET
-            | request::GET_EARLIEST_MSG_STORETIME => self.topic(self.field("topic"), SUB_OR_GET),
-            request::GET_TOPIC_STATS_INFO
-            | request::GET_TOPIC_CONFIG
-            | request::GET_MIRROR_PROGRESS
-            | request::QUERY_CONSUME_QUEUE
-            | request::QUERY_TOPIC_CONSUME_BY_WHO => self.topic(self.field("topic"), GET),
-            // An offset alone may name a message of any topic.
-            request::VIEW_MESSAGE_BY_ID => match self.named("topic") {
-                Some(topic) => self.topic(topic.into(), SUB_OR_GET),
-                None => self.all(ResourceKind::Topic, SUB_OR_GET),
-            },
-            // Mirrored records may set a queue's start offset, and may go to topics that producers cannot write.
-            request::STORE_COPIES => {
-                self.topic(self.field("topic"), PUB);
-                self.topic(self.field("topic"), UPDATE);
-            }
-            request::RESUME_CHECK_HALF_MESSAGE => self.topic(self.field("topic"), UPDATE),
-            request::UPDATE_AND_CREATE_TOPIC | request::UPDATE_AND_CREATE_STATIC_TOPIC => {
-                self.topic(self.field("topic"), CREATE)
-            }
-            request::REGISTER_TOPIC_IN_NAMESRV => self.topic(self.routed_topic(), CREATE),
-            request::DELETE_TOPIC_IN_BROKER => self.topic(self.field("topic"), DELETE),
-            request::DELETE_TOPIC_IN_NAMESRV => self.topic(self.routed_topic(), DELETE),
-            request::GET_CONSUMER_CONNECTION_LIST | request::GET_CONSUMER_RUNNING_INFO => {
-                self.group(self.field("consumerGroup"), GET);
-            }
-            request::QUERY_TOPICS_BY_CONSUMER | request::GET_SUBSCRIPTIONGROUP_CONFIG => {
-                self.group(self.field("group"), GET);
-            }
-            request::GET_CONSUME_STATS => {
-                self.group(self.field("consumerGroup"), GET);
-                let lists = ["topic", "topicList"].map(|name| self.named(name));
-                for topic in lists.into_iter().flatten().flat_map(|list| list.split(';')) {
-                    if !topic.is_empty() {
-                        self.topic(topic.into(), GET);
-                    }
-                }
-            }
-            request::QUERY_CONSUME_TIME_SPAN
-            | request::QUERY_SUBSCRIPTION_BY_CONSUMER
-            | request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS => {
-                self.consumes(self.field("group"), self.field("topic"), GET);
-            }
-            request::INVOKE_BROKER_TO_RESET_OFFSET => {
-                self.consumes(self.field("group"), self.field("topic"), UPDATE);
-            }
-            request::CONSUME_MESSAGE_DIRECTLY => {
-                self.group(self.field("consumerGroup"), SUB);
-                self.topic_if_named("topic", SUB);
-            }
-            request::CLONE_GROUP_OFFSET => {
-                self.group(self.field("srcGroup"), GET);
-                self.group(self.field("destGroup"), UPDATE);
-                self.topic_if_named("topic", UPDATE);
-            }
-            request::DELETE_SUBSCRIPTIONGROUP => self.group(self.field("groupName"), DELETE),
-            request::UPDATE_AND_CREATE_TOPIC_LIST
-            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
-            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
-            | request::SET_MESSAGE_REQUEST_MODE => self.settings_in_body()?,
-            request::GET_ALL_TOPIC_CONFIG
-            | request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER
-            | request::GET_SYSTEM_TOPIC_LIST_FROM_NS
-            | request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER
-            | request::GET_TOPICS_BY_CLUSTER
-            | request::GET_UNIT_TOPIC_LIST
-            | request::GET_HAS_UNIT_SUB_TOPIC_LIST
-            | request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => self.all(ResourceKind::Topic, LIST),
-            request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-            | request::GET_ALL_CONSUMER_OFFSET
-            | request::GET_BROKER_CONSUME_STATS => {
-                self.all(ResourceKind::Group, LIST);
-            }
-            request::GET_REMAINS => {
-                self.cluster(GET);
-                self.all_names();
-            }
-            request::VIEW_BROKER_STATS_DATA => {
-                self.cluster(GET);
-                // The console's tables name topics and groups.
-                match &*self.field("statsName") {
-                    "TOPIC_TABLE" | "UNREADABLE_TABLE" => self.all(ResourceKind::Topic, LIST),
-                    "GROUP_TABLE" | "CLIENT_TABLE" => self.all(ResourceKind::Group, LIST),
-                    "POP_TABLE" | "STAGE_TABLE" | "STUCK_TABLE" | "GATEWAY_TABLE" => {
-                        self.all_names()
-                    }
-                    "TOPIC_SIZE" => self.topic(self.field("statsKey"), GET),
-                    "GROUP_TIMELINE" => self.group(self.field("statsKey"), GET),
-                    _ => {}
-                }
-            }
-            _ => return Ok(self.cluster_row()),
-        }
-        Ok(true)
-    }
-
-    /// Requires `List` on all topics and groups, for a response that may name any of them.
-    fn all_names(&mut self) {
-        self.all(ResourceKind::Topic, LIST);
-        self.all(ResourceKind::Group, LIST);
-    }
-
-    /// Collects the permissions for cluster-wide requests.
-    fn cluster_row(&mut self) -> bool {
-        let actions = match self.command.code {
-            request::GET_BROKER_CONFIG
-            | request::GET_BROKER_RUNTIME_INFO
-            | request::GET_PRODUCER_CONNECTION_LIST
-            | request::GET_ALL_PRODUCER_INFO
-            | request::GET_BROKER_HA_STATUS
-            | request::GET_BROKER_EPOCH_CACHE
-            | request::GET_BROKER_CLUSTER_INFO
-            | request::GET_BROKER_MEMBER_GROUP
-            | request::GET_NAMESRV_CONFIG
-            | request::GET_KV_CONFIG
-            | request::GET_KVLIST_BY_NAMESPACE
-            | request::QUERY_DATA_VERSION
-            | request::CONTROLLER_GET_METADATA_INFO
-            | request::CONTROLLER_GET_SYNC_STATE_DATA
-            | request::GET_CONTROLLER_CONFIG
-            | request::RAFT_STATUS
-            | request::GET_READ_INDEX
-            | request::AUTH_GET_USER
-            | request::AUTH_LIST_USER
-            | request::AUTH_GET_ACL
-            | request::AUTH_LIST_ACL
-            | request::GET_AUDIT_LOG => GET,
-            request::UPDATE_BROKER_CONFIG
-            | request::UPDATE_NAMESRV_CONFIG
-            | request::UPDATE_CONTROLLER_CONFIG
-            | request::PUT_KV_CONFIG
-            | request::DELETE_KV_CONFIG
-            | request::REGISTER_BROKER
-            | request::UNREGISTER_BROKER
-            | request::REPORT_FENCED_BROKER
-            | request::FORGET_HISTORY
-            | request::ANNOUNCE_HISTORY
-            | request::REPORT_ENDED_BROKER
-            | request::BROKER_HEARTBEAT
-            | request::WIPE_WRITE_PERM_OF_BROKER
-            | request::ADD_WRITE_PERM_OF_BROKER
-            | request::CLEAN_EXPIRED_CONSUMEQUEUE
-            | request::CLEAN_UNUSED_TOPIC
-            | request::DELETE_EXPIRED_COMMITLOG
-            | request::CONTROLLER_ELECT_MASTER
-            | request::CHECK_TRANSACTION_STATE
-            | request::COMPARE_STATE
-            | request::GET_HELD_CONNECTIONS
-            | request::TRANSFER_LEADER
-            | request::RAISE_FEATURE_LEVEL
-            | request::CHANGE_MEMBERS
-            | request::ADD_STANDBYS
-            | request::SWITCH_SITE
-            | request::SET_RETIRED
-            | request::UPDATE_GATEWAY
-            | request::AUTH_CREATE_USER
-            | request::AUTH_UPDATE_USER
-            | request::AUTH_DELETE_USER
-            | request::AUTH_CREATE_ACL
-            | request::AUTH_UPDATE_ACL
-            | request::AUTH_DELETE_ACL
-            | request::CHECK_ACCESS
-            | request::NOTE_CHANGE
-            | request::RELAY_CONNECTION
-            | request::NOTE_CONSUMERS_CHANGED
-            | request::STORE_SUBSCRIPTIONS
-            | request::TELL_FRONT_END_CLIENTS => UPDATE,
-            _ => return false,
-        };
-        self.cluster(actions);
-        true
-    }
-
-    fn consumer_in_body(&mut self) -> Result<(), BodyError> {
-        match self.command.code {
-            request::HEART_BEAT => {
+    fn in_body(&mut self, body: Body) -> Result<(), BodyError> {
+        match body {
+            Body::Heartbeat => {
                 for consumer in self.body::<HeartbeatData>()?.consumer_data_set {
                     let group = consumer.group_name;
                     for subscription in consumer.subscription_data_set {
@@ -322,53 +145,47 @@ impl<'a> PermissionCollector<'a> {
                     self.group(group.into(), SUB);
                 }
             }
-            request::LOCK_BATCH_MQ | request::UNLOCK_BATCH_MQ => {
+            Body::Locks => {
                 let body: LockBatchRequest = self.body()?;
                 for queue in body.mq_set {
                     self.consumed(&body.consumer_group, queue.topic.into(), SUB);
                 }
                 self.group(body.consumer_group.into(), SUB);
             }
-            request::CHECK_CLIENT_CONFIG => {
+            Body::ClientConfig => {
                 let body: CheckClientBody = self.body()?;
                 let topic = body.subscription_data.map(|data| data.topic).unwrap_or_default();
                 self.consumes(body.group.into(), topic.into(), SUB);
             }
-            request::QUERY_ASSIGNMENT => {
+            Body::Assignment => {
                 let body: QueryAssignmentBody = self.body()?;
                 self.consumes(body.consumer_group.into(), body.topic.into(), SUB);
             }
-            request::LITE_SUBSCRIPTION_CTL => {
+            Body::LiteSubscriptions => {
                 for change in self.body::<LiteSubscriptionBody>()?.subscription_set {
                     self.consumes(change.group.into(), change.topic.into(), SUB);
                 }
             }
-            _ => {
+            Body::Acks => {
                 for ack in self.body::<BatchAckBody>()?.acks {
                     self.consumes(ack.consumer_group.into(), ack.topic.into(), SUB);
                 }
             }
-        }
-        Ok(())
-    }
-
-    fn settings_in_body(&mut self) -> Result<(), BodyError> {
-        match self.command.code {
-            request::UPDATE_AND_CREATE_TOPIC_LIST => {
+            Body::TopicList => {
                 for topic in self.body::<TopicConfigList>()?.topic_config_list {
                     self.topic(topic.topic_name.into(), CREATE);
                 }
             }
-            request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => {
+            Body::Group => {
                 let group: SubscriptionGroupConfig = self.body()?;
                 self.group(group.group_name.into(), CREATE_OR_UPDATE);
             }
-            request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
+            Body::GroupList => {
                 for group in self.body::<GroupConfigList>()?.group_config_list {
                     self.group(group.group_name.into(), CREATE_OR_UPDATE);
                 }
             }
-            _ => {
+            Body::RequestMode => {
                 let body: RequestModeBody = self.body()?;
                 self.consumes(body.consumer_group.into(), body.topic.into(), UPDATE);
             }
@@ -386,19 +203,8 @@ impl<'a> PermissionCollector<'a> {
         Cow::Borrowed(self.command.ext_fields.get(name).unwrap_or_default())
     }
 
-    /// Returns the topic of a name server request, trimmed as the name server trims it.
-    fn routed_topic(&self) -> Cow<'a, str> {
-        self.named("topic").unwrap_or_default().trim().into()
-    }
-
     fn named(&self, name: &str) -> Option<&'a str> {
         self.command.ext_fields.get(name).filter(|value| !value.trim().is_empty())
-    }
-
-    fn topic_if_named(&mut self, name: &str, actions: &'static [Action]) {
-        if let Some(topic) = self.named(name) {
-            self.topic(topic.into(), actions);
-        }
     }
 
     fn topic(&mut self, topic: Cow<'a, str>, actions: &'static [Action]) {
@@ -476,6 +282,7 @@ fn cluster_name(cluster: &str) -> Option<Cow<'_, str>> {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use raftmq_protocol::code::request;
     use raftmq_protocol::heartbeat::{ConsumerData, SubscriptionData};
 
     use super::*;
@@ -495,24 +302,6 @@ mod tests {
             command.ext_fields.insert(name, *value);
         }
         command
-    }
-
-    #[test]
-    fn the_permission_table_covers_every_served_request_code() {
-        let to_clients = [
-            request::NOTIFY_CONSUMER_IDS_CHANGED,
-            request::RESET_CONSUMER_CLIENT_OFFSET,
-            request::GET_CONSUMER_STATUS_FROM_CLIENT,
-            request::PUSH_REPLY_MESSAGE_TO_CLIENT,
-            request::NOTIFY_UNSUBSCRIBE_LITE,
-        ];
-        let unanswered = [request::GET_ALL_DELAY_OFFSET, request::QUERY_CORRECTION_OFFSET];
-        for code in request::ALL {
-            // A decode error also proves that the request is in the permission table.
-            let has_row = !matches!(of(&RemotingCommand::request(*code), "c"), Ok(None));
-            let expected = !to_clients.contains(code) && !unanswered.contains(code);
-            assert_eq!(has_row, expected, "{:?}", request::name(*code));
-        }
     }
 
     #[test]

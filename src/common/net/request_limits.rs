@@ -4,8 +4,8 @@
 //! expand to many times its size when it is decoded, stored or echoed in the response.
 
 use crate::remoting::RemotingCommand;
-use raftmq_protocol::code::request;
 use raftmq_protocol::json_limits::{self, JsonOverLimit};
+use raftmq_protocol::requests::{self, Limit};
 
 /// The longest name in a field: of a topic, a group, a client, a broker, a user.
 const NAME_BYTES_MAX: usize = 1 << 10;
@@ -67,30 +67,18 @@ pub fn check(command: &RemotingCommand) -> Result<(), OverLimit> {
     if command.ext_fields.bytes() > NAME_BYTES_MAX {
         command.ext_fields.iter().try_for_each(check_field)?;
     }
-    let (bytes_max, is_json) = match command.code {
-        // Messages have their own limits, as does the request nested in `CHECK_ACCESS`.
-        request::SEND_MESSAGE
-        | request::SEND_MESSAGE_V2
-        | request::SEND_BATCH_MESSAGE
-        | request::SEND_REPLY_MESSAGE
-        | request::SEND_REPLY_MESSAGE_V2
-        | request::STORE_COPIES
-        | request::RELAY_CONNECTION
-        | request::CHECK_TRANSACTION_STATE
-        | request::CHECK_ACCESS => return Ok(()),
-        // A compressed registration is decoded incrementally while it is inflated.
-        request::REGISTER_BROKER if command.ext_fields.get_bool("compressed") == Ok(Some(true)) => {
-            return Ok(());
-        }
-        request::REGISTER_BROKER => return Ok(json_limits::check_registration(&command.body)?),
-        request::UPDATE_BROKER_CONFIG
-        | request::UPDATE_NAMESRV_CONFIG
-        | request::UPDATE_CONTROLLER_CONFIG => (SETTINGS_BYTES_MAX, false),
-        request::HEART_BEAT | request::STORE_SUBSCRIPTIONS | request::TELL_FRONT_END_CLIENTS => {
-            (HEARTBEAT_BYTES_MAX, true)
-        }
-        _ => (BODY_BYTES_MAX, true),
-    };
+    let (bytes_max, is_json) =
+        match requests::row(command.code).map_or(Limit::Json, |row| row.limit) {
+            Limit::Messages => return Ok(()),
+            // A compressed registration is decoded incrementally while it is inflated.
+            Limit::Registration if command.ext_fields.get_bool("compressed") == Ok(Some(true)) => {
+                return Ok(());
+            }
+            Limit::Registration => return Ok(json_limits::check_registration(&command.body)?),
+            Limit::Settings => (SETTINGS_BYTES_MAX, false),
+            Limit::Heartbeat => (HEARTBEAT_BYTES_MAX, true),
+            Limit::Json => (BODY_BYTES_MAX, true),
+        };
     let bytes = command.body.len();
     if bytes > bytes_max {
         return Err(OverLimit::Body { bytes, bytes_max });
@@ -119,6 +107,8 @@ fn check_field((field, value): (&str, &str)) -> Result<(), OverLimit> {
 
 #[cfg(test)]
 mod tests {
+    use raftmq_protocol::code::request;
+
     use super::*;
 
     #[test]

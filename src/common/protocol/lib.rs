@@ -45,6 +45,7 @@ pub mod queue;
 pub mod recall_handle;
 pub mod record;
 pub mod remains;
+pub mod requests;
 pub mod reserved;
 pub mod retention;
 pub mod route;

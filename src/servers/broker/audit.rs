@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
+use raftmq_protocol::requests::Purpose;
 use raftmq_state_machine::state::audit::AuditRecord;
 use raftmq_state_machine::state::{Kind, level};
 use tokio::time::Instant;
@@ -17,7 +18,6 @@ use super::audit_record::{Change, Operator, shortened};
 use super::auth;
 use super::core::Core;
 use super::forward::{born_host, lead_or_forward};
-use super::requests::Purpose;
 
 impl Operator {
     /// Returns the request's sender if the request is an administrative change.

@@ -16,13 +16,13 @@ use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::request_limits::{self, OverLimit};
 use raftmq_protocol::front_end::{USER, USER_ADDRESS};
+use raftmq_protocol::requests::Purpose;
 use tokio::time::Instant;
 
 use super::answer::Failure;
 use super::core::Core;
 use super::current_accounts::CurrentAccounts;
 use super::forward;
-use super::requests::Purpose;
 use super::seen_callers::{DeniedLog, SeenUsers};
 
 /// Request field: whether the original sender of a forwarded request is a super user.

@@ -19,6 +19,7 @@ use raftmq_net::remoting::{RemotingCommand, signature};
 use raftmq_protocol::code::response;
 use raftmq_protocol::credentials::Secret;
 use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::requests::Purpose;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::answer::{Failure, Outcome, success, success_with};
@@ -26,7 +27,6 @@ use super::auth::{self, Admitted, Refused};
 use super::core::Core;
 use super::follower_read;
 use super::forward::lead_or_forward;
-use super::requests::Purpose;
 
 /// How long a member trusts its accounts after confirming that they are current. Longer than an election.
 const TRUSTED_FOR: Duration = Duration::from_secs(15);

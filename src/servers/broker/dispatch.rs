@@ -17,6 +17,7 @@ use raftmq_net::remoting::{Connection, RemotingCommand, Request, RequestHandler}
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::front_end::{MAY_BE_RENEWED, MAY_BE_REPEATED};
+use raftmq_protocol::requests::{self, HandledBy, Handler, Inline, Task};
 use tokio::time::Instant;
 
 use super::answer::{Failure, Outcome, refuse, respond, success, success_with};
@@ -26,7 +27,6 @@ use super::auth::Admitted;
 use super::core::Core;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
-use super::requests::HandledBy;
 use super::{
     aliases, audit, auth, clients, consistency, consume, current_accounts, delivery, follower_read,
     gateways, long_names, operate, produce, repair_wait, role, static_topics, stats,
@@ -86,29 +86,38 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         auth::sent_by(command, &admitted);
         return static_topics::serve(core, request, logical);
     }
-    let (code, duty) = (command.code, HandledBy::of(command.code));
+    let code = command.code;
+    let inline = match requests::row(code).map(|row| row.handler) {
+        Some(Handler::Inline(inline)) => inline,
+        Some(Handler::Task(duty, task)) => {
+            auth::sent_by(command, &admitted);
+            return spawn(core, request, duty, task, admitted.principal(core, code));
+        }
+        Some(Handler::NameServer(_)) | None => {
+            let remark = format!(" request type {code} not supported");
+            return refuse(
+                request.responder,
+                &Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark),
+            );
+        }
+    };
     // A send on the leader never reads the sender fields, so skip the cost of adding them.
-    if duty.is_some() || !core.serving() {
+    if !core.serving() {
         auth::sent_by(command, &admitted);
     }
-    match (code, duty) {
-        (request::SEND_MESSAGE | request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE, _) => {
+    match inline {
+        Inline::SEND_MESSAGE | Inline::SEND_MESSAGE_V2 | Inline::SEND_BATCH_MESSAGE => {
             produce::send::handle(core, request, &admitted);
         }
-        (request::PULL_MESSAGE | request::LITE_PULL_MESSAGE, _) => {
+        Inline::PULL_MESSAGE | Inline::LITE_PULL_MESSAGE => {
             consume::pull::handle(core, request, admitted.principal(core, code));
         }
-        (request::UPDATE_CONSUMER_OFFSET, _) => consume::offsets::commit(core, request),
-        (request::HEART_BEAT, _) => clients::heartbeat::heartbeat(core, request, &admitted.caller),
-        (request::TELL_FRONT_END_CLIENTS, _) => clients::heartbeat::front_end(core, request),
-        (request::STORE_SUBSCRIPTIONS, _) => clients::heartbeat::of_follower(core, request),
-        (request::RELAY_CONNECTION, _) => {
+        Inline::UPDATE_CONSUMER_OFFSET => consume::offsets::commit(core, request),
+        Inline::HEART_BEAT => clients::heartbeat::heartbeat(core, request, &admitted.caller),
+        Inline::TELL_FRONT_END_CLIENTS => clients::heartbeat::front_end(core, request),
+        Inline::STORE_SUBSCRIPTIONS => clients::heartbeat::of_follower(core, request),
+        Inline::RELAY_CONNECTION => {
             gateways::relay::handle(core, request, admitted.caller.is_super)
-        }
-        (_, Some(duty)) => spawn(core, request, duty, admitted.principal(core, code)),
-        (_, None) => {
-            let remark = format!(" request type {code} not supported");
-            refuse(request.responder, &Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark));
         }
     }
 }
@@ -124,7 +133,7 @@ fn forget(core: &Arc<Core>, connection: &Connection) {
     core.consuming.long_polling.connection_closed(connection.id());
 }
 
-fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, principal: Principal) {
+fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, task: Task, principal: Principal) {
     let (core, began) = (core.clone(), Instant::now());
     let Request { mut command, connection, responder } = request;
     if command.code == request::END_TRANSACTION {
@@ -141,14 +150,16 @@ fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, principal: Princip
             return respond(responder, nothing);
         }
         let outcome = match duty {
-            HandledBy::Anyone => process(&core, &command, &connection, &principal).await,
+            HandledBy::Anyone => process(&core, task, &command, &connection, &principal).await,
             HandledBy::AnyoneCurrent => {
-                follower_read::serve(&core, || process(&core, &command, &connection, &principal))
-                    .await
+                follower_read::serve(&core, || {
+                    process(&core, task, &command, &connection, &principal)
+                })
+                .await
             }
             HandledBy::Leader => {
                 let peer = connection.peer_addr();
-                let run = || process(&core, &command, &connection, &principal);
+                let run = || process(&core, task, &command, &connection, &principal);
                 lead_or_forward(&core, &command, peer, began, run).await
             }
         };
@@ -158,17 +169,19 @@ fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, principal: Princip
 
 async fn process(
     core: &Arc<Core>,
+    task: Task,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
     principal: &Principal,
 ) -> Outcome {
     let operator = Operator::of(command, connection.peer_addr());
-    let handled = repair_wait::retry(|| call_handler(core, command, connection, principal));
+    let handled = repair_wait::retry(|| call_handler(core, task, command, connection, principal));
     audit_record::on_behalf(operator, handled).await
 }
 
 async fn call_handler(
     core: &Arc<Core>,
+    task: Task,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
     principal: &Principal,
@@ -176,15 +189,15 @@ async fn call_handler(
     use consume::{assignment, offsets, pop, queue_locks};
     use operate::{access, broker, group, message, offset, replication, settings, topic, upkeep};
     let may_be_renewed = || command.ext_fields.get(MAY_BE_RENEWED).is_some();
-    match command.code {
-        request::CONSUMER_SEND_MSG_BACK => {
+    match task {
+        Task::CONSUMER_SEND_MSG_BACK => {
             produce::send_back::take(core, &header(command)?, command.version, principal).await?;
             Ok(success())
         }
-        request::SEND_REPLY_MESSAGE | request::SEND_REPLY_MESSAGE_V2 => {
+        Task::SEND_REPLY_MESSAGE | Task::SEND_REPLY_MESSAGE_V2 => {
             produce::reply::take(core, command, connection.peer_addr()).await
         }
-        request::END_TRANSACTION => {
+        Task::END_TRANSACTION => {
             let decision = header(command)?;
             let may_be_repeated = command.ext_fields.get(MAY_BE_REPEATED).is_some();
             match produce::transactions::end(core, &decision, principal).await {
@@ -195,191 +208,184 @@ async fn call_handler(
             }
             Ok(success())
         }
-        request::RESUME_CHECK_HALF_MESSAGE => {
+        Task::RESUME_CHECK_HALF_MESSAGE => {
             produce::transactions::resume(core, &header(command)?, principal).await?;
             Ok(success())
         }
-        request::RECALL_MESSAGE => {
+        Task::RECALL_MESSAGE => {
             let id = produce::recall::recall(core, &header(command)?).await?;
             Ok(success().with_ext("msgId", id))
         }
-        request::CHECK_TRANSACTION_STATE => delivery::transactions::pass_on(core, command),
-        request::STORE_COPIES => produce::mirrored::store(core, command).await,
-        request::GET_MIRROR_PROGRESS => produce::mirrored::progress(core, command).await,
-        request::GET_ALL_CONSUMER_OFFSET => Ok(success_with(offsets::all(core).await?.encode())),
-        request::QUERY_CONSUMER_OFFSET => {
+        Task::CHECK_TRANSACTION_STATE => delivery::transactions::pass_on(core, command),
+        Task::STORE_COPIES => produce::mirrored::store(core, command).await,
+        Task::GET_MIRROR_PROGRESS => produce::mirrored::progress(core, command).await,
+        Task::GET_ALL_CONSUMER_OFFSET => Ok(success_with(offsets::all(core).await?.encode())),
+        Task::QUERY_CONSUMER_OFFSET => {
             at_offset(offsets::query(core, header(command)?, connection.id()).await)
         }
-        request::SEARCH_OFFSET_BY_TIMESTAMP => {
+        Task::SEARCH_OFFSET_BY_TIMESTAMP => {
             at_offset(offsets::search_by_time(core, &header(command)?).await)
         }
-        request::GET_MAX_OFFSET => at_offset(offsets::max(core, &header(command)?).await),
-        request::GET_MIN_OFFSET => at_offset(offsets::min(core, &header(command)?).await),
-        request::GET_EARLIEST_MSG_STORETIME => {
+        Task::GET_MAX_OFFSET => at_offset(offsets::max(core, &header(command)?).await),
+        Task::GET_MIN_OFFSET => at_offset(offsets::min(core, &header(command)?).await),
+        Task::GET_EARLIEST_MSG_STORETIME => {
             let timestamp_ms = offsets::earliest_time_ms(core, &header(command)?).await?;
             Ok(success().with_ext("timestamp", timestamp_ms))
         }
-        request::QUERY_ASSIGNMENT => {
+        Task::QUERY_ASSIGNMENT => {
             Ok(success_with(assignment::query(core, &body(command)?).await.encode()))
         }
-        request::SET_MESSAGE_REQUEST_MODE => assignment::set_mode(core, &body(command)?).await,
-        request::LOCK_BATCH_MQ => {
+        Task::SET_MESSAGE_REQUEST_MODE => assignment::set_mode(core, &body(command)?).await,
+        Task::LOCK_BATCH_MQ => {
             Ok(success_with(queue_locks::lock(core, body(command)?).await?.encode()))
         }
-        request::UNLOCK_BATCH_MQ => {
+        Task::UNLOCK_BATCH_MQ => {
             queue_locks::unlock(core, body(command)?).await?;
             Ok(success())
         }
-        request::POP_MESSAGE => {
+        Task::POP_MESSAGE => {
             let gone = connection.closing();
             Ok(pop::remoting::popped(
                 &pop::receive::pop(core, &header(command)?, principal, gone).await?,
             ))
         }
-        request::POP_LITE_MESSAGE => {
+        Task::POP_LITE_MESSAGE => {
             let gone = connection.closing();
             let popped = pop::lite::receive::pop(core, &header(command)?, gone).await?;
             Ok(pop::remoting::popped_lite(&popped))
         }
-        request::LITE_SUBSCRIPTION_CTL => {
+        Task::LITE_SUBSCRIPTION_CTL => {
             let channel = Arc::clone(connection) as _;
             pop::lite::subscribe::change(core, &body(command)?, channel).await?;
             Ok(success())
         }
-        request::NOTIFICATION => {
+        Task::NOTIFICATION => {
             let gone = connection.closing();
             Ok(pop::remoting::notice(
                 &pop::notification::wait(core, &header(command)?, gone).await?,
             ))
         }
-        request::PEEK_MESSAGE => Ok(pop::remoting::peeked(
+        Task::PEEK_MESSAGE => Ok(pop::remoting::peeked(
             &pop::notification::peek(core, &header(command)?, principal).await?,
         )),
-        request::POLLING_INFO => {
+        Task::POLLING_INFO => {
             let count = pop::notification::polling(core, &header(command)?).await?;
             Ok(success().with_ext("pollingNum", count as u64))
         }
-        request::ACK_MESSAGE => pop::ack::one(core, &header(command)?, may_be_renewed()).await,
-        request::BATCH_ACK_MESSAGE => {
+        Task::ACK_MESSAGE => pop::ack::one(core, &header(command)?, may_be_renewed()).await,
+        Task::BATCH_ACK_MESSAGE => {
             pop::ack::many(core, &body(command)?).await?;
             Ok(success())
         }
-        request::CHANGE_MESSAGE_INVISIBLETIME => {
+        Task::CHANGE_MESSAGE_INVISIBLETIME => {
             let changed =
                 pop::invisible_time::change(core, &header(command)?, may_be_renewed()).await?;
             Ok(pop::remoting::changed(&changed))
         }
-        request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?, principal).await,
-        request::UPDATE_AND_CREATE_TOPIC_LIST => {
+        Task::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?, principal).await,
+        Task::UPDATE_AND_CREATE_TOPIC_LIST => {
             topic::update_all(core, body(command)?, principal).await
         }
-        request::UPDATE_AND_CREATE_STATIC_TOPIC => {
+        Task::UPDATE_AND_CREATE_STATIC_TOPIC => {
             static_topics::update(core, header(command)?, body(command)?, principal).await
         }
-        request::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
-        request::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
-        request::GET_ALL_TOPIC_CONFIG => topic::all(&core.view),
-        request::GET_TOPIC_CONFIG => topic::one(&core.view, &named_topic(command)?),
-        request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER => topic::system_topics(core),
-        request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => group::update(core, body(command)?).await,
-        request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
+        Task::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
+        Task::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
+        Task::GET_ALL_TOPIC_CONFIG => topic::all(&core.view),
+        Task::GET_TOPIC_CONFIG => topic::one(&core.view, &named_topic(command)?),
+        Task::GET_SYSTEM_TOPIC_LIST_FROM_BROKER => topic::system_topics(core),
+        Task::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => group::update(core, body(command)?).await,
+        Task::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
             group::update_all(core, body(command)?).await
         }
-        request::DELETE_SUBSCRIPTIONGROUP => group::delete(core, &header(command)?).await,
-        request::GET_CONSUME_STATS => group::consume_stats(core, &header(command)?).await,
-        request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => group::all(&core.view),
-        request::GET_SUBSCRIPTIONGROUP_CONFIG => group::one(&core.view, &named_group(command)?),
-        request::QUERY_TOPIC_CONSUME_BY_WHO => group::groups_of_topic(core, &named_topic(command)?),
-        request::GET_BROKER_CONSUME_STATS => {
+        Task::DELETE_SUBSCRIPTIONGROUP => group::delete(core, &header(command)?).await,
+        Task::GET_CONSUME_STATS => group::consume_stats(core, &header(command)?).await,
+        Task::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => group::all(&core.view),
+        Task::GET_SUBSCRIPTIONGROUP_CONFIG => group::one(&core.view, &named_group(command)?),
+        Task::QUERY_TOPIC_CONSUME_BY_WHO => group::groups_of_topic(core, &named_topic(command)?),
+        Task::GET_BROKER_CONSUME_STATS => {
             let AllConsumeStatsHeader { is_order } = header(command)?;
             group::all_consume_stats(core, is_order).await
         }
-        request::QUERY_CONSUME_TIME_SPAN => group::time_spans(core, &header(command)?).await,
-        request::QUERY_SUBSCRIPTION_BY_CONSUMER => group::subscription(core, header(command)?),
-        request::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, command).await,
-        request::CLONE_GROUP_OFFSET => offset::clone_offsets(core, &header(command)?).await,
-        request::QUERY_TOPICS_BY_CONSUMER => {
+        Task::QUERY_CONSUME_TIME_SPAN => group::time_spans(core, &header(command)?).await,
+        Task::QUERY_SUBSCRIPTION_BY_CONSUMER => group::subscription(core, header(command)?),
+        Task::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, command).await,
+        Task::CLONE_GROUP_OFFSET => offset::clone_offsets(core, &header(command)?).await,
+        Task::QUERY_TOPICS_BY_CONSUMER => {
             offset::topics_of_group(&core.view, &named_group(command)?)
         }
-        request::GET_CONSUMER_RUNNING_INFO => {
+        Task::GET_CONSUMER_RUNNING_INFO => {
             clients::asked::running_info(&core.clients, command).await
         }
-        request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS => {
+        Task::INVOKE_BROKER_TO_GET_CONSUMER_STATUS => {
             clients::asked::consumer_status(core, &header(command)?).await
         }
-        request::CONSUME_MESSAGE_DIRECTLY => {
+        Task::CONSUME_MESSAGE_DIRECTLY => {
             clients::asked::consume_directly(core, command, principal).await
         }
-        request::UNREGISTER_CLIENT => {
+        Task::UNREGISTER_CLIENT => {
             clients::heartbeat::unregister(core, &header(command)?, connection)
         }
-        request::CHECK_CLIENT_CONFIG => {
-            consume::filter::check_client(&core.config, &body(command)?)
-        }
-        request::GET_CONSUMER_LIST_BY_GROUP => {
+        Task::CHECK_CLIENT_CONFIG => consume::filter::check_client(&core.config, &body(command)?),
+        Task::GET_CONSUMER_LIST_BY_GROUP => {
             match core.clients.lost_pulls.list_without(connection, command) {
                 Some(list) => Ok(list),
                 None => clients::ids::list(core, command).await,
             }
         }
-        request::NOTE_CONSUMERS_CHANGED => {
+        Task::NOTE_CONSUMERS_CHANGED => {
             core.clients
                 .manager
                 .notify_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
             Ok(success())
         }
-        request::GET_CONSUMER_CONNECTION_LIST => {
+        Task::GET_CONSUMER_CONNECTION_LIST => {
             let ConsumerGroupHeader { consumer_group } = header(command)?;
             clients::heartbeat::consumers(core, &consumer_group)
         }
-        request::GET_PRODUCER_CONNECTION_LIST => {
+        Task::GET_PRODUCER_CONNECTION_LIST => {
             let ProducerGroupHeader { producer_group } = header(command)?;
             clients::heartbeat::producers(&core.clients, &producer_group)
         }
-        request::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(core),
-        request::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
-        request::GET_READ_INDEX => follower_read::read_index(&core.replica).await,
-        request::GET_HELD_CONNECTIONS => Ok(core.address.answer_follower(command)),
-        request::RAFT_STATUS => broker::raft_status(core),
-        request::COMPARE_STATE => consistency::comparison::answer(core, command).await,
-        request::RAISE_FEATURE_LEVEL => role::feature_level::raise_on_request(core).await,
-        request::CHANGE_MEMBERS | request::ADD_STANDBYS | request::SWITCH_SITE => {
+        Task::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(core),
+        Task::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
+        Task::GET_READ_INDEX => follower_read::read_index(&core.replica).await,
+        Task::GET_HELD_CONNECTIONS => Ok(core.address.answer_follower(command)),
+        Task::RAFT_STATUS => broker::raft_status(core),
+        Task::COMPARE_STATE => consistency::comparison::answer(core, command).await,
+        Task::RAISE_FEATURE_LEVEL => role::feature_level::raise_on_request(core).await,
+        Task::CHANGE_MEMBERS | Task::ADD_STANDBYS | Task::SWITCH_SITE => {
             role::members::change_on_request(core, command).await
         }
-        request::SET_RETIRED => operate::retirement::set(core, command).await,
-        request::UPDATE_GATEWAY => gateways::operate(core, command).await,
-        request::GET_REMAINS => operate::retirement::remains(core).await,
-        request::GET_BROKER_CONFIG => broker::config(core),
-        request::UPDATE_BROKER_CONFIG => {
+        Task::SET_RETIRED => operate::retirement::set(core, command).await,
+        Task::UPDATE_GATEWAY => gateways::operate(core, command).await,
+        Task::GET_REMAINS => operate::retirement::remains(core).await,
+        Task::GET_BROKER_CONFIG => broker::config(core),
+        Task::UPDATE_BROKER_CONFIG => {
             settings::update(core, command, connection.peer_addr(), principal).await
         }
-        request::AUTH_CREATE_USER
-        | request::AUTH_UPDATE_USER
-        | request::AUTH_DELETE_USER
-        | request::AUTH_CREATE_ACL
-        | request::AUTH_UPDATE_ACL
-        | request::AUTH_DELETE_ACL => access::change(core, command).await,
-        request::AUTH_GET_USER
-        | request::AUTH_LIST_USER
-        | request::AUTH_GET_ACL
-        | request::AUTH_LIST_ACL => access::read(core, command).await,
-        request::GET_AUDIT_LOG => access::audit_log(core, command).await,
-        request::NOTE_CHANGE => audit::take(core, command).await,
-        request::CHECK_ACCESS => current_accounts::answer(core, command).await,
-        request::GET_BROKER_RUNTIME_INFO => broker::runtime_info(core).await,
-        request::VIEW_BROKER_STATS_DATA => stats::named::view(core, &header(command)?),
-        request::GET_BROKER_HA_STATUS => replication::ha_status(core),
-        request::GET_BROKER_EPOCH_CACHE => replication::epochs(core),
-        request::CLEAN_EXPIRED_CONSUMEQUEUE => upkeep::clean_expired_queues(),
-        request::CLEAN_UNUSED_TOPIC => upkeep::clean_unused_topics(),
-        request::DELETE_EXPIRED_COMMITLOG => upkeep::delete_expired(&core.disk),
-        request::QUERY_CONSUME_QUEUE => upkeep::queue_units(core, &header(command)?),
-        request::QUERY_MESSAGE => message::by_key(core, &header(command)?, principal),
-        request::VIEW_MESSAGE_BY_ID => message::by_id(core, &header(command)?, principal),
-        code => Err(Failure::new(
-            response::REQUEST_CODE_NOT_SUPPORTED,
-            format!(" request type {code} not supported"),
-        )),
+        Task::AUTH_CREATE_USER
+        | Task::AUTH_UPDATE_USER
+        | Task::AUTH_DELETE_USER
+        | Task::AUTH_CREATE_ACL
+        | Task::AUTH_UPDATE_ACL
+        | Task::AUTH_DELETE_ACL => access::change(core, command).await,
+        Task::AUTH_GET_USER | Task::AUTH_LIST_USER | Task::AUTH_GET_ACL | Task::AUTH_LIST_ACL => {
+            access::read(core, command).await
+        }
+        Task::GET_AUDIT_LOG => access::audit_log(core, command).await,
+        Task::NOTE_CHANGE => audit::take(core, command).await,
+        Task::CHECK_ACCESS => current_accounts::answer(core, command).await,
+        Task::GET_BROKER_RUNTIME_INFO => broker::runtime_info(core).await,
+        Task::VIEW_BROKER_STATS_DATA => stats::named::view(core, &header(command)?),
+        Task::GET_BROKER_HA_STATUS => replication::ha_status(core),
+        Task::GET_BROKER_EPOCH_CACHE => replication::epochs(core),
+        Task::CLEAN_EXPIRED_CONSUMEQUEUE => upkeep::clean_expired_queues(),
+        Task::CLEAN_UNUSED_TOPIC => upkeep::clean_unused_topics(),
+        Task::DELETE_EXPIRED_COMMITLOG => upkeep::delete_expired(&core.disk),
+        Task::QUERY_CONSUME_QUEUE => upkeep::queue_units(core, &header(command)?),
+        Task::QUERY_MESSAGE => message::by_key(core, &header(command)?, principal),
+        Task::VIEW_MESSAGE_BY_ID => message::by_id(core, &header(command)?, principal),
     }
 }
 

@@ -13,12 +13,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use raftmq_net::remoting::{Connection, RemotingCommand};
 use raftmq_protocol::code::request;
+use raftmq_protocol::requests::Purpose;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::clients::Clients;
 use super::core::Core;
 use super::forward;
-use super::requests::Purpose;
 
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 /// How long a drain continues without a known leader. Longer than an election.

@@ -84,7 +84,6 @@ mod propose;
 mod registration;
 pub mod released;
 mod repair_wait;
-mod requests;
 mod retention;
 mod rights;
 mod role;

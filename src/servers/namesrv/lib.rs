@@ -23,6 +23,7 @@ extern crate raftmq_base;
 mod aliases;
 mod auth;
 mod controller;
+mod dispatch;
 mod exited_brokers;
 mod gateways;
 mod group_address;
@@ -30,7 +31,6 @@ mod histories;
 mod kv;
 #[cfg(madsim)]
 pub mod observe;
-mod operator;
 mod queries;
 mod readiness;
 mod record;

@@ -10,7 +10,7 @@ use raftmq_config::NamesrvConfig;
 use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::alias;
 use raftmq_protocol::body::{KvTable, RegisterBrokerBody};
-use raftmq_protocol::code::{request, response};
+use raftmq_protocol::code::response;
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::ended::ExitReport;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
@@ -128,17 +128,7 @@ impl Service {
         command: &RemotingCommand,
     ) -> Answer {
         self.now_ms = now_ms;
-        let answer = match command.code {
-            request::REGISTER_BROKER => self.register_broker(now_ms, connection, command),
-            request::UNREGISTER_BROKER => self.unregister_broker(command),
-            request::REPORT_FENCED_BROKER => self.note_fenced(now_ms, connection, command),
-            request::ANNOUNCE_HISTORY => self.note_successor(now_ms, command),
-            request::REPORT_ENDED_BROKER => self.note_ended(now_ms, command),
-            request::QUERY_DATA_VERSION => self.query_data_version(now_ms, command),
-            request::BROKER_HEARTBEAT => self.heartbeat(now_ms, command),
-            request::GET_ROUTEINFO_BY_TOPIC => self.route(now_ms, command),
-            _ => self.answer_operator(command),
-        };
+        let answer = self.dispatch(now_ms, connection, command);
         answer.unwrap_or_else(|refusal| refusal.into_response().into())
     }
 
@@ -175,7 +165,7 @@ impl Service {
         self.histories.expire(now_ms, &self.table);
     }
 
-    fn register_broker(
+    pub(super) fn register_broker(
         &mut self,
         now_ms: i64,
         connection: ConnectionId,
@@ -288,7 +278,7 @@ impl Service {
         Ok(answer.into())
     }
 
-    fn unregister_broker(&mut self, command: &RemotingCommand) -> Result {
+    pub(super) fn unregister_broker(&mut self, command: &RemotingCommand) -> Result {
         let name = required_field(command, "brokerName")?;
         let address = required_field(command, "brokerAddr")?;
         let departure = self.table.unregister(&name, &address);
@@ -300,7 +290,7 @@ impl Service {
         Ok(success())
     }
 
-    fn note_fenced(
+    pub(super) fn note_fenced(
         &mut self,
         now_ms: i64,
         connection: ConnectionId,
@@ -314,13 +304,13 @@ impl Service {
         Ok(answer)
     }
 
-    fn note_successor(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+    pub(super) fn note_successor(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
         let history = claimed(command)?.history.ok_or(FieldError::Missing { field: HISTORY })?;
         self.histories.announce(now_ms, required_field(command, "brokerName")?, history);
         Ok(success())
     }
 
-    fn note_ended(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+    pub(super) fn note_ended(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
         let broker =
             (required_field(command, "brokerName")?, required_field(command, "brokerAddr")?);
         let fields = &command.ext_fields;
@@ -334,7 +324,7 @@ impl Service {
         Ok(success())
     }
 
-    fn query_data_version(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+    pub(super) fn query_data_version(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
         let name = required_field(command, "brokerName")?;
         let address = required_field(command, "brokerAddr")?;
         let theirs = DataVersion::decode(&command.body)?;
@@ -348,7 +338,7 @@ impl Service {
         Ok(answer.into())
     }
 
-    fn heartbeat(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+    pub(super) fn heartbeat(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
         let name = required_field(command, "brokerName")?;
         let address = required_field(command, "brokerAddr")?;
         Ok(match self.table.heard(now_ms, &name, &address) {
@@ -357,7 +347,7 @@ impl Service {
         })
     }
 
-    fn route(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+    pub(super) fn route(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
         let topic = required_field(command, "topic")?;
         let not_ready = || RequestError::new(response::SYSTEM_ERROR, "name server not ready");
         if !self.readiness.serves(now_ms, &self.config) {

@@ -6,6 +6,7 @@ use raftmq_model::accounts::ACTIONS;
 use raftmq_model::{Dice, Proto};
 use raftmq_protocol::code::request;
 use raftmq_protocol::names;
+use raftmq_protocol::requests::Query;
 use serde_json::{Map, Value, json};
 
 use super::link::CLIENT_ADDRESS;
@@ -204,20 +205,7 @@ impl Draw<'_> {
             "delayLevel" => of(&["-1", "0", "1"]),
             "defaultTopic" => of(&["TBW102"]),
             "defaultTopicQueueNums" | "readQueueNums" | "writeQueueNums" => of(&["1"]),
-            "statsName" => of(&[
-                "TOPIC_TABLE",
-                "GROUP_TABLE",
-                "CLIENT_TABLE",
-                "GROUP_TIMELINE",
-                "LEADER_TIMELINE",
-                "POP_TABLE",
-                "INVENTORY_TABLE",
-                "STAGE_TABLE",
-                "STUCK_TABLE",
-                "GATEWAY_TABLE",
-                "UNREADABLE_TABLE",
-                "TOPIC_SIZE",
-            ]),
+            "statsName" => of(Query::NAMES),
             "clusterName" => of(&["RaftCluster"]),
             "brokerName" => of(&[GROUP]),
             "brokerAddr" => of(&["127.0.0.1:1"]),

@@ -9,6 +9,7 @@ use raftmq_config::preflight::Preflight;
 use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
 use raftmq_protocol::body::{GroupConfigList, TopicConfigList};
 use raftmq_protocol::code::response;
+use raftmq_protocol::requests::Query;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::topic::TopicConfig;
 use serde_json::json;
@@ -189,19 +190,20 @@ async fn popped(
     admin: &Admin,
     address: &str,
 ) -> Result<BTreeMap<(String, String), i32>, AdminError> {
-    let rows = admin.table(address, "POP_TABLE", "").await.map_err(|error| match error {
-        ClientError::Refused { code: response::SYSTEM_ERROR, .. } => {
-            AdminError::EarlierVersion(address.to_owned())
-        }
-        error => error.into(),
-    })?;
+    let rows =
+        admin.table(address, Query::Popped.name(), "").await.map_err(|error| match error {
+            ClientError::Refused { code: response::SYSTEM_ERROR, .. } => {
+                AdminError::EarlierVersion(address.to_owned())
+            }
+            error => error.into(),
+        })?;
     let rows: Vec<(String, String, i32)> = serde_json::from_slice(&rows)?;
     Ok(rows.into_iter().map(|(group, topic, sharing)| ((group, topic), sharing)).collect())
 }
 
 /// Returns the input and output topic of each exactly-once stage. Empty for an earlier release.
 async fn stages(admin: &Admin, address: &str) -> Result<Vec<(String, String)>, AdminError> {
-    match admin.table(address, "STAGE_TABLE", "").await {
+    match admin.table(address, Query::Stages.name(), "").await {
         Err(ClientError::Refused { code: response::SYSTEM_ERROR, .. }) => Ok(Vec::new()),
         rows => Ok(serde_json::from_slice(&rows?)?),
     }

@@ -1,6 +1,7 @@
 //! Findings about messages: those that block a queue, and those that cannot be read.
 
 use raftmq_client::{Admin, ClientError};
+use raftmq_protocol::requests::Query;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -22,7 +23,7 @@ struct Checked {
 
 /// Fetches the stuck queues. Empty if the broker runs an earlier version or the user may not list topics and groups.
 pub(super) async fn stuck(admin: &Admin, leader: &str) -> Vec<Stuck> {
-    let rows = admin.table(leader, "STUCK_TABLE", "").await.unwrap_or_default();
+    let rows = admin.table(leader, Query::Stuck.name(), "").await.unwrap_or_default();
     serde_json::from_slice(&rows).unwrap_or_default()
 }
 
@@ -33,7 +34,7 @@ pub(super) async fn unreadable(
 ) -> Result<Vec<Unreadable>, ClientError> {
     let (mut found, mut after) = (Vec::new(), Some(String::new()));
     while let Some(key) = after.take().filter(|_| found.len() < UNREADABLE_MAX) {
-        let rows = admin.table(address, "UNREADABLE_TABLE", &key).await?;
+        let rows = admin.table(address, Query::Unreadable.name(), &key).await?;
         let Checked { rows, next } = serde_json::from_slice(&rows).unwrap_or_default();
         found.extend(rows);
         after = next.filter(|next| *next > key);

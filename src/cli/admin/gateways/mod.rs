@@ -9,7 +9,8 @@ use raftmq_base::output;
 use raftmq_client::Admin;
 use raftmq_protocol::code::response;
 use raftmq_protocol::gateway::operation::{Done, Operation};
-use raftmq_protocol::gateway::report::{self, Report};
+use raftmq_protocol::gateway::report::Report;
+use raftmq_protocol::requests::Query;
 use raftmq_protocol::route::MASTER_ID;
 use serde_json::json;
 
@@ -36,7 +37,7 @@ pub async fn status(admin: &Admin, arguments: &GatewayStatusArgs) -> Result<(), 
     brokers.dedup_by(|later, first| later.broker_name == first.broker_name);
     let (mut reports, mut silent) = (Vec::new(), 0);
     for broker in brokers {
-        let problem = match admin.table(&broker.address, report::TABLE, "").await {
+        let problem = match admin.table(&broker.address, Query::Gateways.name(), "").await {
             _ if broker.broker_id != MASTER_ID => "it has no leader".to_owned(),
             Ok(rows) => {
                 let own: Vec<Report> = serde_json::from_slice(&rows)?;

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftmq_base::output;
 use raftmq_client::{Admin, MessageModel};
-use raftmq_protocol::gateway::report::{self, Report};
+use raftmq_protocol::gateway::report::Report;
 use raftmq_protocol::names::is_system_group;
+use raftmq_protocol::requests::Query;
 
 use super::Failure;
 use super::traffic::{SharedTraffic, Traffic};
@@ -35,7 +36,7 @@ impl Backlog {
         let mut consumers: BTreeMap<String, Consumer> = BTreeMap::new();
         for leader in &leaders {
             let rows: Vec<(String, bool, u64, i64, f64, i64)> =
-                serde_json::from_slice(&admin.table(leader, "GROUP_TABLE", "").await?)?;
+                serde_json::from_slice(&admin.table(leader, Query::Groups.name(), "").await?)?;
             for (group, .., dead_letters) in rows {
                 if is_system_group(&group) || load::GROUPS.contains(&group.as_str()) {
                     continue;
@@ -56,7 +57,7 @@ impl Backlog {
                 }));
             }
             let reports: Vec<Report> =
-                serde_json::from_slice(&admin.table(leader, report::TABLE, "").await?)?;
+                serde_json::from_slice(&admin.table(leader, Query::Gateways.name(), "").await?)?;
             for Report { protocol, clients, queues, .. } in reports {
                 let clients = clients
                     .into_iter()

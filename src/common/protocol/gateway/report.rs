@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The table's name in statistics requests.
-pub const TABLE: &str = "GATEWAY_TABLE";
 /// The most clients, and the most queues, that are listed for one protocol.
 pub const LISTED_MAX: usize = 10_000;
 

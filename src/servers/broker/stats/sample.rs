@@ -6,6 +6,7 @@ use std::time::Duration;
 use raftmq_base::metrics::history::SAMPLE_PERIOD_MS;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
+use raftmq_protocol::requests::Query;
 use raftmq_state_machine::GroupView;
 
 use super::timeline::{POINTS_PER_LAGS, Reading};
@@ -51,7 +52,7 @@ pub async fn copy_leader_timeline(core: Arc<Core>) {
         let Some(leader) = core.leader_elsewhere() else { continue };
         let begin_ms = core.stats.timeline.lock().copied_until_ms();
         let ask = RemotingCommand::request(request::VIEW_BROKER_STATS_DATA)
-            .with_ext("statsName", "TIMELINE")
+            .with_ext("statsName", Query::Timeline.name())
             .with_ext("statsKey", begin_ms);
         if let Ok(answer) = core.client.invoke(&leader, ask, period).await {
             core.stats

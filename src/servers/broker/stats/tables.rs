@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use raftmq_protocol::body::ClientConnection;
-use raftmq_protocol::gateway::report;
+use raftmq_protocol::requests::Query;
 use raftmq_protocol::{names, version};
 use raftmq_state_machine::GroupView;
 use serde::Serialize;
@@ -30,28 +30,27 @@ const STUCK_MAX: usize = 100;
 
 /// The table of this name, if there is one.
 pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
-    Some(match name {
-        "TOPIC_TABLE" => success_json(&topics(core)),
-        "GROUP_TABLE" => success_json(&groups(&core.view, &core.clients)),
-        "CLIENT_TABLE" => success_json(&clients(&core.view, &core.clients)),
-        "INVENTORY_TABLE" => inventory(core),
-        "POP_TABLE" => success_json(&popped(&core.view)),
-        "STAGE_TABLE" => success_json(&stages(&core.view)),
-        report::TABLE => success_json(&core.gateways.reports()),
-        "STUCK_TABLE" => success_json(&stuck(core)),
-        "UNREADABLE_TABLE" => success_json(&stored::unreadable(&core.view, key)),
-        "TOPIC_SIZE" => {
+    Some(match Query::named(name)? {
+        Query::Topics => success_json(&topics(core)),
+        Query::Groups => success_json(&groups(&core.view, &core.clients)),
+        Query::Clients => success_json(&clients(&core.view, &core.clients)),
+        Query::Inventory => inventory(core),
+        Query::Popped => success_json(&popped(&core.view)),
+        Query::Stages => success_json(&stages(&core.view)),
+        Query::Gateways => success_json(&core.gateways.reports()),
+        Query::Stuck => success_json(&stuck(core)),
+        Query::Unreadable => success_json(&stored::unreadable(&core.view, key)),
+        Query::TopicSize => {
             topic_size(&core.view, &core.kept_topics, &names::kept_topic(key.to_owned()))
         }
-        "TIMELINE" => {
+        Query::Timeline => {
             let points = core.stats.timeline.lock().since(key.parse().unwrap_or(0));
             success_json(&points)
         }
-        "LEADER_TIMELINE" => {
+        Query::LeaderTimeline => {
             success_json(&core.stats.timeline.lock().of_leaders_since(key.parse().unwrap_or(0)))
         }
-        "GROUP_TIMELINE" => success_json(&core.stats.timeline.lock().of_group(key)),
-        _ => return None,
+        Query::GroupTimeline => success_json(&core.stats.timeline.lock().of_group(key)),
     })
 }
 

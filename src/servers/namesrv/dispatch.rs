@@ -1,5 +1,5 @@
-//! Requests of operators' tools to a name server: lists, key-value settings, permissions, and its
-//! configuration.
+//! Dispatches a name server's requests, and answers those of operators' tools: lists, key-value settings, permissions,
+//! and its configuration.
 
 use raftmq_config::{
     Configuration as _, Environment, LOCKED_KEYS, NamesrvConfig, Properties, RESTART_KEYS,
@@ -7,15 +7,17 @@ use raftmq_config::{
 };
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::body::KvTable;
-use raftmq_protocol::code::{request, response};
+use raftmq_protocol::code::response;
 use raftmq_protocol::ended::ENDED_BROKERS;
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::history::{FENCED_BROKERS, HISTORIES_OF, HISTORY};
+use raftmq_protocol::requests::{self, Handler, NameServer};
 use raftmq_protocol::route::{BrokerData, TopicList, TopicRouteData};
 use serde::Serialize;
 
 use super::queries::UnitTopics;
 use super::record::Change;
+use super::route_table::ConnectionId;
 use super::service::{
     Answer, PendingWrite, RequestError, Result, Service, required_field, success,
 };
@@ -36,33 +38,53 @@ struct MemberGroup {
 }
 
 impl Service {
-    /// Handles admin requests: those that come from neither brokers nor clients.
-    pub(super) fn answer_operator(&mut self, command: &RemotingCommand) -> Result {
-        match command.code {
-            request::GET_BROKER_CLUSTER_INFO => Ok(self.cluster_info(command)),
-            request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
+    pub(super) fn dispatch(
+        &mut self,
+        now_ms: i64,
+        connection: ConnectionId,
+        command: &RemotingCommand,
+    ) -> Result {
+        let unsupported = || {
+            let remark = format!(" request type {} not supported", command.code);
+            Err(RequestError::new(response::REQUEST_CODE_NOT_SUPPORTED, remark))
+        };
+        let Some(Handler::NameServer(request)) = requests::row(command.code).map(|row| row.handler)
+        else {
+            return unsupported();
+        };
+        match request {
+            NameServer::REGISTER_BROKER => self.register_broker(now_ms, connection, command),
+            NameServer::UNREGISTER_BROKER => self.unregister_broker(command),
+            NameServer::REPORT_FENCED_BROKER => self.note_fenced(now_ms, connection, command),
+            NameServer::ANNOUNCE_HISTORY => self.note_successor(now_ms, command),
+            NameServer::REPORT_ENDED_BROKER => self.note_ended(now_ms, command),
+            NameServer::QUERY_DATA_VERSION => self.query_data_version(now_ms, command),
+            NameServer::BROKER_HEARTBEAT => self.heartbeat(now_ms, command),
+            NameServer::GET_ROUTEINFO_BY_TOPIC => self.route(now_ms, command),
+            NameServer::GET_BROKER_CLUSTER_INFO => Ok(self.cluster_info(command)),
+            NameServer::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
                 let topics = self.table.topics();
                 listed(self.config.enable_all_topic_list, topics)
             }
-            request::GET_TOPICS_BY_CLUSTER => {
+            NameServer::GET_TOPICS_BY_CLUSTER => {
                 let topics = self.table.topics_of_cluster(&required_field(command, "cluster")?);
                 listed(self.config.enable_topic_list, topics)
             }
-            request::GET_SYSTEM_TOPIC_LIST_FROM_NS => {
+            NameServer::GET_SYSTEM_TOPIC_LIST_FROM_NS => {
                 listed(self.config.enable_topic_list, self.table.system_topics())
             }
-            request::GET_UNIT_TOPIC_LIST => self.unit_topics(UnitTopics::Unit),
-            request::GET_HAS_UNIT_SUB_TOPIC_LIST => self.unit_topics(UnitTopics::UnitSubscribed),
-            request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => {
+            NameServer::GET_UNIT_TOPIC_LIST => self.unit_topics(UnitTopics::Unit),
+            NameServer::GET_HAS_UNIT_SUB_TOPIC_LIST => self.unit_topics(UnitTopics::UnitSubscribed),
+            NameServer::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => {
                 self.unit_topics(UnitTopics::UnitSubscribedOnly)
             }
-            request::GET_BROKER_MEMBER_GROUP => self.member_group(command),
-            request::FORGET_HISTORY => self.forget_history(command),
-            request::PUT_KV_CONFIG => self.put_kv(command),
-            request::GET_KV_CONFIG => self.get_kv(command),
-            request::DELETE_KV_CONFIG => self.delete_kv(command),
-            request::GET_KVLIST_BY_NAMESPACE => self.kv_namespace(command),
-            request::WIPE_WRITE_PERM_OF_BROKER => {
+            NameServer::GET_BROKER_MEMBER_GROUP => self.member_group(command),
+            NameServer::FORGET_HISTORY => self.forget_history(command),
+            NameServer::PUT_KV_CONFIG => self.put_kv(command),
+            NameServer::GET_KV_CONFIG => self.get_kv(command),
+            NameServer::DELETE_KV_CONFIG => self.delete_kv(command),
+            NameServer::GET_KVLIST_BY_NAMESPACE => self.kv_namespace(command),
+            NameServer::WIPE_WRITE_PERM_OF_BROKER => {
                 let name = required_field(command, "brokerName")?;
                 let count = self.table.wipe_write_permission(&name);
                 let after = format!("{count} topics without write permission");
@@ -72,13 +94,13 @@ impl Service {
                     after,
                 ))
             }
-            request::ADD_WRITE_PERM_OF_BROKER => {
+            NameServer::ADD_WRITE_PERM_OF_BROKER => {
                 let name = required_field(command, "brokerName")?;
                 let count = self.table.add_write_permission(&name);
                 let after = format!("{count} topics with write permission");
                 Ok(counted("addTopicCount", count).with_change(format!("Broker:{name}"), "", after))
             }
-            request::DELETE_TOPIC_IN_NAMESRV => {
+            NameServer::DELETE_TOPIC_IN_NAMESRV => {
                 let topic = required_field(command, "topic")?;
                 let cluster = command.ext_fields.get("clusterName").filter(|name| !name.is_empty());
                 let before = self.brokers_of(&topic);
@@ -86,22 +108,22 @@ impl Service {
                 let after = self.brokers_of(&topic);
                 Ok(success().with_change(format!("Route:{topic}"), before, after))
             }
-            request::REGISTER_TOPIC_IN_NAMESRV => {
+            NameServer::REGISTER_TOPIC_IN_NAMESRV => {
                 let topic = required_field(command, "topic")?;
                 let route = TopicRouteData::decode(&command.body)?;
                 self.table.register_topic(&topic, route.queue_datas);
                 Ok(success())
             }
-            request::UPDATE_NAMESRV_CONFIG | request::UPDATE_CONTROLLER_CONFIG => {
+            NameServer::UPDATE_NAMESRV_CONFIG | NameServer::UPDATE_CONTROLLER_CONFIG => {
                 self.update_config(command)
             }
-            request::GET_NAMESRV_CONFIG | request::GET_CONTROLLER_CONFIG => {
+            NameServer::GET_NAMESRV_CONFIG | NameServer::GET_CONTROLLER_CONFIG => {
                 Ok(with_body(effective(&self.config.effective(), false).into_bytes()))
             }
-            code => Err(RequestError::new(
-                response::REQUEST_CODE_NOT_SUPPORTED,
-                format!(" request type {code} not supported"),
-            )),
+            // These need the network, so the server answers them.
+            NameServer::CONTROLLER_ELECT_MASTER
+            | NameServer::CONTROLLER_GET_METADATA_INFO
+            | NameServer::CONTROLLER_GET_SYNC_STATE_DATA => unsupported(),
         }
     }
 
