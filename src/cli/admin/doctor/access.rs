@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::BrokerReport;
 use super::examine::{Finding, Group, error, information, warning};
+use super::text::{advice, what};
 
 const DAY_MS: i64 = 86_400_000;
 /// How long before a certificate expires the warning starts. Leaves time for renewal.
@@ -17,11 +18,7 @@ const UNUSED_AFTER_MS: i64 = 30 * DAY_MS;
 impl Group<'_> {
     pub(super) fn access(&self, findings: &mut Vec<Finding>) {
         if self.said.values().any(|(address, said)| is_open(address, said)) {
-            let what =
-                "clients need no account: whoever reaches the ports may read and change everything";
-            let advice = "keep the ports in a network that you trust, or set bindAddress or authenticationEnabled \
-                          (docs/security.md)";
-            findings.push(information(self.name, what, advice));
+            findings.push(information(self.name, what::no_accounts(), advice::restrict_access()));
         }
         self.certificates(findings);
         self.unused_accounts(findings);
@@ -33,14 +30,13 @@ impl Group<'_> {
                 if left_ms >= CERTIFICATE_EXPIRY_WARNING_MS {
                     continue;
                 }
-                let advice = "write a new certificate over the old file: the member uses it within a second, without \
-                              a restart";
+                let advice = advice::renew_certificate();
                 let place = self.place(*member);
                 findings.push(match left_ms {
-                    ..=0 => error(place, format!("the certificate in {key} has ended"), advice),
+                    ..=0 => error(place, what::certificate_ended(key), advice),
                     _ => {
                         let days = left_ms / DAY_MS;
-                        let what = format!("the certificate in {key} ends in {days} days");
+                        let what = what::certificate_ends(key, days);
                         warning(place, what, advice)
                     }
                 });
@@ -65,14 +61,8 @@ impl Group<'_> {
         let Some(names) = unused.reduce(|one, other| &one & &other) else { return };
         if !names.is_empty() {
             let names: Vec<&str> = names.into_iter().collect();
-            let what = format!(
-                "nobody has signed as {} for at least {} days",
-                names.join(", "),
-                UNUSED_AFTER_MS / DAY_MS
-            );
-            let advice = "delete the users that are not needed (raftmq admin deleteUser): nobody \
-                          notices when such a secret is stolen";
-            findings.push(information(self.name, what, advice));
+            let what = what::unused_users(names.join(", "), UNUSED_AFTER_MS / DAY_MS);
+            findings.push(information(self.name, what, advice::delete_users()));
         }
     }
 }

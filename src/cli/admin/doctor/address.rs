@@ -1,6 +1,7 @@
 //! Findings about the address at which clients reach a group.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use futures_util::future::join_all;
 use raftmq_base::member_name::MemberName;
@@ -8,9 +9,7 @@ use raftmq_client::Admin;
 
 use super::ClusterState;
 use super::examine::{Finding, Group, error, groups, warning};
-
-const REACH_IT: &str = "check the address, the firewalls and any load balancer. If only clients can reach it, set \
-                        groupAddressCheckEnable=false";
+use super::text::{Text, advice, what};
 
 impl Group<'_> {
     /// The address in the routes: the leader's.
@@ -26,14 +25,14 @@ impl Group<'_> {
 }
 
 /// Connects to each group's address. Returns by group what was wrong, if anything.
-pub(super) async fn dial(admin: &Admin, facts: &ClusterState) -> BTreeMap<String, Option<String>> {
+pub(super) async fn dial(admin: &Admin, facts: &ClusterState) -> BTreeMap<String, Option<Text>> {
     let groups = groups(facts);
     let dialed = Vec::from_iter(groups.iter().map(|group| async move {
         let problem =
             match admin.raft_status(group.address().filter(|_| group.checks_address())?).await {
                 Ok(status) if status.broker_name == group.name => None,
-                Ok(status) => Some(format!("the group {} answers there", status.broker_name)),
-                Err(error) => Some(error.to_string()),
+                Ok(status) => Some(what::other_group_answers(status.broker_name)),
+                Err(error) => Some(Text::untranslated(error)),
             };
         Some((group.name.to_owned(), problem))
     }));
@@ -45,16 +44,12 @@ pub(super) fn examine(facts: &ClusterState, groups: &[Group<'_>]) -> Vec<Finding
     for group in groups {
         let Some(address) = group.address() else { continue };
         if let Some(other) = owners.insert(address, group.name) {
-            let what = format!("shares groupAddress {address} with {other}");
-            findings.push(error(group.name, what, "give each group its own groupAddress"));
+            let what = what::address_shared(address, other);
+            findings.push(error(group.name, what, advice::separate_addresses()));
         }
         if let Some(obstacle) = group.reported("groupAddressObstacle").next() {
-            let what = format!("its leader cannot hold groupAddress {address}: {obstacle}");
-            findings.push(error(
-                group.name,
-                what,
-                "start all voters with the same file, and an address that nobody else uses",
-            ));
+            let what = what::address_not_held(address, obstacle);
+            findings.push(error(group.name, what, advice::free_address()));
         }
         let reporting = |key| {
             Vec::from_iter(
@@ -64,26 +59,28 @@ pub(super) fn examine(facts: &ClusterState, groups: &[Group<'_>]) -> Vec<Finding
         for (member, gateway) in
             reporting("unreachedGateway").into_iter().filter(|_| group.checks_address())
         {
-            let what = format!("loses pings of 1,500 bytes to its gateway {gateway}");
-            let advice = "check its link and MTU, and allow these pings: without them, a leader that is cut off from \
-                          its clients keeps leading";
-            findings.push(warning(group.place(*member), what, advice));
+            findings.push(warning(
+                group.place(*member),
+                what::gateway_unreached(gateway),
+                advice::allow_pings(),
+            ));
         }
         let mut failing = reporting("groupAddressFailure");
         // The balancer of a standby's site has no ready member.
         failing.retain(|(member, _)| !group.is_learner(**member));
-        let from = |whom: &str, why| {
-            format!("groupAddress {address} does not lead to it from {whom}: {why}")
-        };
+        let from =
+            |whom: &dyn Display, why: &dyn Display| what::address_unreached(address, whom, why);
         let finding = match (facts.dialed.get(group.name), failing.first()) {
             (Some(Some(why)), Some(_)) => {
-                error(group.name, from("here or from its members", why), REACH_IT)
+                error(group.name, from(&what::here_or_members(), why), advice::reach_address())
             }
-            (Some(Some(why)), None) => warning(group.name, from("this machine", why), REACH_IT),
+            (Some(Some(why)), None) => {
+                warning(group.name, from(&what::this_machine(), why), advice::reach_address())
+            }
             (Some(None), Some((_, why))) => warning(
                 group.name,
                 from(&MemberName::list(failing.iter().map(|it| it.0)), why),
-                REACH_IT,
+                advice::reach_address(),
             ),
             _ => continue,
         };
@@ -106,7 +103,7 @@ mod tests {
             (false, true, Severity::Warning, "n0"),
         ] {
             let mut facts = healthy();
-            facts.dialed.insert("g".into(), doctor.then(|| "refused".into()));
+            facts.dialed.insert("g".into(), doctor.then(|| super::Text::untranslated("refused")));
             let runtime = &mut facts.brokers.get_mut("h:1").unwrap().said.as_mut().unwrap().runtime;
             runtime.insert("groupAddress".into(), "g:1".into());
             runtime.extend(member.then(|| ("groupAddressFailure".into(), "refused".into())));

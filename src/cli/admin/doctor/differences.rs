@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::examine::{Finding, Group, information, warning};
+use super::text::{Text, advice, what};
 use crate::cluster::catalog::{Catalog, abbreviated_list};
 
 /// A broker group whose leader returned its catalog.
@@ -64,44 +65,35 @@ fn differing<T>(
 }
 
 impl GroupCatalog<'_> {
-    fn copy_from(&self, other: &GroupCatalog<'_>) -> String {
-        format!(
-            "raftmq admin addBrokerGroup -g {} --from {} copies what it lacks",
-            self.name, other.name
-        )
+    fn copy_from(&self, other: &GroupCatalog<'_>) -> Text {
+        advice::copy_catalog(self.name, other.name)
     }
 
     fn serves_gateways_beside(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         (self.serves_gateways && other.serves_gateways && self.cluster == other.cluster).then(
             || {
-                let what = format!(
-                    "serves MQTT or AMQP beside {}, and shares no queue or session with it",
-                    other.name
-                );
-                warning(self.name, what, "set mqttPort and amqpPort in one broker group only")
+                let what = what::second_gateway(other.name);
+                warning(self.name, what, advice::keep_one_gateway())
             },
         )
     }
 
     fn lacks_users_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         let names = lacking(&self.catalog.users, &other.catalog.users)?;
-        let what = format!("lacks users that {} has, and refuses them: {names}", other.name);
+        let what = what::lacks_users(other.name, names);
         Some(warning(self.name, what, self.copy_from(other)))
     }
 
     fn lacks_groups_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         let names = lacking(&self.catalog.groups, &other.catalog.groups)
             .filter(|_| !self.creates_groups)?;
-        let what = format!(
-            "lacks consumer groups that {} has, and does not create them: {names}",
-            other.name
-        );
+        let what = what::lacks_groups(other.name, names);
         Some(warning(self.name, what, self.copy_from(other)))
     }
 
     fn lacks_topics_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         let names = lacking(&self.catalog.topics, &other.catalog.topics)?;
-        let what = format!("lacks topics that {} has: {names}", other.name);
+        let what = what::lacks_topics(other.name, names);
         Some(information(self.name, what, self.copy_from(other)))
     }
 
@@ -118,18 +110,17 @@ impl GroupCatalog<'_> {
         let topics = differing((&own.topics, &theirs.topics), |_, a, b| {
             (a.order, &a.attributes) != (b.order, &b.attributes)
         });
-        for (kind, names, commands) in [
-            ("users or their rights", users, "updateUser, updateAcl, deleteAcl"),
-            ("the settings of consumer groups", groups, "updateSubGroup"),
-            ("the attributes of topics", topics, "updateTopic"),
+        let group = other.name;
+        for (what, commands) in [
+            (
+                users.map(|names| what::users_differ(group, names)),
+                "updateUser, updateAcl, deleteAcl",
+            ),
+            (groups.map(|names| what::groups_differ(group, names)), "updateSubGroup"),
+            (topics.map(|names| what::topics_differ(group, names)), "updateTopic"),
         ] {
-            let Some(names) = names else { continue };
-            let what = format!("{kind} differ from those in {}: {names}", other.name);
-            findings.push(warning(
-                self.name,
-                what,
-                format!("set them for the whole cluster with -c: {commands}"),
-            ));
+            let Some(what) = what else { continue };
+            findings.push(warning(self.name, what, advice::set_for_cluster(commands)));
         }
     }
 }

@@ -8,7 +8,8 @@ use raftmq_base::member_name::MemberName;
 use raftmq_config::{KeyTrait, ROLE_FACTS};
 use serde_json::json;
 
-use super::{Broker, BrokerReport, ClusterState, chinese, silence};
+use super::text::{Text, advice, what};
+use super::{Broker, BrokerReport, ClusterState, silence};
 use crate::arguments::Language;
 
 /// Lag in entries at which a member is reported. It will not catch up immediately.
@@ -20,13 +21,7 @@ const CLOCK_WRONG_MS: i64 = 2_000;
 
 /// Client rejections older than this are not reported.
 const RECENT_REJECTION_S: u64 = 600;
-const CONNECTION_LIMIT_ADVICE: &str = "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or \
-                         serverConnectionsMax, or spread the clients over more groups";
 
-const ONE_CLOCK: &str =
-    "synchronize it with NTP: the group uses the other members' clocks, until one more is wrong";
-const ALL_CLOCKS: &str =
-    "synchronize both clocks with NTP: delays and retention depend on the clocks of most members";
 /// Downtime after which a peer link counts as broken. A normal reconnect takes less.
 const LINK_DOWN_AFTER_S: u64 = 3;
 
@@ -61,6 +56,8 @@ pub(super) struct Finding {
     pub place: String,
     pub what: String,
     pub advice: String,
+    /// The translations of `what` and `advice`.
+    pub chinese: [String; 2],
     /// Location of the affected message, if any.
     pub message: Option<serde_json::Value>,
     /// Whether the finding requires scanning every topic, which `status` does not do.
@@ -88,12 +85,12 @@ impl Finding {
         Finding { is_doctor_only: true, ..self }
     }
 
-    pub(super) fn in_language(self, language: Language) -> Finding {
-        let text = |english: String| match language {
-            Language::En => english,
-            Language::Zh => chinese::of(&english).unwrap_or(english),
-        };
-        Finding { what: text(self.what), advice: text(self.advice), ..self }
+    pub(super) fn in_language(mut self, language: Language) -> Finding {
+        match language {
+            Language::En => {}
+            Language::Zh => [self.what, self.advice] = self.chinese.clone(),
+        }
+        self
     }
 }
 
@@ -112,11 +109,7 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     findings.extend(silence::vanished_groups(facts));
     let groups = groups(facts);
     if groups.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error) {
-        findings.push(error(
-            "cluster",
-            "no broker is registered",
-            "start the brokers, and see that their namesrvAddr names these name servers",
-        ));
+        findings.push(error("cluster", what::no_brokers(), advice::start_brokers()));
     }
     findings.extend(facts.fenced.iter().map(super::history::fenced));
     findings.extend(super::differences::between(&groups).into_iter().map(Finding::doctor_only));
@@ -147,31 +140,23 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     findings
 }
 
-pub(super) fn error(
-    place: impl Into<String>,
-    what: impl Into<String>,
-    advice: impl Into<String>,
-) -> Finding {
-    let (place, what, advice) = (place.into(), what.into(), advice.into());
-    for text in [&what, &advice] {
-        debug_assert!(chinese::of(text).is_some(), "chinese.txt lacks {text:?}");
+pub(super) fn error(place: impl Into<String>, what: Text, advice: Text) -> Finding {
+    Finding {
+        severity: Severity::Error,
+        place: place.into(),
+        what: what.english,
+        advice: advice.english,
+        chinese: [what.chinese, advice.chinese],
+        message: None,
+        is_doctor_only: false,
     }
-    Finding { severity: Severity::Error, place, what, advice, message: None, is_doctor_only: false }
 }
 
-pub(super) fn warning(
-    place: impl Into<String>,
-    what: impl Into<String>,
-    advice: impl Into<String>,
-) -> Finding {
+pub(super) fn warning(place: impl Into<String>, what: Text, advice: Text) -> Finding {
     Finding { severity: Severity::Warning, ..error(place, what, advice) }
 }
 
-pub(super) fn information(
-    place: impl Into<String>,
-    what: impl Into<String>,
-    advice: impl Into<String>,
-) -> Finding {
+pub(super) fn information(place: impl Into<String>, what: Text, advice: Text) -> Finding {
     Finding { severity: Severity::Information, ..error(place, what, advice) }
 }
 
@@ -230,28 +215,29 @@ impl<'a> Group<'a> {
 
     fn members(&self, findings: &mut Vec<Finding>) {
         if self.members.len() == 1 {
-            let what = "the group has one member: when its machine is lost, so are its messages";
-            let advice = "for data that must survive, run groups of three (dLegerPeers, addMember)";
-            findings.push(warning(self.name, what, advice));
+            findings.push(warning(self.name, what::one_member(), advice::run_three()));
         }
         if self.reported("retired").any(|is_retired| is_retired == "true") {
-            let advice =
-                format!("raftmq admin retireBrokerGroup -g {} says when it may go", self.name);
-            findings.push(information(self.name, "is retired: it takes no new messages", advice));
+            let advice = advice::finish_retirement(self.name);
+            findings.push(information(self.name, what::retired(), advice));
         }
         let unfit =
             Vec::from_iter(self.reported("raftUnfitToLead").flat_map(|names| names.split(", ")));
         for (member, (_, said)) in &self.said {
             if said.is_stopping() {
-                let what = "is stopping: it serves its clients until they have a new route";
-                let advice = "wait for drainTimeoutMs, or send a second signal";
-                findings.push(warning(self.place(*member), what, advice));
+                findings.push(warning(
+                    self.place(*member),
+                    what::stopping(),
+                    advice::wait_for_drain(),
+                ));
             } else if said.status.role == "Follower"
                 && unfit.contains(&&*MemberName(*member).to_string())
             {
-                let what = "it is not asked to lead: its disk was slow, or it has just started";
-                let advice = "if this lasts, look at its disk and at raftmq_log_sync_seconds";
-                findings.push(information(self.place(*member), what, advice));
+                findings.push(information(
+                    self.place(*member),
+                    what::unfit_to_lead(),
+                    advice::watch_syncs(),
+                ));
             }
         }
     }
@@ -266,14 +252,8 @@ impl<'a> Group<'a> {
         for &one in self.said.keys() {
             for &other in self.said.keys().filter(|other| **other > one) {
                 if misses(one, other) || misses(other, one) {
-                    let what = format!(
-                        "{} and {} run, but do not reach each other",
-                        MemberName(one),
-                        MemberName(other)
-                    );
-                    let advice = "check the network between their ports in dLegerPeers, and their keys tls.peer.*; \
-                                  their logs say what fails";
-                    findings.push(warning(self.name, what, advice));
+                    let what = what::link_down(MemberName(one), MemberName(other));
+                    findings.push(warning(self.name, what, advice::check_peer_network()));
                 }
             }
         }
@@ -313,17 +293,11 @@ impl<'a> Group<'a> {
             && !named.any(|leader| self.is_out_of_reach(leader))
             && self.voters_among(self.said.keys()) >= self.quorum()
         {
-            let what = "no member leads: the group's queues can be neither written nor read";
-            let advice = "an election takes about a second; if there is still no leader, run \
-                          raftStatus and check that the members reach each other on the ports in \
-                          dLegerPeers";
-            findings.push(error(self.name, what, advice));
+            findings.push(error(self.name, what::no_leader(), advice::wait_for_election()));
         }
         if serving > 1 {
-            let what = format!("{serving} members say that they lead in term {newest}");
-            let advice = "this must never happen: stop the clients, keep the members' directories, \
-                          and report it";
-            findings.push(error(self.name, what, advice));
+            let what = what::several_leaders(serving, newest);
+            findings.push(error(self.name, what, advice::report_bug()));
         }
     }
 
@@ -332,26 +306,24 @@ impl<'a> Group<'a> {
         for (member, (_, said)) in &self.said {
             let status = &said.status;
             if status.role.eq_ignore_ascii_case("recovering") {
-                let what = "it may have lost votes or entries, so it does not vote yet";
-                let advice = "start all other members: it needs an answer from each of them";
-                findings.push(warning(self.place(*member), what, advice));
+                findings.push(warning(
+                    self.place(*member),
+                    what::recovering(),
+                    advice::start_other_members(),
+                ));
             }
             let stalled_s =
                 said.runtime.get("raftStalledSeconds").and_then(|it| it.parse::<u64>().ok());
             if let Some(stalled_s) = stalled_s.filter(|it| *it >= STALLED_AFTER_S) {
-                let what = format!(
-                    "has stored or applied nothing for {stalled_s} s, although entries wait"
-                );
-                let advice =
-                    "its disk hangs or is full: look at dmesg, iostat and df on its machine";
-                findings.push(warning(self.place(*member), what, advice));
+                findings.push(warning(
+                    self.place(*member),
+                    what::stalled(stalled_s),
+                    advice::look_at_disk(),
+                ));
             }
             let lag = committed.saturating_sub(status.applied);
             if lag > LAG_ENTRIES {
-                let what = format!("is {lag} entries behind what its group has committed");
-                let advice = "it is catching up, or its disk or network is too slow: run this \
-                              again, the number must fall";
-                findings.push(warning(self.place(*member), what, advice));
+                findings.push(warning(self.place(*member), what::behind(lag), advice::watch_lag()));
             }
         }
     }
@@ -359,14 +331,25 @@ impl<'a> Group<'a> {
     fn clocks(&self, findings: &mut Vec<Finding>) {
         for (member, (_, said)) in &self.said {
             let of_group_ms = said.status.clock_ahead_ms;
-            let (ahead_ms, error_ms, whose, advice) = match of_group_ms.abs() > CLOCK_WRONG_MS {
-                true => (of_group_ms, 0, "what most members' clocks show", ONE_CLOCK),
-                false => (said.clock_ahead_ms, said.clock_error_ms, "this machine's", ALL_CLOCKS),
+            let is_wrong = of_group_ms.abs() > CLOCK_WRONG_MS;
+            let (ahead_ms, error_ms) = if is_wrong {
+                (of_group_ms, 0)
+            } else {
+                (said.clock_ahead_ms, said.clock_error_ms)
             };
             let apart_ms = ahead_ms.abs() - error_ms;
             if apart_ms > CLOCK_SKEW_MS {
-                let ahead = if ahead_ms > 0 { "ahead of" } else { "behind" };
-                let what = format!("its clock is {apart_ms} ms {ahead} {whose}");
+                let what = match (is_wrong, ahead_ms > 0) {
+                    (true, true) => what::clock_ahead_of_group(apart_ms),
+                    (true, false) => what::clock_behind_group(apart_ms),
+                    (false, true) => what::clock_ahead_of_here(apart_ms),
+                    (false, false) => what::clock_behind_here(apart_ms),
+                };
+                let advice = if is_wrong {
+                    advice::synchronize_clock()
+                } else {
+                    advice::synchronize_both_clocks()
+                };
                 findings.push(warning(self.place(*member), what, advice));
             }
         }
@@ -378,16 +361,12 @@ impl<'a> Group<'a> {
             let used: f64 = ratio.unwrap_or(0.0) * 100.0;
             let limit = |key: &str| said.config.get(key).and_then(|text| text.parse::<f64>().ok());
             let reaches = |key: &str| limit(key).is_some_and(|limit| used >= limit);
-            let what = format!("its disk is {used:.0} % full");
             if reaches("diskSpaceWarningLevelRatio") {
-                let what = format!("{what}: sends are refused while it leads");
-                let advice = "free space, or lower fileReservedTime or diskMaxUsedSpaceRatio to \
-                              keep fewer messages";
-                findings.push(error(self.place(*member), what, advice));
+                let what = what::disk_full(format!("{used:.0}"));
+                findings.push(error(self.place(*member), what, advice::free_space()));
             } else if reaches("diskMaxUsedSpaceRatio") {
-                let what = format!("{what}: expired segments are deleted at any hour");
-                let advice = "enlarge the disk, or lower fileReservedTime to keep fewer messages";
-                findings.push(warning(self.place(*member), what, advice));
+                let what = what::disk_filling(format!("{used:.0}"));
+                findings.push(warning(self.place(*member), what, advice::enlarge_disk()));
             }
         }
     }
@@ -398,13 +377,12 @@ impl<'a> Group<'a> {
                 |key: &str| said.runtime.get(key).and_then(|text| text.parse::<u64>().ok());
             let ago_s = figure("clientsRefusedSecondsAgo");
             let Some(ago_s) = ago_s.filter(|ago_s| *ago_s < RECENT_REJECTION_S) else { continue };
-            let what = format!(
-                "it has no room for more clients: it refused the last one {ago_s} s ago, and {} \
-                 since its start; it may have {} files open",
+            let what = what::clients_refused(
+                ago_s,
                 figure("clientsRefusedTotal").unwrap_or(1),
                 figure("openFilesLimit").unwrap_or(0),
             );
-            findings.push(warning(self.place(*member), what, CONNECTION_LIMIT_ADVICE));
+            findings.push(warning(self.place(*member), what, advice::raise_connection_limit()));
         }
     }
 
@@ -415,11 +393,11 @@ impl<'a> Group<'a> {
             self.said.values().filter_map(|(_, said)| said.runtime.get("groupsThatDisagree"));
         let groups: BTreeSet<&str> = named.flat_map(|names| names.split(',')).collect();
         for group in groups.into_iter().filter(|group| !group.is_empty()) {
-            let what =
-                format!("members of consumer group {group} subscribe to different topics or tags");
-            let advice = "give all members the same subscriptions, or those with others another group: until then \
-                          each member skips messages that only the others want";
-            findings.push(warning(self.name, what, advice));
+            findings.push(warning(
+                self.name,
+                what::subscriptions_differ(group),
+                advice::align_subscriptions(),
+            ));
         }
     }
 
@@ -431,15 +409,8 @@ impl<'a> Group<'a> {
             let wanted_ms = number(said.config.get("dedupWindowMs"));
             let (Some(now_ms), Some(wanted_ms)) = (now_ms, wanted_ms) else { continue };
             if now_ms < wanted_ms {
-                let what = format!(
-                    "it recognises copies of a message for {} s only, and not for {} s (dedupWindowMs): it has too \
-                     many keys",
-                    now_ms / 1000,
-                    wanted_ms / 1000
-                );
-                let advice =
-                    "raise dedupKeysMax, about 70 bytes of memory each, or lower dedupWindowMs";
-                findings.push(warning(self.place(*member), what, advice));
+                let what = what::dedup_window_short(now_ms / 1000, wanted_ms / 1000);
+                findings.push(warning(self.place(*member), what, advice::raise_dedup_keys()));
             }
         }
     }
@@ -471,9 +442,8 @@ impl<'a> Group<'a> {
                     .iter()
                     .map(|(value, members)| format!("{key}={value} on {}", members.join(", ")))
                     .collect();
-                let what = format!("members are configured differently: {}", each.join("; "));
-                let advice = "make their files equal and restart the members one after the other";
-                findings.push(warning(self.name, what, advice));
+                let what = what::files_differ(each.join("; "));
+                findings.push(warning(self.name, what, advice::align_files()));
             }
         }
     }
@@ -495,17 +465,13 @@ impl<'a> Group<'a> {
         findings.push(match earlier.is_empty() {
             true => information(
                 self.name,
-                format!(
-                    "all members know feature level {newest}, and the group is at {group_level}: it can \
-                     still go back to the earlier version"
-                ),
-                "the leader raises it after featureLevelRaiseAfterMs; raftmq admin \
-                 raiseFeatureLevel does so at once",
+                what::can_roll_back(newest, group_level),
+                advice::raise_level(),
             ),
             false => information(
                 self.name,
-                format!("an earlier version runs on {}", earlier.join(", ")),
-                "upgrade the other members too: features of the newer version wait for them",
+                what::earlier_version(earlier.join(", ")),
+                advice::finish_upgrade(),
             ),
         });
     }

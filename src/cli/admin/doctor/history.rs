@@ -3,15 +3,12 @@
 use std::collections::BTreeSet;
 
 use super::examine::{Finding, Group, error, warning};
-
-const CHOOSE: &str = "compare the directories with raftmq inspect, stop the members that are not \
-                      wanted, and move their directories aside";
+use super::text::{advice, what};
 
 /// Returns the finding for a fenced broker, which a name server excludes from the routes.
 pub(super) fn fenced((name, address): &(String, String)) -> Finding {
-    let what = "is fenced: its log belongs to another history than the group in the routes";
-    let advice = "keep its directory: it may be the last copy. raftmq inspect --lost-after exports its messages. If the \
-                  other history was abandoned, run forgetHistory and restart it, or raftmq recover --unfence";
+    let what = what::fenced();
+    let advice = advice::keep_fenced_directory();
     warning(format!("{name} ({address})"), what, advice)
 }
 
@@ -19,13 +16,19 @@ impl Group<'_> {
     pub(super) fn histories(&self, findings: &mut Vec<Finding>) {
         // Two name servers may each list a different history.
         let ids: BTreeSet<&str> = self.reported("raftHistory").map(String::as_str).collect();
-        if ids.len() > 1 {
-            let what = format!("has the histories {}", Vec::from_iter(ids).join(" and "));
-            findings.push(error(self.name, what, CHOOSE));
+        if let [first, others @ ..] = &Vec::from_iter(ids)[..]
+            && !others.is_empty()
+        {
+            let others = others.join(" and ");
+            let what = what::several_histories(first, others);
+            findings.push(error(self.name, what, advice::choose_history()));
         }
         if let Some(members) = self.reported("raftOtherHistory").next() {
-            let what = format!("refuses {members}, whose log belongs to another history");
-            findings.push(warning(self.name, what, CHOOSE));
+            findings.push(warning(
+                self.name,
+                what::other_history(members),
+                advice::choose_history(),
+            ));
         }
     }
 }
@@ -49,7 +52,7 @@ mod tests {
             findings
         };
         assert_eq!(found(&says("1f"), &says("1f")), []);
-        let two = error("a", "has the histories 1f and 2e", CHOOSE);
+        let two = error("a", what::several_histories("1f", "2e"), advice::choose_history());
         assert_eq!(found(&says("1f"), &says("2e")), [two]);
     }
 }

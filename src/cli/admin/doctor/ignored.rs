@@ -2,14 +2,14 @@
 
 use super::BrokerReport;
 use super::examine::{Finding, Group, error, warning};
+use super::text::{advice, what};
 
 impl Group<'_> {
     pub(super) fn ignored(&self, findings: &mut Vec<Finding>) {
         for (member, (_, said)) in &self.said {
             if let Some(keys) = listed(said, "misreadSwitches") {
-                let what =
-                    format!("its file seems to switch these on, but they count as false: {keys}");
-                let advice = "write only true after the equals sign, without quotes or a comment, and restart it";
+                let what = what::misread_switches(keys);
+                let advice = advice::write_true();
                 // Without accounts, everybody has full access.
                 let finding =
                     if keys.split(',').any(|key| key.starts_with("auth") || key.starts_with("acl"))
@@ -21,22 +21,22 @@ impl Group<'_> {
                 findings.push(finding(self.place(*member), what, advice));
             }
             if let Some(keys) = listed(said, "costlyIgnoredKeys") {
-                let what = format!(
-                    "its file has keys about storing messages that are not in force: {keys}"
-                );
-                let advice = "its log says why at each start: correct or remove the keys, and see that its disk holds \
-                              the messages of fileReservedTime";
-                findings.push(warning(self.place(*member), what, advice));
+                findings.push(warning(
+                    self.place(*member),
+                    what::ignored_keys(keys),
+                    advice::correct_keys(),
+                ));
             }
         }
         let mut members = self.said.values();
         if let Some(attributes) =
             members.find_map(|(_, said)| listed(said, "ignoredTopicAttributes"))
         {
-            let what = format!("topics have attributes without effect: {attributes}");
-            let advice = "reserve.time and cleanup.policy count once they are set again with raftmq admin \
-                          updateTopic -a +KEY=VALUE; remove an attribute with -a -KEY";
-            findings.push(warning(self.name, what, advice));
+            findings.push(warning(
+                self.name,
+                what::ignored_attributes(attributes),
+                advice::set_attributes_again(),
+            ));
         }
     }
 }

@@ -3,6 +3,7 @@
 use raftmq_base::member_name::MemberName;
 
 use super::examine::{Finding, Group, information, warning};
+use super::text::{Text, advice, what};
 
 /// Absence after which replacing a member is advised. A reboot takes less.
 const GONE_AFTER_S: u64 = 15 * 60;
@@ -49,49 +50,32 @@ impl Group<'_> {
             else {
                 continue;
             };
-            let what = format!(
-                "is a standby, and lacks the last {:.1} s of the log",
-                behind_ms as f64 / 1_000.0
-            );
+            let what = what::standby_behind(format!("{:.1}", behind_ms as f64 / 1_000.0));
             findings.push(match behind_ms < STANDBY_LAG_MAX_MS {
-                true => information(
-                    self.place(member),
-                    what,
-                    "so much would be lost with the voters' site",
-                ),
-                false => warning(
-                    self.place(member),
-                    what,
-                    "check the standby, and the network between the sites",
-                ),
+                true => information(self.place(member), what, advice::accept_standby_lag()),
+                false => warning(self.place(member), what, advice::check_standby()),
             });
         }
     }
 
     pub(super) fn change(&self, findings: &mut Vec<Finding>) {
         if let Some(goal) = self.reported("raftMembersGoal").next() {
-            let what = format!("its members are changing to {goal}");
-            let advice = "raftStatus shows how far the learners are; removeMember with a learner's \
-                          name takes the change back";
-            findings.push(information(self.name, what, advice));
+            findings.push(information(
+                self.name,
+                what::members_changing(goal),
+                advice::watch_learners(),
+            ));
         }
     }
 
     /// Returns replacement advice for a voter that has been absent for a long time.
-    pub(super) fn replacement(&self, member: u64) -> Option<String> {
+    pub(super) fn replacement(&self, member: u64) -> Option<Text> {
         let name = MemberName(member);
         let key = format!("raftAbsentSeconds.{name}");
         let absent_s: u64 = self.reported(&key).filter_map(|text| text.parse().ok()).max()?;
         let new = self.reported("raftUnusedName").next()?;
-        (absent_s >= GONE_AFTER_S && !self.is_learner(member)).then(|| {
-            format!(
-                "it has been gone for {} minutes; if its machine is lost, start {new} with \
-                 raftJoinsGroup=true and run raftmq admin replaceMember -g {} -m {name} --with \
-                 {new}-HOST:PORT",
-                absent_s / 60,
-                self.name
-            )
-        })
+        (absent_s >= GONE_AFTER_S && !self.is_learner(member))
+            .then(|| advice::replace_member(absent_s / 60, new, self.name, name))
     }
 }
 
@@ -111,8 +95,8 @@ mod tests {
         let leader = BrokerReport { runtime, ..BrokerReport::default() };
         let said = [(1, ("host:1", &leader))].into();
         let group = Group { name: "a", said, silent: Vec::new(), members: (1..=5).collect() };
-        assert_eq!(group.replacement(2), None);
-        let advice = group.replacement(3).unwrap();
+        assert!(group.replacement(2).is_none());
+        let advice = group.replacement(3).unwrap().english;
         assert!(advice.contains("gone for 16 minutes"), "{advice}");
         assert!(advice.ends_with("replaceMember -g a -m n2 --with n5-HOST:PORT"), "{advice}");
     }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::examine::{Finding, Group, error, information, warning};
+use super::text::{advice, what};
 
 /// Consumer group, topic, queue, offset, and the seconds for which the group has been stuck there.
 pub(super) type Stuck = (String, String, i32, i64, u64);
@@ -48,29 +49,18 @@ impl Group<'_> {
         let name = self.name;
         for (member, (_, said)) in &self.said {
             for (group, topic, queue_id, offset, stood_s) in &said.stuck {
-                let what = format!(
-                    "consumer group {group} has not got past the message at offset {offset} of {topic}, queue \
-                     {queue_id}, for {stood_s} s: the later ones wait"
-                );
-                let advice = format!(
-                    "look at it with raftmq admin queryMsgByOffset -t {topic} -b {name} -i {queue_id} -o {offset}, and \
-                     mend the consumer; resetOffsetByTime with a queue and an offset passes it"
-                );
+                let what = what::consumer_stuck(group, offset, topic, queue_id, stood_s);
+                let advice = advice::look_at_message(topic, name, queue_id, offset);
                 let message = json!({"topic": topic, "brokerName": name, "queueId": queue_id, "offset": offset});
                 findings.push(Finding { message: Some(message), ..warning(name, what, advice) });
             }
             if let Some(why) = said.unchecked.as_ref().filter(|_| said.status.serving) {
-                let what = format!("its topics and users were not looked at: {why}");
-                findings.push(
-                    information(name, what, "that takes the right List on all topics and groups")
-                        .doctor_only(),
-                );
+                let what = what::unchecked(why);
+                findings.push(information(name, what, advice::grant_list()).doctor_only());
             }
             for (topic, queue_id, why) in &said.unreadable {
-                let what =
-                    format!("cannot read the newest message of {topic}, queue {queue_id}: {why}");
-                let advice = "the member now asks its peers for a sound copy: run this again. If it stays, start the \
-                              other members, or see raftmq inspect";
+                let what = what::unreadable(topic, queue_id, why);
+                let advice = advice::wait_for_repair();
                 let place = self.place(*member);
                 let finding = if said.status.serving {
                     error(place, what, advice)

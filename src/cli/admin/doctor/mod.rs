@@ -6,7 +6,6 @@
 
 mod access;
 mod address;
-mod chinese;
 mod differences;
 mod examine;
 mod history;
@@ -17,6 +16,7 @@ mod retention;
 mod silence;
 pub(super) mod status;
 mod storage;
+mod text;
 pub(super) mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,7 +50,7 @@ struct ClusterState {
     /// Brokers that disappeared from a name server without a clean shutdown.
     ended: Vec<EndedBroker>,
     /// The groups whose address was dialed, each with what was wrong there.
-    dialed: BTreeMap<String, Option<String>>,
+    dialed: BTreeMap<String, Option<text::Text>>,
 }
 
 /// A broker, possibly known only through its peers.

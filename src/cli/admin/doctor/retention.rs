@@ -2,6 +2,7 @@
 
 use super::BrokerReport;
 use super::examine::{Finding, Group, information, warning};
+use super::text::{advice, what};
 use crate::common::profile::Reported;
 
 impl BrokerReport {
@@ -34,22 +35,15 @@ pub(super) fn compare(groups: &[Group<'_>]) -> Vec<Finding> {
             .into_iter()
             .map(|(key, file, value)| (key, value, file));
         for (key, value, file) in in_effect.shortened_by(in_file).into_iter().chain(shorter) {
-            let what = format!("{key}={value} is in effect, and the leader's file has {file}");
-            let advice = "write the value into all files, or change it with updateBrokerConfig";
-            findings.push(information(*name, what, advice).doctor_only());
+            let what = what::file_overridden(key, value, file);
+            findings.push(information(*name, what, advice::write_setting()).doctor_only());
         }
         let others = leaders.iter().filter(|(_, other)| said.shares_topics_with(other));
         let longest = others
             .fold(in_effect, |kept, (_, it)| kept.merge_max_retention(it.settings().in_effect()));
         for (key, longer, own) in longest.shortened_by(in_effect) {
-            let what = format!(
-                "keeps less than a group with the same topics: {key}={own} instead of {longer}"
-            );
-            findings.push(warning(
-                *name,
-                what,
-                "set it for the whole cluster with updateBrokerConfig -c",
-            ));
+            let what = what::keeps_less(key, own, longer);
+            findings.push(warning(*name, what, advice::align_retention()));
         }
     }
     findings

@@ -10,18 +10,7 @@ use rustix::io::Errno;
 
 use super::ClusterState;
 use super::examine::{Finding, Group, error, warning};
-
-const START_IT: &str = "start it; its own log says why it ended";
-const OR_RECOVER: &str = "If a majority is lost for good, see raftmq recover";
-const FROZEN: &str = "its process is frozen or overloaded, or the network drops its packets: look at its machine, and \
-                      kill a frozen process";
-const SIGN: &str =
-    "set RAFTMQ_ACCESS_KEY and RAFTMQ_SECRET_KEY to a user with the right Get on the cluster";
-const TRUST: &str = "see that --tls and --tlsTrustCertPath fit its keys tls.server.*, and that its certificate is valid";
-pub(super) const SENDS_AWAY: &str =
-    "closes new connections at once: it has no room for more clients, or takes only TLS";
-pub(super) const ROOM_OR_TLS: &str = "with tls.server.mode=enforcing, add --tls; otherwise raise the hard limit on open \
-                                      files (LimitNOFILE of systemd, ulimit -Hn) or serverConnectionsMax";
+use super::text::{Text, advice, what};
 
 /// Likely cause of a failed request, inferred from the error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,17 +44,13 @@ impl Cause {
     }
 
     /// Returns the problem and the advice if the cause implies that the server is running.
-    fn of_running(self, why: &str) -> Option<(String, &'static str)> {
+    fn of_running(self, why: &str) -> Option<(Text, Text)> {
         Some(match self {
             Cause::NotRunning | Cause::NoAnswerInTime => return None,
-            Cause::SendsAway => (SENDS_AWAY.to_owned(), ROOM_OR_TLS),
-            Cause::Tls => (format!("runs, but TLS fails: {why}"), TRUST),
-            Cause::RefusesUser => (format!("runs, but refuses this user: {why}"), SIGN),
-            Cause::HasNoJudge => (
-                "runs, but has no broker that can check a signature: none is registered, or a majority is missing"
-                    .to_owned(),
-                "start the brokers. To see more, sign with the keys of innerClientAuthenticationCredentials",
-            ),
+            Cause::SendsAway => (what::closes_connections(), advice::add_tls_or_room()),
+            Cause::Tls => (what::tls_fails(why), advice::check_trust()),
+            Cause::RefusesUser => (what::refuses_user(why), advice::sign()),
+            Cause::HasNoJudge => (what::cannot_check_signatures(), advice::start_brokers_or_sign()),
         })
     }
 }
@@ -77,12 +62,11 @@ pub(super) fn name_servers(facts: &ClusterState) -> Vec<Finding> {
     let finding = |(address, why): (&String, &String)| {
         let (place, cause) = (format!("name server {address}"), Cause::of(why));
         let advice = match (cause, all) {
-            (Cause::NoAnswerInTime, _) => FROZEN,
-            (_, true) => "start it: clients cannot find brokers without a name server",
-            (_, false) => "start it, or take it out of namesrvAddr everywhere",
+            (Cause::NoAnswerInTime, _) => advice::look_for_freeze(),
+            (_, true) => advice::start_name_server(),
+            (_, false) => advice::start_or_remove_name_server(),
         };
-        let (what, advice) =
-            cause.of_running(why).unwrap_or((format!("does not answer: {why}"), advice));
+        let (what, advice) = cause.of_running(why).unwrap_or((what::no_answer(why), advice));
         if all { error(place, what, advice) } else { warning(place, what, advice) }
     };
     silent.map(finding).collect()
@@ -99,26 +83,16 @@ pub(super) fn vanished_groups(facts: &ClusterState) -> Vec<Finding> {
     }
     groups.retain(|name, _| !facts.brokers.values().any(|broker| broker.group == *name));
     let finding = |ended: &EndedBroker| {
-        let advice = ended.last_words.as_ref().map_or(START_IT.to_owned(), after_last_words);
-        let what = "no member is left, and not all have stopped in order: its queues are out of the routes";
+        let advice = ended.last_words.as_ref().map_or(advice::start_it(), after_last_words);
+        let what = what::group_gone();
         error(format!("{} ({})", ended.broker_name, ended.address), what, advice)
     };
     groups.into_values().map(finding).collect()
 }
 
-fn after_last_words(ExitReport { exit_code, reason, .. }: &ExitReport) -> String {
-    let cause = match exit_code {
-        2 => "a sync of its disk failed",
-        3 => "its log is damaged",
-        4 => "its disk is full",
-        5 => "its disk refused a read or a write",
-        6 => "its directory is another member's",
-        7 => "another process uses its directory",
-        8 => "a newer version has written its directory",
-        9 => "a page of its disk cannot be read",
-        _ => "it cannot start",
-    };
-    format!("it ended with exit code {exit_code}, because {cause}: {reason}")
+fn after_last_words(ExitReport { exit_code, reason, .. }: &ExitReport) -> Text {
+    let cause = super::text::exit_cause(*exit_code, reason);
+    advice::ended(exit_code, cause)
 }
 
 impl Group<'_> {
@@ -138,16 +112,16 @@ impl Group<'_> {
             && heard.any(|name| MemberName::parse(name) == Some(MemberName(member)))
     }
 
-    fn advice_for(&self, facts: &ClusterState, member: u64, cause: Option<Cause>) -> String {
+    fn advice_for(&self, facts: &ClusterState, member: u64, cause: Option<Cause>) -> Text {
         let own = facts.ended.iter().filter(|ended| ended.broker_name == self.name);
         let words =
             own.filter_map(|ended| ended.last_words.as_ref()).find(|it| it.member == member);
         match (cause, words) {
             (Some(Cause::NoAnswerInTime), _) => {
-                self.replacement(member).unwrap_or(FROZEN.to_owned())
+                self.replacement(member).unwrap_or(advice::look_for_freeze())
             }
             (_, Some(words)) => after_last_words(words),
-            (_, None) => self.replacement(member).unwrap_or(START_IT.to_owned()),
+            (_, None) => self.replacement(member).unwrap_or(advice::start_it()),
         }
     }
 
@@ -155,9 +129,13 @@ impl Group<'_> {
         if self.said.is_empty() {
             for (address, why) in &self.silent {
                 let cause = Cause::of(why);
-                let advice = if cause == Cause::NoAnswerInTime { FROZEN } else { START_IT };
+                let advice = if cause == Cause::NoAnswerInTime {
+                    advice::look_for_freeze()
+                } else {
+                    advice::start_it()
+                };
                 let (what, advice) =
-                    cause.of_running(why).unwrap_or((format!("does not answer: {why}"), advice));
+                    cause.of_running(why).unwrap_or((what::no_answer(why), advice));
                 findings.push(error(format!("{} ({address})", self.name), what, advice));
             }
             return;
@@ -175,24 +153,19 @@ impl Group<'_> {
                 continue;
             }
             if self.is_out_of_reach(member) {
-                let what = "runs, and its peers hear it, but this machine does not reach it";
-                let advice =
-                    "check the network between this machine and its listenPort, and its brokerIP1";
-                findings.push(warning(place, what, advice));
+                findings.push(warning(place, what::out_of_reach(), advice::check_client_network()));
                 continue;
             }
             let advice = self.advice_for(facts, member, why.map(Cause::of));
             findings.push(if self.is_standby(member) {
-                warning(place, "is a standby, and does not answer", advice)
+                warning(place, what::standby_down(), advice)
             } else if left >= quorum {
                 let all = self.voters_among(self.members.iter());
-                let what = format!(
-                    "does not answer: {left} of {all} members are left, and a majority needs {quorum}"
-                );
+                let what = what::member_down(left, all, quorum);
                 warning(place, what, advice)
             } else {
-                let what = "does not answer, and a majority is missing: sends are refused";
-                error(place, what, format!("{advice}. {OR_RECOVER}"))
+                let what = what::majority_down();
+                error(place, what, advice::or_recover(advice))
             });
         }
     }
@@ -211,10 +184,13 @@ mod tests {
     fn doctor_advice_matches_the_cause_of_a_name_server_error() {
         for (why, advice) in [
             (format!("ns:1 answered code 1: {NO_AUTHORIZING_BROKER}"), "start the brokers"),
-            ("ns:1 answered code 16: no signature".to_owned(), SIGN),
-            ("ns:1: cannot connect to ns:1: the TLS handshake failed: expired".to_owned(), TRUST),
-            (format!("ns:1: {}", InvokeError::Closed), ROOM_OR_TLS),
-            (format!("ns:1: {}", InvokeError::Timeout), FROZEN),
+            ("ns:1 answered code 16: no signature".to_owned(), &advice::sign().english),
+            (
+                "ns:1: cannot connect to ns:1: the TLS handshake failed: expired".to_owned(),
+                &advice::check_trust().english,
+            ),
+            (format!("ns:1: {}", InvokeError::Closed), &advice::add_tls_or_room().english),
+            (format!("ns:1: {}", InvokeError::Timeout), &advice::look_for_freeze().english),
         ] {
             let facts = ClusterState {
                 name_servers: vec![("ns:1".to_owned(), Some(why))],
@@ -255,7 +231,7 @@ mod tests {
                 advice.ends_with(fatal.advice()) && !advice.contains("cannot start"),
                 "{advice}"
             );
-            assert!(!super::super::chinese::of(&advice).unwrap().contains(fatal.advice()));
+            assert!(!one(&facts).chinese[1].contains(fatal.advice()));
             facts.brokers.clear();
             assert_eq!(examine(&facts)[0].advice, advice, "also when the whole group is gone");
         }

@@ -276,6 +276,7 @@ mod tests {
             place: text("b n1 (h:1)"),
             what: text(what),
             advice: text("mend it"),
+            chinese: Default::default(),
             message: None,
             is_doctor_only: false,
         }

@@ -1,6 +1,7 @@
 //! Findings about a group's directories, its archive and its encryption.
 
 use super::examine::{Finding, Group, error, information, warning};
+use super::text::{advice, what};
 
 /// Archive lag, in intervals and seconds, at which the archive is reported as falling behind.
 const BEHIND_INTERVALS: u64 = 3;
@@ -17,20 +18,21 @@ impl Group<'_> {
             let fact = |key: &str| said.runtime.get(key);
             let number = |key: &str| fact(key).and_then(|text| text.parse::<u64>().ok());
             if let Some(directories) = fact("unusedDirectories") {
-                let what = format!("it cannot write to {directories}");
-                let advice = "mount the disk or correct its permissions, and restart the member";
-                findings.push(warning(place(), what, advice));
+                findings.push(warning(
+                    place(),
+                    what::unwritable(directories),
+                    advice::mount_disk(),
+                ));
             }
             if let Some(holding) = fact("retentionHeldBy") {
-                let what =
-                    format!("its disk fills, because the oldest segment stays for {holding}");
-                findings.push(warning(place(), what, "do that, or enlarge the disk"));
+                findings.push(warning(
+                    place(),
+                    what::retention_held(holding),
+                    advice::release_or_enlarge(),
+                ));
             }
             if fact("lacksArchive").is_some_and(|it| it == "true") {
-                let what =
-                    "its file names no archive, so the backup stops while it leads".to_owned();
-                let advice = "give it the tieredStoreFilePath or objectStoreBucket of the others, and restart it";
-                findings.push(warning(place(), what, advice));
+                findings.push(warning(place(), what::archive_not_set(), advice::set_archive()));
             }
             if let Some(run) = self.reported("archiveRun").next()
                 && let Some(run_s) =
@@ -39,101 +41,78 @@ impl Group<'_> {
                 && fact("archiveFailure").or(fact("archiveRun")).is_none()
                 && fact("archiveRuns").is_none_or(|runs| !runs.contains(run))
             {
-                let what =
-                    format!("it has another archive than the leader: run {run} is not there");
-                let advice = "give all members the same tieredStoreFilePath or objectStoreBucket, and check their mounts";
-                findings.push(warning(place(), what, advice));
+                findings.push(warning(place(), what::other_archive(run), advice::align_archives()));
             }
             if fact("rehearsal").is_some() {
-                let what = "it is a rehearsal of a restore, so nothing that it takes is archived"
-                    .to_owned();
-                findings.push(warning(
-                    place(),
-                    what,
-                    "for real use, restore again without --rehearse",
-                ));
+                findings.push(warning(place(), what::rehearsal(), advice::restore_for_real()));
             }
             let limit_s = |intervals: u64| {
                 intervals * number("archiveIntervalMs").unwrap_or(0) / 1_000 + BEHIND_SECONDS
             };
             let behind_s = number("archiveBehindSeconds");
             if let Some(failure) = fact("archiveFailure") {
-                let advice = "mend the store or the keys objectStore* and tieredStoreFilePath: until then a restore \
-                              lacks the newest entries";
-                findings.push(warning(
-                    place(),
-                    format!("it cannot use the archive: {failure}"),
-                    advice,
-                ));
+                let advice = advice::repair_archive();
+                findings.push(warning(place(), what::archive_fails(failure), advice));
             }
             if let Some(behind_s) =
                 behind_s.filter(|behind_s| *behind_s > limit_s(BEHIND_INTERVALS))
             {
                 let behind_mib = number("archiveBehindBytes").unwrap_or(0) >> 20;
-                let what = format!("the archive is {behind_s} s and {behind_mib} MiB behind");
-                let advice = "see that the store takes data as fast as it is sent: segments stay on the disks meanwhile";
-                findings.push(warning(place(), what, advice));
+                let what = what::archive_behind(behind_s, behind_mib);
+                findings.push(warning(place(), what, advice::speed_up_archive()));
             }
             if let Some(unseen_s) =
                 number("archiveUnseenSeconds").filter(|it| *it > limit_s(UNSEEN_INTERVALS))
             {
-                let what = format!("it has not read from the archive for {unseen_s} s");
-                findings.push(warning(place(), what, "see whether the store or its mount hangs"));
-            }
-            if let Some(flaw) = fact("archiveDamage") {
-                let what =
-                    format!("an archived object is lost, and the log no longer has it: {flaw}");
-                findings.push(error(
-                    place(),
-                    what,
-                    "raftmq backup verify names all such objects and their messages",
-                ));
-            }
-            if let Some(failure) = fact("archiveReadFailure") {
-                let what = format!("it cannot read archived messages: {failure}");
-                let advice =
-                    "mend the store or this member's settings: consumers of those messages wait";
-                findings.push(error(place(), what, advice));
-            } else if let Some(bytes) = number("tieredUnindexedBytes") {
-                let what =
-                    format!("it still has to index {} MiB of the archive", bytes.div_ceil(1 << 20));
-                let advice =
-                    "let another member lead until then: this one cannot serve those messages";
-                findings.push(information(place(), what, advice));
-            }
-            if let Some(obstacle) = fact("tieredObstacle") {
-                let what = format!("archived segments stay on the disks: {obstacle}");
-                let advice = "give all members the same archive and the newest feature level, before the disks fill";
-                findings.push(warning(place(), what, advice));
-            }
-            if let Some(key) = fact("encryptionExposedTo") {
-                let what = format!("the retired key {key} opens the key in use");
-                findings.push(error(
-                    place(),
-                    what,
-                    "upgrade all members, then replace the master key",
-                ));
-            }
-            if let Some(failure) = fact("encryptionFileFailure") {
-                let what = format!("it cannot renew its keys: {failure}");
                 findings.push(warning(
                     place(),
-                    what,
-                    "correct the file: the member will not start with it",
+                    what::archive_unseen(unseen_s),
+                    advice::check_archive_mount(),
+                ));
+            }
+            if let Some(flaw) = fact("archiveDamage") {
+                findings.push(error(place(), what::archive_damaged(flaw), advice::verify_backup()));
+            }
+            if let Some(failure) = fact("archiveReadFailure") {
+                findings.push(error(
+                    place(),
+                    what::archive_unreadable(failure),
+                    advice::repair_archive_reads(),
+                ));
+            } else if let Some(bytes) = number("tieredUnindexedBytes") {
+                let what = what::archive_unindexed(bytes.div_ceil(1 << 20));
+                findings.push(information(place(), what, advice::lead_elsewhere()));
+            }
+            if let Some(obstacle) = fact("tieredObstacle") {
+                findings.push(warning(
+                    place(),
+                    what::offload_blocked(obstacle),
+                    advice::allow_offload(),
+                ));
+            }
+            if let Some(key) = fact("encryptionExposedTo") {
+                findings.push(error(place(), what::key_exposed(key), advice::replace_master_key()));
+            }
+            if let Some(failure) = fact("encryptionFileFailure") {
+                findings.push(warning(
+                    place(),
+                    what::key_file_fails(failure),
+                    advice::correct_key_file(),
                 ));
             }
             if let Some(obstacle) = fact("encryptionObstacle") {
-                let what =
-                    format!("the group does not encrypt as its leader is configured: {obstacle}");
-                let advice = "give all members the same key file and the newest feature level";
-                findings.push(warning(place(), what, advice));
+                findings.push(warning(
+                    place(),
+                    what::encryption_blocked(obstacle),
+                    advice::align_key_files(),
+                ));
             } else if let Some(key) =
                 fact("encryptionFileKey").filter(|key| fact("encryptionKey") != Some(key))
             {
-                let what =
-                    format!("its key file begins with key {key}, which the group does not use");
-                let advice = "give all members the same key file and the newest feature level";
-                findings.push(warning(place(), what, advice).doctor_only());
+                findings.push(
+                    warning(place(), what::unused_key(key), advice::align_key_files())
+                        .doctor_only(),
+                );
             }
         }
     }

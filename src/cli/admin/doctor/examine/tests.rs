@@ -7,7 +7,6 @@ use raftmq_protocol::body::{RaftPeer, RaftStatus};
 
 use rustix::io::Errno;
 
-use super::super::silence::{ROOM_OR_TLS, SENDS_AWAY};
 use super::*;
 
 fn said(member: u64, leads: bool) -> BrokerReport {
@@ -115,12 +114,17 @@ fn a_broker_that_closes_connections_is_not_diagnosed_as_down() {
     }
     let finding = one(&facts);
     assert_eq!((finding.severity, finding.place.as_str()), (Severity::Warning, "g n2"));
-    assert_eq!((finding.what.as_str(), finding.advice.as_str()), (SENDS_AWAY, ROOM_OR_TLS));
+    assert_eq!(
+        (finding.what, finding.advice),
+        (what::closes_connections().english, advice::add_tls_or_room().english)
+    );
     let reset = std::io::Error::from(Errno::CONNRESET);
     for broker in facts.brokers.values_mut() {
         broker.said = Err(format!("h:3: cannot connect to h:3: {reset}"));
     }
-    assert!(examine(&facts).iter().all(|finding| finding.what == SENDS_AWAY));
+    assert!(
+        examine(&facts).iter().all(|finding| finding.what == what::closes_connections().english)
+    );
 }
 
 #[test]

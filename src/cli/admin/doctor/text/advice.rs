@@ -1,0 +1,236 @@
+//! What `doctor` advises. The Chinese is model-written.
+
+texts! {
+    or_recover(advice):
+        "{advice}. If a majority is lost for good, see raftmq recover",
+        "{advice}。如果多数成员已永久丢失，请参阅 raftmq recover";
+    ended(exit_code, cause):
+        "it ended with exit code {exit_code}, because {cause}",
+        "进程以退出码 {exit_code} 结束，原因是{cause}";
+    start_it():
+        "start it; its own log says why it ended",
+        "请启动它；它的日志记录了结束的原因";
+    look_for_freeze():
+        "its process is frozen or overloaded, or the network drops its packets: look at its machine, and kill a \
+         frozen process",
+        "进程已冻结或过载，或者网络在丢包：请检查该机器，并终止冻结的进程";
+    sign():
+        "set RAFTMQ_ACCESS_KEY and RAFTMQ_SECRET_KEY to a user with the right Get on the cluster",
+        "请将 RAFTMQ_ACCESS_KEY 和 RAFTMQ_SECRET_KEY 设为拥有集群 Get 权限的用户";
+    check_trust():
+        "see that --tls and --tlsTrustCertPath fit its keys tls.server.*, and that its certificate is valid",
+        "请确认 --tls 和 --tlsTrustCertPath 与其 tls.server.* 配置相符，且证书有效";
+    add_tls_or_room():
+        "with tls.server.mode=enforcing, add --tls; otherwise raise the hard limit on open files (LimitNOFILE of \
+         systemd, ulimit -Hn) or serverConnectionsMax",
+        "若设置了 tls.server.mode=enforcing，请加上 --tls；否则请提高打开文件数的硬限制（systemd 的 LimitNOFILE、ulimit -Hn）或 \
+         serverConnectionsMax";
+    start_brokers_or_sign():
+        "start the brokers. To see more, sign with the keys of innerClientAuthenticationCredentials",
+        "请启动 Broker。如需更多信息，请使用 innerClientAuthenticationCredentials 的密钥签名";
+    start_name_server():
+        "start it: clients cannot find brokers without a name server",
+        "请启动它：没有 NameServer，客户端找不到 Broker";
+    start_or_remove_name_server():
+        "start it, or take it out of namesrvAddr everywhere",
+        "请启动它，或将它从所有 namesrvAddr 中移除";
+    start_brokers():
+        "start the brokers, and see that their namesrvAddr names these name servers",
+        "请启动 Broker，并确认其 namesrvAddr 指向这些 NameServer";
+    run_three():
+        "for data that must survive, run groups of three (dLegerPeers, addMember)",
+        "对不能丢失的数据，请使用三个成员的组（dLegerPeers、addMember）";
+    finish_retirement(group):
+        "raftmq admin retireBrokerGroup -g {group} says when it may go",
+        "raftmq admin retireBrokerGroup -g {group} 会告知何时可以下线";
+    wait_for_drain():
+        "wait for drainTimeoutMs, or send a second signal",
+        "请等待 drainTimeoutMs，或再发送一次信号";
+    watch_syncs():
+        "if this lasts, look at its disk and at raftmq_log_sync_seconds",
+        "若持续如此，请检查其磁盘和 raftmq_log_sync_seconds";
+    check_peer_network():
+        "check the network between their ports in dLegerPeers, and their keys tls.peer.*; their logs say what fails",
+        "请检查 dLegerPeers 中各端口之间的网络以及 tls.peer.* 配置；日志记录了失败的原因";
+    wait_for_election():
+        "an election takes about a second; if there is still no leader, run raftStatus and check that the members \
+         reach each other on the ports in dLegerPeers",
+        "选举约需一秒；若仍没有主节点，请运行 raftStatus，并检查成员之间能否通过 dLegerPeers 中的端口连接";
+    report_bug():
+        "this must never happen: stop the clients, keep the members' directories, and report it",
+        "这种情况绝不应发生：请停止客户端，保留各成员的目录，并报告此问题";
+    start_other_members():
+        "start all other members: it needs an answer from each of them",
+        "请启动其他所有成员：它需要每个成员的答复";
+    watch_lag():
+        "it is catching up, or its disk or network is too slow: run this again, the number must fall",
+        "它正在追赶，或其磁盘或网络太慢：请再次运行，该数字应当下降";
+    synchronize_clock():
+        "synchronize it with NTP: the group uses the other members' clocks, until one more is wrong",
+        "请用 NTP 同步：在另一个时钟也出错之前，该组使用其他成员的时钟";
+    synchronize_both_clocks():
+        "synchronize both clocks with NTP: delays and retention depend on the clocks of most members",
+        "请用 NTP 同步这两个时钟：延时和保留期取决于多数成员的时钟";
+    free_space():
+        "free space, or lower fileReservedTime or diskMaxUsedSpaceRatio to keep fewer messages",
+        "请释放空间，或调低 fileReservedTime 或 diskMaxUsedSpaceRatio 以少保留消息";
+    enlarge_disk():
+        "enlarge the disk, or lower fileReservedTime to keep fewer messages",
+        "请扩容磁盘，或调低 fileReservedTime 以少保留消息";
+    raise_connection_limit():
+        "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or serverConnectionsMax, or \
+         spread the clients over more groups",
+        "请提高打开文件数的硬限制（systemd 的 LimitNOFILE、ulimit -Hn）或 serverConnectionsMax，或将客户端分散到更多的组";
+    align_subscriptions():
+        "give all members the same subscriptions, or those with others another group: until then each member skips \
+         messages that only the others want",
+        "请让所有成员的订阅一致，或为订阅不同的成员使用另一个消费组：在此之前，每个成员都会跳过只有其他成员需要的消息";
+    raise_dedup_keys():
+        "raise dedupKeysMax, about 70 bytes of memory each, or lower dedupWindowMs",
+        "请调高 dedupKeysMax（每个约占 70 字节内存），或调低 dedupWindowMs";
+    align_files():
+        "make their files equal and restart the members one after the other",
+        "请使配置文件一致，并逐个重启成员";
+    release_or_enlarge():
+        "do that, or enlarge the disk",
+        "请按上述提示处理，或扩大磁盘";
+    set_archive():
+        "give it the tieredStoreFilePath or objectStoreBucket of the others, and restart it",
+        "请为它配置与其他成员相同的 tieredStoreFilePath 或 objectStoreBucket，然后重启";
+    raise_level():
+        "the leader raises it after featureLevelRaiseAfterMs; raftmq admin raiseFeatureLevel does so at once",
+        "主节点会在 featureLevelRaiseAfterMs 之后提升级别；raftmq admin raiseFeatureLevel 可立即提升";
+    finish_upgrade():
+        "upgrade the other members too: features of the newer version wait for them",
+        "请同时升级其他成员：新版本的特性要等它们升级后才可用";
+    restrict_access():
+        "keep the ports in a network that you trust, or set bindAddress or authenticationEnabled (docs/security.md)",
+        "请将端口置于可信的网络中，或设置 bindAddress 或 authenticationEnabled（docs/security.md）";
+    renew_certificate():
+        "write a new certificate over the old file: the member uses it within a second, without a restart",
+        "请用新证书覆盖旧文件：成员会在一秒内启用，无需重启";
+    delete_users():
+        "delete the users that are not needed (raftmq admin deleteUser): nobody notices when such a secret is stolen",
+        "请删除不需要的用户（raftmq admin deleteUser）：这类密钥被盗时无人察觉";
+    accept_standby_lag():
+        "so much would be lost with the voters' site",
+        "如果投票成员所在的站点丢失，这部分数据将会丢失";
+    check_standby():
+        "check the standby, and the network between the sites",
+        "请检查该备用成员以及站点之间的网络";
+    watch_learners():
+        "raftStatus shows how far the learners are; removeMember with a learner's name takes the change back",
+        "raftStatus 显示学习者的进度；对学习者执行 removeMember 可撤销变更";
+    replace_member(minutes, new, group, name):
+        "it has been gone for {minutes} minutes; if its machine is lost, start {new} with raftJoinsGroup=true and \
+         run raftmq admin replaceMember -g {group} -m {name} --with {new}-HOST:PORT",
+        "它已离线 {minutes} 分钟；若机器已丢失，请以 raftJoinsGroup=true 启动 {new}，并运行 raftmq admin replaceMember -g {group} -m \
+         {name} --with {new}-HOST:PORT";
+    keep_fenced_directory():
+        "keep its directory: it may be the last copy. raftmq inspect --lost-after exports its messages. If the \
+         other history was abandoned, run forgetHistory and restart it, or raftmq recover --unfence",
+        "请保留其目录：它可能是最后一份副本。raftmq inspect --lost-after 可导出其消息。若另一历史已被放弃，请运行 forgetHistory 后重启它，或运行 raftmq recover \
+         --unfence";
+    choose_history():
+        "compare the directories with raftmq inspect, stop the members that are not wanted, and move their \
+         directories aside",
+        "请用 raftmq inspect 比较各目录，停止不需要的成员，并将其目录移到别处保留";
+    correct_keys():
+        "its log says why at each start: correct or remove the keys, and see that its disk holds the messages of \
+         fileReservedTime",
+        "每次启动时日志都会说明原因：请更正或删除这些配置项，并确认磁盘能容纳 fileReservedTime 内的消息";
+    set_attributes_again():
+        "reserve.time and cleanup.policy count once they are set again with raftmq admin updateTopic -a \
+         +KEY=VALUE; remove an attribute with -a -KEY",
+        "用 raftmq admin updateTopic -a +KEY=VALUE 重新设置后，reserve.time 和 cleanup.policy 才会生效；可用 -a -KEY 删除属性";
+    look_at_message(topic, name, queue_id, offset):
+        "look at it with raftmq admin queryMsgByOffset -t {topic} -b {name} -i {queue_id} -o {offset}, and mend \
+         the consumer; resetOffsetByTime with a queue and an offset passes it",
+        "请用 raftmq admin queryMsgByOffset -t {topic} -b {name} -i {queue_id} -o {offset} 查看该消息并修复消费者；用 \
+         resetOffsetByTime 指定队列和位点可跳过它";
+    wait_for_repair():
+        "the member now asks its peers for a sound copy: run this again. If it stays, start the other members, or \
+         see raftmq inspect",
+        "该成员正在向其他成员请求完好的副本：请再次运行。若问题仍在，请启动其他成员，或参阅 raftmq inspect";
+    grant_list():
+        "that takes the right List on all topics and groups",
+        "这需要所有主题和消费组的 List 权限";
+    copy_catalog(group, other):
+        "raftmq admin addBrokerGroup -g {group} --from {other} copies what it lacks",
+        "raftmq admin addBrokerGroup -g {group} --from {other} 可复制缺少的内容";
+    keep_one_gateway():
+        "set mqttPort and amqpPort in one broker group only",
+        "请只在一个 Broker 组中设置 mqttPort 和 amqpPort";
+    set_for_cluster(commands):
+        "set them for the whole cluster with -c: {commands}",
+        "请用 -c 为整个集群统一设置：{commands}";
+    mount_disk():
+        "mount the disk or correct its permissions, and restart the member",
+        "请挂载该磁盘或修正其权限，然后重启该成员";
+    repair_archive():
+        "mend the store or the keys objectStore* and tieredStoreFilePath: until then a restore lacks the newest \
+         entries",
+        "请修复存储，或修正配置项 objectStore* 与 tieredStoreFilePath：在此之前，恢复时会缺少最新的条目";
+    speed_up_archive():
+        "see that the store takes data as fast as it is sent: segments stay on the disks meanwhile",
+        "请确保存储的写入速度跟得上发送速度：其间日志段会留在磁盘上";
+    repair_archive_reads():
+        "mend the store or this member's settings: consumers of those messages wait",
+        "请修复存储或该成员的配置：这些消息的消费者正在等待";
+    lead_elsewhere():
+        "let another member lead until then: this one cannot serve those messages",
+        "在此之前请让其他成员担任主节点：该成员无法提供这些消息";
+    allow_offload():
+        "give all members the same archive and the newest feature level, before the disks fill",
+        "请在磁盘写满之前，让所有成员使用同一归档和最新的特性级别";
+    replace_master_key():
+        "upgrade all members, then replace the master key",
+        "请先升级所有成员，再更换主密钥";
+    restore_for_real():
+        "for real use, restore again without --rehearse",
+        "如需正式使用，请去掉 --rehearse 重新恢复";
+    check_archive_mount():
+        "see whether the store or its mount hangs",
+        "请检查存储或其挂载是否无响应";
+    verify_backup():
+        "raftmq backup verify names all such objects and their messages",
+        "raftmq backup verify 会列出所有此类对象及其消息";
+    correct_key_file():
+        "correct the file: the member will not start with it",
+        "请修正该文件：否则该成员将无法启动";
+    align_key_files():
+        "give all members the same key file and the newest feature level",
+        "请让所有成员使用同一密钥文件和最新的特性级别";
+    align_archives():
+        "give all members the same tieredStoreFilePath or objectStoreBucket, and check their mounts",
+        "请让所有成员使用相同的 tieredStoreFilePath 或 objectStoreBucket，并检查挂载";
+    write_setting():
+        "write the value into all files, or change it with updateBrokerConfig",
+        "请将该值写入所有配置文件，或用 updateBrokerConfig 修改";
+    align_retention():
+        "set it for the whole cluster with updateBrokerConfig -c",
+        "请用 updateBrokerConfig -c 为整个集群设置";
+    look_at_disk():
+        "its disk hangs or is full: look at dmesg, iostat and df on its machine",
+        "其磁盘卡住或已满：请在该机器上查看 dmesg、iostat 和 df";
+    reach_address():
+        "check the address, the firewalls and any load balancer. If only clients can reach it, set \
+         groupAddressCheckEnable=false",
+        "请检查该地址、防火墙和负载均衡器。如果只有客户端能访问它，请设置 groupAddressCheckEnable=false";
+    separate_addresses():
+        "give each group its own groupAddress",
+        "请为每个组设置独立的 groupAddress";
+    free_address():
+        "start all voters with the same file, and an address that nobody else uses",
+        "请用相同的配置文件启动所有投票节点，并使用未被占用的地址";
+    allow_pings():
+        "check its link and MTU, and allow these pings: without them, a leader that is cut off from its clients \
+         keeps leading",
+        "请检查链路和 MTU，并放通这些 ping：否则与客户端断开的 Leader 不会让位";
+    check_client_network():
+        "check the network between this machine and its listenPort, and its brokerIP1",
+        "请检查本机到其 listenPort 的网络，以及它的 brokerIP1";
+    write_true():
+        "write only true after the equals sign, without quotes or a comment, and restart it",
+        "等号后只写 true，不加引号或注释，然后重启该成员";
+}
