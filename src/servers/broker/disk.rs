@@ -8,6 +8,8 @@ use raft_log::Position;
 use raftmq_state_machine::host::DiskSpace;
 use tokio::sync::Notify;
 
+use crate::retention::inventory::LiveDataKind;
+
 /// `RAFT_STATUS` response field: the member's disk is so full that it would refuse sends as leader.
 pub const DISK_IS_FULL: &str = "diskIsFull";
 
@@ -22,7 +24,7 @@ pub struct LogDisk {
     space: SpaceGauge,
     retention_asked: Notify,
     retention_waits: AtomicBool,
-    held_by: Mutex<Option<&'static str>>,
+    held_by: Mutex<Option<LiveDataKind>>,
     leaving_below: AtomicU64,
     /// How often this member, as leader, has removed messages before their time.
     pub early_removals: AtomicU64,
@@ -55,12 +57,12 @@ impl LogDisk {
     }
 
     /// What has kept retention from removing anything at its last attempt.
-    pub fn held_by(&self) -> Option<&'static str> {
+    pub fn held_by(&self) -> Option<LiveDataKind> {
         *self.held_by.lock()
     }
 
     /// Sets [`LogDisk::retention_waits`] and [`LogDisk::held_by`].
-    pub fn note_retention(&self, waits: bool, held_by: Option<&'static str>) {
+    pub fn note_retention(&self, waits: bool, held_by: Option<LiveDataKind>) {
         self.retention_waits.store(waits, Ordering::Release);
         *self.held_by.lock() = held_by;
     }

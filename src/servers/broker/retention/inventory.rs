@@ -10,7 +10,7 @@ use raftmq_protocol::remains::Remains;
 use raftmq_state_machine::state::{Command, level};
 use tokio::sync::MutexGuard;
 
-use super::{kept_topics, old_timers, pins, waiting_queues};
+use super::{kept_topics, old_timers, pins, unarchived, waiting_queues};
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::delivery::transactions;
@@ -51,6 +51,8 @@ live_data_kinds! {
     LogicalQueues,
     /// Sessions and retained messages of MQTT.
     MqttState,
+    /// Segments that the archive does not have yet.
+    Unarchived,
 }
 
 /// The storage tier in which a kind of live data must stay.
@@ -60,6 +62,8 @@ pub enum RequiredTier {
     LocalLog,
     /// On the members' disks or in the archive.
     AnyTier,
+    /// On the members' disks until the archive has it.
+    Archive,
     /// No requirement: the data does not block retention.
     Nothing,
 }
@@ -70,7 +74,38 @@ impl LiveDataKind {
         match self {
             Self::Transactions | Self::Timers | Self::Delayed => RequiredTier::LocalLog,
             Self::AmqpQueues | Self::KeptTopics | Self::Popped => RequiredTier::AnyTier,
+            Self::Unarchived => RequiredTier::Archive,
             Self::Backlogs | Self::LogicalQueues | Self::MqttState => RequiredTier::Nothing,
+        }
+    }
+
+    /// Whether this kind's pin ends by itself once no more messages are popped from the pinned segments.
+    pub fn drains_when_closed(self) -> bool {
+        match self {
+            Self::Popped => true,
+            Self::AmqpQueues
+            | Self::Delayed
+            | Self::KeptTopics
+            | Self::Transactions
+            | Self::Timers
+            | Self::Backlogs
+            | Self::LogicalQueues
+            | Self::MqttState
+            | Self::Unarchived => false,
+        }
+    }
+
+    /// Whether redeliveries end this kind's pin, so that a full disk must admit them.
+    pub fn leaves_by_redelivery(self) -> bool {
+        match self {
+            Self::Popped | Self::AmqpQueues | Self::Delayed => true,
+            Self::KeptTopics
+            | Self::Transactions
+            | Self::Timers
+            | Self::Backlogs
+            | Self::LogicalQueues
+            | Self::MqttState
+            | Self::Unarchived => false,
         }
     }
 
@@ -79,6 +114,7 @@ impl LiveDataKind {
         match self {
             Self::AmqpQueues | Self::Delayed if core.view.level() >= level::CARRIED_QUEUES => None,
             Self::AmqpQueues => pins::first_queued(&core.view),
+            Self::Unarchived => unarchived::pinned_from(core),
             Self::Delayed => pins::first_delayed(&core.view),
             Self::Popped => pins::first_in_flight(&core.view, &core.replica),
             Self::KeptTopics
@@ -121,7 +157,9 @@ impl LiveDataKind {
                     .is_none_or(|first| first >= position)
                     .then_some(position)
             }
-            Self::Backlogs | Self::LogicalQueues | Self::MqttState => Some(position),
+            Self::Backlogs | Self::LogicalQueues | Self::MqttState | Self::Unarchived => {
+                Some(position)
+            }
         }
     }
 
@@ -136,8 +174,8 @@ impl LiveDataKind {
             }
             Self::Timers => remains.waiting += core.view.timers_waiting().cast_signed(),
             Self::Delayed => counts::delayed(&core.view, remains),
-            // Unacked messages are already counted in their consumer group's backlog.
-            Self::Popped => {}
+            // These messages are counted in their consumer groups' backlogs.
+            Self::Popped | Self::Unarchived => {}
             Self::Backlogs => counts::backlogs(&core.view, &core.config, remains)?,
             Self::LogicalQueues => counts::logical_queues(&core.view, remains),
             Self::MqttState => counts::mqtt_state(&core.view, remains),
@@ -161,6 +199,7 @@ impl LiveDataKind {
             Self::Timers => "timers: recall them, or wait for their time",
             Self::Delayed => "delayed messages: shorten messageDelayLevel",
             Self::Popped => "popped messages: acknowledge them sooner",
+            Self::Unarchived => "the archive: repair it, or wait until it has caught up",
             Self::Backlogs => "backlogs: consume or skip them",
             Self::LogicalQueues => "logical queues: move them with remappingStaticTopic",
             Self::MqttState => {

@@ -21,6 +21,7 @@ pub mod old_timers;
 mod pins;
 mod removal;
 mod tiered;
+mod unarchived;
 mod waiting_queues;
 
 use std::path::Path;
@@ -40,7 +41,7 @@ pub use self::tiered::is_on as has_tiers;
 use crate::core::Core;
 use crate::disk::LogDisk;
 use crate::storage::Storage;
-use crate::storage::restored::{expired_until_ms, is_rehearsal};
+use crate::storage::restored::expired_until_ms;
 
 /// Maximum number of segments that one entry removes. The next entry follows soon.
 const SEGMENTS_AT_ONCE: usize = 10;
@@ -148,7 +149,12 @@ pub async fn run<D: Disk>(
         if has_removed {
             given_up = Some(Instant::now());
         }
-        if let Some(held_by) = core.disk.held_by().filter(|it| throttle.is_due((*it).to_owned())) {
+        if let Some(held_by) = core
+            .disk
+            .held_by()
+            .map(|kind| kind.remedy())
+            .filter(|it| throttle.is_due((*it).to_owned()))
+        {
             tracing::warn!(
                 used_percent = fullest.used_percent,
                 "the oldest segment stays for {held_by}"
@@ -270,9 +276,8 @@ fn choose<D: Disk>(
     let is_forced = lacks_room && settings.clean_file_forcibly_enable;
     let needed = segments_at_once(core, early::majority_used_percent(core), fullest.disk_bytes);
     let wanted = if is_forced { end_of(needed).max(expired_below) } else { expired_below };
-    let position = within_archive(core, wanted, lacks_room);
-    (position > core.view.min_position())
-        .then_some((Removal::Delete { is_forced, expired_below }, position))
+    (wanted > core.view.min_position())
+        .then_some((Removal::Delete { is_forced, expired_below }, wanted))
 }
 
 /// For how long the log keeps a message, in whichever tier.
@@ -289,18 +294,6 @@ pub fn log_keeps_ms(core: &Core) -> i64 {
 /// Converts a retention time from hours to milliseconds.
 pub fn reserved_ms(hours: u64) -> i64 {
     i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(threshold!(HourMs, HOUR_MS) as i64)
-}
-
-/// Caps `position` at the end of the archived log. An archive outage must not block sends, so on a disk that is too
-/// full the segments are deleted anyway, leaving a gap in the archive.
-fn within_archive(core: &Core, position: Position, lacks_room: bool) -> Position {
-    mistake!(RetainsUnarchived => return position);
-    if !core.settings().has_archive || is_rehearsal(&core.replica) {
-        return position;
-    }
-    let written = core.storage.status.lock().written.clone();
-    let archived = written.map_or(Position(0), |written| written.segments.end).min(position);
-    if lacks_room && archived <= core.view.min_position() { position } else { archived }
 }
 
 /// Returns the sealed segments, oldest first, up to the per-deletion limit. All their entries must be applied, or a

@@ -6,16 +6,11 @@ use raft_log::{Disk, LogReader, Position};
 use raftmq_state_machine::Write;
 use raftmq_state_machine::state::{Command, Kind, Tier};
 use tokio::sync::MutexGuard;
-use tokio::time::{Duration, sleep};
 
-use super::early;
 use super::inventory::{LiveDataKind, RequiredTier};
+use super::{early, unarchived};
 use crate::core::Core;
-use crate::storage::restored::is_rehearsal;
 use crate::storage::{UploadProgress, read_back};
-
-/// How long deletion on a too-full disk waits for segments to be verified in the archive.
-const FULL_WAIT_SECONDS: u32 = 5;
 
 /// What happens to the segments.
 pub(super) enum Removal {
@@ -33,6 +28,7 @@ impl Removal {
         match kind.needs() {
             RequiredTier::LocalLog => !matches!(self, Removal::Expire),
             RequiredTier::AnyTier => !matches!(self, Removal::Offload { .. }),
+            RequiredTier::Archive => matches!(self, Removal::Delete { .. }),
             RequiredTier::Nothing => false,
         }
     }
@@ -52,10 +48,9 @@ impl Removal {
             Vec::from_iter(threatened.iter().filter_map(pin).filter(|(at, _)| *at < wanted));
         pins.sort_by_key(|(at, _)| *at);
         let closed_below = match self {
-            Removal::Delete { is_forced: true, .. } => pins
-                .iter()
-                .find(|(_, by)| *by != LiveDataKind::Popped)
-                .map_or(wanted, |(at, _)| *at),
+            Removal::Delete { is_forced: true, .. } => {
+                pins.iter().find(|(_, by)| !by.drains_when_closed()).map_or(wanted, |(at, _)| *at)
+            }
             _ => Position(0),
         };
         core.disk.note_leaving_below(closed_below);
@@ -65,15 +60,15 @@ impl Removal {
         };
         let obstacle = outcome.err();
         // If something other than unacked POPs keeps the segments, let POPs read from them again.
-        let stays = obstacle.is_some_and(|kind| kind != LiveDataKind::Popped);
+        let stays = obstacle.is_some_and(|kind| !kind.drains_when_closed());
         core.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
         if !matches!(self, Removal::Expire) {
-            let waits = !pins.is_empty()
-                || matches!(obstacle, Some(LiveDataKind::AmqpQueues | LiveDataKind::Delayed));
-            core.disk.note_retention(
-                waits,
-                obstacle.filter(|_| core.serving()).map(LiveDataKind::remedy),
-            );
+            let waits = pins
+                .iter()
+                .map(|(_, kind)| *kind)
+                .chain(obstacle)
+                .any(LiveDataKind::leaves_by_redelivery);
+            core.disk.note_retention(waits, obstacle.filter(|_| core.serving()));
         }
         outcome.ok()?
     }
@@ -95,14 +90,19 @@ impl Removal {
     ) -> Result<Option<Position>, LiveDataKind> {
         let is_archived = match self {
             Removal::Offload { .. } => true,
-            Removal::Delete { .. } => core.settings().has_archive && !is_rehearsal(&core.replica),
+            Removal::Delete { .. } => unarchived::holds(core),
             Removal::Expire => false,
         };
         if is_archived {
             // Release first and drop the guards: pinned segments are then not read back, and no lock is held during
             // archive I/O.
             position = release(core, threatened, position).await?.0;
-            position = self.confirmed_by_archive(core, log, position).await;
+            position = match self {
+                Removal::Offload { written } => read_back(core, log, written, position).await,
+                Removal::Delete { .. } | Removal::Expire => {
+                    unarchived::verified_until(core, log, position).await
+                }
+            };
             if position <= self.begin(core) {
                 return Ok(None);
             }
@@ -138,44 +138,6 @@ impl Removal {
             );
         }
         Ok(Some(position))
-    }
-
-    /// Caps `wanted` at what can be verified in the archive now. Without tiered storage, freeing a too-full disk takes
-    /// priority over the backup.
-    async fn confirmed_by_archive<D: Disk>(
-        &self,
-        core: &Core,
-        log: &LogReader<D>,
-        wanted: Position,
-    ) -> Position {
-        if let Removal::Offload { written } = self {
-            return read_back(core, log, written, wanted).await;
-        }
-        let written = core.storage.status.lock().written.clone();
-        let confirmed = match &written {
-            Some(written) => tokio::select! {
-                biased;
-                () = disk_cannot_wait(core) => wanted,
-                confirmed = read_back(core, log, written, wanted) => confirmed,
-            },
-            None => Position(0),
-        };
-        if early::lacks_room(core) && confirmed <= core.view.local_position() {
-            wanted
-        } else {
-            confirmed
-        }
-    }
-}
-
-/// Returns when sends are refused, or the disk has been too full for some seconds.
-async fn disk_cannot_wait(core: &Core) {
-    let mut full_seconds = 0;
-    while full_seconds < FULL_WAIT_SECONDS
-        && !(early::lacks_room(core) && core.check_disk_space().is_err())
-    {
-        full_seconds += u32::from(early::lacks_room(core));
-        sleep(Duration::from_secs(1)).await;
     }
 }
 

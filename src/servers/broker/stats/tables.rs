@@ -58,7 +58,7 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
 fn inventory(core: &Core) -> Outcome {
     let mut rows = Vec::new();
     for kind in LiveDataKind::ALL {
-        let pins = core.disk.held_by() == Some(kind.remedy());
+        let pins = core.disk.held_by() == Some(*kind);
         rows.push((format!("{kind:?}"), kind.size(core)?, pins));
     }
     success_json(&rows)

@@ -80,7 +80,10 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         ("archiveDamage", status.damage.values().next().map(ToString::to_string)),
         ("archiveFailure", failures.into_iter().find_map(Option::clone)),
         ("archiveReadFailure", status.reindex_failure.clone().or(read_failure)),
-        ("retentionHeldBy", core.disk.held_by().filter(|_| is_filling).map(str::to_owned)),
+        (
+            "retentionHeldBy",
+            core.disk.held_by().filter(|_| is_filling).map(|kind| kind.remedy().to_owned()),
+        ),
         ("tieredBytes", positive(tiered)),
         ("tieredUnindexedBytes", positive(unindexed)),
         ("tieredObstacle", status.offload_obstacle.clone().filter(|_| serving)),

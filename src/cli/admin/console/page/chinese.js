@@ -67,6 +67,7 @@ export default {
   Protocol: "协议",
   "Queues of static topics": "静态主题的队列",
   "Sessions and retained messages of MQTT": "MQTT 会话和保留消息",
+  "Segments that wait for the archive": "等待归档的日志段",
   "Transactions without an outcome": "未决事务",
   "Unconsumed messages": "未消费的消息",
   Waiting: "待投递",

@@ -15,6 +15,7 @@ export default function broker({ address = "" }) {
     Backlogs: t("Unconsumed messages"),
     LogicalQueues: t("Queues of static topics"),
     MqttState: t("Sessions and retained messages of MQTT"),
+    Unarchived: t("Segments that wait for the archive"),
   };
   const inventory = table(t("Inventory"), [
     text(t("Name"), ([kind]) => kinds[kind] ?? kind),
