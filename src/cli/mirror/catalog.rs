@@ -16,6 +16,7 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
 use raftmq_protocol::retention::RESERVE_TIME;
 use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_protocol::topic_policy::TopicPolicy;
 use tokio::task::JoinHandle;
 
 use super::link::Link;
@@ -181,15 +182,6 @@ fn accepted_attributes<'a>(
     attributes: &'a BTreeMap<String, String>,
 ) -> impl Iterator<Item = (&'a String, &'a String)> {
     attributes.iter().filter(move |(key, value)| match known.check(key, value) {
-        Ok(()) if target.is_raftmq && *key == RESERVE_TIME => {
-            // At the source this attribute may have no effect, or may apply only to tiered storage.
-            tracing::warn!(
-                name,
-                value,
-                "reserve.time is not copied: set it at the target if it should apply there"
-            );
-            false
-        }
         Ok(()) => target.is_raftmq || ![DEDUP_ATTRIBUTE, GROUP_ATTRIBUTE].contains(&key.as_str()),
         Err(AttributeError::NoEffect { .. }) if !target.is_raftmq => true,
         Err(error) => {
@@ -199,14 +191,35 @@ fn accepted_attributes<'a>(
     })
 }
 
+fn copied_attributes(target: &Site, topic: &TopicConfig) -> BTreeMap<String, String> {
+    let TopicPolicy {
+        reserve_ms,
+        message_type: _,
+        deduplicates: _,
+        is_compacted: _,
+        has_batch_queues: _,
+    } = TopicPolicy::of(topic);
+    let mut attributes = topic.attributes.clone();
+    if target.is_raftmq && reserve_ms.is_some() {
+        // At the source this attribute may have no effect, or may apply only to tiered storage.
+        let (name, value) = (&topic.topic_name, attributes.remove(RESERVE_TIME));
+        tracing::warn!(
+            name,
+            value,
+            "reserve.time is not copied: set it at the target if it should apply there"
+        );
+    }
+    attributes
+}
+
 async fn create_topic(
     target: &Site,
     wanted: &TopicConfig,
     known: Option<&TopicConfig>,
 ) -> Result<(), ClientError> {
     let Some(known) = known else {
-        let attributes =
-            accepted_attributes(target, &wanted.topic_name, OF_TOPICS, &wanted.attributes);
+        let attributes = copied_attributes(target, wanted);
+        let attributes = accepted_attributes(target, &wanted.topic_name, OF_TOPICS, &attributes);
         let changes: Vec<_> = attributes.map(|(key, value)| format!("+{key}={value}")).collect();
         return target.admin.update_topic(&target.leader(), wanted, Some(&changes.join(","))).await;
     };

@@ -4,6 +4,7 @@
 //! down.
 
 use crate::topic::TopicConfig;
+use crate::topic_policy::{TopicPolicy, TopicType};
 
 /// Field of a leader's registration: comma-separated client addresses of the followers eligible for an alias.
 pub const ADDRESSES: &str = "raftAliases";
@@ -19,6 +20,6 @@ pub fn names(broker_name: &str) -> [String; 2] {
 /// Returns whether a topic may have aliases. Clients retry neither ordered sends nor transaction commits, so aliases
 /// would make those fail when a follower dies, too.
 pub fn suits(topic: &TopicConfig) -> bool {
-    let kind = topic.attributes.get(crate::topic::MESSAGE_TYPE).map_or("", String::as_str);
-    !topic.order && !["FIFO", "TRANSACTION"].iter().any(|it| kind.eq_ignore_ascii_case(it))
+    !topic.order
+        && !matches!(TopicPolicy::of(topic).message_type, TopicType::Fifo | TopicType::Transaction)
 }

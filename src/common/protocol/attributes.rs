@@ -2,6 +2,8 @@
 //!
 //! Invariant: a value that passes the check does what RocketMQ's documentation says.
 
+use super::topic::MESSAGE_TYPE;
+use super::topic_policy::{QUEUE_TYPE, TopicType};
 use super::{exactly_once, retention};
 
 /// The topic attribute that enables deduplication.
@@ -56,21 +58,19 @@ const fn fixed(
 #[derive(Debug, Clone, Copy)]
 pub struct Attributes(&'static [Attribute]);
 
-const MESSAGE_TYPES: &[&str] =
-    &["NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED", "UNSPECIFIED"];
 const BY_AGE: &str = "a lite topic ends when retention has removed its last message";
 const KEEPS_OFFSET: &str = "a group keeps its offset in a lite topic until an operator resets it";
 const NO_LIMIT: i64 = -1;
 
 pub const OF_TOPICS: Attributes = Attributes(&[
-    works("message.type", Values::OneOf(MESSAGE_TYPES)),
+    works(MESSAGE_TYPE, Values::OneOf(&TopicType::NAMES)),
     works(DEDUP_ATTRIBUTE, Values::Flag),
     works(retention::CLEANUP_POLICY, Values::OneOf(&["DELETE", "COMPACTION"])),
     works(retention::RESERVE_TIME, Values::Hours),
     fixed("lite.topic.expiration", Values::Between(NO_LIMIT, 43_200), "-1", BY_AGE),
     // Both queue types give clients the same messages and offsets, so each message of a batch is indexed in either
     // case.
-    works("queue.type", Values::OneOf(&["SimpleCQ", "BatchCQ"])),
+    works(QUEUE_TYPE, Values::OneOf(&["SimpleCQ", "BatchCQ"])),
 ]);
 
 /// The attributes of consumer groups.

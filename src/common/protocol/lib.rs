@@ -55,4 +55,5 @@ pub mod sysflag;
 pub mod tags;
 pub mod timer;
 pub mod topic;
+pub mod topic_policy;
 pub mod version;

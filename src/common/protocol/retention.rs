@@ -2,6 +2,7 @@
 
 use super::properties::{self, KEYS};
 use super::topic::TopicConfig;
+use super::topic_policy::TopicPolicy;
 
 /// The attribute that says for how long a topic keeps its messages.
 pub const RESERVE_TIME: &str = "reserve.time";
@@ -29,12 +30,12 @@ pub fn parse_reserve_ms(value: &str) -> Option<i64> {
 impl TopicConfig {
     /// Returns the topic's own retention time, if it overrides the log's.
     pub fn reserve_ms(&self) -> Option<i64> {
-        parse_reserve_ms(self.attributes.get(RESERVE_TIME)?).filter(|ms| *ms > 0)
+        TopicPolicy::of(self).reserve_ms
     }
 
     /// Returns whether the topic is compacted, keeping the newest message of each key.
     pub fn is_compacted(&self) -> bool {
-        self.attributes.get(CLEANUP_POLICY).is_some_and(|it| it.eq_ignore_ascii_case("COMPACTION"))
+        TopicPolicy::of(self).is_compacted
     }
 }
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fastjson::JsonBody;
 use super::lenient::{self, wire_enum};
+use super::topic_policy::{TopicPolicy, TopicType};
 
 /// Bits of a topic's or broker's permission.
 pub mod permission {
@@ -116,12 +117,12 @@ impl TopicConfig {
 
     /// Whether each queue is for the messages of one priority.
     pub fn has_priorities(&self) -> bool {
-        self.attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind.eq_ignore_ascii_case("PRIORITY"))
+        TopicPolicy::of(self).message_type == TopicType::Priority
     }
 
     /// Whether its messages belong to lite topics, see [`super::lite_topic`].
     pub fn has_lite_topics(&self) -> bool {
-        self.attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind.eq_ignore_ascii_case("LITE"))
+        TopicPolicy::of(self).message_type == TopicType::Lite
     }
 
     /// The number of queues that can be read or written.

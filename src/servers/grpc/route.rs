@@ -8,7 +8,8 @@
 use std::collections::BTreeMap;
 
 use raftmq_client::{ClientError, TopicRoute};
-use raftmq_protocol::topic::{MESSAGE_TYPE, TopicConfig, permission};
+use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_protocol::topic_policy::{TopicPolicy, TopicType};
 
 use super::FrontEnd;
 use super::call::Call;
@@ -131,17 +132,16 @@ fn broker(name: &str, endpoints: Endpoints) -> Broker {
 
 /// Returns the message types that a topic accepts; only normal messages if it has no `message.type` attribute.
 fn accepted_types(topic: &TopicConfig) -> &'static [MessageType] {
-    let named = topic.attributes.get(MESSAGE_TYPE).map(|kind| kind.to_ascii_uppercase());
-    match named.as_deref() {
-        Some("FIFO") => &[MessageType::Fifo],
-        Some("DELAY") => &[MessageType::Delay],
-        Some("TRANSACTION") => &[MessageType::Transaction],
-        Some("PRIORITY") => &[MessageType::Priority],
-        Some("LITE") => &[MessageType::Lite],
-        Some("MIXED") => {
+    match TopicPolicy::of(topic).message_type {
+        TopicType::Fifo => &[MessageType::Fifo],
+        TopicType::Delay => &[MessageType::Delay],
+        TopicType::Transaction => &[MessageType::Transaction],
+        TopicType::Priority => &[MessageType::Priority],
+        TopicType::Lite => &[MessageType::Lite],
+        TopicType::Mixed => {
             &[MessageType::Normal, MessageType::Fifo, MessageType::Delay, MessageType::Transaction]
         }
-        _ => &[MessageType::Normal],
+        TopicType::Normal | TopicType::Unspecified => &[MessageType::Normal],
     }
 }
 
@@ -198,7 +198,7 @@ mod tests {
     fn accepted_message_types_follow_the_topic_type_and_default_to_normal() {
         let types = |kind: Option<&str>| {
             let mut topic = TopicConfig::new("T", 1, 6);
-            topic.attributes.extend(kind.map(|kind| (MESSAGE_TYPE.to_owned(), kind.to_owned())));
+            topic.attributes.extend(kind.map(|kind| ("message.type".to_owned(), kind.to_owned())));
             accepted_types(&topic)
         };
         assert_eq!(types(None), [MessageType::Normal]);

@@ -12,6 +12,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::requests::Query;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::topic_policy::{TopicPolicy, TopicType};
 use serde_json::json;
 
 use super::catalog::{Catalog, abbreviated_list, leader_and_others, topics_of};
@@ -175,14 +176,17 @@ fn absent<T>(wanted: BTreeMap<String, T>, present: &BTreeMap<String, T>) -> Vec<
 
 /// Returns whether the topic's guarantees depend on each key staying in the same broker group.
 fn needs_key_affinity(topic: &TopicConfig) -> bool {
-    let has = |key: &str, value: &str| {
-        topic.attributes.get(key).is_some_and(|known| known.eq_ignore_ascii_case(value))
-    };
+    let TopicPolicy {
+        message_type,
+        deduplicates,
+        is_compacted,
+        reserve_ms: _,
+        has_batch_queues: _,
+    } = TopicPolicy::of(topic);
     topic.order
-        || has("message.type", "FIFO")
-        || has("message.type", "LITE")
-        || has("dedup", "true")
-        || topic.is_compacted()
+        || matches!(message_type, TopicType::Fifo | TopicType::Lite)
+        || deduplicates
+        || is_compacted
 }
 
 /// Returns the queue sharing count for each (group, topic) pair in POP mode.

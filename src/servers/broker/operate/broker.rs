@@ -12,6 +12,7 @@ use raftmq_protocol::group_address::ADDRESS;
 use raftmq_protocol::names;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::MASTER_ID;
+use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_replication::machine::Refusal;
 use raftmq_replication::{MemberName, ReplicaHandle, ReplicaStatus};
 use raftmq_state_machine::state::LEVEL;
@@ -230,9 +231,15 @@ fn ignored_attributes(view: &GroupView) -> String {
     view.with_state(|state| {
         let unconfirmed = state.topics().iter().flat_map(|(name, topic)| {
             let rules = rules.get(name);
-            let time = topic.config.reserve_ms() != rules.and_then(|rules| rules.reserve_ms);
-            let policy =
-                topic.config.is_compacted() != rules.is_some_and(|rules| rules.is_compacted);
+            let TopicPolicy {
+                reserve_ms,
+                is_compacted,
+                message_type: _,
+                deduplicates: _,
+                has_batch_queues: _,
+            } = TopicPolicy::of(&topic.config);
+            let time = reserve_ms != rules.and_then(|rules| rules.reserve_ms);
+            let policy = is_compacted != rules.is_some_and(|rules| rules.is_compacted);
             let keys = [time.then_some(RESERVE_TIME), policy.then_some(CLEANUP_POLICY)];
             keys.into_iter().flatten().map(move |key| format!("{name}:{key}"))
         });

@@ -20,8 +20,9 @@ use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::TopicList;
 use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
+use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::state::{Command, CommittedOffset, EnabledRules, level};
-use raftmq_state_machine::{DEDUP_ATTRIBUTE, GroupView, may_deduplicate};
+use raftmq_state_machine::{GroupView, may_deduplicate};
 use serde_json::json;
 use tokio::sync::MutexGuard;
 
@@ -231,12 +232,12 @@ pub fn check_settings(
 
 /// Validates a topic's deduplication attribute.
 fn check_dedup(view: &GroupView, config: &TopicConfig) -> Result<(), Failure> {
-    match config.attributes.get(DEDUP_ATTRIBUTE).map(String::as_str) {
-        Some("true") if !may_deduplicate(&config.topic_name) => Err(Failure::invalid(
+    match TopicPolicy::of(config).deduplicates {
+        true if !may_deduplicate(&config.topic_name) => Err(Failure::invalid(
             "a retry or dead letter topic cannot have dedup=true: its messages keep their unique keys",
         )),
-        Some("true") => feature_level::require(view.level(), level::DEDUPLICATION, "dedup=true"),
-        _ => Ok(()),
+        true => feature_level::require(view.level(), level::DEDUPLICATION, "dedup=true"),
+        false => Ok(()),
     }
 }
 

@@ -11,7 +11,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::retention::RESERVE_TIME;
 use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic::TopicConfig;
-use raftmq_state_machine::DEDUP_ATTRIBUTE;
+use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::state::EnabledRules;
 
 use super::other_groups;
@@ -74,11 +74,18 @@ pub(super) fn keep_rules(
         rules.confirms_reserve_time = config.reserve_ms().is_some();
     }
     for Origin { broker_name, config: former } in origins {
-        let reason = if former.is_compacted() || config.is_compacted() {
+        let TopicPolicy {
+            deduplicates,
+            is_compacted,
+            reserve_ms,
+            message_type: _,
+            has_batch_queues: _,
+        } = TopicPolicy::of(former);
+        let reason = if is_compacted || config.is_compacted() {
             "the topic is compacted, and deleted keys would come back from there. Copy it to a new topic"
-        } else if former.attributes.get(DEDUP_ATTRIBUTE).is_some_and(|value| value == "true") {
+        } else if deduplicates {
             "its keys of deduplication would stay there. Stop the producers, and remove the attribute dedup first"
-        } else if former.reserve_ms() != config.reserve_ms() {
+        } else if reserve_ms != config.reserve_ms() {
             "the topic has another reserve.time there. Set the same in both groups first"
         } else {
             continue;

@@ -18,6 +18,7 @@ use raftmq_base::metrics::text::{Labels, Page};
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::Connection;
 use raftmq_protocol::heartbeat::ConsumeType;
+use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_protocol::{names, version};
 use raftmq_replication::{MemberName, ReplicaHandle, ReplicaStatus, Role};
 use raftmq_state_machine::state::LEVEL;
@@ -75,8 +76,8 @@ fn message_type(view: &GroupView, topic: &str) -> String {
         _ => {}
     }
     let known = view.topic(topic);
-    let named = known.and_then(|known| known.config.attributes.get("message.type").cloned());
-    named.map_or_else(|| "normal".to_owned(), |name| name.to_ascii_lowercase())
+    let named = known.map(|known| TopicPolicy::of(&known.config).message_type);
+    named.unwrap_or_default().name().to_ascii_lowercase()
 }
 
 fn stored(view: &GroupView, config: &BrokerConfig, page: &mut Page) {

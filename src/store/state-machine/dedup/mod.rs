@@ -18,8 +18,6 @@ mod recall;
 mod shared;
 mod window;
 
-use std::collections::BTreeMap;
-
 pub(super) use self::collect::KeyCollector;
 pub use self::key::MessageKey;
 pub(super) use self::recall::recall;
@@ -29,6 +27,7 @@ pub use self::window::{DedupFigures, DedupLimits};
 
 use raftmq_protocol::names;
 use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::topic_policy::TopicPolicy;
 
 pub use raftmq_protocol::attributes::DEDUP_ATTRIBUTE;
 
@@ -39,14 +38,10 @@ pub(crate) const WAITING_TOPICS: [&str; 3] =
 /// Returns whether a topic stores each message once. Retried messages keep their unique key, so retry topics and dead
 /// letter topics never do.
 pub fn deduplicates(topic: &str, config: &TopicConfig) -> bool {
-    is_wanted(&config.attributes) && may_deduplicate(topic)
+    TopicPolicy::of(config).deduplicates && may_deduplicate(topic)
 }
 
 /// Returns whether deduplication may be enabled on a topic.
 pub fn may_deduplicate(topic: &str) -> bool {
     !names::is_retry_topic(topic) && !names::is_dead_letter_topic(topic)
-}
-
-fn is_wanted(attributes: &BTreeMap<String, String>) -> bool {
-    attributes.get(DEDUP_ATTRIBUTE).is_some_and(|value| value == "true")
 }

@@ -8,6 +8,7 @@ use raftmq_base::text_file;
 use raftmq_protocol::body::RequestModeBody;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_protocol::{fastjson, names};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -139,8 +140,7 @@ impl Settings {
         let what = "group offsets in light queues and in topics that are not imported";
         name(what, committed - self.offsets().count());
         for (topic, config) in &self.topics {
-            let policy = config.attributes.get("cleanup.policy");
-            if policy.is_some_and(|policy| policy.eq_ignore_ascii_case("COMPACTION")) {
+            if config.is_compacted() {
                 let what =
                     format!("the compaction of topic {topic}; its messages expire like all others");
                 report.record_skipped(what, 0);
@@ -172,8 +172,15 @@ fn refusal(config: &TopicConfig) -> Option<&'static str> {
     if names::validate_topic(&config.topic_name).is_err() {
         return Some("raftmq does not allow its name");
     }
-    let has_batches = config.attributes.get("queue.type").is_some_and(|kind| kind == "BatchCQ");
-    has_batches.then_some("its queue.type is BatchCQ")
+    // The other attributes are stored. Those about retention take effect when an operator sets them again.
+    let TopicPolicy {
+        has_batch_queues,
+        message_type: _,
+        deduplicates: _,
+        is_compacted: _,
+        reserve_ms: _,
+    } = TopicPolicy::of(config);
+    has_batch_queues.then_some("its queue.type is BatchCQ")
 }
 
 /// No file says whether `enableLmq` was set, so offsets in both files must agree.
