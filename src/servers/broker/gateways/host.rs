@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::answer::Failure;
 use crate::core::Core;
-use crate::produce::admission::Origin;
+use crate::produce::admission::{Origin, Sent};
 use crate::produce::send::check_body;
 
 /// Approximate size limit of one read. At least one message is always returned.
@@ -122,7 +122,7 @@ impl Host for BrokerHost {
         let config = core.view.topic(topic).map(|known| Arc::clone(&known.config));
         let is_closed = config.as_ref().is_some_and(|it| !permission::is_writable(it.perm));
         let checked = check_body(&core.view, &core.config, body_bytes)
-            .and_then(|()| core.admit(Origin::Producer, config.as_deref()));
+            .and_then(|()| core.admit(Origin::Producer, config.as_deref().map(Sent::to)));
         checked.map_err(|Failure { code, remark, .. }| match code {
             response::MESSAGE_ILLEGAL => Refusal::Invalid(remark),
             _ if is_closed => Refusal::Denied(remark),

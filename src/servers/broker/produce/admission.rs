@@ -4,7 +4,9 @@
 
 use raftmq_protocol::code::response;
 use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_state_machine::NewMessage;
 
+use super::topic_rules;
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::operate::retirement::check_not_retired;
@@ -31,6 +33,23 @@ pub enum Origin {
     Redelivery,
 }
 
+/// What a client sends.
+#[derive(Clone, Copy)]
+pub struct Sent<'a> {
+    pub topic: &'a TopicConfig,
+    pub queue_id: i32,
+    pub messages: &'a [NewMessage],
+    /// Whether the messages are delayed, timed or in a transaction.
+    pub waits: bool,
+}
+
+impl Sent<'_> {
+    /// A send whose messages are not built yet.
+    pub fn to(topic: &TopicConfig) -> Sent<'_> {
+        Sent { topic, queue_id: -1, messages: &[], waits: false }
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Rule {
     /// The broker's and the topic's permission to write.
@@ -40,11 +59,18 @@ enum Rule {
     /// Disk usage is below `diskSpaceWarningLevelRatio`.
     DiskWatermark,
     Retirement,
+    /// What the topic's policy demands of each message.
+    TopicPolicy,
 }
 
 impl Rule {
-    const ALL: [Rule; 4] =
-        [Rule::Permission, Rule::RestoreFence, Rule::DiskWatermark, Rule::Retirement];
+    const ALL: [Rule; 5] = [
+        Rule::Permission,
+        Rule::RestoreFence,
+        Rule::DiskWatermark,
+        Rule::Retirement,
+        Rule::TopicPolicy,
+    ];
 
     /// Returns whether this rule applies to `origin`. `retention_waits` means that messages pin the oldest segment.
     fn binds(self, origin: Origin, retention_waits: bool) -> bool {
@@ -67,6 +93,11 @@ impl Rule {
                 Redelivery => !retention_waits,
                 Tombstone => false,
             },
+            Rule::TopicPolicy => match origin {
+                Producer | Output | Tombstone | Mirror => true,
+                // These messages were checked when they were sent.
+                Retry | Commit | Timer | Redelivery => false,
+            },
             Rule::Retirement => match origin {
                 Producer | Tombstone | Mirror => true,
                 // These writes drain the data that the retired group still holds.
@@ -86,12 +117,9 @@ impl WritePermit {
 }
 
 impl Core {
-    /// Checks a write against all rules. `topic` is the one that a client names, if it exists.
-    pub fn admit(
-        &self,
-        origin: Origin,
-        topic: Option<&TopicConfig>,
-    ) -> Result<WritePermit, Failure> {
+    /// Checks a write against all rules. It has a `send` if a client names a topic that exists.
+    pub fn admit(&self, origin: Origin, send: Option<Sent<'_>>) -> Result<WritePermit, Failure> {
+        let topic = send.map(|it| it.topic);
         let retention_waits = self.disk.is_full() && self.disk.retention_waits();
         for rule in Rule::ALL.into_iter().filter(|rule| rule.binds(origin, retention_waits)) {
             match rule {
@@ -99,6 +127,7 @@ impl Core {
                 Rule::RestoreFence => check_restore_fence(&self.view, &self.config, &self.replica),
                 Rule::DiskWatermark => self.check_disk_space(),
                 Rule::Retirement => check_not_retired(self, topic.map_or("", |it| &it.topic_name)),
+                Rule::TopicPolicy => send.map_or(Ok(()), |it| topic_rules::check(self, origin, it)),
             }?;
         }
         #[cfg(madsim)]

@@ -14,7 +14,7 @@ use raftmq_state_machine::state::level;
 use raftmq_state_machine::{GroupView, Guard, NewMessage, Records, TopicRef, Write, WriteError};
 use smallvec::SmallVec;
 
-use super::admission::Origin;
+use super::admission::{Origin, Sent};
 use super::light_queues;
 use super::send::check_body;
 use crate::answer::{Failure, Outcome, success};
@@ -43,8 +43,11 @@ pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome 
 /// Stores mirrored messages, if they start at the mirror's recorded progress.
 pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
     let Destination { topic, queue_id, origin } = destination(&core.view, command)?;
-    let permit = core.admit(Origin::Mirror, Some(&topic.config))?;
     let messages = messages(core, &topic, &command.body)?;
+    let permit = core.admit(
+        Origin::Mirror,
+        Some(Sent { queue_id, messages: &messages, ..Sent::to(&topic.config) }),
+    )?;
     let count = messages.len() as i64;
     let span = span(command, count)?;
     let records = Records { topic: Arc::clone(&topic.name), queue_id, messages };

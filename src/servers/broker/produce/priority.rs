@@ -6,7 +6,7 @@
 use raftmq_protocol::properties::{self, PRIORITY, SHARDING_KEY};
 use raftmq_protocol::topic::TopicConfig;
 
-/// Returns the priority queue for an undelayed message, or `None` if the topic or the message has no priority.
+/// Returns the priority queue for a message, or `None` if the topic or the message has no priority.
 pub fn queue(topic: &TopicConfig, message: &[u8]) -> Option<i32> {
     if !topic.has_priorities() || properties::get(message, SHARDING_KEY).is_some() {
         return None;

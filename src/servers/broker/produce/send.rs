@@ -30,7 +30,7 @@ use raftmq_state_machine::{
 use smallvec::{SmallVec, smallvec};
 use tokio::time::Instant;
 
-use super::admission::{Origin, WritePermit};
+use super::admission::{Origin, Sent, WritePermit};
 use super::delayed::{self, TopicQueue};
 use super::gateway_messages;
 use super::light_queues;
@@ -354,7 +354,8 @@ pub fn check(
     } else {
         Origin::Producer
     };
-    let permit = core.admit(origin, Some(&config))?;
+    let sent = Sent { topic: &config, queue_id, messages: &messages, waits: features.waits() };
+    let permit = core.admit(origin, Some(sent))?;
     if !may_be_empty && messages.iter().any(|message| message.body.is_empty()) {
         // Java consumers would get such a message with a body that is null.
         return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
@@ -362,9 +363,7 @@ pub fn check(
     if features.has_mqtt_topic {
         gateway_messages::check(core, &principal(), &topic, &messages)?;
     }
-    if let Some(rules) = &rules {
-        topic_rules::check(core, rules, (&topic, queue_id), &messages, features.waits())?;
-    }
+
     let inputs = if has_own {
         outputs::take(core, &principal(), &config, &mut messages)?
     } else {
@@ -391,6 +390,9 @@ fn route(
     write: &mut Write,
 ) -> Result<SendResponseFields, Failure> {
     let (header, Records { topic, queue_id, messages }) = (&sending.header, &mut write.records[0]);
+    // A batch goes to one queue, so its most urgent message decides.
+    let priorities = messages.iter().filter_map(|it| priority::queue(config, &it.properties));
+    *queue_id = priorities.max().unwrap_or(*queue_id);
     if header.batch {
         for message in messages {
             light_queues::prepare(core, topic, config, &mut message.properties)?;
@@ -406,7 +408,6 @@ fn route(
     let mut told = SendResponseFields::of(&message.properties, sending.logical);
     if !features.waits() {
         light_queues::prepare(core, topic, config, &mut message.properties)?;
-        *queue_id = priority::queue(config, &message.properties).unwrap_or(*queue_id);
         return Ok(told);
     }
     if *queue_id < 0 {

@@ -26,7 +26,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_state_machine::NewMessage;
 
-use super::admission::{Origin, WritePermit};
+use super::admission::{Origin, Sent, WritePermit};
 use super::delayed::{self, TopicQueue};
 use super::held_message;
 use crate::answer::Failure;
@@ -138,7 +138,7 @@ fn destination(
             (Arc::from(topic), Arc::new(config), true)
         }
     };
-    let permit = core.admit(Origin::Retry, Some(&config))?;
+    let permit = core.admit(Origin::Retry, Some(Sent::to(&config)))?;
     let queue_id = delayed::any_queue(&core.producing, queues.min(config.write_queue_nums));
     let create_topics = if create { vec![config] } else { Vec::new() };
     Ok((permit, TopicQueue { topic: name, queue_id }, create_topics))

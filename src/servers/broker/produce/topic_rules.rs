@@ -3,9 +3,10 @@
 use raftmq_protocol::code::response;
 use raftmq_protocol::retention::{compaction_key, is_deletion};
 use raftmq_protocol::static_topic::Mapping;
+use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::NewMessage;
-use raftmq_state_machine::state::TopicRules;
 
+use super::admission::{Origin, Sent};
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::retention::kept_topics::KeptTopics;
@@ -48,14 +49,18 @@ pub fn free_space(
     })
 }
 
-/// Checks messages for a queue. `waits` says that they are delayed, timed or in a transaction.
-pub fn check(
-    core: &Core,
-    rules: &TopicRules,
-    (topic, queue_id): (&str, i32),
-    messages: &[NewMessage],
-    waits: bool,
-) -> Result<(), Failure> {
+/// Checks messages against their topic's policy.
+pub(super) fn check(core: &Core, origin: Origin, send: Sent<'_>) -> Result<(), Failure> {
+    let (topic, Sent { queue_id, messages, waits, .. }) = (&*send.topic.topic_name, send);
+    let Some(rules) = core.view.rules(topic) else { return Ok(()) };
+    // As in RocketMQ, only gRPC checks the message type. Duplicates are found when the write is proposed.
+    let TopicPolicy {
+        is_compacted,
+        message_type: _,
+        deduplicates: _,
+        reserve_ms: _,
+        has_batch_queues: _,
+    } = TopicPolicy::of(send.topic);
     let illegal = |remark: String| Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
     if waits && rules.mapping.is_some() {
         // If the queue moved during the delay, consumers would have left the physical queue and never see the message.
@@ -63,8 +68,12 @@ pub fn check(
             "{topic} is a static topic, whose queues may move: its messages cannot be delayed or transactional"
         ));
     }
-    for message in messages.iter().filter(|_| rules.is_compacted) {
+    for message in messages.iter().filter(|_| is_compacted && rules.is_compacted) {
         if compaction_key(&message.properties).is_none() {
+            // The source may have stored the message before its topic was compacted.
+            if origin == Origin::Mirror {
+                continue;
+            }
             return illegal("Required message key is missing".to_owned());
         }
         let Some(body_bytes) =
