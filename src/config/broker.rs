@@ -415,7 +415,7 @@ settings_with_tls! {
             "The deduplication window: for how long after storing a message the broker detects duplicates with the \
              same unique key, in topics with the attribute dedup=true. (Not a key of RocketMQ.)";
         [Equal] dedup_keys_max: usize = "dedupKeysMax", "1000000", "keys", Between(1_000, 10_000_000),
-            "Maximum number of unique keys that a member keeps for deduplication, about 70 bytes each. If more \
+            "Maximum number of unique keys that a member keeps for deduplication, about 80 bytes each. If more \
              messages arrive within dedupWindowMs, duplicates of the oldest are no longer detected. (Not a key of \
              RocketMQ.)";
     }

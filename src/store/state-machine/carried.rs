@@ -150,15 +150,10 @@ impl GroupView {
         stretch: CarriedRange,
         (from, count): (i64, i64),
     ) -> Result<Vec<Unit>, StoreError> {
-        let unit = |(_, record): (i64, RecordView<'_>)| Unit {
-            position: Position(record.physical_offset.cast_unsigned()),
-            size: record.bytes.len() as u32,
-            tag_hash: record.indexed().tags_code() as i32,
-        };
         let stored = self.read_carried_range(queue, stretch)?;
         Ok(from_offset(&stored, queue, from)
             .take(usize::try_from(count).unwrap_or(0))
-            .map(unit)
+            .map(|(_, record)| unit_of(&record))
             .collect())
     }
 
@@ -240,4 +235,12 @@ pub(super) fn from_offset<'a>(
         .map_while(Result::ok)
         .map_while(move |it| Some((offset_in(&it, queue)?, it)));
     placed.skip_while(move |(at, _)| *at < offset)
+}
+
+pub(super) fn unit_of(record: &RecordView<'_>) -> Unit {
+    Unit {
+        position: Position(record.physical_offset.cast_unsigned()),
+        size: record.bytes.len() as u32,
+        tag_hash: record.indexed().tags_code() as i32,
+    }
 }

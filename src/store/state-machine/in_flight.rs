@@ -17,6 +17,8 @@ use super::write::Input;
 pub(crate) enum Key {
     /// A message with this dedup key is stored.
     Message(MessageKey),
+    /// A half message with this dedup key is stored.
+    Half(MessageKey),
     /// A batch of popped messages, by its hash. A hash collision only delays a redelivery.
     Batch(u64),
     /// Any batch of popped messages may be removed.

@@ -178,7 +178,10 @@ impl GroupSequencer {
             self.add_command(plan, command, slot);
         }
         for key in write.dedup.iter().flat_map(|it| &it.keys) {
-            self.overlay.in_flight.add(Key::Message(*key), slot.index);
+            self.overlay.in_flight.add(
+                if write.opens_transaction() { Key::Half(*key) } else { Key::Message(*key) },
+                slot.index,
+            );
         }
         let mut reply = Some(write.take_reply());
         let has_one_queue = !matches!(write.guard, Guard::Advance { .. } | Guard::Gateway(_));

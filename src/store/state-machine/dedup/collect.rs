@@ -30,6 +30,8 @@ struct CollectedKey {
     topic: Arc<str>,
     key: MessageKey,
     place: RecordLocation,
+    is_carried: bool,
+    is_timer: bool,
 }
 
 impl KeyCollector {
@@ -72,7 +74,7 @@ impl KeyCollector {
 
     /// Records the key of a message, if its topic deduplicates.
     pub fn record(&mut self, record: &RecordFacts<'_>) {
-        if self.topics.is_empty() || record.is_carried() {
+        if self.topics.is_empty() {
             return;
         }
         let is_half = record.topic == names::TRANSACTION_HALF_TOPIC;
@@ -99,7 +101,13 @@ impl KeyCollector {
             store_timestamp_ms: record.store_timestamp_ms,
             part,
         };
-        self.found.push(CollectedKey { topic: Arc::clone(topic), key, place });
+        self.found.push(CollectedKey {
+            topic: Arc::clone(topic),
+            key,
+            place,
+            is_carried: record.is_carried(),
+            is_timer: record.topic == names::TIMER_TOPIC,
+        });
     }
 
     /// Inserts the collected keys into the deduplication window.
@@ -109,10 +117,16 @@ impl KeyCollector {
         }
         let is_open = |half: i64| shared.state.read().transactions().get(half).is_some();
         shared.dedup.update(|window| {
-            for CollectedKey { topic, key, place } in self.found.drain(..) {
+            for CollectedKey { topic, key, place, is_carried, is_timer } in self.found.drain(..) {
                 // The entry itself may have deleted the topic.
-                if let Some(created) = self.topics.get(&topic) {
-                    window.insert(key, place, *created, is_open);
+                let Some(created) = self.topics.get(&topic) else { continue };
+                if is_timer {
+                    // A recall names the position of the timer's newest copy.
+                    window.remove(&key);
+                }
+                match is_carried {
+                    true => window.carry(key, place),
+                    false => window.insert(key, place, *created, is_open),
                 }
             }
         });

@@ -5,8 +5,6 @@
 use std::sync::Arc;
 
 use raft_log::{LogIndex, Position};
-use raftmq_protocol::exactly_once::DEDUP_KEY;
-use raftmq_protocol::properties;
 use raftmq_replication::machine::{Refusal, Slot};
 
 use super::key::MessageKey;
@@ -26,27 +24,32 @@ enum DuplicateCheck {
     InFlight(LogIndex),
 }
 
+impl Write {
+    pub(crate) fn opens_transaction(&self) -> bool {
+        matches!(self.guard, Guard::Transaction(TransactionChange::Open { .. }))
+    }
+}
+
 impl GroupSequencer {
     /// Removes the duplicates from a write. True if nothing is left: then the write is answered, or will be when the
     /// entries of the originals are applied.
     pub(crate) fn answer_duplicates(&mut self, write: &mut Write, slot: &Slot<'_>) -> bool {
         write.dedup.take_if(|_| write.records.is_empty());
         let Some(keyed) = &write.dedup else { return false };
-        let known = self.known(keyed, matches!(write.guard, Guard::Transaction(_)), slot);
+        let known = self.known(keyed, write.opens_transaction(), slot);
         let count = known.iter().filter(|known| !matches!(known, DuplicateCheck::New)).count();
         match write.guard {
             Guard::None | Guard::Transaction(TransactionChange::Open { resumes: None, .. }) => {}
-            Guard::Transaction(_) => {
-                // If a message with the same application key exists, the commit ends its transaction without writing a
-                // message.
-                let message = &write.records[0].messages[0];
-                if count > 0 && properties::get(&message.properties, DEDUP_KEY).is_some() {
+            Guard::Transaction(TransactionChange::End { .. }) => {
+                // If the topic has the message by now, the commit only ends its transaction.
+                if count > 0 {
                     (write.records, write.create_topics, write.dedup) = Default::default();
                 }
                 return false;
             }
             // These writes are already idempotent through their guards.
-            Guard::Advance { .. }
+            Guard::Transaction(_)
+            | Guard::Advance { .. }
             | Guard::Rewind { .. }
             | Guard::Mirror { .. }
             | Guard::Outputs(_)
@@ -87,12 +90,7 @@ impl GroupSequencer {
     }
 
     /// Runs the duplicate check for each message.
-    fn known(
-        &mut self,
-        keyed: &DedupKeys,
-        is_transaction: bool,
-        slot: &Slot<'_>,
-    ) -> Vec<DuplicateCheck> {
+    fn known(&mut self, keyed: &DedupKeys, is_half: bool, slot: &Slot<'_>) -> Vec<DuplicateCheck> {
         let now_ms = self.store_timestamp_ms(slot);
         let topic = self.known_topic(&keyed.topic);
         let deleted = Some(self.overlay.deleted_by(topic)).filter(|entry| *entry > self.applied());
@@ -101,15 +99,17 @@ impl GroupSequencer {
             Some(_) => None,
             None => self.shared.topics.read().get(&keyed.topic).map(|topic| topic.created_position),
         };
-        // A half message may be rolled back, so an ordinary send is never treated as its duplicate.
+        // A half message may be rolled back, so only another half message is its duplicate.
         let lasts = |place: &RecordLocation| {
             created.is_some_and(|created: Position| place.position >= created)
                 && (place.part != TransactionRole::Half
-                    || (is_transaction
+                    || (is_half
                         && self.overlay.is_open(place.queue_offset, &self.shared.state.read())))
         };
         let of_key = |window: &super::window::KeyWindow, (at, key): (usize, &MessageKey)| {
-            let in_flight = self.overlay.in_flight.entry_of(Key::Message(*key));
+            let entry_of = |key| self.overlay.in_flight.entry_of(key);
+            let in_flight = entry_of(Key::Message(*key))
+                .max(is_half.then_some(Key::Half(*key)).and_then(entry_of));
             if let Some(index) = in_flight.filter(|index| *index >= self.overlay.deleted_by(topic))
             {
                 return DuplicateCheck::InFlight(index);

@@ -12,6 +12,7 @@ use super::super::lookup::Boundary;
 use super::super::view::GroupView;
 use super::WAITING_TOPICS;
 use super::collect::KeyCollector;
+use crate::carried::{from_offset, unit_of};
 use crate::state::TimerPlace;
 use crate::store::StoreError;
 use crate::store::extent::{RecordFacts, Unit};
@@ -75,7 +76,7 @@ fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError>
     let since_ms = last_ms.saturating_sub(limits.window_ms);
     let keys_max = limits.keys_max;
     let waiting = WAITING_TOPICS.map(Arc::from);
-    let mut units: Vec<Unit> = Vec::new();
+    let (mut units, mut carried) = (Vec::new(), Vec::new());
     for topic in keys.topics().chain(&waiting) {
         let queues = view.with_state(|state| {
             let topic = state.topics().get(topic);
@@ -84,7 +85,8 @@ fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError>
         for queue_id in 0..i32::try_from(queues).unwrap_or(i32::MAX) {
             let max = view.max_offset(topic, queue_id);
             let since = view.offset_by_time(topic, queue_id, since_ms, Boundary::Lower)?;
-            let from = since.max(max.saturating_sub_unsigned(keys_max as u64));
+            let in_place = add_carried(view, (topic, queue_id), since_ms, keys_max, &mut carried)?;
+            let from = since.max(in_place).max(max.saturating_sub_unsigned(keys_max as u64));
             units.extend(view.units(topic, queue_id, from, max - from)?.1);
             if units.len() > 2 * keys_max {
                 keep_newest(&mut units, keys_max);
@@ -94,7 +96,38 @@ fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError>
     if units.len() > keys_max {
         keep_newest(&mut units, keys_max);
     }
+    carried.truncate(keys_max - units.len());
+    units.append(&mut carried);
     Ok(units)
+}
+
+/// Adds a queue's recent messages that retention has rewritten, if the local log has them. Returns the offset from
+/// which messages are at their first position.
+fn add_carried(
+    view: &GroupView,
+    (topic, queue_id): (&str, i32),
+    since_ms: i64,
+    keys_max: usize,
+    units: &mut Vec<Unit>,
+) -> Result<i64, StoreError> {
+    let (kept, local_from) = view.with_state(|state| {
+        (
+            state.kept_queues().get(topic, queue_id).cloned(),
+            state.local_position().max(view.shared.kept_from(state)),
+        )
+    });
+    let Some(kept) = kept else { return Ok(0) };
+    let Some((queue, _)) = view.queue(topic, queue_id)? else { return Ok(0) };
+    for range in kept.ranges_from(0).rev().filter(|it| it.position >= local_from.0) {
+        let (stored, before) = (view.read_carried_range(queue, range)?, units.len());
+        let recent = from_offset(&stored, queue, kept.expired_below())
+            .filter(|(_, it)| it.store_timestamp_ms >= since_ms);
+        units.extend(recent.take(keys_max - before).map(|(_, it)| unit_of(&it)));
+        if units.len() == before {
+            break;
+        }
+    }
+    Ok(kept.carried_until())
 }
 
 /// Reads the log entries that contain given records, in log order.

@@ -18,7 +18,7 @@ const HASH_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 pub struct DedupLimits {
     /// How long duplicates are detected after the original was stored.
     pub window_ms: i64,
-    /// Maximum number of keys in memory. Each takes about 70 bytes.
+    /// Maximum number of keys in memory. Each takes about 80 bytes.
     pub keys_max: usize,
 }
 
@@ -67,6 +67,8 @@ pub(crate) enum TransactionRole {
 struct Slot {
     key: MessageKey,
     place: RecordLocation,
+    /// The position of the message's newest record, which a delivery or retention may have written.
+    kept_at: Position,
 }
 
 /// A slot number with a prefix of its key, so that resizing the hash table need not read the slots, which would be
@@ -94,6 +96,8 @@ pub(crate) struct KeyWindow {
     last_ms: i64,
     /// Store time of the newest key that was evicted early.
     cut_ms: Option<i64>,
+    /// Where the log begins.
+    kept_from: Position,
 }
 
 impl KeyWindow {
@@ -105,6 +109,7 @@ impl KeyWindow {
             numbers: HashTable::new(),
             last_ms: 0,
             cut_ms: None,
+            kept_from: Position(0),
         }
     }
 
@@ -123,7 +128,7 @@ impl KeyWindow {
     pub fn insert(
         &mut self,
         key: MessageKey,
-        mut place: RecordLocation,
+        place: RecordLocation,
         created: Position,
         is_open: impl Fn(i64) -> bool,
     ) {
@@ -143,9 +148,24 @@ impl KeyWindow {
                 if place.part == TransactionRole::Committed {
                     known.part = TransactionRole::Whole;
                 }
+                self.slots[at].kept_at = place.position;
                 return self.trim();
             }
         }
+        self.push(key, place);
+    }
+
+    /// Notes that retention has rewritten a message. Its store time is old, so it evicts no other key.
+    pub fn carry(&mut self, key: MessageKey, place: RecordLocation) {
+        let lasts = place.store_timestamp_ms >= self.last_ms.saturating_sub(self.limits.window_ms);
+        match self.find(&key) {
+            Some(at) => self.slots[at].kept_at = place.position,
+            None if lasts && self.slots.len() < self.limits.keys_max => self.push(key, place),
+            None => {}
+        }
+    }
+
+    fn push(&mut self, key: MessageKey, mut place: RecordLocation) {
         if place.part == TransactionRole::Committed {
             place.part = TransactionRole::Whole;
         }
@@ -159,7 +179,7 @@ impl KeyWindow {
             Some(known) => known.number = number,
             None => drop(self.numbers.insert_unique(new.hash(), new, SlotRef::hash)),
         }
-        self.slots.push_back(Slot { key, place });
+        self.slots.push_back(Slot { key, place, kept_at: place.position });
         self.trim();
         debug_assert!(self.slots.len() <= self.limits.keys_max, "the window is bounded");
         debug_assert!(self.numbers.len() <= self.slots.len(), "each key has a slot");
@@ -167,7 +187,8 @@ impl KeyWindow {
 
     /// Removes the messages below a position, because the log no longer has them.
     pub fn forget_below(&mut self, position: Position) {
-        while self.slots.front().is_some_and(|slot| slot.place.position < position) {
+        self.kept_from = position;
+        while self.slots.front().is_some_and(|slot| slot.kept_at < position) {
             self.pop();
         }
     }
@@ -175,6 +196,12 @@ impl KeyWindow {
     /// Removes the key of the message at a position, because that message will not be delivered.
     pub fn forget(&mut self, position: Position) {
         if let Ok(at) = self.slots.binary_search_by_key(&position, |slot| slot.place.position) {
+            self.unlink(at);
+        }
+    }
+
+    pub fn remove(&mut self, key: &MessageKey) {
+        if let Some(at) = self.find(key) {
             self.unlink(at);
         }
     }
@@ -194,7 +221,10 @@ impl KeyWindow {
         let at = |known: &SlotRef| known.number.wrapping_sub(self.first) as usize;
         let is_same =
             |known: &SlotRef| known.part == wanted.part && self.slots[at(known)].key == *key;
-        self.numbers.find(wanted.hash(), is_same).map(at)
+        self.numbers
+            .find(wanted.hash(), is_same)
+            .map(at)
+            .filter(|at| self.slots[*at].kept_at >= self.kept_from)
     }
 
     fn trim(&mut self) {

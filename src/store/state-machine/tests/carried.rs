@@ -13,7 +13,7 @@ fn topic_with(attribute: &str, value: &str) -> TopicConfig {
     config
 }
 
-fn node_with(attribute: &str, value: &str) -> Node {
+pub(super) fn node_with(attribute: &str, value: &str) -> Node {
     let mut node = Node::new();
     let rules = EnabledRules {
         confirms_reserve_time: true,
@@ -42,7 +42,7 @@ fn is_carried(node: &mut Node, carried: Carried) -> bool {
 }
 
 /// Rewrites the live messages and then deletes the existing log, as the leader does.
-fn turn_over(node: &mut Node) {
+pub(super) fn turn_over(node: &mut Node) {
     let (below, view) = (next_segment(node), node.group.view.clone());
     let mut table = KeyTable::new(view.topic("t").unwrap().created_position);
     while table.read_on(&view, QUEUE, view.max_offset("t", 0)).unwrap().is_some() {}

@@ -240,3 +240,58 @@ fn a_half_message_may_be_sent_again_after_a_rollback() {
     assert_eq!(offsets(&node), [1]);
     assert_eq!((node.bounds(HALF_TOPIC, 0), node.bounds("t", 0)), ((0, 2), (0, 1)));
 }
+
+#[test]
+fn a_dedup_key_outlives_its_segment_if_retention_rewrites_its_message() {
+    let mut node = carried::node_with("reserve.time", "365d");
+    let mut config = TopicConfig::clone(&node.group.view.topic("t").unwrap().config);
+    config.attributes.insert(DEDUP_ATTRIBUTE.to_owned(), "true".to_owned());
+    node.command(Command::upsert_topic(&config));
+    for key in ["a", "b"] {
+        send(&mut node, 0, &[key]);
+        carried::turn_over(&mut node);
+    }
+    send(&mut node, 0, &["c"]);
+    send(&mut node, 0, &["a", "b", "c"]);
+    assert_eq!(node.bounds("t", 0), (0, 3));
+    let mut node = node.restart();
+    send(&mut node, 0, &["a", "b", "c"]);
+    assert_eq!(node.bounds("t", 0), (0, 3));
+}
+
+#[test]
+fn a_plain_send_beside_its_open_transaction_is_stored_once_whatever_the_outcome() {
+    for (commits, settles) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut node = with_topic();
+        node.create_topic(HALF_TOPIC);
+        let write = |change, topic: Option<&str>| {
+            let half =
+                keyed_message("a", &[("TRAN_MSG", "true"), ("REAL_TOPIC", "t"), ("REAL_QID", "0")]);
+            let keys = MessageKey::of("t", &half.properties).into_iter().collect();
+            let records = topic.map(|it| crate::Records {
+                topic: it.into(),
+                queue_id: 0,
+                messages: vec![half].into(),
+            });
+            Write {
+                dedup: Some(crate::DedupKeys { topic: "t".into(), keys }),
+                ..Write::new(Guard::Transaction(change), records)
+            }
+        };
+        node.propose(write(
+            TransactionChange::Open {
+                producer_group: "p".into(),
+                check_after_ms: 6,
+                resumes: None,
+            },
+            Some(HALF_TOPIC),
+        ));
+        if settles {
+            node.settle();
+        }
+        send(&mut node, 0, &["a"]);
+        node.propose(write(TransactionChange::End { transaction: 0 }, commits.then_some("t")));
+        node.settle();
+        assert_eq!(node.bounds("t", 0), (0, 1), "commits: {commits}, settles: {settles}");
+    }
+}

@@ -86,8 +86,8 @@ texts! {
          messages that only the others want",
         "请让所有成员的订阅一致，或为订阅不同的成员使用另一个消费组：在此之前，每个成员都会跳过只有其他成员需要的消息";
     raise_dedup_keys():
-        "raise dedupKeysMax, about 70 bytes of memory each, or lower dedupWindowMs",
-        "请调高 dedupKeysMax（每个约占 70 字节内存），或调低 dedupWindowMs";
+        "raise dedupKeysMax, about 80 bytes of memory each, or lower dedupWindowMs",
+        "请调高 dedupKeysMax（每个约占 80 字节内存），或调低 dedupWindowMs";
     align_files():
         "make their files equal and restart the members one after the other",
         "请使配置文件一致，并逐个重启成员";
