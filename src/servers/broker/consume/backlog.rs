@@ -8,7 +8,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raftmq_base::hash::FastMap;
 use raftmq_protocol::{light_queue, names};
-use raftmq_state_machine::state::{State, Topic};
+use raftmq_state_machine::GroupView;
+use raftmq_state_machine::state::State;
 use raftmq_state_machine::traffic::GroupTraffic;
 
 /// Maximum number of (group, topic) pairs whose pull offsets are tracked.
@@ -33,8 +34,8 @@ impl Progress {
         (topic, queue_id): (&str, i32),
         (first, end): (i64, i64),
     ) -> Progress {
-        // Offsets below the first one belong to a deleted topic of this name, and are no lag.
-        let offset = state.offsets().get(group, topic, queue_id).unwrap_or(first).max(0);
+        // Offsets below the first one have expired or belong to a deleted topic of this name, and are no lag.
+        let offset = state.offsets().get(group, topic, queue_id).unwrap_or(first).max(first);
         let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         // A POP advances the consumer offset before the ack, unless it is an ordered POP.
         let passed = count(state.popped().passed_count(group, topic, queue_id));
@@ -43,18 +44,26 @@ impl Progress {
     }
 
     /// The progress of a group in each readable queue of a topic.
-    pub fn in_topic<'a>(
-        state: &'a State,
-        group: &'a str,
-        topic: &'a str,
-    ) -> impl Iterator<Item = (i32, Progress)> + 'a {
-        let each = move |known: &'a Topic| {
-            (0..known.config.read_queue_nums).map(move |queue_id| {
-                let bounds = (known.first_offset(queue_id), known.queues.next(queue_id));
-                (queue_id, Progress::in_queue(state, group, (topic, queue_id), bounds))
-            })
-        };
-        state.topics().get(topic).into_iter().flat_map(each)
+    pub fn in_topic(view: &GroupView, group: &str, topic: &str) -> Vec<(i32, Progress)> {
+        let (mut queues, has_removed) = view.with_state(|state| {
+            let queues = state.topics().get(topic).into_iter().flat_map(|known| {
+                (0..known.config.read_queue_nums).map(move |queue_id| {
+                    let bounds = (known.first_offset(queue_id), known.queues.next(queue_id));
+                    (queue_id, Progress::in_queue(state, group, (topic, queue_id), bounds))
+                })
+            });
+            (Vec::from_iter(queues), state.min_position().0 > 0 || !state.kept_queues().is_empty())
+        });
+        // The oldest offset takes a look at the index, which queues without lag can do without.
+        for (queue_id, progress) in queues.iter_mut().filter(|(_, it)| has_removed && it.lag() > 0)
+        {
+            if let Ok(kept) = view.bounds(topic, *queue_id) {
+                *progress = view.with_state(|state| {
+                    Progress::in_queue(state, group, (topic, *queue_id), (kept.min, kept.max))
+                });
+            }
+        }
+        queues
     }
 
     /// Returns the number of messages that the group has not finished consuming.

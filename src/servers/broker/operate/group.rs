@@ -219,7 +219,7 @@ fn stats_of<'a>(
         stats.consume_tps += get_tps(&core.view, group, topic);
         for queue_id in 0..known.config.read_queue_nums {
             let bounds =
-                (core.view.first_offset(topic, queue_id), core.view.max_offset(topic, queue_id));
+                (core.view.min_offset(topic, queue_id)?, core.view.max_offset(topic, queue_id));
             let progress = core
                 .view
                 .with_state(|state| Progress::in_queue(state, group, (topic, queue_id), bounds));

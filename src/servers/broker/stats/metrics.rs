@@ -254,8 +254,7 @@ fn lags(core: &Core) -> Vec<Lag> {
 }
 
 fn lag_in(core: &Core, group: Arc<str>, topic: Arc<str>) -> Lag {
-    let queues =
-        core.view.with_state(|state| Vec::from_iter(Progress::in_topic(state, &group, &topic)));
+    let queues = Progress::in_topic(&core.view, &group, &topic);
     let now_ms = core.replica.now_ms();
     let (mut messages, mut in_flight, mut latency_ms, mut queueing_ms) = (0, 0, 0, 0);
     for (queue_id, progress) in queues.into_iter().filter(|(_, progress)| progress.lag() > 0) {

@@ -37,11 +37,9 @@ pub fn sample_timeline(core: &Core, now_ms: i64) {
 /// The messages that a group has not consumed. The state is locked for one group at a time, so that entries are
 /// applied in between.
 pub(super) fn lag_of(view: &GroupView, group: &str) -> i64 {
-    view.with_state(|state| {
-        let topics = backlog::topics_of(state, group);
-        let queues = topics.iter().flat_map(|topic| Progress::in_topic(state, group, topic));
-        queues.map(|(_, progress)| progress.lag()).fold(0, i64::saturating_add)
-    })
+    let topics = view.with_state(|state| backlog::topics_of(state, group));
+    let queues = topics.iter().flat_map(|topic| Progress::in_topic(view, group, topic));
+    queues.map(|(_, progress)| progress.lag()).fold(0, i64::saturating_add)
 }
 
 /// Copies the leader's samples, so that the console's charts survive it.
