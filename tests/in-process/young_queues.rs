@@ -122,18 +122,22 @@ async fn a_consumer_group_starts_an_added_queue_at_its_oldest_retained_message()
     assert_eq!(begins(&ask, at, "new", ("Orders", "1")).await, None);
 }
 
-/// A group with no offset in a queue that predates the group does not receive the queue's whole backlog.
+/// An old group adds a topic in a rolling deployment.
 #[tokio::test]
 async fn a_consumer_group_gets_no_start_offset_for_an_older_queue_with_old_messages() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
+    assert_eq!(ask.fields(at, request::RAISE_FEATURE_LEVEL, &[]).await.code, response::SUCCESS);
+    ask.request(at, heartbeat("client-1", "*")).await;
     for queue in [0, 1] {
         ask.request(at, send_command("Orders", queue, "before", "")).await;
     }
     send_much(&ask, at).await;
-    ask.request(at, heartbeat("client-1", "*")).await;
     consume(&ask, at, "g1", "0").await;
+    ask.request(at, send_command("Orders", 2, "after", "")).await;
+    send_much(&ask, at).await;
+    assert_eq!(begins(&ask, at, "g1", ("Orders", "2")).await, Some(0), "it has nothing older");
     assert_eq!(begins(&ask, at, "g1", ("Orders", "1")).await, None);
 }
 

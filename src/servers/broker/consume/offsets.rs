@@ -8,15 +8,14 @@
 
 use std::sync::Arc;
 
-use raft_log::Position;
 use raftmq_net::remoting::header::{
     self, GetMaxOffsetHeader, QueryConsumerOffsetHeader, QueueHeader, SearchOffsetHeader,
     UpdateConsumerOffsetHeader,
 };
 use raftmq_net::remoting::{RemotingCommand, Request};
 use raftmq_protocol::code::response;
+use raftmq_protocol::lite_topic;
 use raftmq_protocol::mirror::AllOffsets;
-use raftmq_protocol::{lite_topic, names};
 use raftmq_replication::machine::Refusal;
 use raftmq_state_machine::{Boundary, GroupView};
 use tokio::sync::oneshot;
@@ -237,7 +236,8 @@ pub async fn query(
         core.consuming.reset_notices.heard(&key, connection_id, offset);
         return Ok(offset);
     }
-    if let Some(first) = young_queue(&core.view, &core.consuming, &key)?.filter(|_| zero_allowed) {
+    if let Some(first) = initial_offset(&core.view, &core.consuming, &key)?.filter(|_| zero_allowed)
+    {
         return Ok(first);
     }
     let remark = "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
@@ -271,41 +271,34 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
     Ok(all)
 }
 
-/// Returns the first offset of a recently created queue. A group with no offset in it starts there, regardless of its
-/// clients' start policy.
+/// Returns where a group without an offset begins in a queue; `None` if its client's setting decides.
 ///
 /// Clients notice a new queue only after a while. Those that begin at the end would skip all messages that were sent
 /// until then.
-pub(super) fn young_queue(
+pub(super) fn initial_offset(
     view: &GroupView,
     consuming: &Consuming,
     key: &OffsetKey,
 ) -> Result<Option<i64>, Failure> {
-    let OffsetKey { topic, queue_id, .. } = key;
+    let OffsetKey { group, topic, queue_id } = key;
     let (bounds, units) = view.units(topic, *queue_id, 0, 1)?;
     // Offsets end with a lite topic, so even a long-time subscriber may have none. It must not skip recent messages
     // because retention has removed older ones.
-    let has_start =
-        bounds.min <= view.first_offset(topic, *queue_id) || lite_topic::is_queue(topic);
-    let is_young = units.first().map_or(has_start, |first| {
-        let distance_bytes = view.max_position().0.saturating_sub(first.position.0);
-        (has_start && distance_bytes <= consuming.memory_reach_bytes)
-            || was_added_while_consuming(view, key, first.position).unwrap_or(has_start)
-    });
-    Ok(is_young.then_some(bounds.min))
-}
-
-/// Returns whether the queue, whose oldest message is at `first`, was added to the topic while the group already
-/// consumed the other queues. New queues get the highest ids. A group's retry topic exists since its first heartbeat.
-/// If the retry topic is younger than the queue, the group is new: it may have begun at the end of some queues and not
-/// have reached this one yet. Without a retry topic the group's age is unknown, and the result is `None`.
-fn was_added_while_consuming(view: &GroupView, key: &OffsetKey, first: Position) -> Option<bool> {
-    let progress = view.progress(&key.group, &key.topic);
-    if progress.range(..key.queue_id).next().is_none() {
-        return Some(false);
+    let is_whole = bounds.min <= view.first_offset(topic, *queue_id) || lite_topic::is_queue(topic);
+    let distance_bytes =
+        units.first().map_or(0, |first| view.max_position().0.saturating_sub(first.position.0));
+    // RocketMQ's rule for recent messages.
+    if is_whole && distance_bytes <= consuming.memory_reach_bytes {
+        return Ok(Some(bounds.min));
     }
-    let retry_topic = view.topic(&names::kept_topic(names::retry_topic(&key.group)));
-    retry_topic.map(|topic| topic.created_position < first)
+    let Some(start) = view.with_state(|state| state.offsets().start(group, topic)) else {
+        return Ok(None);
+    };
+    let is_younger = *queue_id >= start.queue_count
+        || view
+            .store_time(topic, *queue_id, bounds.min)?
+            .is_none_or(|oldest_ms| oldest_ms >= start.at_ms);
+    Ok(is_younger.then_some(bounds.min))
 }
 
 /// The offset that the next message gets.

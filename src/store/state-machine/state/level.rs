@@ -120,3 +120,6 @@ pub const GATEWAY_EXTENSIONS: u32 = 13;
 
 /// From this level on, the log's time can be set back.
 pub const TIME_REWINDS: u32 = 14;
+
+/// From this level on, the state records when a group first reads a topic.
+pub const SUBSCRIPTION_STARTS: u32 = 14;

@@ -464,8 +464,21 @@ impl State {
     }
 
     fn set_offset(&mut self, offset: &CommittedOffset) {
+        let is_first = self.offsets.progress(&offset.group, &offset.topic).is_none();
         let set = self.offsets.set(&offset.group, &offset.topic, offset.queue_id, offset.offset);
         if let Some((group, topic)) = set {
+            if is_first
+                && self.level >= level::SUBSCRIPTION_STARTS
+                && let Some(known) = self.topics.get(&topic)
+            {
+                let (at_ms, queue_count) =
+                    (self.last_store_timestamp_ms, known.config.read_queue_nums);
+                self.offsets.set_start(
+                    &group,
+                    &topic,
+                    offsets::SubscriptionStart { at_ms, queue_count },
+                );
+            }
             bump(&mut self.offsets_version, self.last_store_timestamp_ms);
             self.changed.insert(Key::Offsets(group, topic));
         }

@@ -14,7 +14,18 @@ use std::sync::Arc;
 pub type QueueProgress = BTreeMap<i32, i64>;
 
 /// By group and topic.
-type ByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, QueueProgress>>;
+type ByGroup<T = QueueProgress> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, T>>;
+
+/// When a group got its first offset in a topic.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct SubscriptionStart {
+    /// A store time, which messages keep when retention rewrites them. Their positions change.
+    #[prost(int64, tag = "1")]
+    pub at_ms: i64,
+    /// The number of readable queues at that time. Queues from this id on were added later.
+    #[prost(int32, tag = "2")]
+    pub queue_count: i32,
+}
 
 /// All committed offsets: group, topic, queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -22,6 +33,7 @@ pub struct Offsets {
     by_group: ByGroup,
     /// Pending offset resets, which the group has not yet pulled from.
     resets: ByGroup,
+    starts: ByGroup<SubscriptionStart>,
 }
 
 impl Offsets {
@@ -33,6 +45,21 @@ impl Offsets {
     /// Returns the progress of a group in a topic.
     pub fn progress(&self, group: &str, topic: &str) -> Option<&QueueProgress> {
         self.by_group.get(group)?.get(topic)
+    }
+
+    /// Returns when a group began to read a topic. A subscription from before that was recorded counts as older than
+    /// every queue, so that it skips nothing.
+    pub fn start(&self, group: &str, topic: &str) -> Option<SubscriptionStart> {
+        self.progress(group, topic).map(|_| self.recorded_start(group, topic).unwrap_or_default())
+    }
+
+    pub(super) fn recorded_start(&self, group: &str, topic: &str) -> Option<SubscriptionStart> {
+        self.starts.get(group)?.get(topic).copied()
+    }
+
+    pub(super) fn set_start(&mut self, group: &str, topic: &str, start: SubscriptionStart) {
+        let (group, topic) = self.names(group, topic);
+        self.starts.entry(group).or_default().insert(topic, start);
     }
 
     /// Returns the target offset of a pending reset.
@@ -135,6 +162,7 @@ impl Offsets {
     /// Removes a group's offsets. Returns the topics in which it had any.
     pub(super) fn remove_group(&mut self, group: &str) -> Vec<Arc<str>> {
         self.resets.remove(group);
+        self.starts.remove(group);
         self.by_group.remove(group).map(|t| t.into_keys().collect()).unwrap_or_default()
     }
 
@@ -155,6 +183,7 @@ impl Offsets {
         let removed: Vec<_> = removed.collect();
         for (group, topic) in &removed {
             remove(&mut self.by_group, group, topic);
+            remove(&mut self.starts, group, topic);
             remove(&mut self.resets, group, topic);
         }
         removed
@@ -165,6 +194,7 @@ impl Offsets {
         let groups: Vec<Arc<str>> = self.groups_of(topic).cloned().collect();
         for group in &groups {
             remove(&mut self.by_group, group, topic);
+            remove(&mut self.starts, group, topic);
             remove(&mut self.resets, group, topic);
         }
         groups
@@ -172,7 +202,7 @@ impl Offsets {
 }
 
 /// Removes a group's topic; a group without topics is not kept.
-fn remove(by_group: &mut ByGroup, group: &str, topic: &str) {
+fn remove<T>(by_group: &mut ByGroup<T>, group: &str, topic: &str) {
     if let Some(topics) = by_group.get_mut(group) {
         topics.remove(topic);
         if topics.is_empty() {

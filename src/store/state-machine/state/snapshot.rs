@@ -15,6 +15,7 @@ use super::command::to_json;
 use super::done_inputs::Pipeline;
 use super::level::LEVEL;
 use super::locks::QueueLock;
+use super::offsets::SubscriptionStart;
 use super::popped::GroupQueue;
 use super::settings::StoredSettings;
 use super::storage::Storage;
@@ -158,6 +159,8 @@ struct OffsetsValue {
     reset_queue_ids: Vec<i32>,
     #[prost(int64, repeated, tag = "4")]
     reset_offsets: Vec<i64>,
+    #[prost(message, optional, tag = "5")]
+    start: Option<SubscriptionStart>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -346,6 +349,7 @@ impl State {
                     offsets: progress.values().copied().collect(),
                     reset_queue_ids,
                     reset_offsets,
+                    start: self.offsets.recorded_start(group, topic),
                 };
                 value.encode_to_vec()
             }),
@@ -460,6 +464,9 @@ impl State {
                 let progress = value.queue_ids.into_iter().zip(value.offsets).collect();
                 let resets = value.reset_queue_ids.into_iter().zip(value.reset_offsets).collect();
                 self.offsets.restore(group, topic, progress, resets);
+                if let Some(start) = value.start {
+                    self.offsets.set_start(group, topic, start);
+                }
             }
             4 => {
                 let value = ScheduleValue::decode(value).map_err(decode_error)?;

@@ -30,7 +30,7 @@ use crate::answer::Failure;
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
 use crate::consume::filter::{Filter, check_allowed};
-use crate::consume::offsets::young_queue;
+use crate::consume::offsets::initial_offset;
 use crate::consume::{paced_fetch, retry_owner};
 use crate::core::Core;
 use crate::disk::LogDisk;
@@ -284,7 +284,7 @@ async fn take<'a>(
     let begin = match committed {
         Some(offset) => offset.clamp(bounds.min, bounds.max),
         None if kind == PoppedTopic::Retry || checked.asked.init_mode != INIT_AT_END => bounds.min,
-        None => young_queue(&core.view, &core.consuming, &claim.key)?.unwrap_or(bounds.max),
+        None => initial_offset(&core.view, &core.consuming, &claim.key)?.unwrap_or(bounds.max),
     };
     let place = (&**topic, *queue_id, begin);
     let fetched = match paced_fetch::fetch(core, place, limits, checked.filter, reader)? {
