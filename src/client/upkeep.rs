@@ -1,6 +1,7 @@
 //! Administrative calls that change groups, offsets and settings, or look them up.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use raftmq_protocol::body::{BrokerStatsData, ProducerConnection, ResetOffsetBody};
 use raftmq_protocol::code::{request, response};
@@ -186,6 +187,18 @@ impl Admin {
     pub async fn set_retired(&self, address: &str, is_retired: bool) -> Result<(), ClientError> {
         let ask = Ask::new(request::SET_RETIRED).with("retired", is_retired);
         self.broker(address, &ask).await.map(drop)
+    }
+
+    /// Lets a broker's group, or one topic there, take sends with stale routes after it is closed. Call it right before
+    /// the closing. Returns for how long such sends are taken.
+    pub async fn drain_sends(
+        &self,
+        address: &str,
+        topic: Option<&str>,
+    ) -> Result<Duration, ClientError> {
+        let answer =
+            self.broker(address, &Ask::new(request::DRAIN_SENDS).with_some("topic", topic)).await?;
+        Ok(Duration::from_millis(answer.number("waitMs")?.unsigned_abs()))
     }
 
     /// Returns the backlog that a broker's group still holds for consumers.

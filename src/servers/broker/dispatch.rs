@@ -29,7 +29,7 @@ use super::fields::{body, header};
 use super::forward::lead_or_forward;
 use super::{
     aliases, audit, auth, clients, consistency, consume, current_accounts, delivery, follower_read,
-    gateways, long_names, operate, produce, repair_wait, role, static_topics, stats,
+    gateways, long_names, operate, permissions, produce, repair_wait, role, static_topics, stats,
 };
 
 /// Handles the requests of clients, tools and other members to one broker.
@@ -357,6 +357,7 @@ async fn call_handler(
         Task::CHANGE_MEMBERS | Task::ADD_STANDBYS | Task::SWITCH_SITE => {
             role::members::change_on_request(core, command).await
         }
+        Task::DRAIN_SENDS => permissions::drain(core, command).await,
         Task::SET_RETIRED => operate::retirement::set(core, command).await,
         Task::UPDATE_GATEWAY => gateways::operate(core, command).await,
         Task::GET_REMAINS => operate::retirement::remains(core).await,

@@ -28,6 +28,8 @@ pub const POLL_PERIOD: Duration = Duration::from_millis(20);
 pub const HOP: &str = "raftHop";
 /// Address of the client that a forwarded request came from.
 const BORN_HOST: &str = "raftBornHost";
+/// Request field: the client has sent the request one-way.
+const WAS_ONEWAY: &str = "raftOneway";
 
 /// How long a request waits for a leader.
 const ELECTION_WAIT: Duration = Duration::from_millis(1500);
@@ -228,4 +230,14 @@ pub fn outcome_of(leader: &str, answer: Result<RemotingCommand, InvokeError>) ->
             Some(Err(Failure::unavailable(remark)))
         }
     }
+}
+
+/// Asks for a response, and notes if the client does not.
+pub fn with_answer(command: RemotingCommand) -> RemotingCommand {
+    if command.is_oneway() { command.with_ext(WAS_ONEWAY, true).with_answer() } else { command }
+}
+
+/// Whether the client waits for no response.
+pub fn was_oneway(command: &RemotingCommand) -> bool {
+    command.is_oneway() || command.ext_fields.get(WAS_ONEWAY).is_some()
 }

@@ -22,6 +22,7 @@ use tokio::time::{Duration, sleep};
 use super::audit_record::{Operator, on_behalf};
 use super::core::Core;
 use super::group_address::{self, HELD_KEY};
+use super::permissions;
 use super::registration::name_server_list;
 use super::role::duties::bootstrap;
 
@@ -93,9 +94,13 @@ impl Core {
     }
 
     /// Writes settings to the log. The caller holds [`LiveSettings::turn`].
-    pub async fn store_settings(&self, settings: StoredSettings) -> Result<(), Refusal> {
+    pub async fn store_settings(&self, mut settings: StoredSettings) -> Result<(), Refusal> {
         let (before, term) = (self.settings(), self.status.borrow().term);
+        permissions::note_closing(self, &mut settings);
         self.propose(Kind::SetSettings(SetSettings { settings }).into()).await?;
+        if self.settings().broker_permission != before.broker_permission {
+            self.registrar.register_now().await;
+        }
         // Clients send to an unknown topic only if the default topic has a route.
         if self.settings().auto_create_topic_enable && !before.auto_create_topic_enable {
             bootstrap(self, term).await;

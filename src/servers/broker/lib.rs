@@ -78,6 +78,7 @@ pub mod monitoring;
 #[cfg(madsim)]
 pub mod observe;
 mod operate;
+mod permissions;
 mod produce;
 mod progress;
 mod propose;

@@ -44,7 +44,7 @@ fn fields_of(code: i32) -> &'static str {
         17 | 513 => {
             "topic defaultTopic readQueueNums=2 writeQueueNums=2 perm=6 topicFilterType=SINGLE_TAG"
         }
-        105 | 202 | 215..=217 | 300 | 351 => "topic",
+        105 | 202 | 215..=217 | 300 | 351 | 9045 => "topic",
         207 => "groupName cleanOffset=true",
         222 | 223 | 303 | 343 | 345 | 352 => "group topic timestamp=0 isForce=true",
         314 => "srcGroup destGroup topic",

@@ -84,6 +84,9 @@ pub struct TopicPermissionArgs {
     /// Permission: 2 write, 4 read, 6 both.
     #[arg(short = 'p', long = "perm")]
     pub permission: i32,
+    /// When closing for sends: close the routes first, and wait until clients have them, so that no send fails.
+    #[arg(long)]
+    pub drain: bool,
 }
 
 /// Arguments of `brokerConsumeStats`. `-o` chooses topics here, as in mqadmin.

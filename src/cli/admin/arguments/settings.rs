@@ -44,6 +44,9 @@ pub struct UpdateBrokerConfigArgs {
     /// With -c: followers too.
     #[arg(short = 'a', long = "updateAllBroker", default_value_t = false, action = ArgAction::Set)]
     pub all: bool,
+    /// When closing for sends: close the routes first, and wait until clients have them, so that no send fails.
+    #[arg(long)]
+    pub drain: bool,
 }
 
 /// Arguments of `wipeWritePerm` and `addWritePerm`.

@@ -1,6 +1,7 @@
 //! Code shared by all admin commands: output, errors and broker selection.
 
 mod answer;
+pub mod drain;
 mod error;
 mod place;
 pub mod profile;

@@ -6,6 +6,7 @@
 
 mod access;
 mod address;
+mod closed;
 mod differences;
 mod examine;
 mod history;

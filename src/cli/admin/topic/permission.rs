@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::settings::one_line;
 use crate::arguments::TopicPermissionArgs;
+use crate::common::drain::Drain;
 use crate::common::{AdminError, brokers, print};
 
 /// A topic's old permission and new configuration on one broker.
@@ -19,12 +20,15 @@ struct Change {
 
 pub async fn update(admin: &Admin, arguments: &TopicPermissionArgs) -> Result<(), AdminError> {
     let mut changes = Vec::new();
+    let mut drain = Drain::new(arguments.drain, Some(arguments.permission))?;
     for broker in brokers(admin, &arguments.place, false).await? {
         let mut topic = admin.topic_config(&broker.address, &arguments.topic).await?;
         let before = std::mem::replace(&mut topic.perm, arguments.permission);
+        drain.begin(admin, &broker.address, Some(&arguments.topic)).await?;
         admin.update_topic(&broker.address, &topic, None).await?;
         changes.push(Change { address: broker.address, before, topic });
     }
+    drain.finish().await;
     let one = arguments.place.broker.is_some();
     let table = || changes.iter().map(|change| text(change, one)).collect();
     let json = || {

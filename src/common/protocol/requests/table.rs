@@ -148,6 +148,9 @@ requests! {
         UPDATE_GATEWAY = 9043: Leader, Change, Json, [Cluster(Update)];
         /// raftmq extension: a follower asks for the TCP connections at the address that the leader holds.
         GET_HELD_CONNECTIONS = 9044: Anyone, Other, Json, [Cluster(Update)];
+        /// raftmq extension: the group, or its `topic`, is about to be closed, and shall take sends until clients have
+        /// new routes. The response has `waitMs`.
+        DRAIN_SENDS = 9045: Leader, Change, Json, [Cluster(Update)];
         POP_MESSAGE = 200_050: Leader, Traffic, Json, [Consumes("consumerGroup", Sub)];
         ACK_MESSAGE = 200_051: Leader, Other, Json, [Consumes("consumerGroup", Sub)];
         PEEK_MESSAGE = 200_052: Leader, Other, Json, [Consumes("consumerGroup", Sub)];

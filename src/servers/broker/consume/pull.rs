@@ -35,6 +35,7 @@ use crate::core::Core;
 use crate::failover::sheds_clients;
 use crate::forward::{forward_pull, is_forwarded, no_leader};
 use crate::group_address::check_staying;
+use crate::permissions::{ClosedBy, Permissions};
 use crate::static_topics;
 use crate::storage::restored::offset_after_restore;
 use crate::{long_names, repair_wait};
@@ -225,7 +226,10 @@ fn forbidden(by: i32, remark: String) -> Failure {
 
 fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<CheckedPull, Failure> {
     let PullHeader { consumer_group: group, topic, queue_id, sys_flag, .. } = *header;
-    if !permission::is_readable(core.settings().broker_permission) {
+    let topic_ref = core.view.topic(topic);
+    let closed_by =
+        Permissions::of(core).closed_by(permission::READ, topic_ref.as_ref().map(|it| &*it.config));
+    if let Some(ClosedBy::Group) = closed_by {
         let remark =
             format!("the broker[{}] pulling message is forbidden", core.identity.told_address);
         return Err(forbidden(FORBIDDEN_BY_BROKER, remark));
@@ -236,9 +240,9 @@ fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Che
         let remark = format!("subscription group no permission, {group}");
         return Err(forbidden(FORBIDDEN_BY_GROUP, remark));
     }
-    let topic_ref = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let topic_ref = topic_ref.ok_or_else(|| Failure::no_topic(topic))?;
     let topic_config = &topic_ref.config;
-    if !permission::is_readable(topic_config.perm) {
+    if let Some(ClosedBy::Topic) = closed_by {
         let remark = format!("the topic[{topic}] pulling message is forbidden");
         return Err(forbidden(FORBIDDEN_BY_TOPIC, remark));
     }

@@ -12,7 +12,6 @@ use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_protocol::remains::Remains;
-use raftmq_protocol::topic::permission;
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Kind, SetRetired, level};
 
@@ -51,19 +50,14 @@ fn stays_open(topic: &str) -> bool {
     names::is_retry_topic(topic) || names::is_dead_letter_topic(topic)
 }
 
-/// Returns a function giving the permission with which a topic is registered. A pipeline stage needs a writable route
+/// Returns a function that says whether retirement closes a topic's route. A pipeline stage needs a writable route
 /// for its last outputs.
-pub fn routed_permission(view: &GroupView) -> impl Fn(&str, i32) -> i32 + use<> {
+pub fn closes_route(view: &GroupView) -> impl Fn(&str) -> bool + use<> {
     let outputs = view.with_state(|state| {
         state.retired_at_ms()?;
         Some(BTreeSet::from_iter(state.done_inputs().pipelines().map(|it| it.output_topic.clone())))
     });
-    move |topic, perm| match &outputs {
-        Some(outputs) if !stays_open(topic) && !outputs.contains(topic) => {
-            perm & !permission::WRITE
-        }
-        _ => perm,
-    }
+    move |topic| outputs.as_ref().is_some_and(|it| !stays_open(topic) && !it.contains(topic))
 }
 
 /// Retires this group, or reverts its retirement.

@@ -47,6 +47,7 @@ pub async fn update(
     }
     let (before, Change { settings: after, keys, .. }) = (in_effect, change);
     core.live.set_own(after);
+    core.registrar.register_now().await;
     let text = |settings: GroupSettings| {
         Vec::from_iter(keys.iter().map(|key| format!("{key}={}", settings.texts()[key]))).join(" ")
     };

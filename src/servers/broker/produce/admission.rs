@@ -2,14 +2,14 @@
 //!
 //! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from [`Core::admit`].
 
-use raftmq_protocol::code::response;
-use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_protocol::topic::TopicConfig;
 use raftmq_state_machine::NewMessage;
 
 use super::topic_rules;
 use crate::answer::Failure;
 use crate::core::Core;
 use crate::operate::retirement::check_not_retired;
+use crate::permissions::check_writable;
 use crate::storage::restored::check_restore_fence;
 
 /// Where the records of a write come from.
@@ -41,12 +41,13 @@ pub struct Sent<'a> {
     pub messages: &'a [NewMessage],
     /// Whether the messages are delayed, timed or in a transaction.
     pub waits: bool,
+    pub is_oneway: bool,
 }
 
 impl Sent<'_> {
     /// A send whose messages are not built yet.
     pub fn to(topic: &TopicConfig) -> Sent<'_> {
-        Sent { topic, queue_id: -1, messages: &[], waits: false }
+        Sent { topic, queue_id: -1, messages: &[], waits: false, is_oneway: false }
     }
 }
 
@@ -123,7 +124,9 @@ impl Core {
         let retention_waits = self.disk.is_full() && self.disk.retention_waits();
         for rule in Rule::ALL.into_iter().filter(|rule| rule.binds(origin, retention_waits)) {
             match rule {
-                Rule::Permission => self.check_writable(topic),
+                Rule::Permission => {
+                    check_writable(self, topic, send.is_some_and(|it| it.is_oneway))
+                }
                 Rule::RestoreFence => check_restore_fence(&self.view, &self.config, &self.replica),
                 Rule::DiskWatermark => self.check_disk_space(),
                 Rule::Retirement => check_not_retired(self, topic.map_or("", |it| &it.topic_name)),
@@ -133,21 +136,5 @@ impl Core {
         #[cfg(madsim)]
         crate::observe::admitted(origin);
         Ok(WritePermit(()))
-    }
-
-    fn check_writable(&self, topic: Option<&TopicConfig>) -> Result<(), Failure> {
-        let closed = match topic {
-            _ if !permission::is_writable(self.settings().broker_permission) => {
-                format!("broker[{}]", self.identity.told_address)
-            }
-            Some(topic) if !permission::is_writable(topic.perm) => {
-                format!("topic[{}]", topic.topic_name)
-            }
-            _ => return Ok(()),
-        };
-        Err(Failure::new(
-            response::NO_PERMISSION,
-            format!("the {closed} sending message is forbidden"),
-        ))
     }
 }

@@ -137,7 +137,7 @@ fn forward_to(core: &Arc<Core>, leader: &str, send: Pending) {
     }
     core.stats.forwarded.count(1, 0);
     // A one-way send needs a response too, so that it is tried again if the leader has changed.
-    let forwarded = forward::marked(command, connection.peer_addr()).with_answer();
+    let forwarded = forward::with_answer(forward::marked(command, connection.peer_addr()));
     let left = FORWARD_TIMEOUT.saturating_sub(send.began.elapsed());
     let (own, asked) = (Arc::clone(core), leader.to_owned());
     core.client.invoke_with(leader, forwarded, left, move |answer| {

@@ -18,6 +18,7 @@ use raftmq_state_machine::{Advance, GroupView, Guard, KeyQuery, Write, WriteErro
 
 use crate::answer::Failure;
 use crate::core::Core;
+use crate::permissions::Permissions;
 
 /// Maximum number of duplicates of a message that one recall finds. Producer retries create duplicates.
 const COPIES_MAX: usize = 64;
@@ -76,7 +77,7 @@ fn check(core: &Core, header: &RecallHeader) -> Result<RecallHandle, Failure> {
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }
     if !core.config.allow_recall_when_broker_not_writeable
-        && !permission::is_writable(core.settings().broker_permission)
+        && Permissions::of(core).closed_by(permission::WRITE, None).is_some()
     {
         return Err(Failure::unavailable("recall failed, broker service not available"));
     }

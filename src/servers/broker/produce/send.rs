@@ -74,6 +74,7 @@ pub struct SendRequest<'a> {
     pub born_host: SocketAddr,
     /// The queue as the producer knows it, if the topic is static.
     logical: Option<LogicalQueue>,
+    is_oneway: bool,
 }
 
 impl<'a> SendRequest<'a> {
@@ -86,7 +87,13 @@ impl<'a> SendRequest<'a> {
         let born_host = forward::born_host(command, peer);
         let logical =
             core.view.has_rules().then(|| static_topics::logical_queue(command)).flatten();
-        Ok(SendRequest { header, body: &command.body, born_host, logical })
+        Ok(SendRequest {
+            header,
+            body: &command.body,
+            born_host,
+            logical,
+            is_oneway: forward::was_oneway(command),
+        })
     }
 }
 
@@ -354,7 +361,13 @@ pub fn check(
     } else {
         Origin::Producer
     };
-    let sent = Sent { topic: &config, queue_id, messages: &messages, waits: features.waits() };
+    let sent = Sent {
+        topic: &config,
+        queue_id,
+        messages: &messages,
+        waits: features.waits(),
+        is_oneway: sending.is_oneway,
+    };
     let permit = core.admit(origin, Some(sent))?;
     if !may_be_empty && messages.iter().any(|message| message.body.is_empty()) {
         // Java consumers would get such a message with a body that is null.

@@ -30,8 +30,8 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 use super::history;
 use crate::core::{Core, Identity};
 use crate::long_names::whole_topic;
-use crate::operate::retirement::routed_permission;
 use crate::operate::topic::topic_table;
+use crate::permissions::Permissions;
 use crate::{aliases, gateways};
 
 /// Up to this many topics are listed in every registration, which takes a millisecond.
@@ -141,7 +141,7 @@ async fn send_changes(
     if is_short {
         return register(core, address, Topics::All).await;
     }
-    let version = core.view.topics_version();
+    let version = Permissions::of(core).routed_version(core.view.topics_version());
     let is_known =
         told.list.is_some_and(|(known, at)| known == version && at.elapsed() < WHOLE_LIST_PERIOD);
     if !serving || (is_known && !told.needs_lists) {
@@ -225,7 +225,7 @@ async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Re
         return Ok(false);
     }
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
-    let routed = routed_permission(&core.view);
+    let routed = Permissions::of(core).routed(core);
     let asked = known.iter().map(|topic| {
         let mut queues = QueueData::of(&topic.config, &core.config.broker_name);
         queues.perm = routed(&topic.name, queues.perm);
@@ -321,7 +321,10 @@ async fn list(core: &Arc<Core>, compressed: bool) -> Result<Bytes, String> {
     let encode = move || {
         let mut topic_config_serialize_wrapper = topic_table(&core.view);
         // Read the permissions after the topic table, so that the table's version is never newer than they are.
-        let routed = routed_permission(&core.view);
+        let permissions = Permissions::of(&core);
+        let (routed, version) =
+            (permissions.routed(&core), &mut topic_config_serialize_wrapper.data_version);
+        *version = permissions.routed_version(*version);
         for (name, config) in &mut topic_config_serialize_wrapper.topic_config_table {
             config.perm = routed(name, config.perm);
         }

@@ -123,7 +123,7 @@ pub fn serve(core: &Arc<Core>, request: Request, logical: Logical) {
     let core = core.clone();
     let Request { command, connection, responder } = request;
     // The request may be held for long, so it must not keep the connection's read buffer.
-    let command = command.detached().with_answer();
+    let command = forward::with_answer(command.detached());
     tokio::spawn(async move {
         let forwarded = match forward::is_forwarded(&command) {
             true => (!core.serving()).then(|| Err(no_leader())),

@@ -123,3 +123,6 @@ pub const TIME_REWINDS: u32 = 14;
 
 /// From this level on, the state records when a group first reads a topic.
 pub const SUBSCRIPTION_STARTS: u32 = 14;
+
+/// From this level on, the state records when a topic loses its write permission.
+pub const CLOSING_TIMES: u32 = 14;

@@ -318,7 +318,9 @@ impl State {
         let Some(config) = decode_config(&settings.topic, &settings.config_json) else { return };
         let name: Arc<str> = Arc::from(settings.topic.as_str());
         let changed = if replace {
-            self.topics.upsert(&name, config, at)
+            let now_ms =
+                (self.level >= level::CLOSING_TIMES).then_some(self.last_store_timestamp_ms);
+            self.topics.upsert(&name, config, at, now_ms)
         } else {
             self.topics.insert(&name, config, at)
         };

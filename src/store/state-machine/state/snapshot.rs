@@ -139,6 +139,8 @@ struct TopicValue {
     first_offsets: Vec<i64>,
     #[prost(message, optional, boxed, tag = "5")]
     given_rules: Option<Box<EnabledRules>>,
+    #[prost(int64, optional, tag = "6")]
+    closed_at_ms: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -337,6 +339,7 @@ impl State {
                     next_offsets: topic.queues.as_slice().to_vec(),
                     first_offsets: topic.begins.as_slice().to_vec(),
                     given_rules: topic.given_rules.clone(),
+                    closed_at_ms: topic.closed_at_ms,
                 };
                 value.encode_to_vec()
             }),
@@ -448,6 +451,7 @@ impl State {
                     queues: value.next_offsets.into(),
                     begins: value.first_offsets.into(),
                     given_rules: value.given_rules,
+                    closed_at_ms: value.closed_at_ms,
                     dirty: false,
                 };
                 self.topics.by_name.insert(Arc::from(name), topic);

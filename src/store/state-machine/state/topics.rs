@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use raft_log::Position;
 use raftmq_protocol::data_version::DataVersion;
-use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::topic::{TopicConfig, permission};
 
 use super::queues::QueueOffsets;
 use super::topic_rules::EnabledRules;
@@ -26,6 +26,8 @@ pub struct Topic {
     pub(super) begins: QueueOffsets,
     /// The per-topic rules. `None` for nearly all topics.
     pub(super) given_rules: Option<Box<EnabledRules>>,
+    /// When the topic last lost its write permission.
+    pub closed_at_ms: Option<i64>,
     /// Changed since the last checkpoint. No part of the replicated state.
     pub(super) dirty: bool,
 }
@@ -113,10 +115,19 @@ impl Topics {
     }
 
     /// Creates or replaces; returns whether anything changed.
-    pub(super) fn upsert(&mut self, name: &Arc<str>, config: TopicConfig, at: Position) -> bool {
+    pub(super) fn upsert(
+        &mut self,
+        name: &Arc<str>,
+        config: TopicConfig,
+        at: Position,
+        now_ms: Option<i64>,
+    ) -> bool {
         if let Some(topic) = self.by_name.get_mut(name) {
             if *topic.config == config {
                 return false;
+            }
+            if permission::is_writable(topic.config.perm & !config.perm) {
+                topic.closed_at_ms = now_ms;
             }
             topic.config = Arc::new(config);
             return true;
@@ -136,6 +147,7 @@ impl Topics {
             queues: begins.clone(),
             begins,
             given_rules: None,
+            closed_at_ms: None,
             dirty: false,
         };
         self.by_name.insert(Arc::clone(name), topic);

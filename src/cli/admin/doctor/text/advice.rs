@@ -233,4 +233,10 @@ texts! {
     write_true():
         "write only true after the equals sign, without quotes or a comment, and restart it",
         "等号后只写 true，不加引号或注释，然后重启该成员";
+    open_group(address):
+        "raftmq admin updateBrokerConfig -b {address} -k brokerPermission -v 6 opens it",
+        "可用 raftmq admin updateBrokerConfig -b {address} -k brokerPermission -v 6 重新开放";
+    open_topics():
+        "raftmq admin updateTopicPerm -p 6 opens them",
+        "可用 raftmq admin updateTopicPerm -p 6 重新开放";
 }

@@ -245,4 +245,16 @@ texts! {
     misread_switches(keys):
         "its file seems to switch these on, but they count as false: {keys}",
         "配置文件似乎要开启这些配置项，但它们被当作 false：{keys}";
+    producers():
+        "producers",
+        "生产者";
+    consumers():
+        "consumers",
+        "消费者";
+    group_closed(clients, perm):
+        "is closed to {clients}: brokerPermission={perm}",
+        "已对{clients}关闭：brokerPermission={perm}";
+    topics_closed(clients, topics):
+        "topics are closed to {clients}: {topics}",
+        "这些主题已对{clients}关闭：{topics}";
 }

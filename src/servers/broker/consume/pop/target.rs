@@ -13,6 +13,7 @@ use super::waiting::Interest;
 use crate::answer::Failure;
 use crate::consume::offsets::check_queue;
 use crate::core::Core;
+use crate::permissions::{ClosedBy, Permissions};
 use crate::role::feature_level;
 
 /// One POP in this many scans the retry topic first.
@@ -48,12 +49,15 @@ impl<'a> Target<'a> {
         check_level(&core.view)?;
         let Target { group, topic, queue_id, .. } = self;
         let forbidden = |remark| Failure::new(response::NO_PERMISSION, remark);
-        if !permission::is_readable(core.settings().broker_permission) {
+        let known = core.view.topic(topic);
+        let closed_by =
+            Permissions::of(core).closed_by(permission::READ, known.as_ref().map(|it| &*it.config));
+        if let Some(ClosedBy::Group) = closed_by {
             let address = &core.identity.told_address;
             return Err(forbidden(format!("the broker[{address}] pop message is forbidden")));
         }
-        let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
-        if !permission::is_readable(known.config.perm) {
+        let known = known.ok_or_else(|| Failure::no_topic(topic))?;
+        if let Some(ClosedBy::Topic) = closed_by {
             return Err(forbidden(format!("the topic[{topic}] peeking message is forbidden")));
         }
         if queue_id >= 0 {
