@@ -75,6 +75,7 @@ impl Admin {
             .with("group", to.group)
             .with("timestamp", to.timestamp_ms)
             .with("isForce", to.force)
+            .with(raftmq_protocol::alias::WITHOUT, true)
             .with_some("queueId", queue_id)
             .with_some("offset", offset.flatten());
         let body = self.broker(address, &ask).await?.decode(ResetOffsetBody::decode)?;

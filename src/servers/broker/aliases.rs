@@ -1,5 +1,5 @@
 //! The broker side of [aliases](raftmq_protocol::alias): the leader picks the followers that get an alias, and
-//! followers return empty query results so that tools do not count messages twice.
+//! followers return empty query results so that tools neither count messages nor reset offsets twice.
 //!
 //! Invariant: a follower returns an empty result only if the route makes the caller query the leader too.
 
@@ -41,7 +41,12 @@ pub async fn keep_registered(core: Arc<Core>) {
 /// Returns an empty response if the query reached this member through its alias. RocketMQ's tools query every broker
 /// name in a route and merge the results.
 pub async fn empty_alias_response(core: &Core, command: &RemotingCommand) -> Option<Outcome> {
+    // A command for one queue names its broker.
+    let goes_to_every_name = || !matches!(command.ext_fields.get_i32("queueId"), Ok(Some(0..)));
     let nothing = match command.code {
+        request::INVOKE_BROKER_TO_RESET_OFFSET if goes_to_every_name() => {
+            Ok(success_with(r#"{"offsetTable":{}}"#))
+        }
         request::QUERY_MESSAGE => {
             Err(Failure::new(response::QUERY_NOT_FOUND, "the leader answers for this alias"))
         }
