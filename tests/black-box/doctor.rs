@@ -35,8 +35,11 @@ fn comes_to(cluster: &Cluster, code: i32, is_said: impl Fn(&str) -> bool) -> Str
 fn doctor_reports_healthy_then_degraded_then_no_quorum_as_members_die() {
     let mut cluster = Cluster::start_with(LOOPBACK);
     // A new group has no findings at all: there is no earlier version to which it could go back.
-    let said = comes_to(&cluster, 0, |said| said.lines().count() == 1);
-    assert_eq!(said, "1 name server, 1 group, 3 of 3 brokers answered, 0 findings\n");
+    let said = comes_to(&cluster, 0, |said| said.lines().count() == 2);
+    assert_eq!(
+        said,
+        "1 more voter may fail\n1 name server, 1 group, 3 of 3 brokers answered, 0 findings\n"
+    );
 
     let (leader, _) = cluster.await_leader(None);
     let status = cluster.ask_admin(&["status"]);
@@ -74,7 +77,7 @@ fn doctor_reports_config_differences_between_members() {
     cluster.restart(follower);
     let told = format!("fileReservedTime=48 on n{follower}");
     // No other finding: two lines for this one, plus the summary line.
-    comes_to(&cluster, 1, |said| said.contains(&told) && said.lines().count() == 3);
+    comes_to(&cluster, 1, |said| said.contains(&told) && said.lines().count() == 4);
 }
 
 /// Locks queue 0 of a topic like an orderly consumer that is stuck on its first message.

@@ -103,6 +103,12 @@ pub(super) fn groups(facts: &ClusterState) -> Vec<Group<'_>> {
     groups.into_iter().map(|(name, brokers)| Group::of(name, &brokers)).collect()
 }
 
+/// Says how many more voters may fail in the group that has the fewest to spare.
+pub(super) fn margin(facts: &ClusterState) -> Option<String> {
+    let count = groups(facts).iter().map(Group::voters_to_spare).min()?;
+    Some(format!("{count} more voter{} may fail", if count == 1 { "" } else { "s" }))
+}
+
 /// Returns the findings for a cluster, most severe first.
 pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     let mut findings = silence::name_servers(facts);
@@ -205,6 +211,19 @@ impl<'a> Group<'a> {
         self.voters_among(self.members.iter()) / 2 + 1
     }
 
+    /// How many more voters may fail before the majority is lost.
+    pub(super) fn voters_to_spare(&self) -> usize {
+        let votes = |member: &&u64| {
+            self.said.get(member).map_or_else(
+                || self.is_out_of_reach(**member),
+                |(_, said)| {
+                    !said.status.role.eq_ignore_ascii_case("recovering") && !said.is_stopping()
+                },
+            )
+        };
+        self.voters_among(self.members.iter().filter(votes)).saturating_sub(self.quorum())
+    }
+
     /// Returns whether both members responded and each is connected to the other.
     pub(super) fn are_linked(&self, one: u64, other: u64) -> bool {
         let reaches = |from: u64, to: u64| {
@@ -215,6 +234,9 @@ impl<'a> Group<'a> {
     }
 
     fn members(&self, findings: &mut Vec<Finding>) {
+        if self.voters_among(self.members.iter()) == 2 {
+            findings.push(warning(self.name, what::two_voters(), advice::run_three()));
+        }
         if self.members.len() == 1 {
             findings.push(warning(self.name, what::one_member(), advice::run_three()));
         }

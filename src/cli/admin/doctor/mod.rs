@@ -96,6 +96,7 @@ pub(super) async fn run(admin: &Admin, arguments: &DoctorArgs) -> Result<(), Adm
         Vec::from_iter(examine(&facts).into_iter().map(|it| it.in_language(arguments.language)));
     let json = || {
         json!({
+            "votersMayFail": examine::groups(&facts).iter().map(|it| it.voters_to_spare()).min(),
             "brokers": facts.brokers.len(),
             "findings": findings.iter().map(Finding::json).collect::<Vec<_>>(),
         })
@@ -120,6 +121,7 @@ fn report(facts: &ClusterState, findings: &[Finding]) -> String {
     for Finding { severity, place, what, advice, .. } in findings {
         text.push_str(&format!("{:<8}{place}: {what}\n        {advice}\n", severity.name()));
     }
+    text.extend(examine::margin(facts).map(|line| line + "\n"));
     let counted = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let groups: BTreeSet<_> = facts.brokers.values().map(|broker| &broker.group).collect();
     let answered = facts.brokers.values().filter(|broker| broker.said.is_ok()).count();

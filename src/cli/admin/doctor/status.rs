@@ -12,7 +12,7 @@ use raftmq_client::Admin;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::examine::{Finding, Group, Severity, examine, groups};
+use super::examine::{Finding, Group, Severity, examine, groups, margin};
 use super::{ClusterState, count, gather, verdict};
 use crate::arguments::{OutputFormat, StatusArgs};
 use crate::common::AdminError;
@@ -43,6 +43,7 @@ struct Row {
     leader: Option<String>,
     answered: usize,
     members: usize,
+    voters_to_spare: usize,
     /// Largest member lag, in entries.
     lag: u64,
     disk_used_percent: Option<f64>,
@@ -67,6 +68,7 @@ impl Row {
             leader: group.leaders().next().map(|member| member.to_string()),
             answered: group.said.len(),
             members: group.members.len().max(group.silent.len()),
+            voters_to_spare: group.voters_to_spare(),
             lag: group.lag(),
             disk_used_percent: highest("commitLogDiskRatio").map(|ratio| ratio * 100.0),
             clients: highest("clientsConnected").map(|clients| clients as u64),
@@ -95,6 +97,7 @@ impl Row {
             "leader": self.leader,
             "membersAnswered": self.answered,
             "members": self.members,
+            "votersMayFail": self.voters_to_spare,
             "lag": self.lag,
             "diskUsedPercent": self.disk_used_percent,
             "clients": self.clients,
@@ -173,8 +176,10 @@ fn screen(facts: &ClusterState, rows: &[Row], findings: &[Finding], colours: boo
     let name_servers = format!("{answered} of {} name servers", facts.name_servers.len());
     let now = time::to_the_second(clock::now_ms());
     let room = COLUMNS_MAX - sum.len() - now.len();
-    let mut lines =
-        vec![format!("{}{name_servers:^room$}{now}", paint(worst, &sum)), String::new()];
+    let mut lines = vec![
+        format!("{}{name_servers:^room$}{now}", paint(worst, &sum)),
+        margin(facts).unwrap_or_default(),
+    ];
     let cells: Vec<_> = rows.iter().take(GROUPS_SHOWN_MAX).map(Row::cells).collect();
     if !cells.is_empty() {
         lines.extend(render(&GROUPS, &cells).lines().map(output::escaped));
@@ -261,6 +266,7 @@ mod tests {
             leader: Some("n10".into()),
             answered: 10,
             members: 11,
+            voters_to_spare: 4,
             lag: 123_456_789_012,
             disk_used_percent: Some(100.0),
             clients: Some(1_234_567),

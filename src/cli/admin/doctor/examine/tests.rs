@@ -253,3 +253,14 @@ fn peer_lists_may_differ_only_in_the_host_on_which_a_member_listens() {
         !["n0-x:1;n1-b:1;n2-c:1", "n0-a:1;n1-b:1;n2-c:2", "n0-a:1;n2-c:1"].into_iter().any(agrees)
     );
 }
+
+#[test]
+fn two_voters_have_none_to_spare_and_get_a_warning() {
+    let mut facts = healthy();
+    assert_eq!(margin(&facts).unwrap(), "1 more voter may fail");
+    for broker in facts.brokers.values_mut() {
+        broker.said.as_mut().unwrap().runtime.insert("raftStandbys".into(), "n2".into());
+    }
+    assert_eq!(margin(&facts).unwrap(), "0 more voters may fail");
+    assert!(one(&facts).what.contains("two voters"));
+}

@@ -38,8 +38,8 @@ texts! {
         "start the brokers, and see that their namesrvAddr names these name servers",
         "请启动 Broker，并确认其 namesrvAddr 指向这些 NameServer";
     run_three():
-        "for data that must survive, run groups of three (dLegerPeers, addMember)",
-        "对不能丢失的数据，请使用三个成员的组（dLegerPeers、addMember）";
+        "for data that must survive, run groups of three (addMember; docs/master-slave.md)",
+        "对不能丢失的数据，请使用三个成员的组（addMember；docs/master-slave.md）";
     finish_retirement(group):
         "raftmq admin retireBrokerGroup -g {group} says when it may go",
         "raftmq admin retireBrokerGroup -g {group} 会告知何时可以下线";

@@ -257,4 +257,7 @@ texts! {
     topics_closed(clients, topics):
         "topics are closed to {clients}: {topics}",
         "这些主题已对{clients}关闭：{topics}";
+    two_voters():
+        "the group has two voters: it takes no sends when either is down",
+        "该组只有两个投票成员：任何一个宕机都会停止接收消息";
 }
