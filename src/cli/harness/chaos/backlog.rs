@@ -42,14 +42,24 @@ impl Backlog {
                     continue;
                 }
                 // A broadcast consumer keeps its offsets to itself.
-                if admin
-                    .consumer_connection(leader, &group)
-                    .await?
-                    .is_some_and(|it| it.message_model == MessageModel::Broadcasting)
-                {
+                let connection =
+                    admin.consumer_connection(leader, &group).await?.unwrap_or_default();
+                if connection.message_model == MessageModel::Broadcasting {
                     continue;
                 }
-                let queues = admin.consume_stats(leader, &group, None).await?.offset_table.0;
+                let mut queues = admin.consume_stats(leader, &group, None).await?.offset_table.0;
+                // A group that has received nothing has no offsets by which its topics are found.
+                if !traffic.lock().groups.contains_key(&group) {
+                    for topic in connection.subscription_table.keys() {
+                        queues.append(
+                            &mut admin
+                                .consume_stats(leader, &group, Some(topic))
+                                .await?
+                                .offset_table
+                                .0,
+                        );
+                    }
+                }
                 let consumer = consumers.entry(group).or_default();
                 consumer.dead_letters += dead_letters;
                 consumer.queues.extend(queues.iter().map(|(queue, it)| {

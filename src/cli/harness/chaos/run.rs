@@ -27,6 +27,8 @@ use crate::load::{self, Load, LoadOptions, PROGRESS_TIMEOUT, RunRecords};
 
 const TICK: Duration = Duration::from_millis(20);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
+/// The longest wait for the application's first connection.
+const START_MAX: Duration = Duration::from_secs(45);
 /// The time for which the application is stopped before it is killed, in which its last commit reaches the log.
 const KILL_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of findings. A crash-looping process would add one per second.
@@ -113,7 +115,22 @@ impl Run<'_> {
         };
         let mut load = Load::start(&self.cluster.client, queues, options, &self.records).await?;
         self.start_application()?;
-        self.play_timeline(scenario.duration).await?;
+        // An application may take long to start, and should not miss its faults.
+        let limit = if self.arguments.app_faults {
+            scenario.duration.min(START_MAX)
+        } else {
+            Duration::ZERO
+        };
+        self.playback.heal();
+        self.until(|run| {
+            run.traffic.lock().connected_at.is_some()
+                || run.application.is_none()
+                || run.now() >= limit
+        })
+        .await?;
+        let delay = self.now().min(limit);
+        scenario.faults.iter().for_each(|fault| self.playback.add(delay, fault.clone()));
+        self.play_timeline(scenario.duration + delay).await?;
         if !self.heal().await? {
             self.find(
                 Kind::Cluster,
