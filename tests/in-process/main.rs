@@ -33,6 +33,7 @@ mod routes;
 #[path = "../support/steady.rs"]
 mod steady;
 mod timers;
+mod topic_rules;
 mod traces;
 mod transactions;
 mod true_answers;
