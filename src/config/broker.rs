@@ -521,6 +521,9 @@ settings_with_tls! {
             Between(1, 1_000_000),
             "A consumer group with this many unacked popped messages in a queue gets no further messages from that \
              queue. (RocketMQ does so only if enablePopMessageThreshold is true.)";
+        [Equal] access_message_in_memory_max_ratio: i64 = "accessMessageInMemoryMaxRatio", "40", "%", Any,
+            "A new consumer group reads a queue from its start, whatever its client's setting, if the log has grown by \
+             at most this share of the machine's memory since the queue's first message.";
         [Equal] consumer_offset_propose_interval_ms: u64 = "consumerOffsetProposeIntervalMs", "200", "ms",
             Between(1, 60_000),
             "Consumer offsets reported within this time are replicated together. (Not a key of \

@@ -257,7 +257,6 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
         keys: &[
             "maxTransferBytesOnMessageInDisk",
             "maxTransferCountOnMessageInDisk",
-            "accessMessageInMemoryMaxRatio",
             "maxFilterMessageSize",
             "travelCqFileNumWhenGetMessage",
         ],

@@ -23,6 +23,7 @@ const NOT_DRAWN: &[(&str, &str)] = &[
         "the faults that fill disks count on the default",
         "diskSpaceCleanForciblyRatio diskSpaceWarningLevelRatio cleanFileForciblyEnable",
     ),
+    ("the model's rollouts set it", "accessMessageInMemoryMaxRatio"),
     (
         "it refuses requests that the workloads need",
         "brokerPermission autoCreateTopicEnable autoCreateSubscriptionGroup timerWheelEnable timerMaxDelaySec \

@@ -42,8 +42,6 @@ const COMMITS_MAX: usize = 100_000;
 const COMMITS_BACK_MAX: usize = 10_000;
 /// Default catch-up read rate for lagging consumers, per second and core.
 const CATCH_UP_BYTES_PER_CORE: u64 = 40 << 20;
-/// The percentage of physical memory that is assumed to hold the newest part of the log, as in RocketMQ.
-const MEMORY_REACH_PERCENT: u64 = 40;
 
 /// Shared state used only for serving consumers.
 pub struct Consuming {
@@ -90,7 +88,8 @@ impl Consuming {
             standstills: stuck::StalledQueues::default(),
             catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
             commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
-            memory_reach_bytes: host.memory_bytes() / 100 * MEMORY_REACH_PERCENT,
+            memory_reach_bytes: host.memory_bytes() / 100
+                * config.access_message_in_memory_max_ratio.clamp(0, 100).unsigned_abs(),
         }
     }
 
