@@ -31,6 +31,22 @@ fn broker_responses_match_the_model_with_encryption_and_tiered_storage() {
     assert!(cluster.admin(&["brokerStatus", "-c", "RaftCluster"]).contains("tieredBytes"));
 }
 
+#[test]
+fn rollouts_match_the_model_when_no_message_is_recent() {
+    let cluster =
+        Cluster::start_with(&format!("{BROKER_SETTINGS}accessMessageInMemoryMaxRatio=0\n"));
+    let setup = Setup {
+        has_only_rollouts: true,
+        is_alone: true,
+        ..Setup::new(cluster.name_servers(), Vec::new())
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let summary =
+        runtime.block_on(Sweep::new(&Sockets::default(), &setup).run(0..15, 1, 0, |_, _| {}));
+    assert_eq!(summary.failed, 0, "{:?}", summary.findings);
+    assert!(summary.cases.contains("begin-in-older-queue"));
+}
+
 fn play(settings: &str) -> Cluster {
     let cluster =
         Cluster::start_with(&format!("grpcServerPort={GRPC_PORT}\n{BROKER_SETTINGS}{settings}"));

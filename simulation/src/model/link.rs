@@ -72,6 +72,10 @@ impl raftmq_model::Cluster for Link {
         for (key, value) in &request.fields {
             command.ext_fields.insert(key, value.as_str());
         }
+        if request.is_oneway {
+            self.client.invoke_oneway(address, command);
+            return None;
+        }
         let began = self.trace.elapsed();
         let answer = self.client.invoke(address, command, duration(timeout_ms)).await.ok();
         let answer = answer.map(|answer| Frame {

@@ -299,6 +299,8 @@ pub enum Call {
         group: Group,
         topic: Topic,
     },
+    /// Steps drawn from this seed, on topics and a group of their own.
+    Rollout(u64),
     Wait {
         duration_ms: i64,
     },
@@ -424,6 +426,7 @@ impl Display for Call {
                 }
             },
             Call::Progress { group, topic } => write!(f, "progress of {group} in {topic}"),
+            Call::Rollout(seed) => write!(f, "rollout {seed}"),
             Call::Wait { duration_ms } => write!(f, "wait {duration_ms} ms"),
         }
     }

@@ -11,7 +11,7 @@ pub(crate) const TRANSACTION_TIMEOUT_MS: i64 = 3_000;
 
 /// A cluster with one broker group, and its clock.
 pub trait Cluster {
-    /// Sends a remoting request. Returns `None` on timeout or connection loss.
+    /// Sends a remoting request. Returns `None` if it is one-way, and on timeout or connection loss.
     fn remoting(
         &self,
         address: &str,
@@ -67,6 +67,10 @@ pub struct Setup {
     pub pause_ms: i64,
     /// Whether sequences include exactly-once outputs and per-topic retention.
     pub has_pipelines: bool,
+    /// Whether each sequence is one rollout. Only those allow `accessMessageInMemoryMaxRatio=0`.
+    pub has_only_rollouts: bool,
+    /// Whether one sequence runs at a time, so that it may close the whole broker group.
+    pub is_alone: bool,
 }
 
 impl Setup {
@@ -80,6 +84,8 @@ impl Setup {
             grace_ms: 400,
             pause_ms: 0,
             has_pipelines: true,
+            has_only_rollouts: false,
+            is_alone: false,
         }
     }
 }

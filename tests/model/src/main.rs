@@ -59,6 +59,9 @@ struct Arguments {
     /// Skip exactly-once outputs and per-topic retention, which only raftmq supports.
     #[arg(long)]
     no_pipelines: bool,
+    /// Play only closings, and subscriptions and queues that are added. With --at-once 1 the group is closed too.
+    #[arg(long)]
+    rollouts: bool,
     /// Do not minimize failing sequences.
     #[arg(long)]
     no_shrinking: bool,
@@ -91,6 +94,7 @@ async fn run(arguments: Arguments) -> io::Result<bool> {
     let mut setup = Setup::new(name_server, arguments.grpc);
     setup.pause_ms = arguments.pause_ms.into();
     setup.has_pipelines = !arguments.no_pipelines;
+    (setup.has_only_rollouts, setup.is_alone) = (arguments.rollouts, arguments.at_once == 1);
     setup.grace_ms = arguments.grace_ms.map_or(setup.grace_ms, i64::from);
     let sockets = Sockets::default();
     let (sweep, began_ms) = (Sweep::new(&sockets, &setup), sockets.now_ms());

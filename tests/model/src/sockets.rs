@@ -149,6 +149,9 @@ impl Cluster for Sockets {
         let opaque = self.opaque.fetch_add(1, Ordering::Relaxed) % i64::from(i32::MAX);
         let ask = async {
             let (line, (tell, told)) = (self.line(address).await?, oneshot::channel());
+            if request.is_oneway {
+                return line.frames.send(request.encode(opaque)).await.ok().and(None);
+            }
             line.waiting.lock().await.insert(opaque, tell);
             line.frames.send(request.encode(opaque)).await.ok()?;
             told.await.ok()

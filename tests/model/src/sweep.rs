@@ -15,6 +15,7 @@ use crate::{Cluster, Setup, generate, pipelines};
 
 /// How often a shrunk sequence is rerun for its report, since a timing-dependent failure does not occur every time.
 const REPLAYS: usize = 4;
+const ROLLOUT_EVERY: u64 = 7;
 
 /// A runner of many sequences against one cluster.
 pub struct Sweep<'a, C> {
@@ -66,7 +67,10 @@ impl<'a, C: Cluster> Sweep<'a, C> {
     pub async fn play(&self, seed: u64, kept: Option<&[usize]>) -> Played {
         let calls = generate::sequence(seed);
         let calls = if self.setup.has_pipelines { pipelines::added(seed, calls) } else { calls };
-        let calls = calls.into_iter().enumerate();
+        let is_rollout = self.setup.has_only_rollouts;
+        let rollout =
+            (is_rollout || seed.is_multiple_of(ROLLOUT_EVERY)).then_some(Call::Rollout(seed));
+        let calls = calls.into_iter().filter(|_| !is_rollout).chain(rollout).enumerate();
         let calls =
             Vec::from_iter(calls.filter(|call| kept.is_none_or(|all| all.contains(&call.0))));
         let prefix = format!("{:x}n{}-", self.began_ms, self.plays.fetch_add(1, Ordering::Relaxed));

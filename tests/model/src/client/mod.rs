@@ -4,7 +4,7 @@
 //! [`Setup::linger_ms`] after an unknown outcome.
 
 mod grpc;
-mod remoting;
+pub mod remoting;
 
 use crate::model::{CheckResult, Outcome, Rejection, Span, violation};
 use crate::names::Names;
@@ -23,7 +23,7 @@ const UNKNOWN_CODES: [i32; 11] = [2, 10, 11, 12, 14, 215, 42_900, 50_002, 50_400
 /// RocketMQ, a name server has no route while all members are down.
 const FAULT_CODES: [i32; 3] = [1, 40_402, 50_001];
 
-const TIMEOUT_MS: i64 = 10_000;
+pub const TIMEOUT_MS: i64 = 10_000;
 /// The time after which a gRPC front end retries a request that got no response.
 const REPEATED_AFTER_MS: i64 = 2_000;
 /// The minimum long polling timeout of gRPC. A front end waits `POLL_MARGIN_MS` longer for the broker's response.
@@ -154,6 +154,11 @@ impl<'a, C: Cluster> Client<'a, C> {
         outcome.doubt = Some(self.since(outcome.span.from_ms));
         self.doubted_ms = self.cluster.now_ms();
         Ok(())
+    }
+
+    /// Sends a request to any member, and asks for no response.
+    pub async fn oneway(&mut self, request: Frame) -> CheckResult {
+        self.attempt(&Frame { is_oneway: true, ..request }, self.turn, &[]).await.map(drop)
     }
 
     /// Sends a state-changing request to any member.

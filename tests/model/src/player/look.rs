@@ -7,7 +7,7 @@ use crate::model::{CheckResult, Pulled, Rejection, Span, violation};
 use crate::wire::record::Record;
 use crate::{Cluster, Frame};
 
-const GET_MAX_OFFSET: i32 = 30;
+pub const GET_MAX_OFFSET: i32 = 30;
 pub const GET_MIN_OFFSET: i32 = 31;
 const TOPIC_NOT_EXIST: i32 = 17;
 /// A pull that returns fewer messages than this has reached the end of the queue, since all messages are small.

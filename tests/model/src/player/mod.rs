@@ -10,6 +10,7 @@ mod consume;
 mod look;
 mod operate;
 mod produce;
+mod rollout;
 
 use std::collections::BTreeMap;
 
@@ -136,6 +137,7 @@ impl<C: Cluster> Player<'_, C> {
             Call::Bury(held) => self.bury(held).await,
             Call::Reset { group, topic, target } => self.reset(group, topic, target).await,
             Call::Progress { group, topic } => self.progress(group, topic).await,
+            Call::Rollout(seed) => self.rollout(seed).await,
             Call::Wait { duration_ms } => {
                 self.sleep(duration_ms).await;
                 Ok(())

@@ -11,8 +11,8 @@ use crate::model::{CheckResult, ConsumeStats, Span};
 use crate::{Cluster, Frame};
 
 const UPDATE_AND_CREATE_TOPIC: i32 = 17;
-const UNREGISTER_CLIENT: i32 = 35;
-const UPDATE_AND_CREATE_GROUP: i32 = 200;
+pub(super) const UNREGISTER_CLIENT: i32 = 35;
+pub(super) const UPDATE_AND_CREATE_GROUP: i32 = 200;
 const DELETE_GROUP: i32 = 207;
 const GET_CONSUME_STATS: i32 = 208;
 const DELETE_TOPIC: i32 = 215;
@@ -22,7 +22,12 @@ const GET_GROUP_CONFIG: i32 = 352;
 /// How long a gRPC front end may use a group's stale settings.
 const SETTINGS_AGE_MS_MAX: i64 = 5_500;
 
-fn topic_request(name: &str, queues: usize, is_writable: bool, attributes: &str) -> Frame {
+pub(super) fn topic_request(
+    name: &str,
+    queues: usize,
+    is_writable: bool,
+    attributes: &str,
+) -> Frame {
     Frame::new(UPDATE_AND_CREATE_TOPIC)
         .with("topic", name)
         .with("defaultTopic", "TBW102")
@@ -35,17 +40,17 @@ fn topic_request(name: &str, queues: usize, is_writable: bool, attributes: &str)
         .with("attributes", attributes)
 }
 
-fn topic_deletion(name: &str) -> Frame {
+pub(super) fn topic_deletion(name: &str) -> Frame {
     Frame::new(DELETE_TOPIC).with("topic", name)
 }
 
-fn group_deletion(name: &str, with_offsets: bool) -> Frame {
+pub(super) fn group_deletion(name: &str, with_offsets: bool) -> Frame {
     Frame::new(DELETE_GROUP).with("groupName", name).with("cleanOffset", with_offsets)
 }
 
 impl<C: Cluster> Player<'_, C> {
     /// Sends an admin request that must succeed. Returns the interval in which it took effect.
-    async fn operate(&mut self, case: &str, request: &Frame) -> CheckResult<Span> {
+    pub(super) async fn operate(&mut self, case: &str, request: &Frame) -> CheckResult<Span> {
         let outcome = self.client.retry_request(request).await?;
         self.model.must_succeed(case, &outcome)?;
         Ok(outcome.whole_span())

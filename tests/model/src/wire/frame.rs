@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 /// The ordinal of a 5.x client's version.
 const VERSION: i32 = 493;
 const FLAG_RESPONSE: i64 = 1;
+const FLAG_ONEWAY: i64 = 2;
 
 /// A request or a response.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -15,6 +16,7 @@ pub struct Frame {
     pub code: i32,
     /// Whether a request's language is `GO`. Otherwise it is `JAVA`.
     pub is_from_go: bool,
+    pub is_oneway: bool,
     /// The header's `extFields`.
     pub fields: BTreeMap<String, String>,
     pub remark: String,
@@ -47,8 +49,9 @@ impl Frame {
     /// Encodes a request, including its length prefix.
     pub fn encode(&self, opaque: i64) -> Vec<u8> {
         let language = if self.is_from_go { "GO" } else { "JAVA" };
+        let flag = if self.is_oneway { FLAG_ONEWAY } else { 0 };
         let header = json!({
-            "code": self.code, "language": language, "version": VERSION, "opaque": opaque, "flag": 0,
+            "code": self.code, "language": language, "version": VERSION, "opaque": opaque, "flag": flag,
             "serializeTypeCurrentRPC": "JSON", "extFields": self.fields,
         });
         let header = header.to_string().into_bytes();
