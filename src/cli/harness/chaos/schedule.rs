@@ -20,11 +20,17 @@ const RESTART: Duration = Duration::from_secs(10);
 /// A fault that finds no message for this long gives way to the others.
 const TURN: Duration = Duration::from_secs(8);
 
+/// After a fault of the cluster, clients catch up for this long.
+const SETTLE: Duration = Duration::from_secs(1);
+/// How often a kill is repeated because its commit was lost, as it is in a pull from a former leader.
+const REPEATED_KILLS_MAX: u32 = 2;
+
 #[derive(Default)]
 pub(super) struct Schedule {
     may_kill: bool,
     rounds: u64,
     round: u64,
+    repeated_kills: u32,
     done: Vec<(Action, Protocol)>,
     passed_over: Vec<(Action, Protocol)>,
     current: Option<Armed>,
@@ -66,6 +72,15 @@ impl Schedule {
 
     /// Arms or withdraws a fault. `calm` is the time for which the cluster stays healthy.
     pub(super) fn step(&mut self, traffic: &mut Traffic, now: Duration, calm: Duration) {
+        if let Some(protocol) =
+            traffic.void_kills.pop().filter(|_| self.repeated_kills < REPEATED_KILLS_MAX)
+        {
+            self.repeated_kills += 1;
+            self.done.retain(|it| *it != (Action::KillAfterCommit, protocol));
+        }
+        if calm.is_zero() {
+            self.next_at = self.next_at.max(now + SETTLE);
+        }
         if let Some(current) = self.current.filter(|it| traffic.armed.contains(it)) {
             if now < current.at + TURN && calm >= calm_needed(current.action) {
                 return;

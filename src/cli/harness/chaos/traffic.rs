@@ -87,6 +87,10 @@ pub(super) struct Traffic {
     pub process_group: Option<Pid>,
     /// The kill for which the application is stopped.
     pub kill: Option<Armed>,
+    /// The delivery whose commit the last `kill-after-commit` followed, by the hash of its group and id.
+    killed_after: Option<u64>,
+    /// The protocols on which such a message came again, so that the kill has shown nothing.
+    pub void_kills: Vec<Protocol>,
     /// The longest time for which a dead consumer may keep its messages or queues.
     pub lease: Duration,
     pub topics: BTreeMap<String, TopicSends>,
@@ -208,6 +212,9 @@ impl Traffic {
         let is_repeated = !message.id.is_empty()
             && !self.delivered.insert(hash((group, &message.id)))
             || is_repeated;
+        let killed_after =
+            self.killed_after.take_if(|it| is_repeated && *it == hash((group, &message.id)));
+        self.void_kills.extend(killed_after.map(|_| protocol));
         self.count(if is_repeated { Lane::Redelivered } else { Lane::Delivered });
         let last = Some(self.record(Event::Delivered, protocol, group, &message));
         let consumption = self.groups.entry(group.to_owned()).or_default();
@@ -285,6 +292,12 @@ impl Traffic {
             // SIGKILL follows later: a closed connection could overtake the commit.
             let _ = self.process_group.map(|group| kill_process_group(group, Signal::STOP));
             self.kill = hit;
+            if hit.is_some_and(|it| it.action == Action::KillAfterCommit) {
+                self.killed_after = deliveries
+                    .last()
+                    .filter(|it| !it.message.id.is_empty())
+                    .map(|it| hash((&it.group, &it.message.id)));
+            }
         }
         let fault = hit
             .map(|it| it.action)
