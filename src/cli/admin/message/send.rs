@@ -42,7 +42,12 @@ pub async fn send(admin: &Admin, arguments: &SendMessageArgs) -> Result<(), Admi
                 queue.broker_name == *name
                     && arguments.queue_id.is_none_or(|wanted| wanted == queue.queue_id)
             });
-            let queue = wanted.ok_or_else(|| AdminError::NoBrokerName(name.clone()))?;
+            let queue = wanted.ok_or_else(|| {
+                AdminError::Impossible(format!(
+                    "broker name {name} has no such writable queue of {}; see topicRoute",
+                    arguments.topic
+                ))
+            })?;
             producer.send_to(&message, &queue).await
         }
     };

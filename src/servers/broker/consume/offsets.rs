@@ -287,7 +287,7 @@ pub(super) fn initial_offset(
     let is_whole = bounds.min <= view.first_offset(topic, *queue_id) || lite_topic::is_queue(topic);
     let distance_bytes =
         units.first().map_or(0, |first| view.max_position().0.saturating_sub(first.position.0));
-    // RocketMQ's rule for recent messages.
+    // RocketMQ too starts every group at a first message that is still in memory.
     if is_whole && distance_bytes <= consuming.memory_reach_bytes {
         return Ok(Some(bounds.min));
     }
