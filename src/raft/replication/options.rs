@@ -221,7 +221,8 @@ impl ReplicaOptions {
             check_quorum: true,
             pre_vote: true,
             read_only_option: raft::ReadOnlyOption::Safe,
-            max_uncommitted_size: self.uncommitted_bytes_max as u64,
+            // The leader enforces the limit for clients' entries. The rest is room for its own.
+            max_uncommitted_size: 2 * self.uncommitted_bytes_max as u64,
             max_committed_size_per_ready: self.committed_bytes_max,
             // The Raft task propagates the commit index itself; see `CommitNotices`.
             skip_bcast_commit: true,

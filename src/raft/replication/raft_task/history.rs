@@ -50,8 +50,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                 self.lineage.propose(leading.first_index == 1);
             }
             None => {
-                let has_room = self.may_propose() && self.raft.store().check_space().is_ok();
-                if leading.serving && has_room && self.lineage.propose(false) {
+                if leading.serving && self.may_propose_control() && self.lineage.propose(false) {
                     self.naming = Some(HistoryIdEntry { term, index: last_index + 1 });
                     self.step_proposal(Entry::default());
                 }

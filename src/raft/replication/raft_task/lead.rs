@@ -129,7 +129,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 
     /// Whether raft would accept an entry of the largest size now, and the log's memory could hold it until it is
     /// committed.
-    pub(super) fn may_propose(&self) -> bool {
+    fn may_propose(&self) -> bool {
         let raft = &self.raft.raft;
         let uncommitted = raft.uncommitted_size();
         let entries = raft.raft_log.last_index() - raft.raft_log.committed + 1;
@@ -141,6 +141,12 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let applier_keeps_up =
             self.applying.applier.backlog_bytes() <= self.options.unapplied_bytes_max;
         room && applier_keeps_up && raft.lead_transferee.is_none()
+    }
+
+    /// Whether the leader may propose a small entry of its own, such as a membership. Backpressure does not apply:
+    /// busy clients take all room as soon as it is free, and would starve that entry.
+    pub(super) fn may_propose_control(&self) -> bool {
+        self.raft.raft.lead_transferee.is_none() && self.raft.store().check_space().is_ok()
     }
 
     /// Sequences one entry and proposes it.
@@ -174,7 +180,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.proposals.proposed(LogIndex(index), Term(leading.term), count, pending);
     }
 
-    /// Proposes an entry to raft. Check [`Self::may_propose`] first.
+    /// Proposes an entry to raft. Check [`Self::may_propose`] or [`Self::may_propose_control`] first.
     pub(super) fn step_proposal(&mut self, entry: Entry) {
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);

@@ -191,8 +191,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let Some(leading) = self.leading.filter(|leading| leading.serving) else { return false };
         let current = &self.members.current;
         let is_pending = self.members.proposed > (leading.term, current.version);
-        let has_room = self.may_propose() && self.raft.store().check_space().is_ok();
-        if is_pending || self.raft.raft.has_pending_conf() || !has_room {
+
+        if is_pending || self.raft.raft.has_pending_conf() || !self.may_propose_control() {
             return false;
         }
         let is_adopted = current.is_quorum(|id| {
