@@ -76,7 +76,7 @@ async fn a_closing_reaches_the_route_and_late_sends_are_stored_if_one_way_or_dra
 }
 
 #[tokio::test]
-async fn a_reset_that_comes_through_an_alias_is_left_to_the_leader() {
+async fn a_reset_that_goes_to_every_alias_acts_at_the_first_and_only_once() {
     let (_server, name_server, _directory) = name_server().await;
     let (ask, cluster) =
         (Ask::new(), Cluster::start_with(3, &name_server, "routeAliasEnable=true").await);
@@ -85,16 +85,26 @@ async fn a_reset_that_comes_through_an_alias_is_left_to_the_leader() {
     timeout(LIMIT, async { while route(&ask, &name_server).await.broker_datas.len() < 3 {} })
         .await
         .unwrap();
-    let reset =
-        [("topic", "Orders"), ("group", "TOOLS_CONSUMER"), ("timestamp", "0"), ("isForce", "true")];
-    for broker in route(&ask, &name_server).await.broker_datas {
-        let master = broker.master().unwrap();
-        let answer = ask.fields(master, request::INVOKE_BROKER_TO_RESET_OFFSET, &reset).await;
-        assert_eq!(
-            (answer.code, String::from_utf8_lossy(&answer.body).contains("Orders")),
-            (0, master == at)
-        );
+    let reset = [
+        ("topic", "Orders"),
+        ("group", "TOOLS_CONSUMER"),
+        ("timestamp", "-1"),
+        ("isForce", "true"),
+    ];
+    let mut brokers = route(&ask, &name_server).await.broker_datas;
+    brokers.sort_by_key(|it| it.master().unwrap() == at);
+    let query = [("topic", "Orders"), ("consumerGroup", "TOOLS_CONSUMER"), ("queueId", "0")];
+    let mut offsets = Vec::new();
+    for broker in brokers.iter().chain(&brokers) {
+        ask.request(at, send_command("Orders", 0, "x", "")).await;
+        let answer = ask
+            .fields(broker.master().unwrap(), request::INVOKE_BROKER_TO_RESET_OFFSET, &reset)
+            .await;
+        assert!(String::from_utf8_lossy(&answer.body).contains("Orders"), "{answer:?}");
+        offsets
+            .push(number(&ask.fields(at, request::QUERY_CONSUMER_OFFSET, &query).await, "offset"));
     }
+    assert_eq!(offsets, [1, 1, 1, 4, 4, 4]);
 }
 
 #[tokio::test]

@@ -1,18 +1,80 @@
 //! The broker side of [aliases](raftmq_protocol::alias): the leader picks the followers that get an alias, and
-//! followers return empty query results so that tools neither count messages nor reset offsets twice.
+//! deduplicates offset resets. Followers return empty query results, so that tools count no message twice.
 //!
 //! Invariant: a follower returns an empty result only if the route makes the caller query the leader too.
 
+use std::collections::VecDeque;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::header::ResetOffsetHeader;
 use raftmq_protocol::alias;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::route::BrokerData;
+use tokio::time::{Duration, Instant};
 
 use super::answer::{Failure, Outcome, success_with};
 use super::consume::assignment::stock_route_of;
 use super::core::Core;
+use super::fields::header;
+use super::forward;
+use super::operate::offset;
+
+/// The time in which a tool sends one reset to all broker names, with a timeout at a dead alias.
+const RESET_WINDOW: Duration = Duration::from_secs(10);
+/// Maximum number of remembered resets.
+const RESETS_MAX: usize = 256;
+
+/// The offset resets of the last [`RESET_WINDOW`], oldest first.
+#[derive(Default)]
+pub struct RecentResets(Mutex<VecDeque<Reset>>);
+
+struct Reset {
+    /// The caller and its arguments.
+    key: (IpAddr, ResetOffsetHeader),
+    /// The followers that have forwarded it. `None` is the leader's own name.
+    paths: Vec<Option<SocketAddr>>,
+    response: RemotingCommand,
+    at: Instant,
+}
+
+/// Resets a group's offsets, unless the caller has just sent the same reset to another member. RocketMQ's tools send it
+/// to every broker name in a route, and a running consumer would follow each of them.
+pub async fn reset_once(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> Outcome {
+    let asked: ResetOffsetHeader = header(command)?;
+    let goes_to_one_name = asked.queue_id >= 0 || command.ext_fields.get(alias::WITHOUT).is_some();
+    if goes_to_one_name || addresses(core).is_empty() {
+        return offset::reset(core, command).await;
+    }
+    let key = (forward::born_host(command, peer).ip(), asked);
+    let (path, recent) =
+        (forward::is_forwarded(command).then_some(peer), &core.consuming.recent_resets.0);
+    let is_repeated = |it: &&mut Reset| {
+        it.key == key && it.at.elapsed() < RESET_WINDOW && !it.paths.contains(&path)
+    };
+    if let Some(first) = recent.lock().iter_mut().find(is_repeated) {
+        first.paths.push(path);
+        return Ok(first.response.clone());
+    }
+    let response = offset::reset(core, command).await?;
+    let mut recent = recent.lock();
+    recent.retain(|it| {
+        (&it.key.1.group, &it.key.1.topic) != (&key.1.group, &key.1.topic)
+            && it.at.elapsed() < RESET_WINDOW
+    });
+    if recent.len() == RESETS_MAX {
+        recent.pop_front();
+    }
+    recent.push_back(Reset {
+        key,
+        paths: vec![path],
+        response: response.clone(),
+        at: Instant::now(),
+    });
+    Ok(response)
+}
 
 /// Returns the addresses of the followers that get an alias. A disconnected follower would only delay sends.
 pub fn addresses(core: &Core) -> Vec<String> {
@@ -41,12 +103,7 @@ pub async fn keep_registered(core: Arc<Core>) {
 /// Returns an empty response if the query reached this member through its alias. RocketMQ's tools query every broker
 /// name in a route and merge the results.
 pub async fn empty_alias_response(core: &Core, command: &RemotingCommand) -> Option<Outcome> {
-    // A command for one queue names its broker.
-    let goes_to_every_name = || !matches!(command.ext_fields.get_i32("queueId"), Ok(Some(0..)));
     let nothing = match command.code {
-        request::INVOKE_BROKER_TO_RESET_OFFSET if goes_to_every_name() => {
-            Ok(success_with(r#"{"offsetTable":{}}"#))
-        }
         request::QUERY_MESSAGE => {
             Err(Failure::new(response::QUERY_NOT_FOUND, "the leader answers for this alias"))
         }

@@ -309,7 +309,9 @@ async fn call_handler(
         }
         Task::QUERY_CONSUME_TIME_SPAN => group::time_spans(core, &header(command)?).await,
         Task::QUERY_SUBSCRIPTION_BY_CONSUMER => group::subscription(core, header(command)?),
-        Task::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, command).await,
+        Task::INVOKE_BROKER_TO_RESET_OFFSET => {
+            aliases::reset_once(core, command, connection.peer_addr()).await
+        }
         Task::CLONE_GROUP_OFFSET => offset::clone_offsets(core, &header(command)?).await,
         Task::QUERY_TOPICS_BY_CONSUMER => {
             offset::topics_of_group(&core.view, &named_group(command)?)

@@ -17,6 +17,7 @@ use self::pop::Popping;
 use self::pop::lite::subscriptions::LiteSubscriptions;
 use self::pop::waiting::WaitingPops;
 use self::reset_notices::ResetNotices;
+use crate::aliases::RecentResets;
 
 pub mod assignment;
 pub mod backlog;
@@ -53,6 +54,8 @@ pub struct Consuming {
     pub popping: Popping,
     /// Tracks which consumers have seen an operator's offset resets.
     pub reset_notices: ResetNotices,
+    /// Deduplicates the resets that come through aliases.
+    pub recent_resets: RecentResets,
     /// How far groups have pulled.
     pub pulled: Pulled,
     /// Tracks ordered-consumption queues whose offset is not advancing.
@@ -84,6 +87,7 @@ impl Consuming {
             commits: OffsetCommits::new(period, COMMITS_MAX),
             popping: Popping::new(waiting_pops, lite),
             reset_notices: ResetNotices::default(),
+            recent_resets: RecentResets::default(),
             pulled: Pulled::default(),
             standstills: stuck::StalledQueues::default(),
             catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
