@@ -1,4 +1,4 @@
-//! Chooses the next fault for `--app-faults`: each fault once a round, on each protocol on which it can hit.
+//! Chooses the next fault for `--app-faults`: each fault in every round, on each protocol on which it can hit.
 //!
 //! Invariants: a fault is armed only while the cluster is calm, so that a finding has one cause. A refusal follows the
 //! last kill, because a restart revives a producer that has given up.
@@ -37,6 +37,11 @@ pub(super) struct Schedule {
     next_at: Duration,
 }
 
+/// A kill after a commit shows nothing if the commit is reported late, as after a pause of the application.
+fn hits_needed(action: Action) -> usize {
+    if action == Action::KillAfterCommit { 2 } else { 1 }
+}
+
 fn calm_needed(action: Action) -> Duration {
     if action.kills_application() { RESTART } else { SPACING }
 }
@@ -53,7 +58,8 @@ impl Schedule {
             .filter(|it| self.may_kill || !it.kills_application());
         let possible =
             actions.flat_map(|action| traffic.possible.iter().filter(move |it| it.0 == action));
-        possible.filter(|it| !self.done.contains(it)).copied().collect()
+        let hits = |fault| self.done.iter().filter(|it| **it == fault).count();
+        possible.copied().filter(|it| hits(*it) < hits_needed(it.0)).collect()
     }
 
     pub(super) fn is_over(&self, traffic: &Traffic, now: Duration) -> bool {
@@ -76,7 +82,7 @@ impl Schedule {
             traffic.void_kills.pop().filter(|_| self.repeated_kills < REPEATED_KILLS_MAX)
         {
             self.repeated_kills += 1;
-            self.done.retain(|it| *it != (Action::KillAfterCommit, protocol));
+            self.done.extract_if(.., |it| *it == (Action::KillAfterCommit, protocol)).next();
         }
         if calm.is_zero() {
             self.next_at = self.next_at.max(now + SETTLE);
@@ -140,10 +146,11 @@ mod tests {
     fn each_protocol_is_refused_again_after_the_last_kill() {
         let hits = hits(true, |_| true);
         assert_eq!(
-            hits[4..6],
-            [Action::KillAfterCommit, Action::KillBeforeCommit].map(|it| (it, Protocol::Grpc))
+            hits[4..7],
+            [Action::KillAfterCommit, Action::KillAfterCommit, Action::KillBeforeCommit]
+                .map(|it| (it, Protocol::Grpc))
         );
-        assert_eq!(hits[6..], [Protocol::Grpc, Protocol::Amqp].map(|it| (Action::RefuseSend, it)));
+        assert_eq!(hits[7..], [Protocol::Grpc, Protocol::Amqp].map(|it| (Action::RefuseSend, it)));
     }
 
     #[test]
