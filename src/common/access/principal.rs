@@ -42,7 +42,7 @@ pub enum Reading {
 }
 
 /// Returns whether a topic may hold messages that were originally sent to other topics.
-fn holds_copies(topic: &str) -> bool {
+pub fn holds_copies(topic: &str) -> bool {
     names::is_retry_topic(topic)
         || names::is_dead_letter_topic(topic)
         || names::is_staging_topic(topic)
@@ -177,9 +177,9 @@ impl Principal {
         &self,
         stored: (&str, &[u8]),
         client_id: &str,
-        queue: Option<AmqpResource<'_>>,
+        published_to: Option<AmqpResource<'_>>,
     ) -> Result<(), Denied> {
-        self.check_read(stored, Reading::Consumes, Cow::Borrowed, (client_id, queue))
+        self.check_read(stored, Reading::Consumes, Cow::Borrowed, (client_id, published_to))
     }
 
     fn check_read<'m>(

@@ -1,5 +1,9 @@
 //! Authorizes access to individual messages after a request has found them; see [`raftmq_access::principal`].
 
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use raftmq_access::principal::holds_copies;
 use raftmq_access::{Principal, Reading};
 use raftmq_net::remoting::Connection;
 use raftmq_protocol::record::records;
@@ -26,17 +30,32 @@ impl Core {
         })
     }
 
-    /// Checks per-message read permission, where needed, for messages from a topic that the consumer may read.
-    pub fn check_copies(
+    /// Returns the messages of a topic that its consumer may read. Those with a denied MQTT or AMQP name are skipped.
+    ///
+    /// Fails on a denied retry or dead letter: skipping it would lose it for the consumers that have permission.
+    pub fn readable(
         &self,
         principal: &Principal,
         topic: &str,
-        stored: &[u8],
-    ) -> Result<(), Failure> {
-        match principal.checks_each_message_of(topic) {
-            true => self.check_reads(principal, stored, Reading::Consumes),
-            false => Ok(()),
+        stored: Bytes,
+    ) -> Result<Bytes, Failure> {
+        if !principal.checks_each_message_of(topic) {
+            return Ok(stored);
         }
+        mistake!(StopsAtDeniedMessage => self.check_reads(principal, &stored, Reading::Consumes)?);
+        let mut kept = Vec::new();
+        for record in records(&stored).map_while(Result::ok) {
+            let whole = |kept| whole_topic(&self.view, kept);
+            match principal.may_read((record.topic, record.properties), Reading::Consumes, whole) {
+                Ok(()) => kept.push(record.bytes),
+                Err(denied) if holds_copies(record.topic) => {
+                    self.stats.denied.count(1, 0);
+                    return Err(denied.into());
+                }
+                Err(_) => _ = self.stats.denied_messages.fetch_add(1, Ordering::Relaxed),
+            }
+        }
+        Ok(kept.concat().into())
     }
 
     /// Returns the current principal of a connection's client, to authorize a broker-initiated push. `code` is the

@@ -206,6 +206,8 @@ mistakes! {
     SmallProbes = "small-probes",
     /// A follower that applies nothing keeps answering pulls from its own log.
     ServesWhileStalled = "serves-while-stalled",
+    /// A pull fails at a message whose MQTT topic is denied, instead of skipping it.
+    StopsAtDeniedMessage = "stops-at-denied-message",
 }
 
 thread_local! {

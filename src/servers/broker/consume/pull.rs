@@ -17,6 +17,7 @@ use raftmq_net::remoting::header::PullHeader;
 use raftmq_net::remoting::{Language, Request};
 use raftmq_protocol::code::response;
 use raftmq_protocol::light_queue;
+use raftmq_protocol::record;
 use raftmq_protocol::topic::permission;
 use raftmq_state_machine::traffic::GroupTraffic;
 use raftmq_state_machine::{FetchLimits, FetchResult, FetchStatus, GroupView};
@@ -299,18 +300,23 @@ fn try_fetch(core: &Core, pull: &Pull, bytes_max: usize) -> PullAction {
     };
     let limits = FetchLimits { bytes: limits.bytes.min(bytes_max), scanned, ..*limits };
     let place = (&**topic, *queue_id, *offset);
-    let fetched = match paced_fetch::fetch(core, place, limits, &pull.filter, pull.reader) {
+    let mut fetched = match paced_fetch::fetch(core, place, limits, &pull.filter, pull.reader) {
         Ok(Ok(fetched)) => fetched,
         Ok(Err(turn)) => return PullAction::NotBefore(turn),
         Err(error) => return PullAction::Fail(Failure::from(error)),
     };
+    if fetched.status == FetchStatus::Found && pull.principal.checks_each_message_of(topic) {
+        fetched.records = match core.readable(&pull.principal, topic, fetched.records) {
+            Ok(records) => records,
+            Err(failure) => return PullAction::Fail(failure),
+        };
+        fetched.message_count = record::records(&fetched.records).count();
+        if fetched.message_count == 0 {
+            fetched.status = FetchStatus::NoMatchedMessage;
+        }
+    }
     match fetched.status {
-        // Fail on an unauthorized retry message: skipping it would lose it for the group's consumers that have
-        // permission.
-        FetchStatus::Found => match core.check_copies(&pull.principal, topic, &fetched.records) {
-            Ok(()) => PullAction::Answer(response::SUCCESS, fetched),
-            Err(failure) => PullAction::Fail(failure),
-        },
+        FetchStatus::Found => PullAction::Answer(response::SUCCESS, fetched),
         FetchStatus::NoMatchedMessage if fetched.next_begin_offset == fetched.max_offset => {
             PullAction::Wait(fetched)
         }

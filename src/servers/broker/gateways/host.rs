@@ -3,6 +3,7 @@
 //! Invariant: every permission is checked against current accounts. A gateway runs only on the leader, which has them.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use raftmq_access::{Denied, Principal, gateway_rules};
 use raftmq_gateway::{Batch, Host, Permission, Refusal, StoredMessage, User};
@@ -92,9 +93,11 @@ impl Host for BrokerHost {
             Permission::Consume(target) => principal.may_subscribe(target, &user.client_id),
             Permission::Join(group) => principal.may_consume_as(group),
             Permission::Queue(virtual_host, name) => principal.may_use_queue(virtual_host, name),
-            Permission::Read(message, queue) => {
-                principal.may_receive((&message.topic, &message.properties), &user.client_id, queue)
-            }
+            Permission::Read(message, resource) => principal.may_receive(
+                (&message.topic, &message.properties),
+                &user.client_id,
+                resource,
+            ),
         });
         checked.map_err(|denied| denied.remark)
     }
@@ -105,11 +108,16 @@ impl Host for BrokerHost {
         self.core.note_refusal(user.address.ip(), request::RELAY_CONNECTION, denied);
     }
 
-    fn is_topic(&self, name: &str) -> bool {
+    fn count_denied_message(&self) {
+        self.core.stats.denied_messages.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn topic_position(&self, name: &str) -> Option<u64> {
         let view = &self.core.view;
-        light_queue::has_light_queues(name)
-            && view.topic(name).is_some()
-            && !view.is_light_queue(name)
+        let topic = view
+            .topic(name)
+            .filter(|_| light_queue::has_light_queues(name) && !view.is_light_queue(name))?;
+        Some(topic.created_position.0)
     }
 
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
@@ -154,6 +162,10 @@ impl Host for BrokerHost {
 
     fn has_extensions(&self) -> bool {
         self.core.view.level() >= level::GATEWAY_EXTENSIONS
+    }
+
+    fn has_journals(&self) -> bool {
+        self.core.view.level() >= level::GATEWAY_JOURNALS
     }
 
     fn check_state_quota(&self) -> Result<(), String> {

@@ -2,6 +2,8 @@
 //!
 //! Requests are counted as flows, like messages. A rate is the difference of two totals, so it does not drift.
 
+use std::sync::atomic::AtomicU64;
+
 use parking_lot::Mutex;
 use raftmq_base::metrics::history::Flow;
 
@@ -41,6 +43,8 @@ pub struct BrokerStats {
     pub forwarded: Flow,
     /// Requests denied because their senders lack permission.
     pub denied: Flow,
+    /// Messages that were skipped or not forwarded for lack of a permission.
+    pub denied_messages: AtomicU64,
     /// Transactions that were committed.
     pub committed: Flow,
     /// Transactions that were rolled back.
@@ -61,6 +65,7 @@ impl BrokerStats {
             get_missed: Flow::with_ten_minutes(now_ms),
             forwarded: Flow::with_ten_minutes(now_ms),
             denied: Flow::with_ten_minutes(now_ms),
+            denied_messages: AtomicU64::new(0),
             committed: Flow::with_ten_minutes(now_ms),
             rolled_back: Flow::with_ten_minutes(now_ms),
             timers_delivered: Flow::with_ten_minutes(now_ms),

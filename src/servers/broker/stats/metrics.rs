@@ -430,6 +430,9 @@ fn requests(core: &Core, own: Labels<'_>, page: &mut Page) {
     let help = "Requests denied for lack of permission.";
     let denied = stats.denied.totals().messages;
     page.family("raftmq_requests_denied_total", Counter, help, own).sample(&[], denied);
+    let help = "Messages that were skipped or not forwarded for lack of a permission.";
+    let denied = stats.denied_messages.load(Ordering::Relaxed);
+    page.family("raftmq_messages_denied_total", Counter, help, own).sample(&[], denied);
 }
 
 fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {

@@ -24,7 +24,7 @@ pub fn target_of<'a>(
     let default = if exchange == SHARED_EXCHANGE { MQTT_TOPIC } else { AMQP_TOPIC };
     let is_shared = (virtual_host, exchange) == (SHARED_HOST, SHARED_EXCHANGE);
     Target {
-        topic: if host.is_topic(name) { name } else { default },
+        topic: if host.topic_position(name).is_some() { name } else { default },
         name,
         mqtt_topic: is_shared.then(|| gateway::translated(key).into()),
         amqp: Some(match exchange {

@@ -342,7 +342,7 @@ fn a_disconnect_during_a_pending_get_requeues_unacked_messages() {
 #[test]
 fn queues_bindings_and_dead_lettering_cannot_bypass_acls() {
     let mut broker = Broker::new();
-    broker.0.world.lock().topics.insert("secret".to_owned());
+    broker.0.world.lock().topics.insert("secret".to_owned(), 1);
     broker.declare("theirs", &[]);
     broker
         .ask(&[amqp::declare_exchange("secret", "fanout"), amqp::declare_queue("q", DURABLE, &[])]);

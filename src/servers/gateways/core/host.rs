@@ -51,7 +51,7 @@ pub enum Permission<'a> {
     Join(&'a str),
     /// Permission to use a queue, given by virtual host and name.
     Queue(&'a str, &'a str),
-    /// Permission to receive a particular message, over MQTT or from an AMQP queue.
+    /// Permission to receive a particular message, over MQTT, or over AMQP with the resource to which it was published.
     Read(&'a StoredMessage, Option<AmqpResource<'a>>),
 }
 
@@ -122,8 +122,11 @@ pub trait Host: Send + Sync {
     /// Counts and logs an access denial.
     fn note_denied(&self, user: &User, reason: &str);
 
-    /// Whether a non-system topic of this name exists.
-    fn is_topic(&self, name: &str) -> bool;
+    /// Counts a message that was skipped or not forwarded for lack of a permission.
+    fn count_denied_message(&self);
+
+    /// Identifies the incarnation of a non-system topic by the log position of its creation.
+    fn topic_position(&self, name: &str) -> Option<u64>;
 
     /// Checks whether a user may publish a message with a body of this size right now.
     ///
@@ -139,6 +142,9 @@ pub trait Host: Send + Sync {
 
     /// Whether all members support the additions of feature level 13 to AMQP's records and rows.
     fn has_extensions(&self) -> bool;
+
+    /// Whether all members support the additions of feature level 14: journals, BCC keys and declaring users.
+    fn has_journals(&self) -> bool;
 
     /// Checks whether the gateway may add rows to its replicated state.
     ///

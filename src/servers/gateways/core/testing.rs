@@ -41,9 +41,11 @@ pub struct World {
     pub is_state_full: bool,
     /// If set, the group runs at the previous release's feature level.
     pub has_old_members: bool,
-    /// The existing non-system topics.
-    pub topics: BTreeSet<String>,
-    /// Pairs of a user name and a topic or group that the user may not access.
+    /// The existing non-system topics, with the position of their creation.
+    pub topics: BTreeMap<String, u64>,
+    /// How many messages were skipped or not forwarded for lack of a permission.
+    pub denied_messages: usize,
+    /// Pairs of a user name and what the user may not access: a name, an AMQP resource, or `Topic:NAME`.
     pub denied: BTreeSet<(String, String)>,
     /// The users whose accounts are deleted.
     pub deleted: BTreeSet<String>,
@@ -78,13 +80,30 @@ impl Host for Mutex<World> {
             Permission::Read(message, _) => message.target().name,
         };
         let lacks = |name: &str| self.lock().denied.contains(&(user.name.clone(), name.to_owned()));
-        if lacks("") || lacks(name) { Err(format!("no right to {name}")) } else { Ok(()) }
+        let resource = match right {
+            Permission::Send(target) => format!("Topic:{}", target.topic),
+            Permission::Read(_, Some(resource)) => resource.to_string(),
+            _ => String::new(),
+        };
+        if lacks("") || lacks(name) || lacks(&resource) {
+            Err(format!("no right to {name}"))
+        } else {
+            Ok(())
+        }
     }
 
     fn note_denied(&self, _: &User, _: &str) {}
 
-    fn is_topic(&self, name: &str) -> bool {
-        self.lock().topics.contains(name)
+    fn count_denied_message(&self) {
+        self.lock().denied_messages += 1;
+    }
+
+    fn topic_position(&self, name: &str) -> Option<u64> {
+        self.lock().topics.get(name).copied()
+    }
+
+    fn has_journals(&self) -> bool {
+        self.has_extensions()
     }
 
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {

@@ -192,10 +192,11 @@ impl Mqtt {
             context.note_removed(1, &self.sessions[&id].row.client_id);
             return Some(None);
         };
-        Some(
-            self.may_receive(context, id, Permission::Read(stored, None))?
-                .then(|| Message::of_record(stored)),
-        )
+        let may = self.may_receive(context, id, Permission::Read(stored, None))?;
+        if !may {
+            context.host.count_denied_message();
+        }
+        Some(may.then(|| Message::of_record(stored)))
     }
 
     fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Remaining {
@@ -220,6 +221,8 @@ impl Mqtt {
                 let flight =
                     InFlight { retained_topic: message.topic.clone(), ..InFlight::default() };
                 self.send_message(context, (id, subscription), &message, flight);
+            } else {
+                context.host.count_denied_message();
             }
             self.dirty_subscription(context, id, subscription).retained_after = Some(message.topic);
         }
@@ -270,7 +273,9 @@ impl Mqtt {
                 return Remaining::Later;
             };
             let message = Message::of_record(&stored);
-            if may && !(no_local && message.client_id == self.sessions[&id].row.client_id) {
+            if !may {
+                context.host.count_denied_message();
+            } else if !(no_local && message.client_id == self.sessions[&id].row.client_id) {
                 let flight = InFlight { feed, offset: stored.offset, ..InFlight::default() };
                 self.send_message(context, (id, subscription), &message, flight);
             }
@@ -369,6 +374,9 @@ impl Mqtt {
         if turn.is_none() && share.members.iter().any(|it| may(context, it.0) != Some(false)) {
             self.run_queue.later.insert(Work::Share(id));
             return false;
+        }
+        if turn.is_none() {
+            context.host.count_denied_message();
         }
         let flight =
             InFlight { feed: share.feed, offset: stored.offset, share: id, ..InFlight::default() };

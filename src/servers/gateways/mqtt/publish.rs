@@ -46,7 +46,8 @@ pub fn is_supported(name: &str) -> bool {
 
 /// Pairs an MQTT topic or filter with the RocketMQ topic that stores its messages.
 pub fn target_of<'a>(host: &dyn Host, topic: &'a str) -> Target<'a> {
-    let stored_in = Some(gateway::first_level(topic)).filter(|first| host.is_topic(first));
+    let stored_in =
+        Some(gateway::first_level(topic)).filter(|first| host.topic_position(first).is_some());
     Target::of_mqtt(stored_in.unwrap_or(MQTT_TOPIC), topic)
 }
 

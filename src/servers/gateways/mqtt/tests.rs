@@ -363,7 +363,7 @@ fn a_refused_message_is_not_acknowledged_as_stored_nor_retained() {
 #[test]
 fn wildcards_retained_messages_and_session_takeover_cannot_bypass_acls() {
     let mut broker = Broker::new();
-    broker.0.world.lock().topics.insert("secret".to_owned());
+    broker.0.world.lock().topics.insert("secret".to_owned(), 1);
     broker.publish_all([retained("secret/a", "kept secret"), retained("open", "kept")]);
     broker.deny("guest", "secret");
     let guest =

@@ -126,3 +126,6 @@ pub const SUBSCRIPTION_STARTS: u32 = 14;
 
 /// From this level on, the state records when a topic loses its write permission.
 pub const CLOSING_TIMES: u32 = 14;
+
+/// From this level on, gateways store journals of deliveries, BCC keys, and the declaring user of every route.
+pub const GATEWAY_JOURNALS: u32 = 14;

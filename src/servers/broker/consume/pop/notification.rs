@@ -80,8 +80,7 @@ pub async fn peek(
         let fetched = core.view.fetch(topic, queue_id, begin, limits, None)?;
         left -= fetched.message_count;
         let own = own_copies((group, target.topic), kind, fetched.records);
-        core.check_copies(principal, target.topic, &own)?;
-        records.push(own);
+        records.push(core.readable(principal, target.topic, own)?);
     }
     Ok(Peeked { rest: target.rest(core), records })
 }

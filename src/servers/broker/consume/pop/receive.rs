@@ -295,7 +295,11 @@ async fn take<'a>(
         FetchStatus::Found => {
             let named = (&*checked.asked.consumer_group, &*checked.asked.topic);
             let own = own_copies(named, kind, fetched.records);
-            core.check_copies(checked.principal, &checked.asked.topic, &own)?;
+            let own = match core.readable(checked.principal, &checked.asked.topic, own) {
+                // A denied retry stays, and does not block the topic's own queues.
+                Err(_) if kind == PoppedTopic::Retry => return Ok(Ok(None)),
+                own => own?,
+            };
             (with_named_tags(checked, own), fetched.next_begin_offset)
         }
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),

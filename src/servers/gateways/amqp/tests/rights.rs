@@ -56,7 +56,7 @@ fn dead_letter_alternate_exchange_and_cc_routing_cannot_bypass_acls() {
 #[test]
 fn dead_lettering_denied_by_acl_resumes_when_an_authorized_user_redeclares_the_queue() {
     let mut broker = guarded();
-    broker.0.world.lock().topics.insert("pay".to_owned());
+    broker.0.world.lock().topics.insert("pay".to_owned(), 1);
     let (shop, bank) = (broker.connect_as("shop"), broker.connect_as("bank"));
     broker.say(shop, &[delay_queue(), amqp::bind("delay", "amq.fanout", "")]);
     broker.say(bank, &[delay_queue(), amqp::publish("amq.fanout", "pay", "m")]);
