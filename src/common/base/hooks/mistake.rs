@@ -208,6 +208,16 @@ mistakes! {
     ServesWhileStalled = "serves-while-stalled",
     /// A pull fails at a message whose MQTT topic is denied, instead of skipping it.
     StopsAtDeniedMessage = "stops-at-denied-message",
+    /// The right to an AMQP queue opens all of its messages, wherever they were published.
+    ReadsByQueue = "reads-by-queue",
+    /// A direct reply needs a rule for its server-named queue.
+    DeniesReplies = "denies-replies",
+    /// An AMQP route is authorized only when it is declared.
+    ForwardsUnchecked = "forwards-unchecked",
+    /// An AMQP message is confirmed although its only route is denied.
+    ConfirmsDeniedRoute = "confirms-denied-route",
+    /// A new topic takes the messages of every AMQP queue of its name.
+    BridgesAnyQueue = "bridges-any-queue",
 }
 
 thread_local! {

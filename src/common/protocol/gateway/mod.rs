@@ -41,6 +41,8 @@ pub const AMQP_HEADER: &str = "amqpHeader";
 pub const FIRST_MQTT_TOPIC: &str = "firstMqttTopic";
 /// Property of a copied message whose original has no MQTT topic: the original's [`Target::name`], for authorization.
 pub const FIRST_AMQP_NAME: &str = "firstAmqpName";
+/// Property of a dead letter: whether [`FIRST_AMQP_NAME`] names a `queue`, an `exchange`, or a key of `amq.topic`.
+pub const FIRST_AMQP_KIND: &str = "firstAmqpKind";
 
 /// Registration field with which a leader reports that its group serves MQTT or AMQP.
 pub const SERVES_GATEWAYS: &str = "servesGateways";

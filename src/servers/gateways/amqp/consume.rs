@@ -28,6 +28,8 @@ pub struct Consumer {
     /// Maximum number of unacked messages; zero for no limit.
     pub prefetch: usize,
     pub unacked: usize,
+    /// The next message was denied. Closing the channel now would requeue the earlier ones, on every reconnect.
+    pub is_denied: bool,
 }
 
 /// A delivery that the client has not yet acked or rejected.
@@ -103,6 +105,7 @@ impl Amqp {
                 priority,
                 prefetch,
                 unacked: 0,
+                is_denied: false,
             },
         );
         self.last_consumer = number;
@@ -202,6 +205,7 @@ impl Amqp {
     ) {
         if let Some(consumer) = self.consumers.get_mut(&unacked.consumer) {
             consumer.unacked -= 1;
+            consumer.is_denied &= consumer.unacked > 0;
         }
         if self.channel(place).prefetch > 0 {
             self.wake_channel(place);

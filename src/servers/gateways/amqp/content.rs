@@ -13,13 +13,13 @@ use bytes::{Bytes, BytesMut};
 use raftmq_gateway::properties::{complete, spread};
 use raftmq_gateway::{Publication, StoredMessage};
 use raftmq_protocol::gateway::{
-    self, AMQP_EXCHANGE, AMQP_HEADER, AMQP_ROUTING_KEY, COPIES_TOPIC, FIRST_AMQP_NAME,
-    FIRST_MQTT_TOPIC, ORIGIN_TOPIC, QUEUES_MAX, SHARED_EXCHANGE, Target,
+    self, AMQP_EXCHANGE, AMQP_HEADER, AMQP_ROUTING_KEY, COPIES_TOPIC, FIRST_AMQP_KIND,
+    FIRST_AMQP_NAME, FIRST_MQTT_TOPIC, ORIGIN_TOPIC, QUEUES_MAX, SHARED_EXCHANGE, Target,
 };
 use raftmq_protocol::properties::{RETRY_TOPIC, append};
 
 use crate::arguments::{self, TIME_MS_MAX};
-use crate::frames;
+use crate::{frames, rights};
 
 /// Maximum size of a published message's properties while the group's feature level lacks long headers. The rest of a
 /// record's property space is reserved for dead-letter headers.
@@ -126,6 +126,9 @@ impl Content {
             }
             if is_copy {
                 append(&mut own, RETRY_TOPIC, route.first.topic);
+            }
+            if let Some(first) = route.first.amqp {
+                append(&mut own, FIRST_AMQP_KIND, rights::kind_of(first));
             }
             let headers =
                 self.properties.headers().iter().filter(|_| !(is_long && is_copy)).flatten();

@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 
 use amq_protocol::types::{AMQPValue, FieldArray, FieldTable, ShortString};
 use raftmq_gateway::{Context, StoredMessage, User};
+use raftmq_protocol::gateway::Target;
 
 use crate::content::{self, Content, Route};
 use crate::deliver::QueueStalled;
 use crate::frames::{self, short};
 use crate::lane::MessageId;
 use crate::rows::Death;
-use crate::{Amqp, arguments, publish};
+use crate::{Amqp, arguments, publish, rights};
 
 const DEATHS: &str = "x-death";
 
@@ -39,7 +40,7 @@ pub enum DeadLetterBlocker {
     Broker,
     /// The dead letter's records exceed the size limit of a write batch.
     Size,
-    /// The user who declared the queue lacks permission to publish with the message's routing keys.
+    /// The user who declared the queue or a route lacks permission to publish with the message's routing keys.
     Denied,
 }
 
@@ -224,20 +225,23 @@ impl Amqp {
         let keys = routing_keys(&content);
         let keys = Vec::from_iter(keys.iter().map(String::as_str));
         let (host, exchange) = (&*context.host, (&*row.virtual_host, &**exchange));
-        if let Some(declarer) =
-            row.declarer.as_ref().filter(|it| !it.may_forward(host, exchange, &keys))
-        {
-            let user = &declarer.user;
-            context.warn(&format!("dead-lettering from AMQP queue {name} is blocked: give {user} Pub on its target, or run purgeQueue"));
-            return Err(DeadLetterBlocker::Denied);
-        }
-        let mut queues = self.route(host, exchange, &keys, content.properties.headers().as_ref());
+        let (mut queues, denied) = match &row.declarer {
+            Some(it) if !self.may_forward(host, it, exchange, &keys) => {
+                (Vec::new(), Some(it.user.clone()))
+            }
+            _ => self.route(host, exchange, &keys, content.properties.headers().as_ref()),
+        };
         // Break dead-letter cycles: a cycle that involves no rejection by a consumer would repeat forever.
         let by_consumers = [Death::Rejected, Death::DeliveryLimit].map(|it| Some(it.reason()));
         let unattended =
             deaths.iter().take_while(|it| !by_consumers.contains(&field(it, "reason")));
         let passed = Vec::from_iter(unattended.filter_map(|it| field(it, "queue")));
         queues.retain(|queue| !passed.contains(&&*self.queues[queue].row.name));
+        if let Some(user) = denied.as_ref().filter(|_| queues.is_empty()) {
+            let advice = format!("give {user} Pub on its target, or run purgeQueue");
+            context.warn(&format!("dead-lettering from AMQP queue {name} is blocked: {advice}"));
+            return Err(DeadLetterBlocker::Denied);
+        }
         if queues.is_empty() {
             context.warn(&format!(
                 "a dead letter of the AMQP queue {name} reaches no queue, and is dropped"
@@ -254,7 +258,7 @@ impl Amqp {
             return Err(DeadLetterBlocker::Full(*full));
         }
         let route = Route {
-            first: stored.target(),
+            first: Target { amqp: Some(self.queues[&id].published_to(stored)), ..stored.target() },
             is_copy: true,
             born_host: User::trusted("", "").address,
         };
@@ -263,6 +267,7 @@ impl Amqp {
             .records(&route, &self.lanes_for(&queues, &content))
             .filter(fits)
             .ok_or_else(|| too_large(context))?;
+        denied.iter().for_each(|user| rights::note_denied_route(context, user));
         self.enqueue(context, records, &content);
         Ok(())
     }

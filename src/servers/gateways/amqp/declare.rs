@@ -16,7 +16,8 @@ use crate::error::{
 use crate::frames::{self, short};
 use crate::lane::Lane;
 use crate::queue::Queue;
-use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueArguments, QueueRow};
+use crate::rights::depends_on_key;
+use crate::rows::{self, BindingRow, Bridge, Declarer, ExchangeRow, QueueArguments, QueueRow};
 use crate::topology::Exchange;
 use crate::{Amqp, ChannelId, arguments};
 
@@ -24,7 +25,7 @@ use crate::{Amqp, ChannelId, arguments};
 const BINDINGS_MAX: usize = 100_000;
 /// Maximum encoded size of a binding's arguments.
 const ARGUMENTS_BYTES_MAX: usize = 8 << 10;
-const RESERVED_PREFIX: &str = "amq.";
+pub const RESERVED_PREFIX: &str = "amq.";
 
 fn check_state_quota(context: &Context) -> Result<(), Error> {
     context.host.check_state_quota().map_err(|reason| PRECONDITION_FAILED.because(reason))
@@ -89,12 +90,12 @@ impl Amqp {
             return Err(missing);
         }
         match queue.owner {
-            Some(owner) if owner == place.connection => {}
-            Some(_) => {
+            Some(owner) if owner != place.connection => {
                 let reason = format!("cannot obtain exclusive access to locked queue '{name}'");
                 return Err(RESOURCE_LOCKED.because(reason));
             }
-            None => require(
+            _ if queue.is_private() => {}
+            _ => require(
                 context,
                 &connection.user,
                 Permission::Queue(&connection.virtual_host, name),
@@ -119,10 +120,10 @@ impl Amqp {
         // Either permission suffices, because both publishers and consumers declare the exchanges that they use.
         if context
             .host
-            .check(&connection.user, Permission::Consume(&connection.target(context, name, "")))
+            .check(&connection.user, Permission::Consume(&self.target(context, place, name, "")))
             .is_err()
         {
-            connection.require_send(context, name, "")?;
+            self.require_send(context, place, name, "")?;
         }
         if !["direct", "fanout", "topic", "headers"].contains(&declare.kind.as_str()) {
             return Err(
@@ -138,11 +139,12 @@ impl Amqp {
             is_internal: declare.internal,
             alternate: arguments::of_exchange(&declare.arguments)?,
             declarer: None,
+            bridge: None,
         };
         let declarer = |context: &Context| {
             row.alternate
                 .as_ref()
-                .map_or(Ok(None), |it| connection.require_forward(context, it, None))
+                .map_or(Ok(None), |it| self.require_forward(context, place, it, None))
         };
         if let Ok(Exchange { row: first, .. }) = self.exchange(place, name) {
             let parts = [
@@ -153,21 +155,28 @@ impl Amqp {
                 ("alternate-exchange", first.alternate == row.alternate),
             ];
             check_same("exchange", name, &parts)?;
-            if Declarer::is_replaced(first.declarer.as_ref(), &*context.host)
+            if let Some(alternate) = &row.alternate
+                && self.is_orphaned(
+                    &*context.host,
+                    first.declarer.as_ref(),
+                    (&row.virtual_host, alternate),
+                    None,
+                )
                 && let Ok(declarer @ Some(_)) = declarer(context)
                 && let Some(exchange) = self.host_mut(&row.virtual_host).exchanges.get_mut(name)
             {
                 exchange.row.declarer = declarer;
                 exchange.save(context);
             }
-            return Ok(());
+        } else {
+            check_new_name("exchange", name)?;
+            row.declarer = declarer(context)?;
+            check_state_quota(context)?;
+            let exchange = Exchange::new(context.new_id(), row);
+            exchange.save(context);
+            self.host_mut(&exchange.row.virtual_host).exchanges.insert(name.to_owned(), exchange);
         }
-        check_new_name("exchange", name)?;
-        row.declarer = declarer(context)?;
-        check_state_quota(context)?;
-        let exchange = Exchange::new(context.new_id(), row);
-        exchange.save(context);
-        self.host_mut(&exchange.row.virtual_host).exchanges.insert(name.to_owned(), exchange);
+        self.declare_bridge(context, place, name, "");
         Ok(())
     }
 
@@ -183,7 +192,7 @@ impl Amqp {
                 ACCESS_REFUSED.because(format!("deletion of system exchange '{name}' not allowed"))
             );
         }
-        connection.require_send(context, name, "")?;
+        self.require_send(context, place, name, "")?;
         if delete.if_unused && self.exchange(place, name).is_ok_and(|it| !it.bindings.is_empty()) {
             return Err(PRECONDITION_FAILED.because(format!("exchange '{name}' in use")));
         }
@@ -240,6 +249,9 @@ impl Amqp {
             message_count: counted(queue.waiting(&*context.host)),
             consumer_count: counted(queue.consumers.len() as u64),
         };
+        if !declare.passive {
+            self.declare_bridge(context, place, "", answer.queue.as_str());
+        }
         self.channel(place).last_queue = answer.queue.to_string();
         Ok(answer)
     }
@@ -251,11 +263,7 @@ impl Amqp {
         rules: &QueueArguments,
     ) -> Result<Option<Declarer>, Error> {
         let Some(exchange) = &rules.dead_letter_exchange else { return Ok(None) };
-        self.connections[&place.connection].require_forward(
-            context,
-            exchange,
-            rules.dead_letter_key.as_deref(),
-        )
+        self.require_forward(context, place, exchange, rules.dead_letter_key.as_deref())
     }
 
     /// Updates a redeclared queue's stored definition: delivery counting and the declaring user.
@@ -268,8 +276,13 @@ impl Amqp {
     ) {
         let mut row = self.queues[&id].row.clone();
         row.counts_deliveries |= arguments::counts_deliveries(table, &*context.host);
-        if row.rules.dead_letter_key.is_none()
-            && Declarer::is_replaced(row.declarer.as_ref(), &*context.host)
+        if let Some(exchange) = &row.rules.dead_letter_exchange
+            && self.is_orphaned(
+                &*context.host,
+                row.declarer.as_ref(),
+                (&row.virtual_host, exchange),
+                row.rules.dead_letter_key.as_deref(),
+            )
             && let Ok(declarer) = self.require_dead_letters(context, place, &row.rules)
         {
             row.declarer = declarer;
@@ -308,6 +321,7 @@ impl Amqp {
             rules,
             was_consumed: false,
             tombstone: None,
+            bridge: context.host.has_accounts().then(Bridge::default),
             declarer,
             counts_deliveries: arguments::counts_deliveries(&declare.arguments, &*context.host),
         };
@@ -402,8 +416,8 @@ impl Amqp {
             return Err(not_on_default());
         }
         let connection = &self.connections[&place.connection];
-        connection.require_send(context, exchange.as_str(), key.as_str())?;
-        let declarer = connection.declarer_for(exchange.as_str());
+        self.require_send(context, place, exchange.as_str(), key.as_str())?;
+        let declarer = self.declarer_for(context, place, !depends_on_key(exchange.as_str()));
         let (virtual_host, source) = (connection.virtual_host.clone(), source.to_string());
         let (key, exchange) = (key.to_string(), exchange.to_string());
         Ok(BindingRow { virtual_host, source, key, exchange, declarer, ..BindingRow::default() })
@@ -420,7 +434,7 @@ impl Amqp {
         require(
             context,
             &connection.user,
-            Permission::Consume(&connection.target(context, &row.source, &row.key)),
+            Permission::Consume(&self.target(context, place, &row.source, &row.key)),
         )?;
         arguments::check_binding(table, &self.exchange(place, &row.source)?.row.kind)?;
         if row.queue == 0 {
@@ -433,7 +447,12 @@ impl Amqp {
         let same = self.bindings_like(&row).find(|id| self.bindings[id].arguments == row.arguments);
         if let Some(id) = same {
             if row.declarer.is_some()
-                && Declarer::is_replaced(self.bindings[&id].declarer.as_ref(), &*context.host)
+                && self.is_orphaned(
+                    &*context.host,
+                    self.bindings[&id].declarer.as_ref(),
+                    (&row.virtual_host, &row.exchange),
+                    Some(&row.key),
+                )
             {
                 context.put(format!("{}{id}", rows::BINDINGS), row.encode_to_vec());
                 self.bindings.insert(id, row);

@@ -6,13 +6,14 @@
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
-use raftmq_gateway::{ConnectionId, Context, Permission, StoredMessage};
+use raftmq_gateway::{ConnectionId, Context, StoredMessage};
+use raftmq_protocol::gateway::AmqpResource;
 
 use crate::channel::MethodOutcome;
 use crate::consume::Unacked;
 use crate::content::Content;
 use crate::declare::counted;
-use crate::error::{Error, require};
+use crate::error::Error;
 use crate::frames::{self, short};
 use crate::lane::{Lane, MessageId};
 use crate::rows::Death;
@@ -45,6 +46,10 @@ impl Amqp {
             (context.host.now_ms(), queue.ends_ms.filter(|_| queue.consumers.is_empty()));
         if ends_ms.is_some_and(|ends_ms| ends_ms <= now_ms) {
             return self.remove_queue(context, id);
+        }
+        if queue.row.bridge.is_none() && context.host.has_accounts() {
+            let row = queue.row.clone();
+            self.update_bridge(context, AmqpResource::Queue(&row.virtual_host, &row.name), None);
         }
         // A dead letter that cannot be stored does not hold up the other messages.
         let turn = self.flush_dead_letters(context, id).and(self.dispatch(context, id, now_ms));
@@ -192,7 +197,7 @@ impl Amqp {
             };
             let credit = left(consumer.prefetch, consumer.unacked)
                 .min(left(channel.prefetch, channel.unacked.len()));
-            (consumer.place.connection, credit)
+            (consumer.place.connection, if consumer.is_denied { 0 } else { credit })
         })
     }
 
@@ -212,7 +217,7 @@ impl Amqp {
     }
 
     /// Delivers a message to a consumer. Returns false if the consumer has lost its permission. Its channel is then
-    /// closed, and the queue may have been changed or deleted.
+    /// closed, once it has settled its deliveries, and the queue may have been changed or deleted.
     fn deliver_to(
         &mut self,
         context: &mut Context,
@@ -224,15 +229,13 @@ impl Amqp {
         let consumer = &self.consumers[&number];
         let (place, no_ack, consumer_tag) = (consumer.place, consumer.no_ack, short(&consumer.tag));
         let user = &self.connections[&place.connection].user;
-        let rights = queue
-            .owner
-            .is_none()
-            .then_some(Permission::Queue(&queue.row.virtual_host, &queue.row.name))
-            .into_iter()
-            .chain([Permission::Read(stored, Some(queue.resource()))]);
-        let refusal = rights.filter_map(|right| require(context, user, right).err()).next();
-        if let Some(error) = refusal {
-            self.close_channel(context, place, &error, CONSUME);
+        if let Err(error) = queue.require_read(context, user, stored) {
+            if consumer.unacked == 0 {
+                self.close_channel(context, place, &error, CONSUME);
+            } else if let Some(consumer) = self.consumers.get_mut(&number) {
+                consumer.is_denied = true;
+                self.wake(id);
+            }
             return false;
         }
         let (delivery_tag, redelivered) = self.record_delivery(
@@ -332,8 +335,11 @@ impl Amqp {
             if !context.connections.has_room_for(place.connection, stored.bytes()) {
                 break;
             }
-            let right = Permission::Read(stored, Some(self.queues[&id].resource()));
-            require(context, &self.connections[&place.connection].user, right)?;
+            self.queues[&id].require_read(
+                context,
+                &self.connections[&place.connection].user,
+                stored,
+            )?;
             let (delivery_tag, redelivered) = self.record_delivery(
                 context,
                 (place, 0),

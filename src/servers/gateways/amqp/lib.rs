@@ -14,7 +14,11 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+#[macro_use]
+extern crate raftmq_base;
+
 mod arguments;
+mod bridge;
 mod channel;
 mod connection;
 mod consume;

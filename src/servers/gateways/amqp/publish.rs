@@ -20,7 +20,7 @@ use crate::error::{
 };
 use crate::frames::{self, short};
 use crate::topology::SHARED_HOST;
-use crate::{Amqp, ChannelId, arguments};
+use crate::{Amqp, ChannelId, arguments, rights};
 
 const NO_ROUTE: u16 = 312;
 /// Maximum number of messages per transaction.
@@ -58,8 +58,10 @@ struct RoutingResult {
     records: Vec<Publication>,
     /// The message is mandatory and unroutable, so it is returned to the publisher.
     is_returned: bool,
-    /// At least one target queue was full and rejected the message.
-    is_refused: bool,
+    /// Why the message is not confirmed.
+    refusal: Option<&'static str>,
+    /// The user of a route that was denied.
+    denied: Option<String>,
 }
 
 /// Returns the routing keys in a CC or BCC header (RabbitMQ's sender-selected distribution).
@@ -169,7 +171,7 @@ impl Amqp {
         let (connection, content) = (&self.connections[&place.connection], &checked.content);
         let target = Target {
             topic: &checked.topic,
-            ..connection.target(context, &content.exchange, &content.routing_key)
+            ..self.target(context, place, &content.exchange, &content.routing_key)
         };
         let admitted = context.host.admit(&connection.user, &target, content.body.len());
         let channel = self.channel(place);
@@ -181,7 +183,7 @@ impl Amqp {
             }
             Ok(()) => {
                 let routed = self.find_queues(context, place, &checked)?;
-                let is_refused = routed.is_refused;
+                let is_refused = routed.refusal.is_some();
                 self.store(context, place, &checked.content, routed);
                 !is_refused
             }
@@ -235,12 +237,12 @@ impl Amqp {
         }
         let more_keys = [keys_in(&content, "CC")?, keys_in(&content, "BCC")?].concat();
         let topic =
-            connection.target(context, &content.exchange, &content.routing_key).topic.to_owned();
+            self.target(context, place, &content.exchange, &content.routing_key).topic.to_owned();
         // All keys must map to the same topic, or permission on one topic would allow publishing to another topic's
         // queues.
         if more_keys
             .iter()
-            .any(|key| connection.target(context, &content.exchange, key).topic != topic)
+            .any(|key| self.target(context, place, &content.exchange, key).topic != topic)
         {
             return Err(
                 PRECONDITION_FAILED.because("the keys in CC and BCC belong to another topic")
@@ -248,7 +250,7 @@ impl Amqp {
         }
         more_keys
             .iter()
-            .try_for_each(|key| connection.require_send(context, &content.exchange, key))?;
+            .try_for_each(|key| self.require_send(context, place, &content.exchange, key))?;
         if let Some(headers) =
             content.properties.headers().as_ref().filter(|it| it.contains_key("BCC"))
         {
@@ -274,7 +276,7 @@ impl Amqp {
             [&content.routing_key].into_iter().chain(&checked.more_keys).map(String::as_str),
         );
         let source = (&*connection.virtual_host, &*content.exchange);
-        let mut queues =
+        let (mut queues, denied) =
             self.route(&*context.host, source, &keys, content.properties.headers().as_ref());
         let (is_returned, found) = (checked.is_mandatory && queues.is_empty(), queues.len());
         queues.retain(|id| self.queue_has_capacity(context, *id, content.body.len()));
@@ -297,10 +299,15 @@ impl Amqp {
             CONTENT_TOO_LARGE
                 .because(format!("the message is too large for {} queues", queues.len()))
         };
+        let vanishes = denied.is_some() && found == 0 && !is_read_elsewhere;
+        mistake!(ConfirmsDeniedRoute => let vanishes = false);
         Ok(RoutingResult {
             records: records.filter(fits).ok_or_else(too_large)?,
             is_returned,
-            is_refused: queues.len() < found,
+            refusal: (queues.len() < found)
+                .then_some("a queue is full")
+                .or(vanishes.then_some("a route is denied")),
+            denied,
         })
     }
 
@@ -358,6 +365,16 @@ impl Amqp {
         content: &Content,
         routed: RoutingResult,
     ) {
+        routed.denied.iter().for_each(|user| rights::note_denied_route(context, user));
+        if context.host.has_accounts() {
+            let virtual_host = self.connections[&place.connection].virtual_host.clone();
+            self.update_bridge(
+                context,
+                rights::resource_of((&virtual_host, &content.exchange), &content.routing_key),
+                None,
+            );
+        }
+
         let connection = self.connection(place.connection);
         if !routed.records.is_empty() {
             connection.published_in = context.step_number();
@@ -409,11 +426,17 @@ impl Amqp {
         let transaction =
             self.connections[&place.connection].channels[&place.channel].transaction.iter();
         let messages = transaction.flat_map(|it| &it.messages);
+        // The rules may have changed since the publish.
+        for ValidatedPublish { content, more_keys, .. } in messages.clone() {
+            for key in more_keys.iter().chain([&content.routing_key]) {
+                self.require_send(context, place, &content.exchange, key)?;
+            }
+        }
         let routed: Vec<RoutingResult> =
             messages.map(|it| self.find_queues(context, place, it)).collect::<Result<_, _>>()?;
-        if routed.iter().any(|routed| routed.is_refused) {
+        if let Some(reason) = routed.iter().find_map(|routed| routed.refusal) {
             return Err(
-                PRECONDITION_FAILED.because("a queue is full, so the transaction is rolled back")
+                PRECONDITION_FAILED.because(format!("{reason}, so the transaction is rolled back"))
             );
         }
         if routed.iter().map(|routed| weight(&routed.records)).sum::<usize>()

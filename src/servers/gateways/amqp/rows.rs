@@ -36,16 +36,30 @@ pub struct ExchangeRow {
     pub alternate: Option<String>,
     #[prost(message, optional, tag = "8")]
     pub declarer: Option<Declarer>,
+    #[prost(message, optional, tag = "9")]
+    pub bridge: Option<Bridge>,
 }
 
-/// The user whose permissions authorize messages that are forwarded with their original routing keys; see
-/// [`crate::rights`].
+/// Decides whether a queue's or an exchange's messages go to the topic of the same name; see [`crate::bridge`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Bridge {
+    #[prost(message, optional, tag = "1")]
+    pub declarer: Option<Declarer>,
+    /// The incarnation of the topic that has been bridged.
+    #[prost(uint64, optional, tag = "2")]
+    pub topic_position: Option<u64>,
+}
+
+/// The user whose permissions authorize a route or a bridge; see [`crate::rights`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Declarer {
     #[prost(string, tag = "1")]
     pub user: String,
     #[prost(string, tag = "2")]
     pub address: String,
+    /// Whether the route has one target, which was authorized when it was declared.
+    #[prost(bool, tag = "3")]
+    pub has_fixed_target: bool,
 }
 
 /// The persisted definition of a queue.
@@ -75,6 +89,8 @@ pub struct QueueRow {
     /// Whether redeliveries have `x-delivery-count`.
     #[prost(bool, tag = "10")]
     pub counts_deliveries: bool,
+    #[prost(message, optional, tag = "11")]
+    pub bridge: Option<Bridge>,
 }
 
 /// The state needed to finish dead-lettering after a queue is deleted.

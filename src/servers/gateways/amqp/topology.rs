@@ -100,18 +100,21 @@ impl Amqp {
         self.hosts.entry(name.to_owned()).or_insert_with(|| VirtualHost::new(name))
     }
 
-    /// Routes a message from an exchange, and returns the destination queues.
+    /// Routes a message from an exchange, and returns the destination queues, and the user of a denied route, if any.
     pub(crate) fn route(
         &self,
         broker: &dyn Host,
         (virtual_host, exchange): (&str, &str),
         keys: &[&str],
         headers: Option<&FieldTable>,
-    ) -> Vec<u64> {
+    ) -> (Vec<u64>, Option<String>) {
         let (host, mut queues) = (&self.hosts[virtual_host], BTreeSet::new());
         let (mut seen, mut ahead) = (BTreeSet::new(), vec![exchange]);
-        let may_enter = |name: &str, declarer: Option<&Declarer>| {
-            declarer.is_none_or(|it| it.may_forward(broker, (virtual_host, name), keys))
+        let mut denied = None;
+        let mut may_enter = |name: &str, declarer: Option<&Declarer>| {
+            let refused =
+                declarer.filter(|it| !self.may_forward(broker, it, (virtual_host, name), keys));
+            refused.inspect(|it| denied = Some(it.user.clone())).is_none()
         };
         while let Some(name) = ahead.pop() {
             let Some(exchange) = host.exchanges.get(name).filter(|_| seen.insert(name)) else {
@@ -133,7 +136,7 @@ impl Amqp {
                 }
             }
         }
-        queues.into_iter().collect()
+        (queues.into_iter().collect(), denied)
     }
 
     /// The queue to which a lane belongs.

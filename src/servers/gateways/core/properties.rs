@@ -23,7 +23,7 @@ const IS_EMPTY: &str = "IS_EMPTY_MSG";
 /// Property space reserved for the unique key and the region, which the broker adds.
 const ADDED_BYTES: usize = 128;
 
-const OWN: [&str; 13] = [
+const OWN: [&str; 14] = [
     QOS,
     CLIENT_ID,
     RETAIN,
@@ -35,6 +35,7 @@ const OWN: [&str; 13] = [
     gateway::AMQP_HEADER,
     gateway::FIRST_MQTT_TOPIC,
     gateway::FIRST_AMQP_NAME,
+    gateway::FIRST_AMQP_KIND,
     INNER_MULTI_DISPATCH,
     CONSUMED_FROM,
 ];

@@ -1,4 +1,4 @@
-//! Tests authorization of messages that the broker forwards on a user's behalf.
+//! Tests the authorization of deliveries, routes and bridges.
 
 use super::*;
 
@@ -58,6 +58,7 @@ fn dead_lettering_denied_by_acl_resumes_when_an_authorized_user_redeclares_the_q
     let mut broker = guarded();
     broker.0.world.lock().topics.insert("pay".to_owned(), 1);
     let (shop, bank) = (broker.connect_as("shop"), broker.connect_as("bank"));
+    broker.say(bank, &[amqp::declare_queue("pay", DURABLE, &[])]);
     broker.say(shop, &[delay_queue(), amqp::bind("delay", "amq.fanout", "")]);
     broker.say(bank, &[delay_queue(), amqp::publish("amq.fanout", "pay", "m")]);
     broker.0.world.lock().deleted.insert("shop".to_owned());
@@ -76,4 +77,117 @@ fn reading_a_dead_letter_is_authorized_by_its_original_routing_key() {
     broker.ask(&[amqp::bind("all", "amq.topic", "#"), amqp::publish("amq.topic", "pay", "m")]);
     let shop = broker.connect_as("shop");
     assert_eq!(broker.say(shop, &[amqp::get("dead")]), [Event::Closed(403)]);
+}
+
+impl Broker {
+    fn deny(&self, user: &str, name: &str) {
+        self.0.world.lock().denied.insert((user.to_owned(), name.to_owned()));
+    }
+
+    fn ask_as(&mut self, user: &str, frames: &[Vec<u8>]) -> Vec<Event> {
+        let client = self.connect_as(user);
+        self.say(client, frames)
+    }
+
+    /// Publishes, and returns the topic that stores the message.
+    fn topic_of(&mut self, exchange: &str, key: &str) -> String {
+        self.ask(&[amqp::publish(exchange, key, "m")]);
+        self.0
+            .world
+            .lock()
+            .queues
+            .values()
+            .flatten()
+            .max_by_key(|it| it.position)
+            .unwrap()
+            .topic
+            .clone()
+    }
+}
+
+#[test]
+fn a_message_of_a_denied_exchange_stays_for_another_consumer_also_as_a_dead_letter() {
+    for bound in ["own", "delay"] {
+        let mut broker = guarded();
+        broker.ask_as(
+            "shop",
+            &[delay_queue(), amqp::declare_exchange("x", "fanout"), amqp::bind(bound, "x", "")],
+        );
+        broker.ask(&[amqp::publish("", "own", "open"), amqp::publish("x", "own", "secret")]);
+        broker.deny("shop", "amqp:/:exchange:x");
+        let shop = broker.connect_as("shop");
+        assert_eq!(bodies(&broker.say(shop, &[amqp::consume("own")])), ["open"]);
+        assert_eq!(broker.say(shop, &[amqp::ack(1)]), [Event::Closed(403)]);
+        assert_eq!(broker.consume("own"), ["secret"]);
+    }
+}
+
+#[test]
+fn a_route_of_a_denied_or_disabled_user_is_nacked_and_counted_until_it_is_redeclared() {
+    let bound = [amqp::declare_exchange("x", "fanout"), amqp::bind_exchange("amq.fanout", "x", "")]
+        .concat();
+    for route in [
+        [bound],
+        [amqp::declare_exchange_with("x", "fanout", &[("alternate-exchange", "amq.fanout")])],
+    ] {
+        for denied in ["amq.fanout", ""] {
+            let mut broker = guarded();
+            broker.ask(&[amqp::bind("own", "amq.fanout", "")]);
+            broker.ask_as("shop", &route);
+            broker.deny("shop", denied);
+            for is_confirmed in [false, true] {
+                broker.0.fail_over();
+                let heard = broker.ask(&[amqp::select_confirms(), amqp::publish("x", "", "m")]);
+                assert_eq!(heard.last(), Some(&Event::Confirm(1, is_confirmed)));
+                broker.ask_as("bank", &route);
+            }
+            assert_eq!(broker.consume("own"), ["m"]);
+            assert_eq!(broker.0.world.lock().denied_messages, 1);
+        }
+    }
+}
+
+#[test]
+fn a_transaction_is_authorized_again_at_its_commit() {
+    let mut broker = guarded();
+    let shop = broker.connect_as("shop");
+    broker.say(shop, &[tx(10), amqp::publish("", "own", "m")]);
+    broker.deny("shop", "own");
+    assert_eq!(broker.say(shop, &[tx(20)]), [Event::Closed(403)]);
+}
+
+#[test]
+fn a_bridge_needs_the_declaring_users_right_and_lasts_as_long_as_its_topic() {
+    for exchange in ["", "orders"] {
+        let mut broker = guarded();
+        broker.ask_as(
+            "bank",
+            &[
+                amqp::declare_queue("orders", DURABLE, &[]),
+                amqp::declare_exchange("orders", "fanout"),
+                amqp::bind("orders", "orders", ""),
+            ],
+        );
+        for (position, topic) in [(1, "orders"), (1, "orders"), (2, gateway::AMQP_TOPIC)] {
+            broker.0.world.lock().topics.insert("orders".to_owned(), position);
+            assert_eq!(broker.topic_of(exchange, "orders"), topic);
+            broker.deny("bank", "Topic:orders");
+            broker.0.fail_over();
+        }
+    }
+}
+
+#[test]
+fn a_queue_without_a_recorded_user_keeps_its_bridge_and_gets_no_new_one() {
+    let mut broker = Broker::new();
+    ["old", "new"].iter().for_each(|queue| broker.declare(queue, &[]));
+    broker.0.world.lock().topics.insert("old".to_owned(), 1);
+    broker.deny("bank", "Topic:old");
+    broker.0.fail_over();
+    broker.ask_as("bank", &[amqp::declare_queue("old", DURABLE, &[])]);
+    broker.0.world.lock().topics.insert("new".to_owned(), 2);
+    assert_eq!(
+        ["old", "new"].map(|queue| broker.topic_of("", queue)),
+        ["old", gateway::AMQP_TOPIC]
+    );
 }
