@@ -77,6 +77,17 @@ impl Content {
         self.properties.headers().as_ref()?.inner().get(name)
     }
 
+    /// Returns the content header that clients get. The stored one keeps BCC, by which a dead letter is routed.
+    pub fn header_without_bcc(&self) -> Bytes {
+        let headers = self.properties.headers().as_ref().filter(|it| it.contains_key("BCC"));
+        let without = headers.and_then(|headers| {
+            let mut headers = headers.inner().clone();
+            headers.remove("BCC");
+            frames::header(&rebuilt(&self.properties, headers.into(), true))
+        });
+        without.unwrap_or_else(|| self.header.clone())
+    }
+
     /// Sets `x-delivery-count`, the number of earlier deliveries.
     pub fn set_delivery_count(&mut self, count: u32) {
         let mut headers = self.properties.headers().clone().unwrap_or_default();

@@ -103,6 +103,7 @@ fn mark(
         content.properties.headers().as_ref().map(|it| it.inner().clone()).unwrap_or_default();
     if has_new_key {
         headers.remove("CC");
+        headers.remove("BCC");
     }
     for name in ["queue", "reason", "exchange"] {
         let value = deaths.first()?.get(name).cloned().unwrap_or(AMQPValue::Void);
@@ -222,7 +223,8 @@ impl Amqp {
         if let Some(key) = &row.rules.dead_letter_key {
             content.routing_key.clone_from(key);
         }
-        let keys = routing_keys(&content);
+        let keys = [routing_keys(&content), publish::keys_in(&content, "BCC").unwrap_or_default()]
+            .concat();
         let keys = Vec::from_iter(keys.iter().map(String::as_str));
         let (host, exchange) = (&*context.host, (&*row.virtual_host, &**exchange));
         let (mut queues, denied) = match &row.declarer {

@@ -305,7 +305,13 @@ impl Amqp {
     ) {
         let frame_bytes_max = self.connections[&place.connection].frame_bytes_max;
         frames::send(context, place, AMQPClass::Basic(method));
-        frames::send_content(context, place, frame_bytes_max, &content.header, &content.body);
+        frames::send_content(
+            context,
+            place,
+            frame_bytes_max,
+            &content.header_without_bcc(),
+            &content.body,
+        );
     }
 
     pub(crate) fn get(

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method, AMQPProperties};
-use amq_protocol::types::{AMQPValue, FieldTable};
+use amq_protocol::types::AMQPValue;
 use bytes::{Bytes, BytesMut};
 use raftmq_gateway::{Context, Publication, Refusal};
 use raftmq_protocol::gateway::{self, SHARED_EXCHANGE, Target};
 
 use crate::consume::{Disposition, Unacked};
-use crate::content::{self, Content, HEADER_BYTES_MAX, Route};
+use crate::content::{Content, HEADER_BYTES_MAX, Route};
 use crate::error::{
     ACCESS_REFUSED, CONTENT_TOO_LARGE, Error, FRAME_ERROR, NOT_IMPLEMENTED, PRECONDITION_FAILED,
     UNEXPECTED_FRAME,
@@ -251,16 +251,11 @@ impl Amqp {
         more_keys
             .iter()
             .try_for_each(|key| self.require_send(context, place, &content.exchange, key))?;
-        if let Some(headers) =
-            content.properties.headers().as_ref().filter(|it| it.contains_key("BCC"))
-        {
-            let mut headers = headers.inner().clone();
-            headers.remove("BCC");
-            content.properties =
-                content::rebuilt(&content.properties, FieldTable::from(headers), true);
-            content.header = frames::header(&content.properties).unwrap_or(content.header);
-        }
         self.rewrite_reply_to(place, &mut content)?;
+        // A leader running build 21ab38e9 would deliver a stored BCC.
+        if content.header_named("BCC").is_some() && !context.host.has_journals() {
+            content.header = content.header_without_bcc();
+        }
         Ok(ValidatedPublish { content, is_mandatory, more_keys, topic })
     }
 
@@ -392,7 +387,7 @@ impl Amqp {
                 context,
                 place,
                 connection.frame_bytes_max,
-                &content.header,
+                &content.header_without_bcc(),
                 &content.body,
             );
         }

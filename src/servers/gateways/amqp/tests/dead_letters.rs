@@ -145,3 +145,22 @@ fn an_operator_can_discard_the_pending_dead_letters_of_a_deleted_queue() {
     broker.0.fail_over();
     assert_eq!(broker.0.report().queue_count, 1);
 }
+
+#[test]
+fn a_dead_letter_is_routed_by_bcc_which_no_consumer_sees() {
+    let mut broker = Broker::new();
+    broker.declare("dead", &[]);
+    broker.declare("q", &[("x-dead-letter-exchange", "amq.direct"), ("x-message-ttl", "0")]);
+    let header = with_header(
+        "BCC",
+        AMQPValue::FieldArray(vec![AMQPValue::LongString("hidden".into())].into()),
+    );
+    broker.ask(&[
+        amqp::bind("dead", "amq.direct", "hidden"),
+        amqp::publish_with("", "q", &header, b"m"),
+    ]);
+    let [Event::Delivery(letter)] = &broker.ask(&[amqp::get("dead")])[..] else {
+        panic!("no dead letter")
+    };
+    assert!(!String::from_utf8_lossy(&letter.header).contains("hidden"));
+}
