@@ -21,6 +21,7 @@ use crate::codec::{self, CONTROL_BYTES_MAX, ConnectionError, Version};
 use crate::publish::{RECEIVE_MAX, is_supported, target_of};
 use crate::rows::{Message, SessionRow};
 use crate::session::Session;
+use crate::wills::ASSIGNED_PREFIX;
 
 /// Maximum number of messages in flight to one client.
 const WINDOW_MAX: usize = 256;
@@ -125,6 +126,7 @@ impl Mqtt {
                 return self.fail(context, id, &ConnectionError { reason, text, refusal });
             }
         };
+        self.end_predecessor(context, &row);
         let resumed = self.take_over(context, &row.client_id, connect.clean_start);
         let session_id = resumed.unwrap_or_else(|| context.new_id());
         let assigned_client_id =
@@ -218,7 +220,7 @@ impl Mqtt {
         while client_id.is_empty()
             || (known.is_none() && self.by_client_id.contains_key(&client_id))
         {
-            client_id = format!("raftmq-{}", context.new_id());
+            client_id = format!("{ASSIGNED_PREFIX}{}", context.new_id());
         }
         user.client_id.clone_from(&client_id);
         let expiry_s = match (self.connections[&id].version, self.settings.session_expiry_s) {

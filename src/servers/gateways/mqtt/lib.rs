@@ -33,6 +33,7 @@ mod session;
 mod subscribe;
 #[cfg(test)]
 mod tests;
+mod wills;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -47,6 +48,7 @@ use self::connect::Connection;
 use self::deliver::ReadLimit;
 use self::retained::Retained;
 use self::session::{Feed, Session, Share};
+use self::wills::WillKey;
 
 pub use self::load::load;
 pub use self::rows::{RETAINED, SESSIONS};
@@ -120,6 +122,8 @@ struct Mqtt {
     /// A deadline, and the feeds (topic filter queues) loaded from an earlier term. Those without a subscriber are
     /// deleted at the deadline.
     unconfirmed: (i64, Vec<u64>),
+    /// The wills of the clean sessions that a failover disconnected, until the same deadline.
+    spared_wills: BTreeSet<(WillKey, u64)>,
     run_queue: RunQueue,
     /// The sessions and shared subscriptions that changed in this step and must be saved.
     changed: BTreeSet<Work>,

@@ -32,6 +32,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         retained: Retained::default(),
         timers: BTreeSet::new(),
         unconfirmed: (now_ms + FAILOVER_GRACE_MS, Vec::new()),
+        spared_wills: BTreeSet::new(),
         run_queue: RunQueue::default(),
         changed: BTreeSet::new(),
         joined: Vec::new(),
@@ -49,6 +50,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
     for (id, row) in rows.numbered(rows::SESSIONS, |row| SessionRow::decode(row))? {
         let mut session = Session { is_stored: true, ..Session::new(row) };
         if session.row.left_ms.is_none() {
+            mqtt.spared_wills.extend(session.row.will_key().map(|key| (key, id)));
             (session.row.left_ms, session.spared_until_ms) =
                 (Some(now_ms), Some(now_ms + FAILOVER_GRACE_MS));
         }

@@ -200,6 +200,9 @@ impl Mqtt {
         {
             context.remove(format!("{}{topic}", rows::RETAINED));
         }
+        if self.unconfirmed.0 <= now_ms {
+            self.spared_wills.clear();
+        }
         while self.unconfirmed.0 <= now_ms
             && !context.is_full()
             && let Some(feed) = self.unconfirmed.1.pop()

@@ -440,3 +440,22 @@ fn an_invalid_packet_disconnects_the_client_with_a_reason_code() {
     assert!(!broker.0.is_open(mute) && broker.0.is_open(client));
     assert_eq!(broker.0.world.lock().records, 0);
 }
+
+#[test]
+fn a_client_without_an_id_that_returns_after_a_failover_cancels_one_will() {
+    let mut broker = Broker::new();
+    let device = |topic| Connect { will: Some((topic, 0)), ..Connect::default() };
+    for topic in ["pump", "fans", "fans", "door"] {
+        broker.connect_as(device(topic));
+    }
+    broker.0.fail_over();
+    let watcher = broker.subscriber("watcher", "+", 0);
+    for topic in ["pump", "fans"] {
+        broker.connect_as(device(topic));
+    }
+    broker.0.pass(FAILOVER_GRACE_MS);
+    assert_eq!(
+        Vec::from_iter(messages(&broker.heard(watcher)).map(|it| &it.topic)),
+        ["fans", "door"]
+    );
+}
