@@ -53,6 +53,26 @@ impl Quotas {
 
     /// Charges a request of `bytes` to a client's quota. Returns false if the quota is exhausted.
     pub fn take(&self, client: &str, bytes: usize, now: Instant) -> bool {
+        self.update(client, now, |has_room| has_room.then_some(bytes))
+    }
+
+    /// Returns whether a client has quota left, without charging it.
+    pub fn has_room(&self, client: &str, now: Instant) -> bool {
+        self.update(client, now, |_| None)
+    }
+
+    /// Charges a request of a client that is slowed down by [`Quotas::has_room`], and never refused.
+    pub fn charge(&self, client: &str, bytes: usize, now: Instant) {
+        self.update(client, now, |_| Some(bytes));
+    }
+
+    /// Refills a client's bucket, and charges the request that `charged` returns. Returns whether there was room.
+    fn update(
+        &self,
+        client: &str,
+        now: Instant,
+        charged: impl FnOnce(bool) -> Option<usize>,
+    ) -> bool {
         let full = TokenBucket {
             requests: self.allowance.requests as f64,
             bytes: self.allowance.bytes as f64,
@@ -75,7 +95,7 @@ impl Quotas {
         purse.at = now;
         let has_requests = self.allowance.requests == 0 || purse.requests >= 1.0;
         let has_bytes = self.allowance.bytes == 0 || purse.bytes > 0.0;
-        if has_requests && has_bytes {
+        if let Some(bytes) = charged(has_requests && has_bytes) {
             purse.requests -= 1.0;
             purse.bytes -= bytes as f64;
         }

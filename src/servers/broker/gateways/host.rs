@@ -35,6 +35,10 @@ fn are_equal(one: &[u8], other: &[u8]) -> bool {
     subtle::ConstantTimeEq::ct_eq(one, other).into()
 }
 
+fn quota_name(user: &User) -> String {
+    if user.name.is_empty() { user.address.ip().to_string() } else { user.name.clone() }
+}
+
 impl BrokerHost {
     fn principal(&self, user: &User) -> Result<Principal, Denied> {
         let (authorizer, accounts) = (&self.core.access.authorizer, self.core.accounts());
@@ -137,19 +141,14 @@ impl Host for BrokerHost {
             _ => Refusal::Busy(remark),
         })?;
         if core.access.quotas.are_limited() {
-            let client = if user.name.is_empty() {
-                user.address.ip().to_string()
-            } else {
-                user.name.clone()
-            };
-            if !core.access.quotas.take(&client, body_bytes, Instant::now()) {
-                let keys = "clientRequestsPerSecond, clientBytesPerSecond";
-                return Err(Refusal::Busy(format!(
-                    "{client} asks for more than it may in a second ({keys})"
-                )));
-            }
+            core.access.quotas.charge(&quota_name(user), body_bytes, Instant::now());
         }
         Ok(())
+    }
+
+    fn is_throttled(&self, user: &User) -> bool {
+        let quotas = &self.core.access.quotas;
+        quotas.are_limited() && !quotas.has_room(&quota_name(user), Instant::now())
     }
 
     fn is_disk_full(&self) -> bool {

@@ -95,8 +95,9 @@ impl Amqp {
         // On a full disk, a publisher in confirm mode gets a nack instead of being paused, so that its connection can
         // still ack deliveries and free space.
         if matches!(method, AMQPClass::Basic(basic::AMQPMethod::Publish(_)))
-            && self.update_blocked(context, place.connection)
-            && self.channel(place).confirmed.is_none()
+            && ((self.update_blocked(context, place.connection)
+                && self.channel(place).confirmed.is_none())
+                || context.host.is_throttled(&self.connections[&place.connection].user))
         {
             return Ok(MethodOutcome::Later);
         }

@@ -3,6 +3,7 @@
 mod arguments;
 mod dead_letters;
 mod frameworks;
+mod limits;
 mod rights;
 
 use amq_protocol::protocol::basic::AMQPProperties;

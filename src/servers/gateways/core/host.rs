@@ -134,6 +134,9 @@ pub trait Host: Send + Sync {
     /// The reason for the rejection.
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal>;
 
+    /// Whether a user has reached its rate limit, so that its next publish must wait.
+    fn is_throttled(&self, user: &User) -> bool;
+
     /// Whether the group refuses messages for lack of disk space.
     fn is_disk_full(&self) -> bool;
 

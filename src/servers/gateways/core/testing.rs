@@ -37,6 +37,8 @@ pub struct World {
     pub is_damaged: bool,
     /// If set, the disk is full and all publishes are rejected.
     pub is_full: bool,
+    /// If set, all users are at their rate limit.
+    pub is_throttled: bool,
     /// If set, the gateway's replicated state is at its size limit.
     pub is_state_full: bool,
     /// If set, the group runs at the previous release's feature level.
@@ -112,6 +114,10 @@ impl Host for Mutex<World> {
             return Err(Refusal::Invalid("too large".to_owned()));
         }
         if self.accepts_dead_letters() { Ok(()) } else { Err(Refusal::Busy("full".to_owned())) }
+    }
+
+    fn is_throttled(&self, _: &User) -> bool {
+        self.lock().is_throttled
     }
 
     fn is_disk_full(&self) -> bool {

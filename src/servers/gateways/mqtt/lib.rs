@@ -178,13 +178,20 @@ impl Mqtt {
         Ok(())
     }
 
-    /// Whether a packet must be deferred so that it does not overtake earlier packets.
+    /// Whether a packet must be deferred, for a rate limit or so that it does not overtake earlier packets.
     fn has_to_wait(&mut self, context: &mut Context, id: ConnectionId, packet: &Packet) -> bool {
         let connection = &self.connections[&id];
         match packet {
             // A route change applies to all messages in the same write batch, so earlier publishes must be applied
             // first.
             Packet::Subscribe(_) | Packet::Unsubscribe(_) => !self.catch_up(context, id),
+            Packet::Publish(_)
+                if connection
+                    .session
+                    .is_some_and(|it| context.host.is_throttled(&self.sessions[&it].user)) =>
+            {
+                true
+            }
             // This publish could replace a retained message that the client's new subscription has not received yet.
             Packet::Publish(publish) if publish.retain => {
                 let has_subscribed = connection.session.is_some_and(|it| {

@@ -76,3 +76,14 @@ fn mqtt_wills_and_retained_message_deletion_work_when_replicated_state_is_full()
     broker.publish_all([retained("status/1", "")]);
     assert!(!broker.0.world.lock().rows.contains_key("k/status/1"));
 }
+
+#[test]
+fn a_publisher_at_its_rate_limit_waits() {
+    let mut broker = Broker::new();
+    let (client, _) = broker.connect("fast");
+    broker.0.world.lock().is_throttled = true;
+    assert_eq!(broker.say(client, &Publish::new("t", "x", 1).encode()), []);
+    broker.0.world.lock().is_throttled = false;
+    broker.0.pass(100);
+    assert_eq!(broker.heard(client), [Packet::Ack(PUBACK, 1, 0)]);
+}
