@@ -158,8 +158,8 @@ fn limits(config: &BrokerConfig) -> Limits {
     Limits {
         message_bytes_max,
         step_bytes_target: STEP_BYTES_TARGET.min(entry_bytes / 16),
-        // A step's input phase and its delivery phase may each end with a maximum-size work item.
-        work_bytes_max: (entry_bytes / 3).max(message_bytes_max + PROPERTIES_ROOM_BYTES),
+        // A step has at most one large unit of work. The rest is for small ones, and for the names that routing adds.
+        work_bytes_max: (entry_bytes / 3 * 2).max(message_bytes_max + PROPERTIES_ROOM_BYTES),
     }
 }
 

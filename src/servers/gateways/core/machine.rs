@@ -123,6 +123,8 @@ pub struct Machine {
     /// The connections that have used up their share of the current step.
     throttled: Vec<ConnectionId>,
     orders: VecDeque<AdminTask>,
+    /// Whether an admin operation goes before the deliveries of the next step.
+    is_admin_turn: bool,
 }
 
 impl Machine {
@@ -149,6 +151,7 @@ impl Machine {
             added: BTreeMap::new(),
             throttled: Vec::new(),
             orders: VecDeque::new(),
+            is_admin_turn: false,
         })
     }
 
@@ -264,15 +267,20 @@ impl Machine {
         assert_eq!(context.applied + 1, context.number, "one step is in flight at a time");
         self.added.clear();
         self.unread.extend(self.throttled.drain(..));
-        context.phase = (0, 0);
+        // Two large units of work may not fit one entry. After large input, deliveries get the next step to themselves.
+        let Limits { step_bytes_target, work_bytes_max, .. } = context.limits;
+        let is_large = context.phase.0 > (work_bytes_max / 8).max(2 * step_bytes_target);
+        let used = (if is_large { step_bytes_target } else { 0 }, 0);
+        context.phase = used;
         // While deliveries are pending, an admin operation runs only in every second step, so that it cannot starve
         // them.
-        let has_turn = context.number.is_multiple_of(2) || !self.protocol.has_work();
+        let has_turn = !is_large && (self.is_admin_turn || !self.protocol.has_work());
+        self.is_admin_turn ^= !is_large;
         let finished =
             self.orders.pop_front_if(|order| has_turn && self.protocol.operate(context, order));
         self.protocol.deliver(context);
         self.protocol.save(context);
-        context.phase = (0, 0);
+        context.phase = used;
         let mut outputs = context.connections.take_outputs();
         outputs.extend(finished.map(|it| Output {
             connection: it.id,

@@ -12,8 +12,8 @@ use raftmq_protocol::gateway::{self, Gateway, Routes, Target};
 use raftmq_protocol::properties;
 
 use super::{
-    BadRow, Batch, ConnectionId, Host, Limits, Machine, Peer, Permission, Protocol, Refusal, Rows,
-    StoredMessage, TICK_MS, User,
+    BadRow, Batch, ConnectionId, Host, Limits, Machine, Peer, Permission, Protocol, Publication,
+    Refusal, Rows, StoredMessage, TICK_MS, User,
 };
 
 /// Small limits, so that tests exercise full write batches.
@@ -281,6 +281,8 @@ impl Harness {
     }
 
     fn apply(&mut self, step: &super::Step) {
+        let record_bytes: usize = step.messages.iter().map(Publication::weight).sum();
+        assert!(record_bytes <= LIMITS.work_bytes_max / 2 * 3, "a step fits an entry");
         let mut world = self.world.lock();
         for (key, value) in &step.rows {
             match value {
