@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// The most clients, and the most queues, that are listed for one protocol.
 pub const LISTED_MAX: usize = 10_000;
+/// A queue delivers no new message while this many are unacked or wait to be dead-lettered.
+pub const UNACKED_MAX: usize = 1 << 16;
 
 /// The status of one protocol. The table has one report per protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -210,6 +210,7 @@ impl Amqp {
         if self.channel(place).prefetch > 0 {
             self.wake_channel(place);
         }
+        context.charge(0);
         let Some(queue) = self.dirty_queue(context, unacked.queue) else { return };
         if queue.row.tombstone.is_some() {
             return;

@@ -14,9 +14,6 @@ use crate::content;
 use crate::deliver::{QueueStalled, TURN_MESSAGES_MAX};
 use crate::rows::{self, CountersRow, QueueRow};
 
-/// An upper bound for the bytes that a delivery count takes in a row.
-const COUNT_BYTES: usize = 16;
-
 /// Identifies a message within a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MessageId {
@@ -32,8 +29,6 @@ pub struct Lane {
     expected_end: i64,
     /// The offset and expiry time of the first ready message, once it has been read.
     head: Option<(i64, i64)>,
-    /// Redelivery count of each unacked message, if the queue counts deliveries.
-    redeliveries: BTreeMap<i64, u32>,
     /// Set if the queue has a limit in bytes.
     sizes: Option<Box<Sizes>>,
     pub is_changed: bool,
@@ -49,9 +44,17 @@ struct Sizes {
     expected_bytes: u64,
     /// Body sizes of the messages in flight, by offset.
     in_flight: BTreeMap<i64, u64>,
+    in_flight_bytes: u64,
 }
 
 impl Sizes {
+    /// Ends a message's flight, and returns its size.
+    fn release(&mut self, offset: i64) -> u64 {
+        let bytes = self.in_flight.remove(&offset).unwrap_or(0);
+        self.in_flight_bytes -= bytes;
+        bytes
+    }
+
     fn count(&mut self, stored: &StoredMessage) {
         let bytes = content::body_bytes(stored);
         self.counted_until = stored.offset + 1;
@@ -64,42 +67,46 @@ impl Lane {
     pub fn new(id: u64, queue: &QueueRow) -> Lane {
         Lane {
             is_changed: true,
-            ..Lane::load(id, queue, Deliveries::new(0), CountersRow::default())
+            ..Lane::load(id, queue, Deliveries::new(0), &CountersRow::default())
         }
     }
 
-    pub fn load(id: u64, queue: &QueueRow, deliveries: Deliveries, counters: CountersRow) -> Lane {
-        let CountersRow { redeliveries, counted_until, unsettled_bytes: waiting_bytes } = counters;
+    pub fn load(id: u64, queue: &QueueRow, deliveries: Deliveries, counters: &CountersRow) -> Lane {
+        let CountersRow { counted_until, unsettled_bytes: waiting_bytes, .. } = *counters;
         let sizes = queue
             .rules
             .bytes_max
             .map(|_| Box::new(Sizes { counted_until, waiting_bytes, ..Sizes::default() }));
-        Lane { id, deliveries, expected_end: 0, head: None, redeliveries, sizes, is_changed: false }
+        Lane { id, deliveries, expected_end: 0, head: None, sizes, is_changed: false }
     }
 
-    pub fn save(&self, context: &mut Context, queue: &QueueRow) {
+    pub fn save(&mut self, context: &mut Context, queue: &QueueRow) {
+        let mut row = CountersRow::default();
+        if let Some(sizes) = &self.sizes {
+            row.counted_until = sizes.counted_until;
+            row.unsettled_bytes = sizes.waiting_bytes + sizes.in_flight_bytes;
+        }
+        if self.deliveries.save_changes(context, self.id, row.encode_to_vec()) {
+            return;
+        }
         context.put(gateway::queue_key(self.id), self.deliveries.encode());
         if queue.has_counters() {
-            let mut row =
-                CountersRow { redeliveries: self.redeliveries.clone(), ..CountersRow::default() };
-            if let Some(sizes) = &self.sizes {
-                row.counted_until = sizes.counted_until;
-                row.unsettled_bytes = sizes.waiting_bytes + sizes.in_flight.values().sum::<u64>();
-            }
+            row.redeliveries = self.deliveries.counts().clone();
             context.put(format!("{}{}", rows::COUNTERS, self.id), row.encode_to_vec());
         }
     }
 
     pub fn remove(&self, context: &mut Context, queue: &QueueRow) {
         context.end_queue(self.id);
+        self.deliveries.remove_journal(context, self.id);
         if queue.has_counters() {
             context.remove(format!("{}{}", rows::COUNTERS, self.id));
         }
     }
 
-    /// Returns the approximate size of the lane's persisted state, in bytes.
+    /// See [`Deliveries::weight`].
     pub fn weight(&self) -> usize {
-        self.deliveries.weight() + COUNT_BYTES * self.redeliveries.len()
+        self.deliveries.weight()
     }
 
     pub fn waiting(&self, host: &dyn Host) -> u64 {
@@ -174,7 +181,7 @@ impl Lane {
         let has_moved = self.deliveries.head() != head;
         if has_moved {
             self.is_changed = true;
-            self.forget_settled();
+            self.reset_size_if_empty();
         }
         (messages.ok_or(QueueStalled), has_moved)
     }
@@ -189,39 +196,38 @@ impl Lane {
             let bytes = content::body_bytes(stored);
             sizes.waiting_bytes = sizes.waiting_bytes.saturating_sub(bytes);
             sizes.in_flight.insert(stored.offset, bytes);
+            sizes.in_flight_bytes += bytes;
         }
         self.reset_size_if_empty();
         match is_again && is_counted {
-            true => *self
-                .redeliveries
-                .entry(stored.offset)
-                .and_modify(|it| *it = it.saturating_add(1))
-                .or_insert(1),
+            true => self.deliveries.count_redelivery(stored.offset),
             false => is_again.into(),
         }
     }
 
     pub fn redeliveries(&self, offset: i64) -> u32 {
-        self.redeliveries.get(&offset).copied().unwrap_or(0)
+        self.deliveries.counts().get(&offset).copied().unwrap_or(0)
     }
 
     pub fn requeue(&mut self, offset: i64) {
         self.deliveries.requeue_unacked(offset);
         if let Some(sizes) = &mut self.sizes {
-            sizes.waiting_bytes += sizes.in_flight.remove(&offset).unwrap_or(0);
+            sizes.waiting_bytes += sizes.release(offset);
         }
     }
 
     pub fn settle(&mut self, offset: i64) {
         self.deliveries.settle(offset);
-        self.redeliveries.remove(&offset);
-        self.sizes.iter_mut().for_each(|sizes| _ = sizes.in_flight.remove(&offset));
+
+        self.sizes.iter_mut().for_each(|sizes| _ = sizes.release(offset));
     }
 
     /// On queue deletion, discards the messages in flight, except those waiting to be dead-lettered.
     pub fn abandon_in_flight(&mut self, is_owed: impl Fn(i64) -> bool) {
         self.deliveries.settle_in_flight(|offset| !is_owed(offset));
-        self.sizes.iter_mut().for_each(|sizes| sizes.in_flight.clear());
+        self.sizes
+            .iter_mut()
+            .for_each(|sizes| (sizes.in_flight, sizes.in_flight_bytes) = Default::default());
         self.is_changed = true;
     }
 
@@ -244,13 +250,8 @@ impl Lane {
             }
         }
         self.is_changed = true;
-        self.forget_settled();
-        count
-    }
-
-    fn forget_settled(&mut self) {
-        self.redeliveries.retain(|offset, _| self.deliveries.has_unsettled(*offset..=*offset));
         self.reset_size_if_empty();
+        count
     }
 
     /// Resets the byte count once the lane is empty, because the sizes of messages that were purged or lost from the

@@ -51,10 +51,17 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         let own =
             progress.extract_if(id..=id.saturating_add(row.rules.priority_max.into()), |_, _| true);
         let lanes = own
-            .map(|(lane, deliveries)| {
-                Lane::load(lane, &row, deliveries, counters.remove(&lane).unwrap_or_default())
+            .map(|(lane, mut deliveries)| {
+                let mut counted = counters.remove(&lane).unwrap_or_default();
+                if let Some(newer) =
+                    deliveries.replay(rows, lane, std::mem::take(&mut counted.redeliveries))?
+                {
+                    counted = CountersRow::decode(&newer[..])
+                        .map_err(|_| BadRow(gateway::queue_key(lane)))?;
+                }
+                Ok(Lane::load(lane, &row, deliveries, &counted))
             })
-            .collect();
+            .collect::<Result<_, _>>()?;
         let (now_ms, was_consumed) = (host.now_ms(), row.was_consumed);
         let mut queue = Queue::new(row, lanes, now_ms);
         queue.load_pending_dead_letters();

@@ -6,26 +6,36 @@
 //!
 //! Invariant: `returned` is a subset of `open`, and every offset in `open` is below `next`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use prost::{DecodeError, Message as _};
+use raftmq_protocol::gateway::report::UNACKED_MAX;
 
 use super::context::Context;
 use super::host::StoredMessage;
+use super::journal::{Changes, Journal, ROW_COST};
+use super::machine::{BadRow, Rows};
 
 /// Maximum number of messages per read.
 const READ_MAX: usize = 64;
-/// No new message is delivered while this many are unacked. This bounds the size of the persisted state.
-const UNACKED_MAX: usize = 1 << 16;
+/// An upper bound for the bytes that a redelivery count takes in a row.
+const COUNT_BYTES: usize = 16;
 
 /// A shared queue's delivery state: the next offset, and the unacked and requeued messages.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Deliveries {
     /// Offset of the first message that was never delivered.
     next: i64,
     open: BTreeSet<i64>,
     returned: BTreeSet<i64>,
+    /// The redelivery count of each unacked message that was redelivered, if the queue counts them.
+    counts: BTreeMap<i64, u32>,
+    journal: Journal,
+    /// The offsets that were delivered or settled since the last save.
+    touched: Vec<i64>,
+    /// The oldest unsettled offset at the last save.
+    saved_first: i64,
 }
 
 /// The run-length encoded unacked set. In a row, it follows the offset of the oldest unsettled message.
@@ -39,7 +49,7 @@ struct Runs {
 impl Deliveries {
     /// Creates a state in which delivery starts at offset `next`.
     pub fn new(next: i64) -> Deliveries {
-        Deliveries { next, open: BTreeSet::new(), returned: BTreeSet::new() }
+        Deliveries { next, ..Deliveries::default() }
     }
 
     /// Encodes the state for storage. It starts with the offset that [`raftmq_protocol::gateway::held_offset`] reads.
@@ -72,12 +82,80 @@ impl Deliveries {
             }
             next = end;
         }
-        Ok(Deliveries { next, returned: open.clone(), open })
+        Ok(Deliveries { next, returned: open.clone(), open, ..Deliveries::default() })
     }
 
-    /// Returns an approximate upper bound on the encoded size.
+    /// Completes a decoded checkpoint with its redelivery counts and its journal. Returns the figures of the last
+    /// [`Deliveries::save_changes`] since the checkpoint.
+    ///
+    /// # Errors
+    /// When a row of the journal is malformed or missing.
+    pub fn replay(
+        &mut self,
+        rows: &Rows,
+        id: u64,
+        counts: BTreeMap<i64, u32>,
+    ) -> Result<Option<Vec<u8>>, BadRow> {
+        let (journal, mut steps) = Journal::load(rows, id)?;
+        (self.journal, self.counts) = (journal, counts);
+        for changes in &steps {
+            self.next = changes.next;
+            self.open.extend(changes.delivered.keys());
+            self.returned.extend(changes.delivered.keys());
+            self.counts.extend(changes.delivered.iter().filter(|(_, count)| **count > 0));
+            changes.settled.iter().for_each(|offset| self.settle(*offset));
+        }
+        self.touched = Vec::new();
+        Ok(steps.pop().map(|changes| changes.figures))
+    }
+
+    /// Journals the changes since the last call, with the owner's own `figures`. Returns false if the owner must write
+    /// a checkpoint instead, from [`Deliveries::encode`] and [`Deliveries::counts`].
+    #[must_use]
+    pub fn save_changes(&mut self, context: &mut Context, id: u64, figures: Vec<u8>) -> bool {
+        let (touched, first) =
+            (std::mem::take(&mut self.touched), self.open.first().copied().unwrap_or(self.next));
+        // Retention goes by the checkpoint, so that must not fall far behind.
+        let advance = first.abs_diff(std::mem::replace(&mut self.saved_first, first)) as usize;
+        if self.journal.budget == 0 || self.open.len() <= 2 * (ROW_COST + touched.len()) {
+            std::mem::take(&mut self.journal).remove(context, id);
+            self.journal.budget = if context.host.has_journals() { self.open.len() } else { 0 };
+            return false;
+        }
+        let cost = touched.len().max(advance);
+        let (open, settled): (Vec<_>, _) =
+            touched.into_iter().partition(|it| self.open.contains(it));
+        let delivered =
+            open.into_iter().map(|it| (it, self.counts.get(&it).copied().unwrap_or(0))).collect();
+        self.journal.append(
+            context,
+            id,
+            &Changes { next: self.next, delivered, settled, figures },
+            cost,
+        );
+        true
+    }
+
+    /// Deletes the journal, when the owner deletes its checkpoint.
+    pub fn remove_journal(&self, context: &mut Context, id: u64) {
+        self.journal.remove(context, id);
+    }
+
+    /// Returns about how many bytes the next save writes, apart from those for each change.
     pub fn weight(&self) -> usize {
-        32 + 2 * self.open.len()
+        let checkpoint_bytes = 2 * self.open.len() + COUNT_BYTES * self.counts.len();
+        32 + if self.journal.budget == 0 { checkpoint_bytes } else { 0 }
+    }
+
+    /// Returns the redelivery counts that are not zero.
+    pub fn counts(&self) -> &BTreeMap<i64, u32> {
+        &self.counts
+    }
+
+    /// Counts a redelivery of an unacked message, and returns the new count.
+    pub fn count_redelivery(&mut self, offset: i64) -> u32 {
+        self.touched.push(offset);
+        *self.counts.entry(offset).and_modify(|it| *it = it.saturating_add(1)).or_insert(1)
     }
 
     /// Returns the number of messages ready for delivery, given the queue's end offset.
@@ -112,7 +190,12 @@ impl Deliveries {
             let (head, count) = (self.head(), count.clamp(1, READ_MAX));
             let adjacent = self.returned.iter().zip(head..).take_while(|(it, at)| *it == at);
             let count = match adjacent.take(count).count() {
-                0 if self.open.len() >= UNACKED_MAX => return Some(Vec::new()),
+                0 if self.open.len() >= UNACKED_MAX => {
+                    let reason =
+                        format!("{UNACKED_MAX} messages are unacked or wait to be dead-lettered");
+                    context.warn(&format!("the queue {receiver} has stopped, because {reason}"));
+                    return Some(Vec::new());
+                }
                 0 => count,
                 returned => returned,
             };
@@ -134,6 +217,7 @@ impl Deliveries {
         let is_again = self.returned.remove(&offset);
         if !is_again {
             self.open.insert(offset);
+            self.touched.push(offset);
             self.next += 1;
         }
         is_again
@@ -155,17 +239,20 @@ impl Deliveries {
     pub fn settle(&mut self, offset: i64) {
         self.open.remove(&offset);
         self.returned.remove(&offset);
+        self.counts.remove(&offset);
+        self.touched.push(offset);
     }
 
     /// Settles the in-flight messages that `is_settled` selects.
     pub fn settle_in_flight(&mut self, is_settled: impl Fn(i64) -> bool) {
-        self.open.retain(|offset| self.returned.contains(offset) || !is_settled(*offset));
+        let settled = self.open.difference(&self.returned).copied().filter(|it| is_settled(*it));
+        Vec::from_iter(settled).into_iter().for_each(|offset| self.settle(offset));
     }
 
     /// Discards all messages that are ready for delivery, given the queue's end offset.
     pub fn purge(&mut self, end: i64) {
         for offset in std::mem::take(&mut self.returned) {
-            self.open.remove(&offset);
+            self.settle(offset);
         }
         self.next = self.next.max(end);
     }

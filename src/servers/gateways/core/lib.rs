@@ -22,6 +22,7 @@ mod connections;
 mod context;
 mod deliveries;
 mod host;
+mod journal;
 mod machine;
 pub mod properties;
 #[cfg(any(test, feature = "testing"))]

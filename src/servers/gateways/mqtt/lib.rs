@@ -363,7 +363,7 @@ impl Protocol for Mqtt {
                 Work::Session(id) => {
                     self.sessions.get_mut(&id).map(|it| it.save_progress(context, id))
                 }
-                Work::Share(id) => self.shares.get(&id).map(|share| share.save(context, id)),
+                Work::Share(id) => self.shares.get_mut(&id).map(|share| share.save(context, id)),
             };
         }
     }

@@ -79,7 +79,8 @@ impl Mqtt {
     fn load_shares(&mut self, rows: &Rows) -> Result<(), BadRow> {
         for (id, row) in rows.numbered(rows::SHARES, |row| ShareRow::decode(row))? {
             let bad = || bad(rows::SHARES, id);
-            let deliveries = Deliveries::decode(&row.deliveries).map_err(|_| bad())?;
+            let mut deliveries = Deliveries::decode(&row.deliveries).map_err(|_| bad())?;
+            deliveries.replay(rows, id, BTreeMap::new())?;
             self.feeds.get_mut(&row.feed).ok_or_else(bad)?.shares.insert(row.group.clone(), id);
             let (group, feed, members) = (row.group, row.feed, VecDeque::new());
             self.shares.insert(id, Share { group, feed, deliveries, members });

@@ -44,7 +44,10 @@ pub struct Share {
 }
 
 impl Share {
-    pub fn save(&self, context: &mut Context, id: u64) {
+    pub fn save(&mut self, context: &mut Context, id: u64) {
+        if self.deliveries.save_changes(context, id, Vec::new()) {
+            return;
+        }
         let (group, feed, deliveries) = (self.group.clone(), self.feed, self.deliveries.encode());
         let row = ShareRow { group, feed, deliveries };
         context.put(format!("{}{id}", rows::SHARES), row.encode_to_vec());
@@ -279,6 +282,7 @@ impl Mqtt {
         if let Some(feed) = self.feeds.get_mut(&share.feed) {
             feed.shares.remove(&share.group);
         }
+        share.deliveries.remove_journal(context, id);
         self.shares.remove(&id);
         context.remove(format!("{}{id}", rows::SHARES));
     }
