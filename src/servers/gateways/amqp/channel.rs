@@ -41,6 +41,8 @@ pub struct Channel {
     /// Maximum unacked messages on the whole channel; zero for no limit.
     pub prefetch: usize,
     pub resize: PrefetchUpdate,
+    /// Whether a consumer may be waiting for credit of the whole channel.
+    pub has_parked: bool,
     /// Consumer ids by consumer tag.
     pub consumers: BTreeMap<String, u64>,
     pub unacked: BTreeMap<u64, Unacked>,
@@ -155,7 +157,8 @@ impl Amqp {
                 channel.consumers.get(it.consumer_tag.as_str()).map(|it| self.consumers[it].queue)
             }
             AMQPClass::Basic(Method::Nack(it)) if it.requeue && it.multiple => {
-                return Some(held().collect());
+                let last = if it.delivery_tag == 0 { u64::MAX } else { it.delivery_tag };
+                return Some(channel.unacked.range(..=last).map(|(_, it)| it.queue).collect());
             }
             AMQPClass::Basic(Method::Nack(it)) if it.requeue => delivered(&it.delivery_tag),
             AMQPClass::Basic(Method::Reject(it)) if it.requeue => delivered(&it.delivery_tag),
@@ -447,7 +450,7 @@ impl Amqp {
     /// Schedules delivery for all queues that a channel consumes from.
     pub(crate) fn wake_channel(&mut self, place: ChannelId) {
         for consumer in Vec::from_iter(self.channel(place).consumers.values().copied()) {
-            self.wake(self.consumers[&consumer].queue);
+            self.wake_consumer(consumer);
         }
     }
 }

@@ -67,8 +67,9 @@ impl Amqp {
         let queue = &self.queues[&id];
         if queue
             .consumers
-            .front()
-            .is_some_and(|other| consume.exclusive || self.consumers[other].is_exclusive)
+            .all()
+            .next()
+            .is_some_and(|other| consume.exclusive || self.consumers[&other].is_exclusive)
         {
             return Err(
                 ACCESS_REFUSED.because(format!("queue '{}' in exclusive use", queue.row.name))
@@ -125,10 +126,17 @@ impl Amqp {
             self.queues.get_mut(&id).expect("a consumer has its queue"),
             self.consumers[&consumer].priority,
         );
-        let before =
-            queue.consumers.iter().rposition(|other| self.consumers[other].priority >= priority);
-        let first = usize::from(queue.row.rules.has_single_consumer && !queue.consumers.is_empty());
-        queue.consumers.insert(before.map_or(first, |at| at + 1), consumer);
+        queue.consumers.push_back(consumer, priority);
+        if queue.row.rules.has_single_consumer {
+            queue.consumers.pin_first();
+        }
+    }
+
+    /// Schedules delivery for a consumer that may have credit again.
+    pub(crate) fn wake_consumer(&mut self, id: u64) {
+        let Some(&Consumer { queue, .. }) = self.consumers.get(&id) else { return };
+        self.queues.get_mut(&queue).expect("a consumer has its queue").consumers.unpark(id);
+        self.wake(queue);
     }
 
     pub(crate) fn cancel(
@@ -159,7 +167,10 @@ impl Amqp {
     pub(crate) fn remove_consumer(&mut self, context: &mut Context, id: u64) {
         let Some(Consumer { queue: number, .. }) = self.consumers.remove(&id) else { return };
         let Some(queue) = self.queues.get_mut(&number) else { return };
-        queue.consumers.retain(|other| *other != id);
+        queue.consumers.remove(id);
+        if queue.row.rules.has_single_consumer {
+            queue.consumers.pin_first();
+        }
         queue.touch(context.host.now_ms());
         if queue.row.is_auto_delete && queue.consumers.is_empty() {
             self.remove_queue(context, number);
@@ -207,9 +218,11 @@ impl Amqp {
             consumer.unacked -= 1;
             consumer.is_denied &= consumer.unacked > 0;
         }
-        if self.channel(place).prefetch > 0 {
+        let channel = self.channel(place);
+        if channel.prefetch > 0 && std::mem::take(&mut channel.has_parked) {
             self.wake_channel(place);
         }
+        self.wake_consumer(unacked.consumer);
         context.charge(0);
         let Some(queue) = self.dirty_queue(context, unacked.queue) else { return };
         if queue.row.tombstone.is_some() {

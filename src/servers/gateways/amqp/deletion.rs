@@ -67,7 +67,7 @@ impl Amqp {
         }
         let (consumers, bindings) =
             (std::mem::take(&mut queue.consumers), std::mem::take(&mut queue.bindings));
-        consumers.into_iter().for_each(|consumer| self.cancel_by_server(context, consumer));
+        consumers.all().for_each(|consumer| self.cancel_by_server(context, consumer));
         self.remove_bindings(context, bindings.into_iter().collect());
         self.finish_deletion(context, id, now_ms);
         if let Some(queue) = self.dirty_queue(context, id) {

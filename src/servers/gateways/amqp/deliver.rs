@@ -73,9 +73,11 @@ impl Amqp {
         // Pending dead letters are older, so they go first. Those that are still blocked do not delay eviction.
         let _ = self.flush_dead_letters(context, id);
         for turn in 0.. {
-            let Some(queue) = self.queues.get(&id) else { break };
+            if !self.queues.contains_key(&id) {
+                break;
+            }
             let has_consumer = self.next_consumer(context, id, 0).is_some();
-            let host = &*context.host;
+            let (queue, host) = (&self.queues[&id], &*context.host);
             let Some(front) = queue.front(host) else { break };
             let is_due = (!has_consumer && front.head_expires_ms() <= Some(now_ms))
                 || queue.overflows(host)
@@ -112,13 +114,12 @@ impl Amqp {
                 .count_sizes(context)?;
             self.dirty_queue(context, id);
         }
-        let queue = &self.queues[&id];
-        let Some(front) = queue.front(&*context.host) else { return Ok(false) };
-        let (lane, room) =
-            (front.id, self.next_consumer(context, id, 0).map_or(0, |(_, room)| room));
-        let count = match front.head_expires_ms() {
+        let Some(front) = self.queues[&id].front(&*context.host) else { return Ok(false) };
+        let (lane, head_expires_ms) = (front.id, front.head_expires_ms());
+        let room = self.next_consumer(context, id, 0).map_or(0, |(_, room)| room);
+        let count = match head_expires_ms {
             Some(expires_ms) if expires_ms <= now_ms => TURN_MESSAGES_MAX,
-            _ if queue.overflows(&*context.host) => TURN_MESSAGES_MAX,
+            _ if self.queues[&id].overflows(&*context.host) => TURN_MESSAGES_MAX,
             Some(_) if room == 0 => return Ok(uncounted.is_some()),
             _ => room,
         };
@@ -138,8 +139,8 @@ impl Amqp {
                 _ if expires_ms <= now_ms && !is_at_once => {
                     self.dead_letter_head(context, (id, lane), stored, Death::Expired)
                 }
-                Some((turn, _)) => {
-                    if !self.deliver_to(context, (id, lane), turn, (stored, content)) {
+                Some((consumer, _)) => {
+                    if !self.deliver_to(context, (id, lane), consumer, (stored, content)) {
                         break;
                     }
                 }
@@ -184,12 +185,12 @@ impl Amqp {
         lives_ms.into_iter().flatten().min().map_or(i64::MAX, |life_ms| stored.stored_ms + life_ms)
     }
 
-    /// The connection of each active consumer, and how many more messages its prefetch counts allow.
+    /// The connection of each active consumer that is not parked, and how many more messages its prefetch counts allow.
     pub(crate) fn credits(&self, id: u64) -> impl Iterator<Item = (ConnectionId, usize)> {
         let queue = &self.queues[&id];
         let active = if queue.row.rules.has_single_consumer { 1 } else { usize::MAX };
-        queue.consumers.iter().take(active).map(|consumer| {
-            let consumer = &self.consumers[consumer];
+        queue.consumers.ready().take(active).map(|consumer| {
+            let consumer = &self.consumers[&consumer];
             let channel =
                 &self.connections[&consumer.place.connection].channels[&consumer.place.channel];
             let left = |max: usize, used| {
@@ -201,19 +202,30 @@ impl Amqp {
         })
     }
 
-    /// Finds the next consumer with credit and with buffer space for `bytes`. Returns its index in the queue's list,
-    /// and its credit in messages.
+    /// Finds the next consumer with credit and with buffer space for `bytes`, and parks those before it. Returns its
+    /// id, and its credit in messages.
     fn next_consumer(
-        &self,
+        &mut self,
         context: &mut Context,
         id: u64,
         bytes: usize,
-    ) -> Option<(usize, usize)> {
-        self.credits(id).enumerate().find_map(|(turn, (connection, credit))| {
+    ) -> Option<(u64, usize)> {
+        loop {
+            let (number, (connection, credit)) =
+                self.queues[&id].consumers.ready().zip(self.credits(id)).next()?;
             let buffers = &mut context.connections;
-            (credit > 0 && buffers.has_room(connection) && buffers.has_room_for(connection, bytes))
-                .then_some((turn, credit))
-        })
+            if credit > 0 && buffers.has_room(connection) && buffers.has_room_for(connection, bytes)
+            {
+                return Some((number, credit));
+            }
+            context.charge(0);
+            self.channel(self.consumers[&number].place).has_parked = true;
+            self.queues
+                .get_mut(&id)
+                .filter(|it| !it.row.rules.has_single_consumer)?
+                .consumers
+                .park(number);
+        }
     }
 
     /// Delivers a message to a consumer. Returns false if the consumer has lost its permission. Its channel is then
@@ -222,10 +234,10 @@ impl Amqp {
         &mut self,
         context: &mut Context,
         (id, lane): (u64, u64),
-        turn: usize,
+        number: u64,
         (stored, mut content): (&StoredMessage, Content),
     ) -> bool {
-        let (queue, number) = (&self.queues[&id], self.queues[&id].consumers[turn]);
+        let queue = &self.queues[&id];
         let consumer = &self.consumers[&number];
         let (place, no_ack, consumer_tag) = (consumer.place, consumer.no_ack, short(&consumer.tag));
         let user = &self.connections[&place.connection].user;
@@ -245,9 +257,7 @@ impl Amqp {
             (stored, &mut content),
             no_ack,
         );
-        if let Some(queue) = self.queues.get_mut(&id).filter(|it| !it.row.rules.has_single_consumer)
-        {
-            queue.consumers.remove(turn);
+        if !self.queues[&id].row.rules.has_single_consumer {
             self.insert_by_priority(id, number);
         }
         let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));

@@ -319,9 +319,12 @@ impl Amqp {
         let ready = self
             .credits(id)
             .filter(|(connection, _)| !context.connections.is_congested(*connection));
-        let left = count.saturating_sub(ready.map(|(_, credit)| credit as u64).sum());
-        // Assume that the messages covered by consumer credit are of average size.
-        !rules.is_exceeded(left, bytes - bytes / count * (count - left))
+        let mut left = count;
+        [0].into_iter().chain(ready.map(|(_, credit)| credit as u64)).any(|credit| {
+            left = left.saturating_sub(credit);
+            // Assume that the messages covered by consumer credit are of average size.
+            !rules.is_exceeded(left, bytes - bytes / count * (count - left))
+        })
     }
 
     /// Returns the priority lane that a message enters in each of its queues.

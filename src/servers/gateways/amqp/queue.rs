@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost::Message as _;
-use raftmq_gateway::{ConnectionId, Context, Host};
+use raftmq_gateway::{ConnectionId, Context, Host, Rotation};
 use raftmq_protocol::gateway::AmqpResource;
 
 use crate::dead_letters::DeadLetterBlocker;
@@ -19,7 +19,7 @@ pub struct Queue {
     pub owner: Option<ConnectionId>,
     pub bindings: BTreeSet<u64>,
     /// Consumers in round-robin order. The first one with capacity gets the next message.
-    pub consumers: VecDeque<u64>,
+    pub consumers: Rotation<u64>,
     /// Unacked messages waiting to be dead-lettered, grouped by what blocks them, oldest first. A new leader requeues
     /// them.
     pub owed: BTreeMap<DeadLetterBlocker, VecDeque<(MessageId, Death)>>,
@@ -58,7 +58,7 @@ impl Queue {
             lanes,
             owner: None,
             bindings: BTreeSet::new(),
-            consumers: VecDeque::new(),
+            consumers: Rotation::default(),
             owed: BTreeMap::new(),
             filled_in: 0,
             timer_ms: None,

@@ -25,6 +25,7 @@ mod host;
 mod journal;
 mod machine;
 pub mod properties;
+mod rotation;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
@@ -33,3 +34,4 @@ pub use self::context::{Context, Limits, Publication, Step};
 pub use self::deliveries::Deliveries;
 pub use self::host::{Batch, Host, Permission, Refusal, StoredMessage, User};
 pub use self::machine::{AdminTask, BadRow, Machine, Protocol, ReadOutcome, Rows, TICK_MS};
+pub use self::rotation::Rotation;

@@ -138,6 +138,7 @@ impl Mqtt {
         session.backlog = Backlog::of(session.subscriptions.keys().copied());
         session.save(context, session_id);
         self.schedule(session_id, 0);
+        self.set_online(session_id, true);
         self.wake(session_id);
 
         let Some(connection) = self.connections.get_mut(&id) else { return };
@@ -359,6 +360,7 @@ impl Mqtt {
                 share.deliveries.requeue_unacked(flight.offset);
             }
         }
+        self.set_online(id, false);
         self.schedule(id, 0);
     }
 }

@@ -334,8 +334,17 @@ impl Mqtt {
     /// Delivers the next messages of a shared subscription to its subscribers, round-robin.
     pub(crate) fn serve_share(&mut self, context: &mut Context, id: u64) {
         let Some(share) = self.shares.get(&id) else { return };
-        let rooms = share.members.iter().map(|(session, _)| self.credit_for_new(context, *session));
-        let count: usize = rooms.filter(|room| *room > 0).take(TURN_MESSAGES_MAX).sum();
+        let (mut count, mut busy) = (0, Vec::new());
+        for member in share.members.ready() {
+            match self.credit_for_new(context, member.0) {
+                0 => busy.push(member),
+                credit => count += credit,
+            }
+            if count >= TURN_MESSAGES_MAX {
+                break;
+            }
+        }
+        self.park(context, id, busy);
         let Some(share) = self.shares.get_mut(&id).filter(|_| count > 0) else { return };
         let head = share.deliveries.head();
         let looked = share.deliveries.look(context, (share.feed, &share.group), count);
@@ -366,25 +375,29 @@ impl Mqtt {
             let is_member = self.may_receive(context, session, Permission::Join(&share.group))?;
             is_member.then(|| self.may_receive(context, session, Permission::Read(stored, None)))?
         };
-        let turn = share.members.iter().position(|(session, _)| {
-            self.credit_for_new(context, *session) > 0
-                && self.has_room_for(context, *session, stored.bytes())
-                && may(context, *session) == Some(true)
+        let mut busy = Vec::new();
+        let member = share.members.ready().find(|member| {
+            let has_room = self.credit_for_new(context, member.0) > 0
+                && self.has_room_for(context, member.0, stored.bytes());
+            busy.extend((!has_room).then_some(*member));
+            has_room && may(context, member.0) == Some(true)
         });
-        if turn.is_none() && share.members.iter().any(|it| may(context, it.0) != Some(false)) {
+        let must_wait =
+            member.is_none() && share.members.all().any(|it| may(context, it.0) != Some(false));
+        let flight =
+            InFlight { feed: share.feed, offset: stored.offset, share: id, ..InFlight::default() };
+        self.park(context, id, busy);
+        if must_wait {
             self.run_queue.later.insert(Work::Share(id));
             return false;
         }
-        if turn.is_none() {
+        if member.is_none() {
             context.host.count_denied_message();
         }
-        let flight =
-            InFlight { feed: share.feed, offset: stored.offset, share: id, ..InFlight::default() };
-        let member = turn.map(|turn| share.members[turn]);
         let is_in_flight = member
             .is_some_and(|it| self.send_message(context, it, &Message::of_record(stored), flight));
         let share = self.dirty_share(context, id).expect("it is being served");
-        share.members.rotate_left(turn.map_or(0, |turn| turn + 1));
+        member.into_iter().for_each(|member| share.members.push_back(member, 0));
         share.deliveries.take(stored.offset);
         if !is_in_flight {
             share.deliveries.settle(stored.offset);

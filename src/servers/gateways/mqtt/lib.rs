@@ -317,8 +317,8 @@ impl Protocol for Mqtt {
     fn arrive(&mut self, queue: u64, end: i64) {
         let Some(feed) = self.feeds.get_mut(&queue) else { return };
         feed.announced_end = feed.announced_end.max(end);
-        for (id, subscription) in &feed.subscribers {
-            if let Some(session) = self.sessions.get_mut(id).filter(|it| it.connection.is_some()) {
+        for (_, id, subscription) in feed.subscribers.range((true, 0, 0)..) {
+            if let Some(session) = self.sessions.get_mut(id) {
                 session.backlog.add(*subscription);
                 self.run_queue.add(Work::Session(*id));
             }

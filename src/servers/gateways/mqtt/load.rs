@@ -2,16 +2,16 @@
 //!
 //! Invariant: loading writes no rows, so it cannot exceed the size limit of a write batch.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
-use raftmq_gateway::{BadRow, Deliveries, Host, Protocol, Rows};
+use raftmq_gateway::{BadRow, Deliveries, Host, Protocol, Rotation, Rows};
 use raftmq_protocol::gateway::{self, Gateway, Routes};
 
 use crate::retained::Retained;
 use crate::rows::{self, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
 use crate::session::{FAILOVER_GRACE_MS, Feed, Session, Share};
-use crate::{Mqtt, RunQueue, Settings};
+use crate::{Mqtt, RunQueue, Settings, Work};
 
 /// Builds the MQTT gateway from its persisted rows.
 ///
@@ -82,7 +82,8 @@ impl Mqtt {
             let mut deliveries = Deliveries::decode(&row.deliveries).map_err(|_| bad())?;
             deliveries.replay(rows, id, BTreeMap::new())?;
             self.feeds.get_mut(&row.feed).ok_or_else(bad)?.shares.insert(row.group.clone(), id);
-            let (group, feed, members) = (row.group, row.feed, VecDeque::new());
+            let (group, feed, members) = (row.group, row.feed, Rotation::default());
+            self.run_queue.add(Work::Share(id));
             self.shares.insert(id, Share { group, feed, deliveries, members });
         }
         Ok(())
@@ -92,8 +93,14 @@ impl Mqtt {
         for (id, row) in rows.numbered(rows::SUBSCRIPTIONS, |row| SubscriptionRow::decode(row))? {
             let (bad, member) = (|| bad(rows::SUBSCRIPTIONS, id), (row.session, id));
             match row.share {
-                0 => _ = self.feeds.get_mut(&row.feed).ok_or_else(bad)?.subscribers.insert(member),
-                share => self.shares.get_mut(&share).ok_or_else(bad)?.members.push_back(member),
+                0 => {
+                    _ = self.feeds.get_mut(&row.feed).ok_or_else(bad)?.subscribers.insert((
+                        false,
+                        row.session,
+                        id,
+                    ))
+                }
+                share => self.shares.get_mut(&share).ok_or_else(bad)?.members.push_back(member, 0),
             }
             self.sessions.get_mut(&row.session).ok_or_else(bad)?.subscriptions.insert(id, row);
         }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost::Message as _;
-use raftmq_gateway::{ConnectionId, Context, Deliveries, Refusal, User};
+use raftmq_gateway::{ConnectionId, Context, Deliveries, Refusal, Rotation, User};
 use raftmq_protocol::gateway;
 
 use crate::backlog::Backlog;
@@ -28,8 +28,8 @@ pub struct Feed {
     /// The end offset from the last arrival notification. Reading past it could overtake an earlier message in another
     /// feed whose notification is still pending.
     pub announced_end: i64,
-    /// Pairs of session id and subscription id, excluding shared subscriptions.
-    pub subscribers: BTreeSet<(u64, u64)>,
+    /// Whether the session is online, its id, and the id of each subscription that is not shared.
+    pub subscribers: BTreeSet<(bool, u64, u64)>,
     /// The shared subscriptions, by group.
     pub shares: BTreeMap<String, u64>,
 }
@@ -40,7 +40,7 @@ pub struct Share {
     pub feed: u64,
     pub deliveries: Deliveries,
     /// Pairs of session id and subscription id, in round-robin order. The first is served next.
-    pub members: VecDeque<(u64, u64)>,
+    pub members: Rotation<(u64, u64)>,
 }
 
 impl Share {
@@ -65,6 +65,8 @@ pub struct Session {
     pub last_packet_id: u32,
     pub received: BTreeSet<u32>,
     pub backlog: Backlog,
+    /// The subscriptions that their shared subscription skips until this session is woken.
+    pub parked: Vec<u64>,
     /// The subscriptions that changed in this step and must be saved.
     pub moved: BTreeSet<u64>,
     /// For each subscription still receiving retained messages, the step that handled its SUBSCRIBE, if that was in
@@ -94,6 +96,7 @@ impl Session {
             last_packet_id: 0,
             received: BTreeSet::new(),
             backlog: Backlog::default(),
+            parked: Vec::new(),
             moved: BTreeSet::new(),
             subscribed_in: BTreeMap::new(),
             spared_until_ms: None,
@@ -163,12 +166,42 @@ impl Mqtt {
         Some(share)
     }
 
-    /// Schedules delivery for a session and its shared subscriptions.
+    /// Schedules delivery for a session and the shared subscriptions that wait for it.
     pub(crate) fn wake(&mut self, id: u64) {
-        let Some(session) = self.sessions.get(&id) else { return };
+        let Some(session) = self.sessions.get_mut(&id) else { return };
         self.run_queue.add(Work::Session(id));
-        let shares = session.subscriptions.values().map(|it| it.share).filter(|share| *share > 0);
-        shares.for_each(|share| self.run_queue.add(Work::Share(share)));
+        for subscription in session.parked.drain(..) {
+            if let Some(row) = session.subscriptions.get(&subscription)
+                && let Some(share) = self.shares.get_mut(&row.share)
+            {
+                share.members.unpark((id, subscription));
+                self.run_queue.add(Work::Share(row.share));
+            }
+        }
+    }
+
+    /// Makes a shared subscription skip subscribers that have no credit.
+    pub(crate) fn park(&mut self, context: &mut Context, share: u64, members: Vec<(u64, u64)>) {
+        for member in members {
+            context.charge(0);
+            self.shares.get_mut(&share).expect("it is being served").members.park(member);
+            self.sessions
+                .get_mut(&member.0)
+                .expect("a member has its session")
+                .parked
+                .push(member.1);
+        }
+    }
+
+    /// Lists a session that connects or disconnects among the online or offline subscribers of its feeds.
+    pub(crate) fn set_online(&mut self, id: u64, is_online: bool) {
+        for (subscription, row) in &self.sessions[&id].subscriptions {
+            if let Some(feed) = self.feeds.get_mut(&row.feed)
+                && feed.subscribers.remove(&(!is_online, id, *subscription))
+            {
+                feed.subscribers.insert((is_online, id, *subscription));
+            }
+        }
     }
 
     /// Sets a session's timer to its next deadline. A will message is not scheduled before `earliest_ms`.
@@ -263,15 +296,16 @@ impl Mqtt {
         let Some(owner) = self.sessions.get_mut(&session) else { return };
         let Some(removed) = owner.subscriptions.remove(&id) else { return };
         owner.subscribed_in.remove(&id);
+        owner.parked.retain(|parked| *parked != id);
         if owner.is_stored {
             context.remove(format!("{}{id}", rows::SUBSCRIPTIONS));
         }
         if let Some(share) = self.shares.get_mut(&removed.share) {
-            share.members.retain(|member| *member != (session, id));
+            share.members.remove((session, id));
             self.run_queue.add(Work::Share(removed.share));
         }
         if let Some(feed) = self.feeds.get_mut(&removed.feed) {
-            feed.subscribers.remove(&(session, id));
+            feed.subscribers.remove(&(owner.connection.is_some(), session, id));
         }
         self.drop_share_if_unused(context, removed.share);
         self.drop_feed_if_unused(context, removed.feed);

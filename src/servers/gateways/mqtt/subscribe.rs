@@ -3,10 +3,8 @@
 //! Invariant: the filter's route is committed before the SUBACK is sent, so the subscription gets every message stored
 //! after its SUBACK.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Deliveries, Permission};
+use raftmq_gateway::{ConnectionId, Context, Deliveries, Permission, Rotation};
 use raftmq_protocol::gateway::{self, TOPIC_BYTES_MAX};
 use rmqtt_codec::v5::{
     DisconnectReasonCode, Packet, QoS, RetainHandling, Subscribe, SubscribeAck,
@@ -105,7 +103,12 @@ impl Mqtt {
         (group, filter): (Option<&str>, &str),
     ) -> Option<u64> {
         let feed = *self.by_filter.get(filter)?;
-        let share = group.map_or(Some(0), |group| self.feeds[&feed].shares.get(group).copied())?;
+        let Some(group) = group else {
+            let mut own =
+                self.feeds[&feed].subscribers.range((true, session, 0)..(true, session + 1, 0));
+            return own.next().map(|(.., id)| *id);
+        };
+        let share = *self.feeds[&feed].shares.get(group)?;
         let mut own = self.sessions[&session].subscriptions.iter();
         own.find(|(_, it)| (it.feed, it.share) == (feed, share)).map(|(id, _)| *id)
     }
@@ -205,13 +208,13 @@ impl Mqtt {
         });
         if let Some(group) = group {
             let (group, deliveries, members) =
-                (group.to_owned(), Deliveries::new(next), VecDeque::new());
+                (group.to_owned(), Deliveries::new(next), Rotation::default());
             let shared =
                 self.shares.entry(share).or_insert(Share { group, feed, deliveries, members });
-            shared.members.push_back((session, id));
+            shared.members.push_back((session, id), 0);
             self.dirty_share(context, share);
         } else {
-            joined.subscribers.insert((session, id));
+            joined.subscribers.insert((true, session, id));
             self.joined.push((session, id));
         }
         let row = SubscriptionRow { session, feed, share, next, ..SubscriptionRow::default() };
