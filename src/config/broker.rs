@@ -144,7 +144,8 @@ settings_with_tls! {
              password, and for AMQP with the EXTERNAL mechanism. The leader's value applies.";
         [Group] gateway_state_bytes_max: usize = "gatewayStateBytesMax", "268435456", "bytes", Between(0, i64::MAX),
             "Memory limit for MQTT sessions, subscriptions and retained messages. The same limit applies separately to \
-             AMQP exchanges, queues and bindings. Above it, new ones are rejected.";
+             AMQP exchanges, queues and bindings. Above it, a further quarter is reserved for users who hold little. \
+             The leader also holds decoded forms; see docs/limits.md.";
     }
 
     "Access" => {

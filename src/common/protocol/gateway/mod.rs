@@ -16,7 +16,7 @@ pub mod report;
 mod routes;
 mod target;
 
-pub use self::routes::Routes;
+pub use self::routes::{FanOut, Routes};
 pub use self::target::{AMQP_PREFIX, AmqpResource, Target, amqp_name, is_default_topic};
 
 /// Fallback topic for MQTT messages whose first topic level is not a RocketMQ topic.
@@ -54,12 +54,14 @@ pub const TOPIC_BYTES_MAX: usize = 2_048;
 /// Maximum number of one gateway's queues that a record is dispatched to. Bounded because their names and offsets are
 /// stored in the record's properties.
 pub const QUEUES_MAX: usize = 192;
+/// How many more queues a record may name, for users who have few of the first [`QUEUES_MAX`].
+pub const RESERVED_QUEUES: usize = 16;
 /// Maximum size of a record's properties, excluding the gateway queue names and offsets.
 pub const PROPERTIES_BYTES_MAX: usize = 16_000;
-/// The most bytes that one queue adds to the properties of a record.
-pub const QUEUE_BYTES_MAX: usize = 42;
+/// The most bytes that one queue adds to the properties of a record, with an id of 13 digits.
+pub const QUEUE_BYTES_MAX: usize = 39;
 const _: () = assert!(
-    PROPERTIES_BYTES_MAX + 2 * QUEUES_MAX * QUEUE_BYTES_MAX + 512
+    PROPERTIES_BYTES_MAX + 2 * (QUEUES_MAX + RESERVED_QUEUES) * QUEUE_BYTES_MAX + 512
         < super::properties::PROPERTIES_BYTES_MAX
 );
 
@@ -117,6 +119,18 @@ pub fn queue_of(name: &str) -> Option<(Gateway, u64)> {
 /// Whether a light queue is a gateway's.
 pub fn is_queue(name: &str) -> bool {
     queue_of(name).is_some()
+}
+
+/// Returns what a row counts towards `gatewayStateBytesMax`: about its memory on each member.
+pub fn row_bytes(key: &str, value_bytes: usize) -> usize {
+    /// The memory of a row beside its key and value.
+    const ROW_OVERHEAD_BYTES: usize = 256;
+    /// The memory of the light queue that a queue row keeps alive.
+    const LIGHT_QUEUE_BYTES: usize = 300;
+    key.len()
+        + value_bytes
+        + ROW_OVERHEAD_BYTES
+        + if key.starts_with(QUEUE_ROWS) { LIGHT_QUEUE_BYTES } else { 0 }
 }
 
 /// The key of a queue's row.

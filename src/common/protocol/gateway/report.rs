@@ -25,6 +25,31 @@ pub struct Report {
     pub clients: Vec<Client>,
     /// The first [`LISTED_MAX`] queues.
     pub queues: Vec<Queue>,
+    /// The resources that all users share.
+    pub pools: Vec<PoolUse>,
+}
+
+/// How much of a shared resource is used.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PoolUse {
+    pub name: String,
+    pub used: usize,
+    /// Beyond this, only the reserve for users with a small part is left.
+    pub limit: usize,
+    /// The users who hold most, in descending order.
+    pub users: Vec<UserUse>,
+}
+
+/// One user's part of a shared resource.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct UserUse {
+    /// Empty without accounts, and for what has no recorded user.
+    pub user: String,
+    pub used: usize,
+    /// How much the user may hold while the others keep what they have.
+    pub share: usize,
 }
 
 /// A session of MQTT, or a connection of AMQP.

@@ -189,7 +189,7 @@ impl<'a> Driver<'a> {
         };
         // Open the inbox before the state machine reads any queue, so that it misses no arrival.
         shared.inbox.open();
-        let host = Arc::new(BrokerHost { core: Arc::clone(core), gateway });
+        let host = Arc::new(BrokerHost { core: Arc::clone(core), gateway, pools: Arc::default() });
         let protocol = match gateway {
             Gateway::Mqtt => {
                 let settings = raftmq_mqtt::Settings {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raftmq_access::{Denied, Principal, gateway_rules};
-use raftmq_gateway::{Batch, Host, Permission, Refusal, StoredMessage, User};
+use raftmq_gateway::{Batch, Host, Permission, Pools, Refusal, StoredMessage, User};
 use raftmq_grpc::plain_body;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::gateway::{Gateway, Target};
@@ -28,6 +28,7 @@ const READ_BYTES: usize = 256 << 10;
 pub struct BrokerHost {
     pub core: Arc<Core>,
     pub gateway: Gateway,
+    pub pools: Arc<Pools>,
 }
 
 /// Compares two secrets in constant time.
@@ -167,15 +168,13 @@ impl Host for BrokerHost {
         self.core.view.level() >= level::GATEWAY_JOURNALS
     }
 
-    fn check_state_quota(&self) -> Result<(), String> {
-        let bytes_max = self.core.settings().gateway_state_bytes_max;
-        if self.core.view.with_state(|state| state.rows(self.gateway).bytes()) < bytes_max {
-            return Ok(());
-        }
-        Err(format!(
-            "the state of {} has reached gatewayStateBytesMax, {bytes_max} bytes",
-            self.gateway.name()
-        ))
+    fn state_bytes(&self) -> (usize, usize) {
+        let bytes = self.core.view.with_state(|state| state.rows(self.gateway).bytes());
+        (bytes, self.core.settings().gateway_state_bytes_max)
+    }
+
+    fn pools(&self) -> Arc<Pools> {
+        Arc::clone(&self.pools)
     }
 
     fn end(&self, queue: u64) -> i64 {

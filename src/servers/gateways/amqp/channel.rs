@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use amq_protocol::protocol::{AMQPClass, basic, channel, confirm, exchange, queue, tx};
 use amq_protocol::types::ShortString;
-use raftmq_gateway::Context;
+use raftmq_gateway::{Context, Pool};
 
 use crate::consume::{Disposition, Unacked};
 use crate::error::{
@@ -226,6 +226,12 @@ impl Amqp {
                 );
             }
             (Method::Open(_), None) => {
+                // The first channel always opens, so that a user can delete what it holds.
+                if !connection.channels.is_empty() {
+                    context
+                        .check_pool(Pool::Memory, &connection.charge, 0)
+                        .map_err(|reason| NOT_ALLOWED.because(reason))?;
+                }
                 connection.channels.insert(place.channel, Channel::default());
                 Method::OpenOk(channel::OpenOk {})
             }
@@ -252,6 +258,7 @@ impl Amqp {
             (Method::Flow(_), _) => return Err(NOT_IMPLEMENTED.because("active=false")),
             _ => return Err(unexpected()),
         };
+        self.connection(place.connection).update_charge();
         frames::send(context, place, AMQPClass::Channel(answer));
         Ok(())
     }

@@ -11,7 +11,7 @@ use amq_protocol::protocol::connection::{
 };
 use amq_protocol::types::{AMQPValue, FieldTable};
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Permission, ReadOutcome, User};
+use raftmq_gateway::{Charge, ConnectionId, Context, Permission, ReadOutcome, User};
 
 use crate::channel::{Channel, MethodOutcome};
 use crate::error::{
@@ -76,6 +76,7 @@ pub struct Connection {
     pub held_bytes: usize,
     /// A lower bound on the deadlines of this connection's channels.
     pub due_ms: i64,
+    pub charge: Charge,
 }
 
 impl Connection {
@@ -99,12 +100,13 @@ impl Connection {
             waiting: None,
             held_bytes: 0,
             due_ms: i64::MAX,
+            charge: context.host.pools().charge(""),
         }
     }
 
     fn sign_in(
         &mut self,
-        context: &Context,
+        context: &mut Context,
         id: ConnectionId,
         start: &StartOk,
     ) -> Result<Method, Error> {
@@ -130,6 +132,8 @@ impl Connection {
             return Err(ACCESS_REFUSED.because("the user name or the password is wrong"));
         }
         self.stage = Stage::TuneOk;
+        self.charge = context.host.pools().charge(&self.user.name);
+        context.connections.set_user(id, &self.charge);
         let frame_max = FRAME_BYTES_MAX as u32;
         Ok(Method::Tune(Tune { channel_max: CHANNELS_MAX, frame_max, heartbeat: HEARTBEAT_S }))
     }

@@ -4,7 +4,7 @@
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
-use raftmq_gateway::{ConnectionId, Context};
+use raftmq_gateway::{Charge, ConnectionId, Context, Pool};
 
 use crate::dead_letters::DeadLetterBlocker;
 use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, PRECONDITION_FAILED};
@@ -13,7 +13,7 @@ use crate::lane::MessageId;
 use crate::prefetch::PrefetchUpdate;
 use crate::replies::REPLY_TO;
 use crate::rows::Death;
-use crate::{Amqp, ChannelId, arguments};
+use crate::{Amqp, ChannelId, arguments, memory};
 
 /// Maximum number of consumers per channel.
 const CONSUMERS_MAX: usize = 1_000;
@@ -30,6 +30,7 @@ pub struct Consumer {
     pub unacked: usize,
     /// The next message was denied. Closing the channel now would requeue the earlier ones, on every reconnect.
     pub is_denied: bool,
+    _charge: Charge,
 }
 
 /// A delivery that the client has not yet acked or rejected.
@@ -60,6 +61,13 @@ impl Amqp {
     ) -> Result<Option<Method>, Error> {
         // `no_local` is ignored, as in RabbitMQ, because some clients set it.
         let priority = arguments::of_consumer(&consume.arguments)?;
+        let user = self.connections[&place.connection].charge.sibling();
+        // A channel's first consumer always starts, because acks free memory.
+        if !self.channel(place).consumers.is_empty() {
+            context
+                .check_pool(Pool::Memory, &user, 0)
+                .map_err(|reason| PRECONDITION_FAILED.because(reason))?;
+        }
         let id = match consume.queue.as_str() {
             REPLY_TO => self.create_reply_queue(context, place, consume)?,
             name => self.queue(context, place, name)?,
@@ -99,6 +107,7 @@ impl Amqp {
             number,
             Consumer {
                 place,
+                _charge: memory::of_consumer(user, &tag),
                 tag,
                 queue: id,
                 no_ack,

@@ -6,7 +6,7 @@ use amq_protocol::protocol::{AMQPClass, exchange, queue};
 use amq_protocol::types::{FieldTable, ShortString};
 use bytes::Bytes;
 use prost::Message as _;
-use raftmq_gateway::{Context, Permission};
+use raftmq_gateway::{Charge, Context, Permission, Pool};
 use raftmq_protocol::gateway::{self, QUEUES_MAX};
 
 use crate::error::{
@@ -21,15 +21,9 @@ use crate::rows::{self, BindingRow, Bridge, Declarer, ExchangeRow, QueueArgument
 use crate::topology::Exchange;
 use crate::{Amqp, ChannelId, arguments};
 
-/// Maximum number of bindings per group, so that one write batch can remove them all.
-const BINDINGS_MAX: usize = 100_000;
 /// Maximum encoded size of a binding's arguments.
 const ARGUMENTS_BYTES_MAX: usize = 8 << 10;
 pub const RESERVED_PREFIX: &str = "amq.";
-
-fn check_state_quota(context: &Context) -> Result<(), Error> {
-    context.host.check_state_quota().map_err(|reason| PRECONDITION_FAILED.because(reason))
-}
 
 /// Validates the name of a new exchange or queue.
 fn check_new_name(what: &str, name: &str) -> Result<(), Error> {
@@ -62,6 +56,13 @@ pub fn counted(count: u64) -> u32 {
 }
 
 impl Amqp {
+    /// Returns an empty charge for a new object, if the channel's user has room for it.
+    fn new_charge(&self, context: &Context, place: ChannelId) -> Result<Charge, Error> {
+        let user = &self.connections[&place.connection].charge;
+        context.check_state_quota(user, 0).map_err(|reason| PRECONDITION_FAILED.because(reason))?;
+        Ok(user.sibling())
+    }
+
     pub(crate) fn exchange(&self, place: ChannelId, name: &str) -> Result<&Exchange, Error> {
         let virtual_host = &self.connections[&place.connection].virtual_host;
         let found = self.hosts[virtual_host].exchanges.get(name);
@@ -171,8 +172,8 @@ impl Amqp {
         } else {
             check_new_name("exchange", name)?;
             row.declarer = declarer(context)?;
-            check_state_quota(context)?;
-            let exchange = Exchange::new(context.new_id(), row);
+            let charge = self.new_charge(context, place)?;
+            let exchange = Exchange::new(context.new_id(), row, charge);
             exchange.save(context);
             self.host_mut(&exchange.row.virtual_host).exchanges.insert(name.to_owned(), exchange);
         }
@@ -310,7 +311,7 @@ impl Amqp {
             let name = if given.is_empty() { prefix } else { given };
             require(context, &connection.user, Permission::Queue(&connection.virtual_host, name))?;
         }
-        check_state_quota(context)?;
+        let charge = self.new_charge(context, place)?;
         let id = context.new_ids(1 + u64::from(rules.priority_max));
         let row = QueueRow {
             virtual_host: connection.virtual_host.clone(),
@@ -326,7 +327,7 @@ impl Amqp {
             counts_deliveries: arguments::counts_deliveries(&declare.arguments, &*context.host),
         };
         let lanes = vec![Lane::new(id, &row)];
-        let mut queue = Queue::new(row, lanes, context.host.now_ms());
+        let mut queue = Queue::new(row, lanes, context.host.now_ms(), charge);
         if declare.exclusive {
             queue.owner = Some(place.connection);
             self.connection(place.connection).queues.insert(id);
@@ -459,23 +460,23 @@ impl Amqp {
             }
             return Ok(());
         }
-        if self.bindings.len() >= BINDINGS_MAX {
-            return Err(PRECONDITION_FAILED
-                .because(format!("a broker group has at most {BINDINGS_MAX} bindings")));
-        }
-        if row.is_shared() && !self.crossing.has_room_for(&row.key) {
+        context
+            .check_pool(Pool::Bindings, &connection.charge, 0)
+            .map_err(|reason| PRECONDITION_FAILED.because(reason))?;
+        let is_own = |queue| self.queues[&queue].charge.has_user_of(&connection.charge);
+        if row.is_shared() && !context.has_fan_out_for(&self.crossing, &row.key, is_own) {
             let reason = format!(
                 "a message to amq.topic could reach more than {QUEUES_MAX} queues: use another exchange"
             );
             return Err(PRECONDITION_FAILED.because(reason));
         }
-        check_state_quota(context)?;
+        let charge = self.new_charge(context, place)?;
         let id = context.new_id();
         context.put(format!("{}{id}", rows::BINDINGS), row.encode_to_vec());
         if row.is_shared() {
             context.put(gateway::route_key(row.queue, &row.key), Bytes::new());
         }
-        self.add_binding(id, row).expect("both of its ends were found");
+        self.add_binding(id, row, charge).expect("both of its ends were found");
         Ok(())
     }
 

@@ -109,6 +109,10 @@ impl Lane {
         self.deliveries.weight()
     }
 
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Lane>() + self.deliveries.memory_bytes()
+    }
+
     pub fn waiting(&self, host: &dyn Host) -> u64 {
         self.deliveries.waiting(host.end(self.id))
     }

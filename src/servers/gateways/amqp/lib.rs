@@ -31,6 +31,7 @@ mod error;
 mod frames;
 mod lane;
 mod load;
+mod memory;
 mod operate;
 mod prefetch;
 mod publish;
@@ -46,7 +47,7 @@ mod topology;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use raftmq_gateway::{AdminTask, ConnectionId, Context, Protocol, ReadOutcome};
+use raftmq_gateway::{AdminTask, Charge, ConnectionId, Context, Protocol, ReadOutcome};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
 
@@ -83,6 +84,7 @@ struct Amqp {
     /// Queues by light queue id.
     queues: BTreeMap<u64, Queue>,
     bindings: BTreeMap<u64, BindingRow>,
+    binding_charges: BTreeMap<u64, Charge>,
     /// The bindings that route other protocols' messages to queues. Kept to limit how many queues one message can
     /// match.
     crossing: Routes,
@@ -158,10 +160,11 @@ impl Protocol for Amqp {
 
     fn save(&mut self, context: &mut Context) {
         for id in std::mem::take(&mut self.changed) {
-            let Some(Queue { row, lanes, .. }) = self.queues.get_mut(&id) else { continue };
-            for lane in lanes {
+            let Some(queue) = self.queues.get_mut(&id) else { continue };
+            queue.update_charge();
+            for lane in &mut queue.lanes {
                 if std::mem::take(&mut lane.is_changed) {
-                    lane.save(context, row);
+                    lane.save(context, &queue.row);
                 }
             }
         }

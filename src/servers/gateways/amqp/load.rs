@@ -10,7 +10,7 @@ use raftmq_protocol::gateway::{self, Gateway, Routes};
 
 use crate::lane::Lane;
 use crate::queue::Queue;
-use crate::rows::{self, BindingRow, CountersRow, ExchangeRow, QueueRow};
+use crate::rows::{self, BindingRow, Bridge, CountersRow, Declarer, ExchangeRow, QueueRow};
 use crate::topology::Exchange;
 use crate::{Amqp, Settings};
 
@@ -30,6 +30,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         hosts,
         queues,
         bindings,
+        binding_charges: BTreeMap::new(),
         crossing: Routes::new(Gateway::Amqp),
         consumers,
         last_consumer: 0,
@@ -39,9 +40,13 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         swept_ms: 0,
         accounts_version: host.accounts_version(),
     };
+    let charge = |user: Option<&Declarer>| host.pools().charge(user.map_or("", |it| &it.user));
+    let owner =
+        |bridge: &Option<Bridge>| charge(bridge.as_ref().and_then(|it| it.declarer.as_ref()));
     for (id, row) in rows.numbered(rows::EXCHANGES, |row| ExchangeRow::decode(row))? {
+        let user = owner(&row.bridge);
         let virtual_host = amqp.host_mut(&row.virtual_host);
-        virtual_host.exchanges.insert(row.name.clone(), Exchange::new(id, row));
+        virtual_host.exchanges.insert(row.name.clone(), Exchange::new(id, row, user));
     }
     let mut progress = BTreeMap::from_iter(rows.numbered(gateway::QUEUE_ROWS, Deliveries::decode)?);
     let mut counters =
@@ -63,7 +68,8 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
             })
             .collect::<Result<_, _>>()?;
         let (now_ms, was_consumed) = (host.now_ms(), row.was_consumed);
-        let mut queue = Queue::new(row, lanes, now_ms);
+        let user = owner(&row.bridge);
+        let mut queue = Queue::new(row, lanes, now_ms, user);
         queue.load_pending_dead_letters();
         if queue.row.is_exclusive {
             // The owning connection ended with the previous leader, so the queue expires immediately.
@@ -75,7 +81,11 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
     }
     for (id, row) in rows.numbered(rows::BINDINGS, |row| BindingRow::decode(row))? {
         amqp.host_mut(&row.virtual_host);
-        amqp.add_binding(id, row).ok_or_else(|| BadRow(format!("{}{id}", rows::BINDINGS)))?;
+        let user = amqp
+            .queues
+            .get(&row.queue)
+            .map_or_else(|| charge(row.declarer.as_ref()), |it| it.charge.sibling());
+        amqp.add_binding(id, row, user).ok_or_else(|| BadRow(format!("{}{id}", rows::BINDINGS)))?;
     }
     Ok(Box::new(amqp))
 }

@@ -29,8 +29,8 @@ const TRANSACTION_MESSAGES_MAX: usize = 10_000;
 /// A message whose frames are arriving.
 pub struct PartialPublish {
     publish: basic::Publish,
-    /// The content header, once received: body size, decoded properties and encoded properties.
-    header: Option<(usize, AMQPProperties, Bytes)>,
+    /// The content header, once received: body size and properties. Decoded, they could take 30 times the memory.
+    header: Option<(usize, Bytes)>,
     body: BytesMut,
 }
 
@@ -111,9 +111,7 @@ impl Amqp {
                 "headers have at most {HEADER_BYTES_MAX} bytes below feature level 13"
             )));
         }
-        let properties = frames::properties(header)
-            .ok_or_else(|| FRAME_ERROR.because("the properties are malformed"))?;
-        incoming.header = Some((bytes, properties, Bytes::copy_from_slice(header)));
+        incoming.header = Some((bytes, Bytes::copy_from_slice(header)));
         self.connection(place.connection).held_bytes += header.len();
         if bytes == 0 { self.finish(context, place, Bytes::new()) } else { Ok(()) }
     }
@@ -143,7 +141,7 @@ impl Amqp {
 
     pub(crate) fn take_incoming(&mut self, place: ChannelId) -> Option<PartialPublish> {
         let incoming = self.channel(place).incoming.take()?;
-        let header_bytes = incoming.header.as_ref().map_or(0, |(_, _, header)| header.len());
+        let header_bytes = incoming.header.as_ref().map_or(0, |(_, header)| header.len());
         self.connection(place.connection).held_bytes -= header_bytes + incoming.body.len();
         Some(incoming)
     }
@@ -155,11 +153,13 @@ impl Amqp {
         place: ChannelId,
         whole: Bytes,
     ) -> Result<(), Error> {
-        let Some(PartialPublish { publish, header: Some((_, properties, header)), body }) =
+        let Some(PartialPublish { publish, header: Some((_, header)), body }) =
             self.take_incoming(place)
         else {
             return Ok(());
         };
+        let properties = frames::properties(&header)
+            .ok_or_else(|| FRAME_ERROR.because("the properties are malformed"))?;
         let (exchange, routing_key) = (publish.exchange.into(), publish.routing_key.into());
         let body = if body.is_empty() { whole } else { body.freeze() };
         let checked = self.check(
@@ -405,7 +405,15 @@ impl Amqp {
     ) -> Result<(), Error> {
         // Copy the body, so that a long-running transaction does not pin the connection's read buffers.
         checked.content.body = Bytes::copy_from_slice(&checked.content.body);
+        // The commit decodes the header again.
+        checked.content.properties = AMQPProperties::default();
+        let names = checked
+            .more_keys
+            .iter()
+            .chain([&checked.content.exchange, &checked.content.routing_key]);
+        let name_bytes: usize = names.map(|it| size_of::<String>() + it.len()).sum();
         let bytes = checked.content.body.len()
+            + name_bytes
             + checked.content.header.len()
             + size_of::<ValidatedPublish>();
         let transaction = self.channel(place).transaction.get_or_insert_default();
@@ -421,6 +429,10 @@ impl Amqp {
     }
 
     pub(crate) fn commit(&mut self, context: &mut Context, place: ChannelId) -> Result<(), Error> {
+        for message in self.channel(place).transaction.iter_mut().flat_map(|it| &mut it.messages) {
+            message.content.properties =
+                frames::properties(&message.content.header).unwrap_or_default();
+        }
         let transaction =
             self.connections[&place.connection].channels[&place.channel].transaction.iter();
         let messages = transaction.flat_map(|it| &it.messages);

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost::Message as _;
-use raftmq_gateway::{ConnectionId, Context, Host, Rotation};
+use raftmq_gateway::{Charge, ConnectionId, Context, Host, Rotation};
 use raftmq_protocol::gateway::AmqpResource;
 
 use crate::dead_letters::DeadLetterBlocker;
@@ -29,6 +29,7 @@ pub struct Queue {
     pub filled_in: u64,
     pub timer_ms: Option<i64>,
     pub is_on_agenda: bool,
+    pub charge: Charge,
 }
 
 impl QueueArguments {
@@ -51,7 +52,7 @@ impl QueueRow {
 }
 
 impl Queue {
-    pub fn new(row: QueueRow, lanes: Vec<Lane>, now_ms: i64) -> Queue {
+    pub fn new(row: QueueRow, lanes: Vec<Lane>, now_ms: i64, charge: Charge) -> Queue {
         Queue {
             ends_ms: row.rules.expires_ms.map(|expires_ms| now_ms + expires_ms),
             row,
@@ -63,6 +64,7 @@ impl Queue {
             filled_in: 0,
             timer_ms: None,
             is_on_agenda: false,
+            charge,
         }
     }
 

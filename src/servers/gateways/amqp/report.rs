@@ -1,6 +1,6 @@
 //! Lists the connections and queues for operators.
 
-use raftmq_gateway::Host;
+use raftmq_gateway::{Host, fan_out_use};
 use raftmq_protocol::gateway::Gateway;
 use raftmq_protocol::gateway::report::{self, Client, LISTED_MAX, Report};
 
@@ -31,6 +31,7 @@ pub fn of(amqp: &Amqp, host: &dyn Host) -> Report {
         queue_count: amqp.queues.len(),
         clients: amqp.connections.values().filter(is_open).take(LISTED_MAX).map(client).collect(),
         queues: amqp.queues.values().take(LISTED_MAX).map(queue).collect(),
+        pools: vec![fan_out_use(&amqp.crossing)],
         ..Report::default()
     }
 }

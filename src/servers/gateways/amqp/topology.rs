@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use amq_protocol::types::FieldTable;
 use prost::Message as _;
-use raftmq_gateway::{Context, Host};
+use raftmq_gateway::{Charge, Context, Host};
 use raftmq_protocol::gateway::{self, Gateway, Routes, SHARED_EXCHANGE};
 
 use crate::lane::Lane;
 use crate::queue::Queue;
 use crate::rows::{self, BindingRow, Declarer, ExchangeRow};
-use crate::{Amqp, arguments, frames};
+use crate::{Amqp, arguments, frames, memory};
 
 /// The virtual host whose `amq.topic` the other protocols share.
 pub const SHARED_HOST: &str = "/";
@@ -38,7 +38,7 @@ impl VirtualHost {
                 (virtual_host.to_owned(), name.to_owned(), kind.to_owned());
             let row =
                 ExchangeRow { virtual_host, name, kind, is_durable: true, ..Default::default() };
-            (row.name.clone(), Exchange::new(0, row))
+            (row.name.clone(), Exchange::new(0, row, Charge::default()))
         });
         VirtualHost { exchanges: standard.into(), queues: BTreeMap::new() }
     }
@@ -56,12 +56,21 @@ pub struct Exchange {
     tables: BTreeMap<u64, FieldTable>,
     /// Bindings whose destination is this exchange.
     pub incoming: BTreeSet<u64>,
+    _charge: Charge,
 }
 
 impl Exchange {
-    pub fn new(id: u64, row: ExchangeRow) -> Exchange {
+    pub fn new(id: u64, row: ExchangeRow, user: Charge) -> Exchange {
         let (bindings, tables, incoming) = Default::default();
-        Exchange { id, row, bindings, patterns: Routes::new(Gateway::Amqp), tables, incoming }
+        Exchange {
+            id,
+            _charge: memory::of_exchange(user, &row),
+            row,
+            bindings,
+            patterns: Routes::new(Gateway::Amqp),
+            tables,
+            incoming,
+        }
     }
 
     pub fn save(&self, context: &mut Context) {
@@ -172,7 +181,8 @@ impl Amqp {
         self.timers.extend(due_ms.map(|due_ms| (due_ms, id)));
     }
 
-    pub(crate) fn add_queue(&mut self, id: u64, queue: Queue) {
+    pub(crate) fn add_queue(&mut self, id: u64, mut queue: Queue) {
+        queue.update_charge();
         let host = self.host_mut(&queue.row.virtual_host);
         if queue.row.tombstone.is_none() {
             host.queues.insert(queue.row.name.clone(), id);
@@ -182,7 +192,7 @@ impl Amqp {
     }
 
     /// Adds a binding in memory. Returns `None` if its source or destination is missing.
-    pub(crate) fn add_binding(&mut self, id: u64, row: BindingRow) -> Option<()> {
+    pub(crate) fn add_binding(&mut self, id: u64, row: BindingRow, user: Charge) -> Option<()> {
         let exchanges = &mut self.hosts.get_mut(&row.virtual_host)?.exchanges;
         match row.queue {
             0 => exchanges.get_mut(&row.exchange)?.incoming.insert(id),
@@ -195,6 +205,7 @@ impl Amqp {
             "headers" => _ = source.tables.insert(id, frames::decode_table(&row.arguments)?),
             _ => {}
         }
+        self.binding_charges.insert(id, memory::of_binding(user, &row, source.tables.get(&id)));
         if row.is_shared() {
             self.crossing.insert(&row.key, row.queue);
         }
@@ -221,6 +232,7 @@ impl Amqp {
         while let Some(id) = ids.pop() {
             let Some(row) = self.bindings.remove(&id) else { continue };
             context.remove(format!("{}{id}", rows::BINDINGS));
+            self.binding_charges.remove(&id);
             if let Some(queue) = self.queues.get_mut(&row.queue) {
                 queue.bindings.remove(&id);
             }

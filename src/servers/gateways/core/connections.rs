@@ -8,19 +8,19 @@ use std::net::SocketAddr;
 
 use bytes::{Bytes, BytesMut};
 
+use super::pools::{BUFFER_BYTES_MAX, Charge, Pool};
+
 /// Backpressure threshold: a connection gets no more messages while this many bytes are unsent.
 const UNSENT_BYTES: usize = 256 << 10;
 /// Limit on unsent bytes, on top of two maximum-size messages. A client that exceeds it by sending requests without
 /// reading the responses is disconnected.
 const UNREAD_RESPONSE_BYTES_MAX: usize = 16 << 20;
-/// Limit on unsent bytes across all connections. Above it, each connection may use only `RESERVED_BYTES`.
-const ALL_UNSENT_BYTES: usize = 256 << 20;
 /// Unsent bytes allowed per connection even when the global limit is exceeded.
 const RESERVED_BYTES: usize = 16 << 10;
 /// Per-connection limit on buffered partial packets and transactions, on top of two maximum-size messages.
 const HELD_BYTES: usize = 16 << 20;
-/// Limit on buffered partial packets and transactions across all connections.
-const ALL_HELD_BYTES: usize = 256 << 20;
+/// How long an upload may be paused for lack of memory before its connection is closed.
+const UPLOAD_WAIT_MS: i64 = 30_000;
 /// Buffered input allowed per connection even when the global limit is exceeded.
 const RESERVED_INPUT_BYTES: usize = 128 << 10;
 
@@ -59,8 +59,8 @@ pub struct Connections {
     /// Connections whose deliveries are paused for lack of output buffer space.
     congested: BTreeSet<ConnectionId>,
     message_bytes_max: usize,
-    unsent_bytes: usize,
-    held_bytes: usize,
+    /// For each user who is beyond its share, the one upload that may finish. Pausing all would be a deadlock.
+    finishing: BTreeSet<ConnectionId>,
     /// Elapsed time, counted in ticks. It does not advance while the gateway is stalled, so a stall cannot time clients
     /// out.
     pub(crate) elapsed_ms: i64,
@@ -69,9 +69,8 @@ pub struct Connections {
 struct Connection {
     peer: Peer,
     input: BytesMut,
-    /// This connection's share of [`Connections::held_bytes`].
-    held_bytes: usize,
-    unsent_bytes: usize,
+    /// The bytes of partial input and of unsent output.
+    charge: Charge,
     heard_ms: i64,
     told_ms: i64,
     /// Received input is still unprocessed. No more is read from the client until it is.
@@ -82,6 +81,22 @@ struct Connection {
     wanted_bytes: usize,
 }
 
+impl Connection {
+    fn unsent_bytes(&self) -> usize {
+        self.charge.get(Pool::Output)
+    }
+
+    fn has_room_for(&self, bytes: usize) -> bool {
+        self.unsent_bytes() < UNSENT_BYTES
+            && (self.unsent_bytes() + bytes <= RESERVED_BYTES
+                || self
+                    .charge
+                    .level(Pool::Output, BUFFER_BYTES_MAX)
+                    .room(self.charge.of_user(Pool::Output))
+                    > 0)
+    }
+}
+
 impl Connections {
     pub(crate) fn new(message_bytes_max: usize) -> Connections {
         Connections {
@@ -89,8 +104,7 @@ impl Connections {
             outputs: BTreeMap::new(),
             congested: BTreeSet::new(),
             message_bytes_max,
-            unsent_bytes: 0,
-            held_bytes: 0,
+            finishing: BTreeSet::new(),
             elapsed_ms: 0,
         }
     }
@@ -103,6 +117,11 @@ impl Connections {
     /// Returns a client's unprocessed input; `None` if the connection is closed.
     pub fn input(&mut self, id: ConnectionId) -> Option<&mut BytesMut> {
         self.open.get_mut(&id).map(|connection| &mut connection.input)
+    }
+
+    /// Charges a connection's buffers to the user who has signed in.
+    pub fn set_user(&mut self, id: ConnectionId, user: &Charge) {
+        self.open.get_mut(&id).into_iter().for_each(|it| it.charge.transfer_to(user));
     }
 
     /// The address of a client.
@@ -143,9 +162,8 @@ impl Connections {
         let (output, _) = self.outputs.entry(id).or_default();
         let before = output.len();
         write(output);
-        connection.unsent_bytes += output.len() - before;
+        connection.charge.set(Pool::Output, connection.unsent_bytes() + output.len() - before);
         connection.told_ms = self.elapsed_ms;
-        self.unsent_bytes += output.len() - before;
     }
 
     /// Whether a client's output buffer can take another message. If not, the protocol is notified when it can.
@@ -157,9 +175,7 @@ impl Connections {
     /// As [`Connections::has_room`], for a message whose size is known.
     pub fn has_room_for(&mut self, id: ConnectionId, bytes: usize) -> bool {
         let Some(connection) = self.open.get_mut(&id) else { return false };
-        let has_room = connection.unsent_bytes < UNSENT_BYTES
-            && (self.unsent_bytes < ALL_UNSENT_BYTES
-                || connection.unsent_bytes + bytes <= RESERVED_BYTES);
+        let has_room = connection.has_room_for(bytes);
         connection.wanted_bytes = if has_room { 0 } else { bytes };
         if !has_room {
             self.congested.insert(id);
@@ -174,21 +190,21 @@ impl Connections {
 
     /// Closes a connection after its buffered output is sent.
     pub fn close(&mut self, id: ConnectionId) {
-        let Some(connection) = self.open.remove(&id) else { return };
-        self.unsent_bytes -= connection.unsent_bytes;
-        self.held_bytes -= connection.held_bytes;
+        if self.open.remove(&id).is_none() {
+            return;
+        }
+        self.finishing.remove(&id);
         self.congested.remove(&id);
         self.outputs.entry(id).or_default().1 = true;
     }
 
-    pub(crate) fn add(&mut self, id: ConnectionId, peer: Peer) {
+    pub(crate) fn add(&mut self, id: ConnectionId, peer: Peer, charge: Charge) {
         let (heard_ms, told_ms, input) = (self.elapsed_ms, self.elapsed_ms, BytesMut::new());
-        let (held_bytes, unsent_bytes, is_unread, is_at_end) = Default::default();
+        let (is_unread, is_at_end) = Default::default();
         let new = Connection {
             peer,
             input,
-            held_bytes,
-            unsent_bytes,
+            charge,
             heard_ms,
             told_ms,
             is_unread,
@@ -209,26 +225,51 @@ impl Connections {
         }
     }
 
+    pub(crate) fn upload_bytes_max(&self) -> usize {
+        BUFFER_BYTES_MAX + 2 * self.message_bytes_max
+    }
+
     /// Records that a connection needs more input, and that the protocol buffers `beside_bytes` for it in addition to
-    /// the input. Returns false if the connection must close, because its input has ended or it uses too much memory.
-    pub(crate) fn check_input_limits(&mut self, id: ConnectionId, beside_bytes: usize) -> bool {
-        let Some(connection) = self.open.get_mut(&id) else { return false };
-        (connection.heard_ms, connection.is_unread) = (self.elapsed_ms, false);
+    /// the input. Returns whether it must pause for memory, or `None` if it must close, because its input has ended or
+    /// it uses too much memory.
+    pub(crate) fn check_input_limits(
+        &mut self,
+        id: ConnectionId,
+        beside_bytes: usize,
+    ) -> Option<bool> {
+        let connection = self.open.get_mut(&id).filter(|it| !it.is_at_end)?;
         if connection.input.is_empty() {
             connection.input = BytesMut::new();
         }
-        let held_bytes = connection.input.len() + beside_bytes;
-        self.held_bytes = self.held_bytes - connection.held_bytes + held_bytes;
-        connection.held_bytes = held_bytes;
-        let largest = 2 * self.message_bytes_max;
+        let (held_bytes, unsent_bytes) =
+            (connection.input.len() + beside_bytes, connection.unsent_bytes());
+        connection.charge.set(Pool::Uploads, held_bytes);
+        let (is_paused, largest) = (!self.may_upload(id, held_bytes), 2 * self.message_bytes_max);
+        let connection = self.open.get_mut(&id)?;
+        if !is_paused {
+            (connection.heard_ms, connection.is_unread) = (self.elapsed_ms, false);
+        }
         let is_greedy = held_bytes > HELD_BYTES + largest
-            || (held_bytes > RESERVED_INPUT_BYTES && self.held_bytes > ALL_HELD_BYTES + largest)
-            || connection.unsent_bytes > UNREAD_RESPONSE_BYTES_MAX + largest;
+            || unsent_bytes > UNREAD_RESPONSE_BYTES_MAX + largest
+            || self.elapsed_ms - connection.heard_ms > UPLOAD_WAIT_MS;
         if is_greedy {
-            let (peer, unsent_bytes) = (connection.peer.address, connection.unsent_bytes);
+            let peer = connection.peer.address;
             tracing::warn!(%peer, held_bytes, unsent_bytes, "connection exceeds its memory limit");
         }
-        !is_greedy && !connection.is_at_end
+        (!is_greedy).then_some(is_paused)
+    }
+
+    fn may_upload(&mut self, id: ConnectionId, held_bytes: usize) -> bool {
+        self.finishing.remove(&id);
+        if held_bytes <= RESERVED_INPUT_BYTES {
+            return true;
+        }
+        let charge = &self.open[&id].charge;
+        let level = charge.level(Pool::Uploads, self.upload_bytes_max());
+        level.room(charge.of_user(Pool::Uploads)) > 0
+            || ((level.left() > 0 || self.finishing.is_empty())
+                && !self.finishing.iter().any(|other| self.open[other].charge.has_user_of(charge))
+                && self.finishing.insert(id))
     }
 
     /// Whether a connection's next packet may stay deferred.
@@ -241,8 +282,7 @@ impl Connections {
     /// Records that bytes were written to the socket. Returns whether the connection was congested.
     pub(crate) fn sent(&mut self, id: ConnectionId, bytes: usize) -> bool {
         if let Some(connection) = self.open.get_mut(&id) {
-            connection.unsent_bytes -= bytes;
-            self.unsent_bytes -= bytes;
+            connection.charge.set(Pool::Output, connection.unsent_bytes() - bytes);
         }
         self.congested.remove(&id)
     }
@@ -250,9 +290,7 @@ impl Connections {
     /// Unblocks and returns the connections that were held back only by the global output limit, if usage is now below
     /// it.
     pub(crate) fn take_unblocked(&mut self) -> Vec<ConnectionId> {
-        let has_room = |id: &ConnectionId| {
-            self.unsent_bytes < ALL_UNSENT_BYTES && self.open[id].unsent_bytes < UNSENT_BYTES
-        };
+        let has_room = |id: &ConnectionId| self.open[id].has_room_for(self.open[id].wanted_bytes);
         self.congested.extract_if(.., has_room).collect()
     }
 

@@ -76,6 +76,10 @@ pub struct Step {
     pub ended_queues: BTreeSet<u64>,
     /// Output to send to clients once the step is applied.
     pub outputs: Vec<Output>,
+    /// All that was charged to the budget, as a measure of work.
+    pub(crate) charged_bytes: usize,
+    /// The size of the patterns that fan-out checks have scanned.
+    pub(crate) scanned_bytes: usize,
 }
 
 impl Step {
@@ -157,6 +161,7 @@ impl Context {
     /// Charges bytes to the step's budget, for work done or for a row that is written when the step is finalized.
     pub fn charge(&mut self, bytes: usize) {
         self.phase.0 += bytes + ROW_BYTES;
+        self.step.charged_bytes += bytes + ROW_BYTES;
     }
 
     /// Adds a message to the current write batch.

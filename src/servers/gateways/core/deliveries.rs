@@ -21,6 +21,8 @@ use super::machine::{BadRow, Rows};
 const READ_MAX: usize = 64;
 /// An upper bound for the bytes that a redelivery count takes in a row.
 const COUNT_BYTES: usize = 16;
+/// The memory of an unacked message.
+const UNACKED_BYTES: usize = 170;
 
 /// A shared queue's delivery state: the next offset, and the unacked and requeued messages.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -145,6 +147,11 @@ impl Deliveries {
     pub fn weight(&self) -> usize {
         let checkpoint_bytes = 2 * self.open.len() + COUNT_BYTES * self.counts.len();
         32 + if self.journal.budget == 0 { checkpoint_bytes } else { 0 }
+    }
+
+    /// Returns about how much memory the unacked messages take, here and at their consumers.
+    pub fn memory_bytes(&self) -> usize {
+        UNACKED_BYTES * self.open.len()
     }
 
     /// Returns the redelivery counts that are not zero.

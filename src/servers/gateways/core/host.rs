@@ -2,9 +2,12 @@
 //! replicated state.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use raftmq_protocol::gateway::{AmqpResource, Target};
+
+use super::pools::Pools;
 
 /// A client and its account. The name is empty if authentication is off.
 #[derive(Clone, PartialEq, Eq)]
@@ -149,11 +152,11 @@ pub trait Host: Send + Sync {
     /// Whether all members support the additions of feature level 14: journals, BCC keys and declaring users.
     fn has_journals(&self) -> bool;
 
-    /// Checks whether the gateway may add rows to its replicated state.
-    ///
-    /// # Errors
-    /// The limit that the gateway's state has reached.
-    fn check_state_quota(&self) -> Result<(), String>;
+    /// Returns the size of the gateway's applied rows, and `gatewayStateBytesMax`.
+    fn state_bytes(&self) -> (usize, usize);
+
+    /// Returns what the gateway's users hold.
+    fn pools(&self) -> Arc<Pools>;
 
     /// Returns a queue's end offset, which its next message gets.
     fn end(&self, queue: u64) -> i64;

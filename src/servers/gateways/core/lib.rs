@@ -24,6 +24,7 @@ mod deliveries;
 mod host;
 mod journal;
 mod machine;
+mod pools;
 pub mod properties;
 mod rotation;
 #[cfg(any(test, feature = "testing"))]
@@ -34,4 +35,5 @@ pub use self::context::{Context, Limits, Publication, Step};
 pub use self::deliveries::Deliveries;
 pub use self::host::{Batch, Host, Permission, Refusal, StoredMessage, User};
 pub use self::machine::{AdminTask, BadRow, Machine, Protocol, ReadOutcome, Rows, TICK_MS};
+pub use self::pools::{Charge, Pool, Pools, fan_out_use};
 pub use self::rotation::Rotation;

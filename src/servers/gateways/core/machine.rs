@@ -157,7 +157,7 @@ impl Machine {
 
     /// A client has connected.
     pub fn open(&mut self, id: ConnectionId, peer: Peer) {
-        self.context.connections.add(id, peer);
+        self.context.connections.add(id, peer, self.context.host.pools().charge(""));
         self.protocol.open(&mut self.context, id);
     }
 
@@ -234,9 +234,13 @@ impl Machine {
                 ReadOutcome::Handled => throttled.push(id),
                 ReadOutcome::Waits if context.connections.may_wait(id) => drop(waiting.insert(id)),
                 ReadOutcome::Incomplete(held)
-                    if context.connections.check_input_limits(id, held) =>
+                    if let Some(is_paused) = context.connections.check_input_limits(id, held) =>
                 {
-                    is_hungry(id)
+                    if is_paused {
+                        waiting.insert(id);
+                    } else {
+                        is_hungry(id);
+                    }
                 }
                 ReadOutcome::Incomplete(_) | ReadOutcome::Waits => {
                     protocol.on_disconnect(context, id);
@@ -307,6 +311,8 @@ impl Machine {
     /// Lists the gateway's clients and queues.
     pub fn report(&self) -> Report {
         let (connections, removed) = (self.context.connections.count(), self.context.removed);
-        Report { connections, removed, ..self.protocol.report(&self.context) }
+        let mut report = Report { connections, removed, ..self.protocol.report(&self.context) };
+        report.pools.extend(self.context.pool_uses());
+        report
     }
 }

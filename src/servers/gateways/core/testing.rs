@@ -12,8 +12,8 @@ use raftmq_protocol::gateway::{self, Gateway, Routes, Target};
 use raftmq_protocol::properties;
 
 use super::{
-    BadRow, Batch, ConnectionId, Host, Limits, Machine, Peer, Permission, Protocol, Publication,
-    Refusal, Rows, StoredMessage, TICK_MS, User,
+    BadRow, Batch, ConnectionId, Host, Limits, Machine, Peer, Permission, Pools, Protocol,
+    Publication, Refusal, Rows, StoredMessage, TICK_MS, User,
 };
 
 /// Small limits, so that tests exercise full write batches.
@@ -39,8 +39,15 @@ pub struct World {
     pub is_full: bool,
     /// If set, all users are at their rate limit.
     pub is_throttled: bool,
-    /// If set, the gateway's replicated state is at its size limit.
-    pub is_state_full: bool,
+    /// `gatewayStateBytesMax`, if it is not the default.
+    pub state_bytes_max: Option<usize>,
+    /// What the rows count towards that limit.
+    pub row_bytes: usize,
+    /// The bytes of all rows that were written.
+    pub written_bytes: usize,
+    /// All that was charged to the steps' budgets.
+    pub charged_bytes: usize,
+    pools: Arc<Pools>,
     /// If set, the group runs at the previous release's feature level.
     pub has_old_members: bool,
     /// The existing non-system topics, with the position of their creation.
@@ -132,12 +139,16 @@ impl Host for Mutex<World> {
         !self.lock().has_old_members
     }
 
-    fn check_state_quota(&self) -> Result<(), String> {
-        if self.accepts_dead_letters() && !self.lock().is_state_full {
-            Ok(())
-        } else {
-            Err("full".to_owned())
-        }
+    fn state_bytes(&self) -> (usize, usize) {
+        let world = self.lock();
+        (
+            world.row_bytes,
+            if world.is_full { 0 } else { world.state_bytes_max.unwrap_or(256 << 20) },
+        )
+    }
+
+    fn pools(&self) -> Arc<Pools> {
+        Arc::clone(&self.lock().pools)
     }
 
     fn end(&self, queue: u64) -> i64 {
@@ -162,6 +173,9 @@ pub struct Harness {
     pub world: Arc<Mutex<World>>,
     load: Load,
     machine: Machine,
+    routes: Routes,
+    /// The connections that the machine has asked for more input.
+    pub hungry: BTreeSet<ConnectionId>,
     /// Each client's received output that the test has not consumed yet.
     received: BTreeMap<ConnectionId, BytesMut>,
     open: BTreeSet<ConnectionId>,
@@ -180,8 +194,17 @@ impl Harness {
     /// An empty broker.
     pub fn new(load: Load) -> Harness {
         let world = Arc::default();
-        let (received, open, stalled) = Default::default();
-        Harness { machine: loaded(&world, load), world, load, received, open, stalled }
+        let (received, open, stalled, hungry) = Default::default();
+        Harness {
+            machine: loaded(&world, load),
+            world,
+            load,
+            received,
+            open,
+            stalled,
+            hungry,
+            routes: Routes::new(Gateway::Mqtt),
+        }
     }
 
     /// Simulates a failover: all connections close, and only the persisted rows and messages survive.
@@ -261,8 +284,9 @@ impl Harness {
     }
 
     fn step(&mut self) {
-        self.machine.read(drop);
+        self.machine.read(|id| _ = self.hungry.insert(id));
         let step = self.machine.take_step();
+        self.world.lock().charged_bytes += step.charged_bytes;
         if step.has_changes() {
             self.apply(&step);
             self.machine.applied();
@@ -285,20 +309,21 @@ impl Harness {
         assert!(record_bytes <= LIMITS.work_bytes_max / 2 * 3, "a step fits an entry");
         let mut world = self.world.lock();
         for (key, value) in &step.rows {
-            match value {
-                Some(value) => world.rows.insert(key.clone(), value.clone()),
+            let before = match value {
+                Some(value) => world.rows.insert(key.clone(), Bytes::copy_from_slice(value)),
                 None => world.rows.remove(key),
             };
+            let [new, old] = [value, &before]
+                .map(|row| row.as_ref().map_or(0, |it| gateway::row_bytes(key, it.len())));
+            world.row_bytes = world.row_bytes + new - old;
+            world.written_bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+            match (gateway::route_of(key), value) {
+                (Some((id, filter)), Some(_)) => self.routes.insert(filter, id),
+                (Some((id, filter)), None) => self.routes.remove(filter, id),
+                (None, _) => {}
+            }
         }
         step.ended_queues.iter().for_each(|id| drop(world.queues.remove(id)));
-        let mut routes = Routes::new(Gateway::Mqtt);
-        for (id, filter) in world
-            .rows
-            .range(gateway::ROUTE_ROWS.to_owned()..)
-            .map_while(|it| gateway::route_of(it.0))
-        {
-            routes.insert(filter, id);
-        }
         for message in &step.messages {
             assert!(message.queues.len() <= gateway::QUEUES_MAX && !message.body.is_empty());
             let mut ids = BTreeSet::from_iter(message.queues.iter().copied());
@@ -306,7 +331,7 @@ impl Harness {
             if let (Some(topic), None) =
                 (property(gateway::ORIGIN_TOPIC), property(gateway::AMQP_HEADER))
             {
-                routes.find(topic, &mut ids);
+                self.routes.find(topic, &mut ids);
             }
             world.records += 1;
             let position = world.records as i64;

@@ -29,6 +29,8 @@ const WINDOW_MAX: usize = 256;
 pub const ALIASES_MAX: u16 = 64;
 /// Maximum length of a client id.
 const CLIENT_ID_BYTES_MAX: usize = 1_024;
+/// A stored session may add a will of this size even if its user has no share left, so that it can always resume.
+const SMALL_WILL_BYTES: usize = 1_024;
 
 /// Per-connection state.
 pub struct Connection {
@@ -132,7 +134,13 @@ impl Mqtt {
         let assigned_client_id =
             connect.client_id.is_empty().then(|| row.client_id.as_str().into());
         self.by_client_id.insert(row.client_id.clone(), session_id);
-        let session = self.sessions.entry(session_id).or_insert_with(|| Session::new(row.clone()));
+        let charge = context.host.pools().charge(&user.name);
+        context.connections.set_user(id, &charge);
+        let session = self
+            .sessions
+            .entry(session_id)
+            .or_insert_with(|| Session::new(row.clone(), charge.sibling()));
+        session.charge.transfer_to(&charge);
         (session.row, session.user, session.connection) = (row, user, Some(id));
         (session.unsent, session.spared_until_ms) = (session.flights.len(), None);
         session.backlog = Backlog::of(session.subscriptions.keys().copied());
@@ -215,8 +223,17 @@ impl Mqtt {
             .as_ref()
             .is_some_and(|it| it.is_retained && self.retained.get(&it.topic).is_none())
             && !known.is_some_and(had_will);
-        if adds_retained || (needs_row && known.is_none_or(|session| !session.is_stored)) {
-            context.host.check_state_quota().map_err(|text| (Refused::QuotaExceeded, text))?;
+        let will_bytes = will.as_ref().map_or(0, |it| it.payload.len());
+        let former_will = known.and_then(|session| session.row.will.as_ref());
+        let adds_large_will =
+            will_bytes > SMALL_WILL_BYTES.max(former_will.map_or(0, |it| it.payload.len()));
+        if adds_retained
+            || adds_large_will
+            || (needs_row && known.is_none_or(|session| !session.is_stored))
+        {
+            context
+                .check_state_quota(&context.host.pools().charge(&user.name), will_bytes)
+                .map_err(|text| (Refused::QuotaExceeded, text))?;
         }
         while client_id.is_empty()
             || (known.is_none() && self.by_client_id.contains_key(&client_id))

@@ -22,6 +22,7 @@ pub mod codec;
 mod connect;
 mod deliver;
 mod load;
+mod memory;
 mod message;
 mod normalize;
 mod operate;
@@ -36,6 +37,7 @@ mod tests;
 mod wills;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use raftmq_gateway::{AdminTask, ConnectionId, Context, Permission, Protocol, ReadOutcome};
@@ -108,8 +110,10 @@ struct Mqtt {
     sessions: BTreeMap<u64, Session>,
     by_client_id: BTreeMap<String, u64>,
     /// The queue of each topic filter, by light queue id.
-    feeds: BTreeMap<u64, Feed>,
-    by_filter: BTreeMap<String, u64>,
+    feeds: BTreeMap<u64, Box<Feed>>,
+    by_filter: BTreeMap<Arc<str>, u64>,
+    /// The subscriptions that are not shared: the feed, whether the session is online, the session, the subscription.
+    subscribers: BTreeSet<(u64, bool, u64, u64)>,
     /// Number of in-flight messages per feed (topic filter queue). Resending them may read the feed after its last
     /// subscription has ended.
     flights_by_feed: BTreeMap<u64, usize>,
@@ -317,7 +321,9 @@ impl Protocol for Mqtt {
     fn arrive(&mut self, queue: u64, end: i64) {
         let Some(feed) = self.feeds.get_mut(&queue) else { return };
         feed.announced_end = feed.announced_end.max(end);
-        for (_, id, subscription) in feed.subscribers.range((true, 0, 0)..) {
+        for (.., id, subscription) in
+            self.subscribers.range((queue, true, 0, 0)..(queue + 1, false, 0, 0))
+        {
             if let Some(session) = self.sessions.get_mut(id) {
                 session.backlog.add(*subscription);
                 self.run_queue.add(Work::Session(*id));

@@ -101,6 +101,7 @@ impl Message {
             }),
             stored_ms: stored.stored_ms,
             stored_in: stored.topic.clone(),
+            user: String::new(),
         }
     }
 

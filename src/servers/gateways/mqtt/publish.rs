@@ -171,6 +171,7 @@ impl Mqtt {
         let record = message.record(user.address).ok_or_else(too_long)?;
         if message.is_retained {
             message.stored_ms = context.host.now_ms();
+            message.user.clone_from(&user.name);
             self.retain(context, message, record.weight(), is_will)?;
         }
         context.publish(record);
@@ -198,13 +199,14 @@ impl Mqtt {
             )));
         }
         let row = Bytes::from(message.encode_to_vec());
-        if !is_will
-            && self.retained.get(&message.topic).is_none_or(|before| before.len() < row.len())
-        {
-            context.host.check_state_quota().map_err(Refusal::Busy)?;
+        let user = context.host.pools().charge(&message.user);
+        let growth =
+            row.len().saturating_sub(self.retained.get(&message.topic).map_or(0, Bytes::len));
+        if !is_will && growth > 0 {
+            context.check_state_quota(&user, growth).map_err(Refusal::Busy)?;
         }
         context.put(key, row.clone());
-        self.retained.insert(message.topic, row, context.step_number());
+        self.retained.insert(message.topic, row, context.step_number(), user);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! Lists the sessions and shared subscriptions for operators.
 
-use raftmq_gateway::Host;
+use raftmq_gateway::{Host, fan_out_use};
 use raftmq_protocol::gateway::Gateway;
 use raftmq_protocol::gateway::report::{Client, LISTED_MAX, Queue, Report};
 
@@ -32,6 +32,7 @@ pub fn of(mqtt: &Mqtt, host: &dyn Host) -> Report {
         queue_count: mqtt.shares.len(),
         clients: mqtt.sessions.values().take(LISTED_MAX).map(client).collect(),
         queues: mqtt.shares.values().take(LISTED_MAX).map(queue).collect(),
+        pools: vec![fan_out_use(&mqtt.routes)],
         ..Report::default()
     }
 }

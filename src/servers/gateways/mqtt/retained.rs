@@ -7,7 +7,9 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use prost::Message as _;
+use raftmq_gateway::Charge;
 
+use crate::memory;
 use crate::rows::Message;
 
 /// Maximum number of matches per search call.
@@ -19,7 +21,7 @@ const SEARCHED_MAX: usize = 1_024;
 #[derive(Default)]
 pub struct Retained {
     /// Each encoded message with the number of the step that wrote it; zero if written in an earlier term.
-    by_topic: BTreeMap<String, (Bytes, u64)>,
+    by_topic: BTreeMap<String, (Bytes, u64, Charge)>,
     /// The topics of the messages that expire, ordered by expiry time.
     expiring: BTreeSet<(i64, String)>,
 }
@@ -77,17 +79,18 @@ fn expires_ms(row: &Bytes) -> Option<i64> {
 
 impl Retained {
     pub fn get(&self, topic: &str) -> Option<&Bytes> {
-        self.by_topic.get(topic).map(|(row, _)| row)
+        self.by_topic.get(topic).map(|(row, ..)| row)
     }
 
-    pub fn insert(&mut self, topic: String, row: Bytes, step: u64) {
+    pub fn insert(&mut self, topic: String, row: Bytes, step: u64, user: Charge) {
+        let charge = memory::of_retained(user, &topic, &row);
         self.remove(&topic);
         self.expiring.extend(expires_ms(&row).map(|due_ms| (due_ms, topic.clone())));
-        self.by_topic.insert(topic, (row, step));
+        self.by_topic.insert(topic, (row, step, charge));
     }
 
     pub fn remove(&mut self, topic: &str) {
-        if let Some((topic, (row, _))) = self.by_topic.remove_entry(topic)
+        if let Some((topic, (row, ..))) = self.by_topic.remove_entry(topic)
             && let Some(due_ms) = expires_ms(&row)
         {
             self.expiring.remove(&(due_ms, topic));
@@ -106,7 +109,7 @@ impl Retained {
     pub fn find(&self, filter: &str, after: &str, before_step: u64) -> SearchPage {
         let from = |first: Bound<&str>| self.by_topic.range::<str, _>((first, Bound::Unbounded));
         let (mut candidates, mut found) = (from(Bound::Excluded(after)), SearchPage::default());
-        while let Some((topic, (row, step))) = candidates.next() {
+        while let Some((topic, (row, step, _))) = candidates.next() {
             found.searched += 1;
             match compare(filter, topic) {
                 ScanAction::Match if *step < before_step => found.rows.push(row.clone()),
@@ -131,7 +134,9 @@ mod tests {
 
     fn holding(topics: impl IntoIterator<Item = String>) -> Retained {
         let mut retained = Retained::default();
-        topics.into_iter().for_each(|topic| retained.insert(topic.clone(), topic.into(), 0));
+        topics
+            .into_iter()
+            .for_each(|topic| retained.insert(topic.clone(), topic.into(), 0, Charge::default()));
         retained
     }
 

@@ -139,6 +139,9 @@ pub struct Message {
     /// The RocketMQ topic that stores the message, used for permission checks.
     #[prost(string, tag = "8")]
     pub stored_in: String,
+    /// The user to whom a retained message is charged.
+    #[prost(string, tag = "9")]
+    pub user: String,
 }
 
 /// The MQTT 5 properties that a server forwards to subscribers.

@@ -6,9 +6,10 @@
 //! Those loaded from an earlier term are exempt for a grace period.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use prost::Message as _;
-use raftmq_gateway::{ConnectionId, Context, Deliveries, Refusal, Rotation, User};
+use raftmq_gateway::{Charge, ConnectionId, Context, Deliveries, Refusal, Rotation, User};
 use raftmq_protocol::gateway;
 
 use crate::backlog::Backlog;
@@ -24,14 +25,14 @@ pub const STATE_ITEM_BYTES: usize = 32;
 
 /// The light queue that holds the messages matching one topic filter.
 pub struct Feed {
-    pub filter: String,
+    pub filter: Arc<str>,
     /// The end offset from the last arrival notification. Reading past it could overtake an earlier message in another
     /// feed whose notification is still pending.
     pub announced_end: i64,
-    /// Whether the session is online, its id, and the id of each subscription that is not shared.
-    pub subscribers: BTreeSet<(bool, u64, u64)>,
     /// The shared subscriptions, by group.
     pub shares: BTreeMap<String, u64>,
+    /// On the account of its first subscriber.
+    pub charge: Charge,
 }
 
 /// A shared subscription.
@@ -41,10 +42,12 @@ pub struct Share {
     pub deliveries: Deliveries,
     /// Pairs of session id and subscription id, in round-robin order. The first is served next.
     pub members: Rotation<(u64, u64)>,
+    pub charge: Charge,
 }
 
 impl Share {
     pub fn save(&mut self, context: &mut Context, id: u64) {
+        self.update_charge();
         if self.deliveries.save_changes(context, id, Vec::new()) {
             return;
         }
@@ -79,10 +82,11 @@ pub struct Session {
     pub timer_ms: Option<i64>,
     /// Whether the session may have persisted rows.
     pub is_stored: bool,
+    pub charge: Charge,
 }
 
 impl Session {
-    pub fn new(row: SessionRow) -> Session {
+    pub fn new(row: SessionRow, charge: Charge) -> Session {
         Session {
             user: User {
                 client_id: row.client_id.clone(),
@@ -102,6 +106,7 @@ impl Session {
             spared_until_ms: None,
             timer_ms: None,
             is_stored: false,
+            charge,
         }
     }
 
@@ -112,12 +117,14 @@ impl Session {
 
     pub fn save(&mut self, context: &mut Context, id: u64) {
         self.is_stored |= self.is_persistent() || self.row.will.is_some();
+        self.update_charge();
         if self.is_stored {
             context.put(format!("{}{id}", rows::SESSIONS), self.row.encode_to_vec());
         }
     }
 
     pub fn save_progress(&mut self, context: &mut Context, id: u64) {
+        self.update_charge();
         let moved = std::mem::take(&mut self.moved);
         if !self.is_persistent() {
             return;
@@ -196,10 +203,8 @@ impl Mqtt {
     /// Lists a session that connects or disconnects among the online or offline subscribers of its feeds.
     pub(crate) fn set_online(&mut self, id: u64, is_online: bool) {
         for (subscription, row) in &self.sessions[&id].subscriptions {
-            if let Some(feed) = self.feeds.get_mut(&row.feed)
-                && feed.subscribers.remove(&(!is_online, id, *subscription))
-            {
-                feed.subscribers.insert((is_online, id, *subscription));
+            if self.subscribers.remove(&(row.feed, !is_online, id, *subscription)) {
+                self.subscribers.insert((row.feed, is_online, id, *subscription));
             }
         }
     }
@@ -296,6 +301,7 @@ impl Mqtt {
         let Some(owner) = self.sessions.get_mut(&session) else { return };
         let Some(removed) = owner.subscriptions.remove(&id) else { return };
         owner.subscribed_in.remove(&id);
+        owner.update_charge();
         owner.parked.retain(|parked| *parked != id);
         if owner.is_stored {
             context.remove(format!("{}{id}", rows::SUBSCRIPTIONS));
@@ -304,9 +310,7 @@ impl Mqtt {
             share.members.remove((session, id));
             self.run_queue.add(Work::Share(removed.share));
         }
-        if let Some(feed) = self.feeds.get_mut(&removed.feed) {
-            feed.subscribers.remove(&(owner.connection.is_some(), session, id));
-        }
+        self.subscribers.remove(&(removed.feed, owner.connection.is_some(), session, id));
         self.drop_share_if_unused(context, removed.share);
         self.drop_feed_if_unused(context, removed.feed);
     }
@@ -333,9 +337,15 @@ impl Mqtt {
         }
     }
 
+    /// Whether a feed has a subscription that is not shared.
+    pub(crate) fn has_subscriber(&self, feed: u64) -> bool {
+        self.subscribers.range((feed, false, 0, 0)..).next().is_some_and(|it| it.0 == feed)
+    }
+
     fn drop_feed_if_unused(&mut self, context: &mut Context, id: u64) {
-        let is_unused = |feed: &&Feed| feed.subscribers.is_empty() && feed.shares.is_empty();
-        let Some(Feed { filter, .. }) = self.feeds.get(&id).filter(is_unused) else { return };
+        let unused =
+            self.feeds.get(&id).filter(|it| it.shares.is_empty() && !self.has_subscriber(id));
+        let Some(filter) = unused.map(|it| &it.filter) else { return };
         match self.flights_by_feed.contains_key(&id) {
             true => context.remove(gateway::queue_key(id)),
             false => context.end_queue(id),

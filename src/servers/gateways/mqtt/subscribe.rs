@@ -4,8 +4,8 @@
 //! after its SUBACK.
 
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Deliveries, Permission, Rotation};
-use raftmq_protocol::gateway::{self, TOPIC_BYTES_MAX};
+use raftmq_gateway::{ConnectionId, Context, Deliveries, Permission, Pool, Rotation};
+use raftmq_protocol::gateway::{self, QUEUES_MAX, TOPIC_BYTES_MAX};
 use rmqtt_codec::v5::{
     DisconnectReasonCode, Packet, QoS, RetainHandling, Subscribe, SubscribeAck,
     SubscribeAckReason as Reason, SubscriptionOptions, Unsubscribe, UnsubscribeAck,
@@ -105,7 +105,7 @@ impl Mqtt {
         let feed = *self.by_filter.get(filter)?;
         let Some(group) = group else {
             let mut own =
-                self.feeds[&feed].subscribers.range((true, session, 0)..(true, session + 1, 0));
+                self.subscribers.range((feed, true, session, 0)..(feed, true, session + 1, 0));
             return own.next().map(|(.., id)| *id);
         };
         let share = *self.feeds[&feed].shares.get(group)?;
@@ -131,13 +131,24 @@ impl Mqtt {
                 Reason::NotAuthorized
             })?;
         }
+        let adds_row =
+            session.is_persistent() || group.is_some() || !self.by_filter.contains_key(filter);
+        let quota = if adds_row {
+            context.check_state_quota(&session.charge, 0)
+        } else {
+            context.check_pool(Pool::Memory, &session.charge, 0)
+        };
         let reason = if self.find_subscription(id, (group, filter)).is_some() {
             return Ok(());
         } else if session.subscriptions.len() >= SUBSCRIPTIONS_MAX {
             format!("a session has at most {SUBSCRIPTIONS_MAX} subscriptions")
-        } else if !self.by_filter.contains_key(filter) && !self.routes.has_room_for(filter) {
-            "too many filters have their wildcards in different places".to_owned()
-        } else if let Err(reason) = host.check_state_quota() {
+        } else if !self.by_filter.contains_key(filter)
+            && !context.has_fan_out_for(&self.routes, filter, |feed| {
+                self.feeds[&feed].charge.has_user_of(&session.charge)
+            })
+        {
+            format!("more than {QUEUES_MAX} distinct filters could match one topic")
+        } else if let Err(reason) = quota {
             reason
         } else {
             return Ok(());
@@ -171,6 +182,7 @@ impl Mqtt {
         }
         let share = row.share;
         owner.moved.insert(id);
+        owner.update_charge();
         owner.backlog.add(id);
         self.run_queue.add(if share > 0 { Work::Share(share) } else { Work::Session(session) });
     }
@@ -196,7 +208,7 @@ impl Mqtt {
     ) -> u64 {
         let feed = self.by_filter.get(filter).copied().unwrap_or_else(|| {
             let feed = context.new_id();
-            self.add_feed(feed, filter, 0);
+            self.add_feed(feed, filter, 0, self.sessions[&session].charge.sibling());
             context.put(gateway::queue_key(feed), Bytes::new());
             context.put(gateway::route_key(feed, filter), Bytes::new());
             feed
@@ -206,15 +218,21 @@ impl Mqtt {
         let share = group.map_or(0, |group| {
             *joined.shares.entry(group.to_owned()).or_insert_with(|| context.new_id())
         });
+        self.adopt(session, feed, share);
         if let Some(group) = group {
             let (group, deliveries, members) =
                 (group.to_owned(), Deliveries::new(next), Rotation::default());
-            let shared =
-                self.shares.entry(share).or_insert(Share { group, feed, deliveries, members });
+            let shared = self.shares.entry(share).or_insert(Share {
+                group,
+                feed,
+                deliveries,
+                members,
+                charge: self.sessions[&session].charge.sibling(),
+            });
             shared.members.push_back((session, id), 0);
             self.dirty_share(context, share);
         } else {
-            joined.subscribers.insert((true, session, id));
+            self.subscribers.insert((feed, true, session, id));
             self.joined.push((session, id));
         }
         let row = SubscriptionRow { session, feed, share, next, ..SubscriptionRow::default() };

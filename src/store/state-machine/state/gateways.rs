@@ -12,11 +12,6 @@ use raftmq_protocol::gateway::{self, Gateway};
 use super::State;
 use super::snapshot::Key;
 
-/// About how much memory a row takes in addition to its key and value, here and in its gateway.
-const ROW_OVERHEAD_BYTES: usize = 256;
-/// Approximate memory of the light queue that a queue row keeps alive.
-const LIGHT_QUEUE_BYTES: usize = 300;
-
 /// See [`super::Kind::ChangeRows`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ChangeRows {
@@ -64,8 +59,7 @@ impl Rows {
 
     /// Sets or deletes a row. The value is copied, so that a row does not keep a whole entry in memory.
     pub(super) fn set(&mut self, key: &Arc<str>, value: Option<&[u8]>) {
-        let queue_bytes = if key.starts_with(gateway::QUEUE_ROWS) { LIGHT_QUEUE_BYTES } else { 0 };
-        let weight = |value: &[u8]| key.len() + value.len() + ROW_OVERHEAD_BYTES + queue_bytes;
+        let weight = |value: &[u8]| gateway::row_bytes(key, value.len());
         let before = match value {
             Some(value) => self.by_key.insert(Arc::clone(key), Bytes::copy_from_slice(value)),
             None => self.by_key.remove(key),
@@ -127,7 +121,7 @@ mod tests {
     fn a_gateway_queues_index_overhead_counts_toward_state_size_until_it_is_deleted() {
         let (mut rows, key) = (Rows::default(), Arc::from(gateway::queue_key(7)));
         rows.set(&key, Some(b""));
-        assert!(rows.bytes() > ROW_OVERHEAD_BYTES + LIGHT_QUEUE_BYTES);
+        assert!(rows.bytes() > 256 + 300);
         rows.set(&key, None);
         assert_eq!(rows.bytes(), 0);
     }

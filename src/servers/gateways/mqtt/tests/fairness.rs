@@ -34,6 +34,10 @@ fn slow_subscribers_use_bounded_memory_and_do_not_block_small_messages() {
     broker.publish("alarm", "fire", 1);
     let served = |broker: &Broker| broker.0.stalled.values().filter(|bytes| **bytes > 0).count();
     assert_eq!((broker.payloads(watcher), served(&broker)), (vec!["fire".to_owned()], 256));
+    let other_team = broker.device_of("other");
+    broker.say(other_team, &mqtt::subscribe("picture", 0));
+    broker.publish("picture", &"x".repeat(1 << 20), 1);
+    assert_eq!(broker.payloads(other_team).len(), 1);
     devices[..100].iter().for_each(|device| broker.0.send(*device, None));
     broker.0.pass(100);
     assert_eq!(served(&broker), 300);
@@ -67,7 +71,7 @@ fn mqtt_wills_and_retained_message_deletion_work_when_replicated_state_is_full()
     };
     let [device, again] = [(); 2].map(|()| broker.0.connect());
     broker.say(device, &with_retained_will("status/1"));
-    broker.0.world.lock().is_state_full = true;
+    broker.0.world.lock().state_bytes_max = Some(0);
     broker.0.send(device, None);
     assert_eq!(broker.payloads(watcher), ["pump"]);
     assert_eq!(broker.say(again, &with_retained_will("status/2")), [Packet::Refused(0x97)]);
@@ -86,4 +90,81 @@ fn a_publisher_at_its_rate_limit_waits() {
     broker.0.world.lock().is_throttled = false;
     broker.0.pass(100);
     assert_eq!(broker.heard(client), [Packet::Ack(PUBACK, 1, 0)]);
+}
+
+impl Broker {
+    fn device_of(&mut self, user: &str) -> ConnectionId {
+        self.deny("nobody", "");
+        self.connect_as(Connect { user: Some((user, "")), ..Connect::default() }).0
+    }
+
+    /// Retains pictures until one is refused, and returns their number.
+    fn fill_state(&mut self, user: &str, bytes: usize) -> usize {
+        let (client, picture) = (self.device_of(user), "x".repeat(bytes));
+        let is_taken = |number: &u32| {
+            self.say(client, &retained(&format!("{user}/{client}/{number}"), &picture).encode())
+                == [Packet::Ack(PUBACK, 1, 0)]
+        };
+        (0..).take_while(is_taken).count()
+    }
+}
+
+#[test]
+fn one_user_gets_the_whole_state_and_each_further_user_half_of_the_remaining_reserve() {
+    let mut broker = Broker::new();
+    broker.0.world.lock().state_bytes_max = Some(640_000);
+    let taken = ["a", "b", "a", "c"].map(|user| {
+        broker.0.fail_over();
+        broker.fill_state(user, 9_710)
+    });
+    assert_eq!(taken, [64, 8, 0, 4]);
+    let state = broker.0.report().pools.into_iter().find(|it| it.name == "state").unwrap();
+    assert_eq!(
+        Vec::from_iter(state.users.iter().map(|it| (&*it.user, it.share / 10_000))),
+        [("a", 64), ("b", 8), ("c", 4)]
+    );
+}
+
+#[test]
+fn one_large_retained_message_cannot_use_up_the_reserve() {
+    let mut broker = Broker::new();
+    broker.0.world.lock().state_bytes_max = Some(640_000);
+    assert_eq!(broker.fill_state("a", 500_000), 1);
+    assert!(broker.fill_state("b", 1_000) > 0);
+}
+
+#[test]
+fn overlapping_filters_of_one_user_leave_room_for_the_filters_of_another() {
+    let mut broker = Broker::new();
+    let mut filters = (0..)
+        .map(|number| Vec::from_iter((0..9).map(|bit| ["+", "a"][number >> bit & 1])).join("/"));
+    let taken = ["a", "b"].map(|user| {
+        let client = broker.device_of(user);
+        let taken = filters
+            .by_ref()
+            .take_while(|it| broker.say(client, &mqtt::subscribe(it, 0)) == [Packet::Subscribed(0)])
+            .count();
+        assert_eq!(broker.say(client, &mqtt::subscribe("unrelated/+", 0)), [Packet::Subscribed(0)]);
+        taken
+    });
+    assert_eq!(taken, [192, 8]);
+}
+
+#[test]
+fn unfinished_uploads_pause_their_own_user_and_all_finish() {
+    let mut broker = Broker::new();
+    let packet = Publish::new("t", vec![0; 1 << 20], 1).encode();
+    let (most, last) = packet.split_at(packet.len() - 1);
+    let mut clients = Vec::from_iter((0..262).map(|_| broker.device_of("a")));
+    clients.extend([(); 2].map(|()| broker.device_of("b")));
+    broker.0.hungry.clear();
+    clients.iter().for_each(|client| broker.0.send(*client, Some(most)));
+    assert_eq!(
+        Vec::from_iter(clients.iter().copied().filter(|it| !broker.0.hungry.contains(it))),
+        clients[258..262]
+    );
+    for client in clients {
+        assert!(broker.0.hungry.contains(&client));
+        assert_eq!(broker.say(client, last), [Packet::Ack(PUBACK, 1, 0)]);
+    }
 }
