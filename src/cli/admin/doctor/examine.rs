@@ -126,6 +126,7 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
         group.silent_members(facts, &mut findings);
         group.members(&mut findings);
         group.closed(&mut findings);
+        group.gateways(&mut findings);
         group.links(&mut findings);
         group.change(&mut findings);
         group.standbys(&mut findings);

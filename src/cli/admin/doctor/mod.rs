@@ -9,6 +9,7 @@ mod address;
 mod closed;
 mod differences;
 mod examine;
+mod gateways;
 mod history;
 mod ignored;
 mod members;
@@ -74,6 +75,8 @@ struct BrokerReport {
     clock_error_ms: i64,
     /// Stuck consumer queues. Only leaders report them.
     stuck: Vec<messages::Stuck>,
+    /// Only leaders run gateways.
+    gateways: Vec<raftmq_protocol::gateway::report::Report>,
     /// Results of [`run_deep_checks`], or the reason its requests were rejected.
     unreadable: Vec<messages::Unreadable>,
     catalog: Option<Box<Catalog>>,
@@ -227,6 +230,8 @@ async fn ask(admin: &Admin, address: &str) -> Result<BrokerReport, String> {
         said_ms => said_ms - (asked_at_ms + round_trip_ms / 2),
     };
     let stuck = if status.serving { messages::stuck(admin, address).await } else { Vec::new() };
+    let gateways =
+        if status.serving { gateways::reports(admin, address).await } else { Vec::new() };
     let clock_error_ms = round_trip_ms / 2 + 1;
     Ok(BrokerReport {
         status,
@@ -235,6 +240,7 @@ async fn ask(admin: &Admin, address: &str) -> Result<BrokerReport, String> {
         clock_ahead_ms,
         clock_error_ms,
         stuck,
+        gateways,
         ..BrokerReport::default()
     })
 }

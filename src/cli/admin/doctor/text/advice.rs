@@ -239,4 +239,11 @@ texts! {
     open_topics():
         "raftmq admin updateTopicPerm -p 6 opens them",
         "可用 raftmq admin updateTopicPerm -p 6 重新开放";
+    free_pool():
+        "delete what is unused, or for state and memory raise gatewayStateBytesMax; see docs/limits.md",
+        "删除不再使用的内容；对于 state 和 memory 可调高 gatewayStateBytesMax；参见 docs/limits.md";
+    settle_deliveries():
+        "have its consumers ack, or free its dead-letter target; purgeQueue drops waiting messages and dead \
+         letters",
+        "让消费者确认消息，或疏通其死信目标；purgeQueue 会丢弃等待中的消息和死信";
 }

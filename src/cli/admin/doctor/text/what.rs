@@ -260,4 +260,13 @@ texts! {
     two_voters():
         "the group has two voters: it takes no sends when either is down",
         "该组只有两个投票成员：任何一个宕机都会停止接收消息";
+    pool_full(pool, protocol, percent):
+        "the {pool} pool of {protocol} is {percent} % full",
+        "{protocol} 的 {pool} 资源池已用 {percent} %";
+    pool_held(pool, protocol, percent, user, used, share):
+        "the {pool} pool of {protocol} is {percent} % full; {user} holds {used} %, and may hold {share} %",
+        "{protocol} 的 {pool} 资源池已用 {percent} %；{user} 占用 {used} %，最多可占用 {share} %";
+    queue_stopped(queue, count):
+        "the queue {queue} has stopped: {count} messages are unacked or wait to be dead-lettered",
+        "队列 {queue} 已停止投递：{count} 条消息未确认或等待转入死信";
 }

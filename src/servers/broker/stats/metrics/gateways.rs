@@ -3,7 +3,7 @@
 use raftmq_base::metrics::text::Kind::{Counter, Gauge};
 use raftmq_base::metrics::text::{Labels, Page};
 use raftmq_protocol::gateway::Gateway;
-use raftmq_protocol::gateway::report::{Queue, Report};
+use raftmq_protocol::gateway::report::{PoolUse, Queue, Report, UserUse};
 use raftmq_state_machine::GroupView;
 
 use crate::gateways::Gateways;
@@ -29,6 +29,7 @@ pub(super) fn write(view: &GroupView, gateways: &Gateways, own: Labels<'_>, page
     let help = "Messages that retention removed before their delivery (leader only).";
     each("raftmq_gateway_removed_messages_total", Counter, help, |it| it.removed);
 
+    write_pools(&reports, own, page);
     let mut each = |name, help, figure: fn(&Queue) -> u64| {
         let mut family = page.family(name, Gauge, help, own);
         for (report, queue) in
@@ -49,5 +50,34 @@ pub(super) fn write(view: &GroupView, gateways: &Gateways, own: Labels<'_>, page
     each("raftmq_gateway_queue_inflight_messages", help, |it| it.in_flight as u64);
     each("raftmq_gateway_queue_consumers", "Consumers of a queue (leader only).", |it| {
         it.consumers as u64
+    });
+}
+
+fn write_pools(reports: &[Report], own: Labels<'_>, page: &mut Page) {
+    let pools = || reports.iter().flat_map(|it| it.pools.iter().map(|pool| (&*it.protocol, pool)));
+    let mut each = |name, help, figure: fn(&PoolUse) -> usize| {
+        let mut family = page.family(name, Gauge, help, own);
+        for (protocol, pool) in pools() {
+            family.sample(&[("protocol", protocol), ("pool", &pool.name)], figure(pool) as u64);
+        }
+    };
+    each("raftmq_gateway_pool_used", "What all users hold of a pool (leader only).", |it| it.used);
+    each("raftmq_gateway_pool_limit", "A pool's limit, without its reserve (leader only).", |it| {
+        it.limit
+    });
+    let mut each = |name, help, figure: fn(&UserUse) -> usize| {
+        let mut family = page.family(name, Gauge, help, own);
+        for (protocol, pool) in pools() {
+            for user in &pool.users {
+                family.sample(
+                    &[("protocol", protocol), ("pool", &pool.name), ("user", &user.user)],
+                    figure(user) as u64,
+                );
+            }
+        }
+    };
+    each("raftmq_gateway_user_used", "What a user holds of a pool (leader only).", |it| it.used);
+    each("raftmq_gateway_user_share", "What a user may hold of a pool now (leader only).", |it| {
+        it.share
     });
 }
