@@ -104,6 +104,8 @@ features! {
     DeferredWrites = "deferred-writes", Drawn(2);
     Mqtt = "mqtt", Drawn(3);
     Amqp = "amqp", Drawn(3);
+    /// The clients of MQTT and AMQP are ordinary users of two teams, and rules change.
+    Teams = "teams", Needs(1, |it| it.has(Accounts) && (it.has(Mqtt) || it.has(Amqp)));
     Grpc = "grpc", Drawn(3);
     /// A low-traffic client with its own topic.
     Bystander = "bystander", Drawn(1);

@@ -25,20 +25,24 @@ const PASSING: &str = "passing";
 const QUEUES: [&str; 4] = [BOUND, REJECTING, IDLE, DEAD];
 const KEPT: &str = "a durable queue of AMQP is kept";
 const CHANNEL_OPEN_OK: Event = Event::Other(20, 11);
-const CONSUME_OK: Event = Event::Other(60, 21);
-const SELECT_OK: Event = Event::Other(85, 11);
+pub(super) const CONSUME_OK: Event = Event::Other(60, 21);
+pub(super) const SELECT_OK: Event = Event::Other(85, 11);
 
 /// Sends frames, and waits for the reply to the last one.
-async fn call(link: &mut Link<Event>, frames: &[Vec<u8>], answer: Event) -> Option<()> {
+pub(super) async fn call(link: &mut Link<Event>, frames: &[Vec<u8>], answer: Event) -> Option<()> {
     link.send(&frames.concat()).await?;
     while link.next().await.filter(|event| !matches!(event, Event::Closed(_)))? != answer {}
     Some(())
 }
 
 impl Clients {
-    async fn as_application(&self, mut talk: impl AsyncFnMut(&mut Link<Event>) -> Option<()>) {
+    pub(super) async fn as_application(
+        &self,
+        user: &str,
+        mut talk: impl AsyncFnMut(&mut Link<Event>) -> Option<()>,
+    ) {
         self.converse((AMQP_PORT, amqp::decode), async |link| {
-            call(link, &[amqp::opening((USER, SECRET))], CHANNEL_OPEN_OK).await?;
+            call(link, &[amqp::opening((user, SECRET))], CHANNEL_OPEN_OK).await?;
             talk(link).await
         })
         .await;
@@ -72,7 +76,8 @@ impl Clients {
             amqp::bind(BOUND, "amq.topic", "*.*"),
             amqp::select_confirms(),
         ];
-        self.as_application(async |link| call(link, &frames, SELECT_OK).await).await;
+        self.as_application(self.gateway_user(), async |link| call(link, &frames, SELECT_OK).await)
+            .await;
     }
 
     pub(super) async fn delete_queues(&self) {
@@ -81,11 +86,11 @@ impl Clients {
             [BOUND, REJECTING, DEAD, PASSING].map(amqp::delete_queue).concat(),
             amqp::select_confirms(),
         ];
-        self.as_application(async |link| call(link, &frames, SELECT_OK).await).await;
+        self.as_application(USER, async |link| call(link, &frames, SELECT_OK).await).await;
     }
 
     pub(super) async fn publish_with_confirms(&self) {
-        self.as_application(async |link| {
+        self.as_application(self.gateway_user(), async |link| {
             call(link, &[amqp::select_confirms()], SELECT_OK).await?;
             let (mut tags, mut open) = (1.., BTreeMap::new());
             while self.goes_on(200).await {
@@ -132,7 +137,10 @@ impl Clients {
             amqp::select_confirms(),
         ];
         while self.goes_on(4_000).await {
-            self.as_application(async |link| call(link, &frames, SELECT_OK).await).await;
+            self.as_application(self.gateway_user(), async |link| {
+                call(link, &frames, SELECT_OK).await
+            })
+            .await;
         }
     }
 
@@ -140,7 +148,7 @@ impl Clients {
     async fn consume(&self, queue: &'static str) {
         while queue == IDLE && self.goes_on(500).await {}
         let reader = Reader::Queue(if queue == DEAD { REJECTING } else { queue });
-        self.as_application(async |link| {
+        self.as_application(self.gateway_user(), async |link| {
             call(link, &[amqp::prefetch(16), amqp::consume(queue)], CONSUME_OK).await?;
             loop {
                 let Event::Delivery(Delivery { tag, is_again, body, .. }) = link.next().await?

@@ -12,6 +12,7 @@ mod mqtt;
 mod operator;
 mod remoting;
 mod static_topic;
+mod teams;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -144,6 +145,7 @@ impl Clients {
 
     async fn exchange(&self) {
         self.create_topics(0).await;
+        self.if_on(Feature::Teams, self.create_teams()).await;
         self.if_on(Feature::Mqtt, self.subscribe()).await;
         self.if_on(Feature::Amqp, self.declare_queues()).await;
         let (front, queue) = (self.start_front().await, self.create_static_topic().await);
@@ -159,6 +161,7 @@ impl Clients {
                 self.if_on(Feature::Outputs, self.transform()),
                 self.if_on(Feature::Mqtt, self.publish_as_device()),
                 self.if_on(Feature::Amqp, self.publish_with_confirms()),
+                self.if_on(Feature::Teams, self.change_rules()),
                 self.if_on(Feature::Grpc, self.send_by_grpc(&front)),
                 self.if_on(Feature::StaticTopic, self.send_and_move(&queue)),
             );

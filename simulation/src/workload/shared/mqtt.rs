@@ -25,12 +25,12 @@ pub(super) fn line_of(topic: &str) -> String {
     format!("{topic}/command")
 }
 
-fn connect(client_id: &str) -> Connect<'_> {
-    Connect { client_id, expiry_s: u32::MAX, user: Some((USER, SECRET)), ..Connect::default() }
+pub(super) fn connect<'a>(user: &'a str, client_id: &'a str) -> Connect<'a> {
+    Connect { client_id, expiry_s: u32::MAX, user: Some((user, SECRET)), ..Connect::default() }
 }
 
 impl Clients {
-    async fn as_device(
+    pub(super) async fn as_device(
         &self,
         connect: Connect<'_>,
         mut talk: impl AsyncFnMut(&mut Link<Packet>) -> Option<()>,
@@ -48,7 +48,7 @@ impl Clients {
     }
 
     pub(super) async fn subscribe(&self) {
-        self.as_device(connect(SUBSCRIBER), async |link| {
+        self.as_device(connect(self.gateway_user(), SUBSCRIBER), async |link| {
             // One filter per topic, so that delivery order depends on how the broker merges the subscriptions.
             for topic in TOPICS {
                 link.send(&mqtt::subscribe(&format!("{topic}/+"), 2)).await?;
@@ -61,7 +61,7 @@ impl Clients {
 
     pub(super) async fn end_sessions(&self) {
         self.operate(format!(r#"{{"deleteSession":"{SUBSCRIBER}"}}"#)).await;
-        let clean = Connect { is_clean: true, expiry_s: 0, ..connect(PUBLISHER) };
+        let clean = Connect { is_clean: true, expiry_s: 0, ..connect(USER, PUBLISHER) };
         self.as_device(clean, async |link| link.send(&mqtt::DISCONNECT).await).await;
     }
 
@@ -69,7 +69,7 @@ impl Clients {
     pub(super) async fn publish_as_device(&self) {
         // Packet id, number and the packet to send again, for each message whose PUBCOMP has not come.
         let mut open: Vec<(u16, u64, Vec<u8>)> = Vec::new();
-        self.as_device(connect(PUBLISHER), async |link| {
+        self.as_device(connect(self.gateway_user(), PUBLISHER), async |link| {
             loop {
                 for (.., packet) in &open {
                     link.send(packet).await?;
@@ -101,7 +101,7 @@ impl Clients {
 
     pub(super) async fn receive_as_device(&self) {
         let (mut unreleased, mut last_reading) = (BTreeSet::new(), None);
-        self.as_device(connect(SUBSCRIBER), async |link| {
+        self.as_device(connect(self.gateway_user(), SUBSCRIBER), async |link| {
             loop {
                 let answer = match link.next().await? {
                     Packet::Publish(Publish { id, payload, topic, .. }) => {

@@ -144,6 +144,7 @@ impl Clients {
 
     /// Deletes all sessions, queues, users, consumer groups and topics.
     pub async fn delete_all(&self) {
+        self.if_on(Feature::Teams, self.delete_teams()).await;
         self.if_on(Feature::Mqtt, self.end_sessions()).await;
         self.if_on(Feature::Amqp, self.delete_queues()).await;
         let deletions = |state: &State| {

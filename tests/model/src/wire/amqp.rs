@@ -101,6 +101,11 @@ pub fn declare_exchange_with(name: &str, kind: &str, arguments: Arguments<'_>) -
     method(40, 10, &[&[0, 0], &short(name), &short(kind), &[DURABLE], &table(arguments)])
 }
 
+/// exchange.delete
+pub fn delete_exchange(name: &str) -> Vec<u8> {
+    method(40, 20, &[&[0, 0], &short(name), &[0]])
+}
+
 /// exchange.bind
 pub fn bind_exchange(destination: &str, source: &str, key: &str) -> Vec<u8> {
     method(40, 30, &[&[0, 0], &short(destination), &short(source), &short(key), &[0], &table(&[])])
@@ -153,6 +158,15 @@ pub fn consume_with(queue: &str, tag: &str, arguments: Arguments<'_>) -> Vec<u8>
 /// The encoded properties of a message with only a priority.
 pub fn priority(priority: u8) -> [u8; 3] {
     [0x08, 0, priority]
+}
+
+/// basic.consume of the pseudo-queue for direct replies, and the encoded properties of a request that names it.
+pub fn direct_reply_to() -> (Vec<u8>, Vec<u8>) {
+    let name = short("amq.rabbitmq.reply-to");
+    (
+        method(60, 20, &[&[0, 0], &name, &short(""), &[2], &table(&[])]),
+        [&[2, 0], &name[..]].concat(),
+    )
 }
 
 /// basic.publish, mandatory, with its content.
