@@ -18,8 +18,8 @@ BOOT_LIMIT_S = 120
 
 
 class WithGateways(systems.Raftmq):  # type: ignore[misc]
-    def __init__(self, folder: str) -> None:
-        super().__init__(folder)
+    def __init__(self, folder: str, **options: Path) -> None:
+        super().__init__(folder, **options)
         ports = systems.free_ports(6)
         self.gateway_ports = {"mqtt": ports[:3], "amqp": ports[3:]}
 
