@@ -426,6 +426,7 @@ impl Amqp {
             } else if let Some(Err(reason)) =
                 is_checked.then(|| context.host.check(&connection.user, Permission::SignIn))
             {
+                self.keep_queues(context, id, None);
                 self.close_connection(context, id, &CONNECTION_FORCED.because(reason), (0, 0));
             } else if beat_ms > 0 && untold_ms >= beat_ms / 2 {
                 context.connections.write(id, |output| output.extend_from_slice(&HEARTBEAT));

@@ -2,11 +2,14 @@
 //!
 //! Invariant: an unacked delivery is tracked by exactly one channel, or by that channel's transaction.
 
+use std::collections::BTreeSet;
+
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
 use raftmq_gateway::{Charge, ConnectionId, Context, Pool};
 
 use crate::dead_letters::DeadLetterBlocker;
+use crate::declare::RESERVED_PREFIX;
 use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, PRECONDITION_FAILED};
 use crate::frames::{self, short};
 use crate::lane::MessageId;
@@ -172,6 +175,31 @@ impl Amqp {
         }
     }
 
+    /// Keeps the named auto-delete queues of a connection's consumers that a rule is about to end, until their next
+    /// consumer leaves. `channel` is `None` for all channels.
+    pub(crate) fn keep_queues(
+        &mut self,
+        context: &mut Context,
+        connection: ConnectionId,
+        channel: Option<u16>,
+    ) {
+        let ends = |place: ChannelId| {
+            place.connection == connection && channel.is_none_or(|it| it == place.channel)
+        };
+        let consumers =
+            self.connections[&connection].channels.values().flat_map(|it| it.consumers.values());
+        for id in BTreeSet::from_iter(consumers.map(|it| self.consumers[it].queue)) {
+            let queue = self.queues.get_mut(&id).expect("a consumer has its queue");
+            if queue.row.was_consumed
+                && !queue.row.name.starts_with(RESERVED_PREFIX)
+                && queue.consumers.all().all(|it| ends(self.consumers[&it].place))
+            {
+                queue.row.was_consumed = false;
+                queue.save(context, id);
+            }
+        }
+    }
+
     /// Removes a consumer. The caller has already removed it from its channel.
     pub(crate) fn remove_consumer(&mut self, context: &mut Context, id: u64) {
         let Some(Consumer { queue: number, .. }) = self.consumers.remove(&id) else { return };
@@ -181,7 +209,7 @@ impl Amqp {
             queue.consumers.pin_first();
         }
         queue.touch(context.host.now_ms());
-        if queue.row.is_auto_delete && queue.consumers.is_empty() {
+        if queue.row.was_consumed && queue.consumers.is_empty() {
             self.remove_queue(context, number);
         }
         self.wake(number);

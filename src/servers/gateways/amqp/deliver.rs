@@ -243,6 +243,7 @@ impl Amqp {
         let user = &self.connections[&place.connection].user;
         if let Err(error) = queue.require_read(context, user, stored) {
             if consumer.unacked == 0 {
+                self.keep_queues(context, place.connection, Some(place.channel));
                 self.close_channel(context, place, &error, CONSUME);
             } else if let Some(consumer) = self.consumers.get_mut(&number) {
                 consumer.is_denied = true;

@@ -77,7 +77,7 @@ pub struct QueueRow {
     pub is_auto_delete: bool,
     #[prost(message, required, tag = "6")]
     pub rules: QueueArguments,
-    /// Whether the queue has ever had a consumer. Recorded only for auto-delete queues.
+    /// Whether an auto-delete queue has had a consumer, and is therefore deleted when it has none.
     #[prost(bool, tag = "7")]
     pub was_consumed: bool,
     /// Set if the queue is deleted but may still have pending dead letters. The row is then marked exclusive and has a

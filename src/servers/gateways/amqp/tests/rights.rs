@@ -191,3 +191,18 @@ fn a_queue_without_a_recorded_user_keeps_its_bridge_and_gets_no_new_one() {
         ["old", gateway::AMQP_TOPIC]
     );
 }
+
+#[test]
+fn an_auto_delete_queue_outlives_a_consumer_that_a_rule_ends() {
+    for denied in ["q", ""] {
+        let mut broker = guarded();
+        broker.ask_as("shop", &[amqp::declare_queue("q", AUTO_DELETE, &[]), amqp::consume("q")]);
+        broker.deny("shop", denied);
+        broker.0.pass(200);
+        broker.publish("q", &["kept"]);
+        let bank = broker.connect_as("bank");
+        assert_eq!(bodies(&broker.say(bank, &[amqp::consume("q")])), ["kept"]);
+        broker.0.send(bank, None);
+        assert_eq!(broker.look("q"), Event::Closed(404));
+    }
+}
