@@ -119,7 +119,16 @@ async fn a_deposed_leader_stops_serving_while_its_disk_stalls() {
     append.set_entries(vec![Entry { index: index + 1, term: term + 1, ..Entry::default() }].into());
     let mut frames = FrameBuffer::default();
     frames.put_message(append);
-    let mut successor = knock(&cluster, |hello| hello.history = Some(history)).await.unwrap();
+    // The leader may not have seen the end of the killed member's own connection yet. A real peer retries too.
+    let began = Instant::now();
+    let mut successor = loop {
+        match knock(&cluster, |hello| hello.history = Some(history.clone())).await {
+            Err(reason)
+                if reason.contains("another process")
+                    && began.elapsed() < Duration::from_secs(10) => {}
+            connected => break connected.unwrap(),
+        }
+    };
     successor.write_all(&frames.take_chunks().concat()).await.unwrap();
     cluster.wait_status(1, "it to step down", |it| !it.serving && it.leader == Some(2)).await;
 }
