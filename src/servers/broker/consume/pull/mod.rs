@@ -1,0 +1,270 @@
+//! Handles pulls: returns the messages of a queue, now or when new ones arrive.
+//!
+//! Every member serves pulls from its applied entries. If only the leader can decide, a follower does not guess. It
+//! asks the leader about a topic or group that it does not know. Only the leader answers that an offset beyond the
+//! end has "moved", after it has made sure that it still leads. A follower that is behind holds such a pull, and
+//! then answers that there are no messages.
+//!
+//! This module validates a pull; [`serve`] answers it.
+
+mod serve;
+
+use std::sync::Arc;
+
+use raftmq_access::Principal;
+use raftmq_config::BrokerConfig;
+use raftmq_net::remoting::header::PullHeader;
+use raftmq_net::remoting::{Language, Request};
+use raftmq_protocol::code::response;
+use raftmq_protocol::light_queue;
+use raftmq_protocol::topic::permission;
+use raftmq_state_machine::traffic::GroupTraffic;
+use raftmq_state_machine::{FetchLimits, GroupView};
+use tokio::time::{Duration, Instant};
+
+use self::serve::Step;
+pub use self::serve::answer_woken;
+use super::catch_up::Reader;
+use super::commits::OffsetKey;
+use super::filter::Filter;
+use super::offsets::{self, check_queue};
+use super::parked_pull::Pull;
+use super::pull_filter;
+use crate::answer::{Failure, refuse, respond};
+use crate::core::Core;
+use crate::forward::{forward_pull, is_forwarded, no_leader};
+use crate::group_address::check_staying;
+use crate::permissions::{ClosedBy, Permissions};
+use crate::static_topics;
+
+/// The longest time for which a pull is held, whatever its client asks. The client's own time limit is thirty
+/// seconds.
+const HOLD_MAX: Duration = Duration::from_secs(20);
+
+const FLAG_COMMIT_OFFSET: i32 = 1;
+const FLAG_SUSPEND: i32 = 2;
+
+/// The values of `forbiddenType`: which setting forbids a pull.
+const FORBIDDEN_BY_BROKER: i32 = 1;
+const FORBIDDEN_BY_GROUP: i32 = 2;
+const FORBIDDEN_BY_TOPIC: i32 = 3;
+
+/// Handles a pull request.
+pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
+    if let Err(failure) =
+        static_topics::check_translated(&core.view, &request.command).and(check_staying(core))
+    {
+        return refuse(request.responder, &failure);
+    }
+    let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
+    match header.and_then(|header| check(core, &header, request.command.language)) {
+        // Only the leader can record that the group has seen its offset reset.
+        Ok(CheckedPull { reset: Some(_), .. }) if !core.serving() => {
+            refused(core, request, principal, no_leader());
+        }
+        // A removed or stalled member gets no more messages, and clients may keep its address for half a minute.
+        Ok(_) if !core.serving() && !core.is_member() || core.forwards_pulls() => {
+            refused(core, request, principal, no_leader())
+        }
+        // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
+        Ok(checked) if !core.serving() && lacks_carried(&core.view, &checked.topic) => {
+            refused(core, request, principal, no_leader());
+        }
+        Ok(mut checked) => {
+            let connection_id = request.connection.id();
+            let reset = checked.reset.take();
+            let put = match &reset {
+                Some((key, offset)) => {
+                    core.consuming.reset_notices.heard(key, connection_id, *offset);
+                    Some(*offset)
+                }
+                None => missed_reset(core, &checked, connection_id),
+            };
+            if put.is_some() {
+                checked.commit = None;
+            }
+            let pull = checked.into_pull(core, request, principal);
+            let step = match (put, reset) {
+                (None, _) => Step::Fetch,
+                (Some(offset), Some((key, _))) if offset == pull.requested_offset => {
+                    core.consuming.commits.take_reset(key, offset);
+                    Step::Fetch
+                }
+                (Some(offset), _) => serve::redirect_to_reset(core, &pull, offset),
+            };
+            serve::run(core, pull, step);
+        }
+        Err(failure) => refused(core, request, principal, failure),
+    }
+}
+
+fn lacks_carried(view: &GroupView, topic: &str) -> bool {
+    view.rules(topic).is_some_and(|rules| rules.has_own_retention()) && view.lacks_kept_log()
+}
+
+/// Returns the group's current offset, if this consumer may have missed an offset reset.
+fn missed_reset(core: &Core, checked: &CheckedPull, connection_id: u64) -> Option<i64> {
+    if core.consuming.reset_notices.is_empty() || !core.serving() {
+        return None;
+    }
+    let (group, topic) = (checked.traffic.group.to_string(), checked.topic.clone());
+    let key = OffsetKey { group, topic, queue_id: checked.queue_id };
+    let committed =
+        offsets::missed_reset(&core.view, &core.consuming, &key, connection_id, checked.offset);
+    core.consuming.reset_notices.heard(&key, connection_id, committed.unwrap_or(checked.offset));
+    committed
+}
+
+/// Handles a refused pull. The leader may know the topic or group, or the group has to be created first.
+fn refused(core: &Arc<Core>, request: Request, principal: Principal, failure: Failure) {
+    let unknown_here = matches!(
+        failure.code,
+        response::TOPIC_NOT_EXIST
+            | response::SUBSCRIPTION_GROUP_NOT_EXIST
+            | response::SUBSCRIPTION_NOT_EXIST
+            | response::SUBSCRIPTION_NOT_LATEST
+            | response::INVALID_PARAMETER
+            | response::SERVICE_NOT_AVAILABLE
+    );
+    let leads = core.serving();
+    if !leads && unknown_here && is_forwarded(&request.command) {
+        // A member that was just elected may not have applied its log yet.
+        return refuse(request.responder, &no_leader());
+    }
+    let group = request.command.ext_fields.get("consumerGroup").unwrap_or_default().to_owned();
+    let may_succeed = match leads {
+        true => {
+            failure.code == response::SUBSCRIPTION_GROUP_NOT_EXIST && core.accepts_group(&group)
+        }
+        false => unknown_here,
+    };
+    if !may_succeed {
+        return refuse(request.responder, &failure);
+    }
+    let core = core.clone();
+    // The request may be held for long, so it must not keep the connection's read buffer.
+    let request = Request { command: request.command.detached(), ..request };
+    tokio::spawn(async move {
+        let outcome = match leads {
+            true => core.group_or_create(&group).await.err().map(Err),
+            false => forward_pull(&core, &request.command, request.connection.peer_addr()).await,
+        };
+        match outcome {
+            Some(outcome) => respond(request.responder, outcome),
+            None => handle(&core, request, principal),
+        }
+    });
+}
+
+/// The parameters of a validated pull.
+struct CheckedPull {
+    topic: String,
+    queue_id: i32,
+    offset: i64,
+    limits: FetchLimits,
+    filter: Filter,
+    hold: Option<Duration>,
+    commit: Option<(OffsetKey, i64)>,
+    topic_sys_flag: i32,
+    group_sys_flag: i32,
+    traffic: Arc<GroupTraffic>,
+    /// The target offset of a pending reset, which the group has not pulled from yet.
+    reset: Option<(OffsetKey, i64)>,
+}
+
+impl CheckedPull {
+    fn into_pull(self, core: &Core, request: Request, principal: Principal) -> Pull {
+        if let Some((key, offset)) = self.commit
+            && core.serving()
+        {
+            let known = |key: &OffsetKey| core.view.offset(&key.group, &key.topic, key.queue_id);
+            core.consuming.commits.commit_by_pull(key, offset, known);
+        }
+        Pull {
+            responder: request.responder,
+            connection_id: request.connection.id(),
+            principal,
+            topic: self.topic,
+            queue_id: self.queue_id,
+            offset: self.offset,
+            requested_offset: self.offset,
+            limits: self.limits,
+            filter: self.filter,
+            deadline: self.hold.map(|hold| Instant::now() + hold),
+            topic_sys_flag: self.topic_sys_flag,
+            group_sys_flag: self.group_sys_flag,
+            traffic: self.traffic,
+            reader: Reader::Waits,
+        }
+    }
+}
+
+fn forbidden(by: i32, remark: String) -> Failure {
+    Failure { forbidden_type: Some(by), ..Failure::new(response::NO_PERMISSION, remark) }
+}
+
+fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<CheckedPull, Failure> {
+    let PullHeader { consumer_group: group, topic, queue_id, sys_flag, .. } = *header;
+    let topic_ref = core.view.topic(topic);
+    let closed_by =
+        Permissions::of(core).closed_by(permission::READ, topic_ref.as_ref().map(|it| &*it.config));
+    if let Some(ClosedBy::Group) = closed_by {
+        let remark =
+            format!("the broker[{}] pulling message is forbidden", core.identity.told_address);
+        return Err(forbidden(FORBIDDEN_BY_BROKER, remark));
+    }
+    let (group_config, reset) =
+        core.view.group_in_queue(group, topic, queue_id).ok_or_else(|| Failure::no_group(group))?;
+    if !group_config.consume_enable {
+        let remark = format!("subscription group no permission, {group}");
+        return Err(forbidden(FORBIDDEN_BY_GROUP, remark));
+    }
+    let topic_ref = topic_ref.ok_or_else(|| Failure::no_topic(topic))?;
+    let topic_config = &topic_ref.config;
+    if let Some(ClosedBy::Topic) = closed_by {
+        let remark = format!("the topic[{topic}] pulling message is forbidden");
+        return Err(forbidden(FORBIDDEN_BY_TOPIC, remark));
+    }
+    check_queue(queue_id, topic_config.read_queue_nums, topic)?;
+    let filter = pull_filter::of(core, header, language, group_config.consume_broadcast_enable)?;
+    let commits = sys_flag & FLAG_COMMIT_OFFSET != 0 && header.commit_offset >= 0;
+    let key = || OffsetKey { group: group.to_owned(), topic: topic.to_owned(), queue_id };
+    // There may be very many light queues, so they share their counters.
+    let is_light = core.view.is_light_queue(topic);
+    let counted_topic = if is_light { light_queue::PREFIX } else { topic };
+    Ok(CheckedPull {
+        topic: topic.to_owned(),
+        queue_id,
+        offset: header.queue_offset,
+        limits: limits(&core.config, header.max_msg_nums, header.max_msg_bytes),
+        filter,
+        hold: hold(core, header),
+        commit: commits.then(|| (key(), header.commit_offset)),
+        topic_sys_flag: topic_config.topic_sys_flag,
+        group_sys_flag: group_config.group_sys_flag,
+        traffic: core.view.traffic().of_group(group, counted_topic),
+        reset: reset.and_then(|_| {
+            let key = key();
+            offsets::pending_reset(&core.view, &core.consuming, &key).map(|offset| (key, offset))
+        }),
+    })
+}
+
+fn limits(config: &BrokerConfig, messages: i32, bytes: Option<i32>) -> FetchLimits {
+    let messages = usize::try_from(messages).unwrap_or(0).clamp(1, config.max_transfer_count);
+    let asked = bytes.and_then(|bytes| usize::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
+    let bytes_max = config.max_transfer_bytes;
+    FetchLimits::of_pull(messages, asked.unwrap_or(bytes_max).min(bytes_max))
+}
+
+fn hold(core: &Core, header: &PullHeader<'_>) -> Option<Duration> {
+    if header.sys_flag & FLAG_SUSPEND == 0 {
+        return None;
+    }
+    Some(if core.settings().long_polling_enable {
+        let asked_ms = u64::try_from(header.suspend_timeout_ms).unwrap_or(0);
+        Duration::from_millis(asked_ms).min(HOLD_MAX)
+    } else {
+        Duration::from_millis(core.config.short_polling_time_ms)
+    })
+}
