@@ -55,7 +55,8 @@ impl Core {
                 Err(_) => _ = self.stats.denied_messages.fetch_add(1, Ordering::Relaxed),
             }
         }
-        Ok(kept.concat().into())
+        let kept_bytes: usize = kept.iter().map(|record| record.len()).sum();
+        Ok(if kept_bytes == stored.len() { stored } else { kept.concat().into() })
     }
 
     /// Returns the current principal of a connection's client, to authorize a broker-initiated push. `code` is the
