@@ -494,10 +494,10 @@ settings_with_tls! {
     }
 
     "Pulling" => {
-        [Equal] max_transfer_bytes: usize = "maxTransferBytesOnMessageInMemory", "262144", "bytes",
+        [Equal] max_transfer_bytes: usize = "maxTransferBytesOnMessageInMemory", "1048576", "bytes",
             Between(1_024, 128 * MIB),
             "The most bytes that one pull returns, unless its first message alone is larger.";
-        [Equal] max_transfer_count: usize = "maxTransferCountOnMessageInMemory", "32", "messages",
+        [Equal] max_transfer_count: usize = "maxTransferCountOnMessageInMemory", "512", "messages",
             Between(1, 100_000),
             "The most messages one pull returns.";
         [Equal] catch_up_bytes_per_second: u64 = "catchUpBytesPerSecond", "0", "bytes", Between(0, 1 << 40),

@@ -98,7 +98,7 @@ fn config_defaults_match_rocketmq() {
     assert!(config.auto_create_topic_enable && config.auto_create_subscription_group);
     assert!(config.long_polling_enable);
     assert_eq!(config.register_name_server_period_ms, 30_000);
-    assert_eq!((config.max_transfer_bytes, config.max_transfer_count), (262_144, 32));
+    assert_eq!((config.max_transfer_bytes, config.max_transfer_count), (1 << 20, 512));
     assert_eq!(NamesrvConfig::from_text("").unwrap().listen_port, 9876);
 }
 
