@@ -103,10 +103,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 buffer.advance(LENGTH_BYTES);
                 return Ok(Some(buffer.split_to(length).freeze()));
             }
-            wanted = (LENGTH_BYTES + length - buffer.len()).clamp(READ_BYTES, GROW_BYTES);
+            wanted = (LENGTH_BYTES + length - buffer.len()).min(GROW_BYTES);
         }
-        if buffer.capacity() - buffer.len() < wanted.min(READ_BYTES) {
-            buffer.reserve(wanted);
+        // Growing copies the partial frame, so it happens early, and never for a frame that fits.
+        if buffer.capacity() - buffer.len() < wanted {
+            buffer.reserve(wanted.max(READ_BYTES));
         }
         Ok(None)
     }
@@ -199,5 +200,16 @@ mod tests {
         assert_eq!(reader.next().await.unwrap_err().kind(), io::ErrorKind::InvalidData);
         let mut reader = FrameReader::new(&[0, 0, 0, 9, 1, 2][..], 255);
         assert_eq!(reader.next().await.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+    }
+
+    #[tokio::test]
+    async fn a_large_frame_is_not_reallocated_while_its_last_bytes_arrive() {
+        let mut reader = FrameReader::new(tokio::io::empty(), 1 << 20);
+        reader.buffer.extend_from_slice(&500_000_u32.to_be_bytes());
+        assert!(reader.take().unwrap().is_none());
+        let capacity = reader.buffer.capacity();
+        reader.buffer.resize(499_000, 0);
+        assert!(reader.take().unwrap().is_none());
+        assert_eq!(reader.buffer.capacity(), capacity);
     }
 }
