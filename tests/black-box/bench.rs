@@ -182,3 +182,18 @@ fn bench_counts_flow_control_as_rejected_sends_not_lost_connections() {
     assert!(measured["refused"]["14"].as_u64() > Some(0), "{measured}");
     assert_eq!(measured["connections_lost"], 0, "{measured}");
 }
+
+#[test]
+fn bench_sends_batches_and_counts_unanswered_sends() {
+    let cluster = Cluster::start();
+    cluster.await_leader(None);
+    let load = ["produce", "--batch", "5", "-w", "2", "-d", "2", "--warmup", "0", "--json"];
+    let measured = json(&bench(&cluster, &load));
+    let [sent, unanswered] = ["sent", "unanswered"].map(|name| measured[name].as_u64().unwrap());
+    assert!(sent > 0 && unanswered == 2, "{measured}");
+    let stored = json(&bench(&cluster, &["consume", "--json"]))["messages"].as_u64().unwrap();
+    assert!(stored >= 5 * sent && stored.is_multiple_of(5), "{stored} of {measured}");
+
+    let output = bench(&cluster, &["produce", "--batch", "65535", "-s", "1000000"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("lower --batch"));
+}

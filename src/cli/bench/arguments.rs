@@ -114,6 +114,9 @@ pub struct ProduceArgs {
     /// Total sends per second. Default: as fast as the window allows.
     #[arg(short = 'r', long, value_name = "PER_SECOND")]
     pub rate: Option<u64>,
+    /// Messages in each send. The window, the rate and the latencies count sends.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..), value_name = "COUNT")]
+    pub batch: u16,
     /// Cycle through this many tags: T0, T1 and so on.
     #[arg(long, default_value_t = 0, value_name = "COUNT")]
     pub tags: u8,

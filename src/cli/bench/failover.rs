@@ -99,7 +99,7 @@ pub(super) async fn run(
     for (index, broker) in brokers.iter().enumerate() {
         let sender = Sender {
             directory: directory.clone(),
-            templates: queue_templates(directory.topic(), broker, 0, &body),
+            templates: queue_templates(directory.topic(), broker, 0, &body, 1),
             broker: broker.clone(),
             run,
             sequence_base: (index as u64) << 40,

@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use memchr::memmem::Finder;
+use raftmq_protocol::batch;
+use raftmq_protocol::code::request::{SEND_BATCH_MESSAGE, SEND_MESSAGE_V2};
 
 use super::signing::{self, Digest, NO_SIGNATURE};
 
 /// The lowest opaque, so that every opaque has ten digits.
 const OPAQUE_BASE: i32 = 1_000_000_000;
 /// Java's broker limits a frame to 16 MiB. A longer response means that the stream is corrupt.
-const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(super) const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The client version in the request headers. Brokers send routes in standard JSON from version 401 on.
 const CLIENT_VERSION: i32 = 479;
 
@@ -27,12 +29,15 @@ pub(super) struct Answer {
     pub body: Bytes,
 }
 
-/// A `SEND_MESSAGE_V2` request for one queue.
+/// A request that sends a message or a batch to one queue.
 pub(super) struct SendTemplate {
     frame: Vec<u8>,
     opaque_at: usize,
     born_at: usize,
     unique_id_at: usize,
+    body_at: usize,
+    /// The offset in the body of each unique id of a batch.
+    batch_ids_at: Vec<usize>,
     signing: Option<Signing>,
 }
 
@@ -41,20 +46,24 @@ struct Signing {
     signature_at: usize,
     /// Digest of the fields before the born timestamp.
     begun: Digest,
-    /// The tag, the fields after the properties, and the body.
-    rest: Vec<u8>,
+    /// The tag, and the fields after the properties.
+    rest: String,
 }
 
 impl SendTemplate {
-    /// The request that sends `body` to one queue of `topic`.
+    /// The request that sends `body` to one queue of `topic`, `count` times.
     pub(super) fn new(
         topic: &str,
         broker_name: &str,
         queue_id: u32,
         tag: Option<&str>,
         body: &[u8],
+        count: u16,
     ) -> SendTemplate {
         let tagged = tag.map(|tag| format!("TAGS\x01{tag}\x02")).unwrap_or_default();
+        let is_batch = count > 1;
+        let (body, batch_ids_at) =
+            if is_batch { batch_of(body, &tagged, count) } else { (body.into(), Vec::new()) };
         let begun = Digest::begin();
         let signed = begun.as_ref().map(|(user, _)| {
             let user = serde_json::Value::from(*user);
@@ -62,24 +71,27 @@ impl SendTemplate {
         });
         let header = format!(
             concat!(
-                r#"{{"code":310,"extFields":{{{}"a":"raftmq_bench","b":"{}","c":"TBW102","d":"8","#,
+                r#"{{"code":{},"extFields":{{{}"a":"raftmq_bench","b":"{}","c":"TBW102","d":"8","#,
                 r#""e":"{}","f":"0","g":"{:013}","h":"0","#,
                 r#""i":"UNIQ_KEY\u0001{:032}\u0002WAIT\u0001true\u0002{}","#,
-                r#""j":"0","k":"false","m":"false","n":"{}"}},"flag":0,"language":"JAVA","#,
+                r#""j":"0","k":"false","m":"{}","n":"{}"}},"flag":0,"language":"JAVA","#,
                 r#""opaque":{},"serializeTypeCurrentRPC":"JSON","version":{}}}"#
             ),
+            if is_batch { SEND_BATCH_MESSAGE } else { SEND_MESSAGE_V2 },
             signed.unwrap_or_default(),
             topic,
             queue_id,
             0,
             0,
             tagged.replace('\x01', r"\u0001").replace('\x02', r"\u0002"),
+            is_batch,
             broker_name,
             OPAQUE_BASE,
             CLIENT_VERSION
         );
         let mut frame = Vec::with_capacity(8 + header.len() + body.len());
-        put_frame(&mut frame, header.as_bytes(), body);
+        put_frame(&mut frame, header.as_bytes(), &body);
+        let body_at = frame.len() - body.len();
         let after = |needle: &str| {
             let at = memchr::memmem::find(&frame, needle.as_bytes());
             at.expect("the header was formatted with this field just above") + needle.len()
@@ -90,9 +102,9 @@ impl SendTemplate {
         let signing = begun.map(|(_, digest)| Signing {
             signature_at: after(r#""Signature":""#),
             begun: digest.with(format!("raftmq_bench{topic}TBW1028{queue_id}0").as_bytes()),
-            rest: [format!("{tagged}0falsefalse{broker_name}").as_bytes(), body].concat(),
+            rest: format!("{tagged}0false{is_batch}{broker_name}"),
         });
-        SendTemplate { frame, opaque_at, born_at, unique_id_at, signing }
+        SendTemplate { frame, opaque_at, born_at, unique_id_at, body_at, batch_ids_at, signing }
     }
 
     /// Appends the request to `out`.
@@ -104,16 +116,30 @@ impl SendTemplate {
         put_digits(&mut frame[self.opaque_at..self.opaque_at + 10], opaque);
         put_digits(&mut frame[self.born_at..self.born_at + 13], born_ms.max(0) as u64);
         id.write(&mut frame[self.unique_id_at..self.unique_id_at + 32]);
+        for (number, at) in (0..).zip(&self.batch_ids_at) {
+            id.in_batch(number).write(&mut frame[self.body_at + at..]);
+        }
         if let Some(signing) = &self.signing {
             let digest = signing.begun.clone();
             let digest = digest.with(&frame[self.born_at..self.born_at + 13]);
             let digest = digest.with(b"0UNIQ_KEY\x01");
             let digest = digest.with(&frame[self.unique_id_at..self.unique_id_at + 32]);
-            let digest = digest.with(b"\x02WAIT\x01true\x02").with(&signing.rest);
+            let digest = digest.with(b"\x02WAIT\x01true\x02").with(signing.rest.as_bytes());
+            let digest = digest.with(&frame[self.body_at..]);
             let at = signing.signature_at;
             digest.finish(&mut frame[at..at + NO_SIGNATURE.len()]);
         }
     }
+}
+
+/// Returns the body of a batch, and the offset of each message's unique id in it.
+fn batch_of(body: &[u8], tagged: &str, count: u16) -> (BytesMut, Vec<usize>) {
+    let (properties, mut out) = (format!("{tagged}UNIQ_KEY\x01{:032}", 0), BytesMut::new());
+    let ids_at = Vec::from_iter((0..count).map(|_| {
+        batch::encode(0, body, properties.as_bytes(), &mut out);
+        out.len() - 32
+    }));
+    (out, ids_at)
 }
 
 /// The unique id of a benchmark's message: the run, and the message's number within it.
@@ -135,6 +161,11 @@ impl UniqueId {
         let number = number & ((1 << NUMBER_BITS) - 1);
         let micros = (begun.as_micros() as u64) << (CONNECTION_BITS + NUMBER_BITS);
         UniqueId { run, sequence: micros | connection << NUMBER_BITS | number }
+    }
+
+    /// The id of a message of the batch that has this id.
+    pub(super) fn in_batch(self, number: u16) -> UniqueId {
+        UniqueId { run: self.run ^ u64::from(number) << 48, ..self }
     }
 
     /// Returns the send's start time encoded in the id, with microsecond precision.
@@ -329,7 +360,7 @@ mod tests {
 
     #[test]
     fn the_benchmark_frame_template_produces_valid_send_requests() {
-        let template = SendTemplate::new("T", "broker-a", 11, None, b"hello");
+        let template = SendTemplate::new("T", "broker-a", 11, None, b"hello", 1);
         let mut out = BytesMut::new();
         template.write(&mut out, 7, 1_700_000_000_123, UniqueId { run: 0xAB, sequence: 1 });
         template.write(&mut out, 123_456, 1_700_000_000_124, UniqueId { run: 0xAB, sequence: 2 });
@@ -389,5 +420,15 @@ mod tests {
     fn the_response_reader_rejects_non_remoting_bytes() {
         let mut stream = BytesMut::from(&b"HTTP/1.1 400 Bad Request\r\n"[..]);
         assert!(ResponseReader::new().next(&mut stream).is_err());
+    }
+
+    #[test]
+    fn each_message_of_a_batch_has_its_own_unique_id() {
+        let (mut out, id) = (BytesMut::new(), UniqueId { run: 7, sequence: 9 });
+        SendTemplate::new("T", "broker-a", 0, Some("T1"), b"hello", 2).write(&mut out, 0, 0, id);
+        let messages = batch::decode(cut_frame(&mut out).unwrap().unwrap().1, 2).unwrap();
+        let expected = [0, 1].map(|nth| format!("TAGS\x01T1\x02UNIQ_KEY\x01{}", id.in_batch(nth)));
+        assert_ne!(expected[0], expected[1]);
+        assert_eq!(Vec::from_iter(messages.into_iter().map(|it| it.properties)), expected);
     }
 }

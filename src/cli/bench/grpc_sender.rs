@@ -33,6 +33,7 @@ pub(super) struct GrpcSender {
     pub calls: usize,
     pub topic: String,
     pub tags: u8,
+    pub batch: u16,
     pub body: Bytes,
     pub written: AtomicU64,
     pub unanswered: AtomicU64,
@@ -46,6 +47,7 @@ impl GrpcSender {
         loop {
             let calls = (0..self.calls).map(|_| self.send_on(&channel));
             let Ok(Err(error)) = timeout_at(self.plan.stop, try_join_all(calls)).await else {
+                self.tally.lock().unanswered += self.unanswered.load(Ordering::Relaxed);
                 return Ok(());
             };
             tracing::debug!(endpoint = self.endpoint, %error, "connection lost");
@@ -70,7 +72,8 @@ impl GrpcSender {
             let number = self.written.fetch_add(1, Ordering::Relaxed);
             let begun = self.await_turn(number).await;
             let id = UniqueId::timed(self.plan.run, begun - self.plan.start, self.index, number);
-            let request = SendMessageRequest { messages: vec![self.message(id, number)] };
+            let messages = (0..self.batch).map(|nth| self.message(id.in_batch(nth), number));
+            let request = SendMessageRequest { messages: messages.collect() };
             self.unanswered.fetch_add(1, Ordering::Relaxed);
             let answer: SendMessageResponse = channel.call("SendMessage", &request).await?;
             self.unanswered.fetch_sub(1, Ordering::Relaxed);

@@ -54,6 +54,8 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(5);
 /// Why a benchmark has no result.
 #[derive(Debug, thiserror::Error)]
 enum BenchError {
+    #[error("a batch may have at most {} MiB: lower --batch or --size", frame::FRAME_BYTES_MAX >> 20)]
+    BatchTooLarge,
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error(transparent)]

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::arguments::{LatencyArgs, LoadArgs, ProduceArgs, Protocol, TargetArgs};
 use super::crowd;
 use super::directory::{Broker, Directory};
-use super::frame::{SendTemplate, UniqueId};
+use super::frame::{FRAME_BYTES_MAX, SendTemplate, UniqueId};
 use super::grpc_sender::GrpcSender;
 use super::pipe::{Pipe, PipeError};
 use super::recorder::LatencySummary;
@@ -54,9 +54,12 @@ pub(super) struct ProduceReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     rate_per_second: Option<u64>,
     body_bytes: usize,
+    /// Messages in each send.
+    batch: u16,
     seconds: f64,
     sent: u64,
     sent_per_second: f64,
+    messages_per_second: f64,
     body_mib_per_second: f64,
     latency: LatencySummary,
     /// Responses other than success, by response code.
@@ -64,6 +67,8 @@ pub(super) struct ProduceReport {
     connections_lost: u64,
     /// Sends whose response never came because their connection was lost.
     unknown: u64,
+    /// Sends that were still in flight at the end of the run. The latencies do not include them.
+    unanswered: u64,
     /// Broker groups without a leader at the end of the run, each with the last error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     dead: BTreeMap<String, String>,
@@ -85,7 +90,7 @@ fn is_none_at_all(count: &usize) -> bool {
 
 impl std::fmt::Display for ProduceReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (per_second, mib) = (self.sent_per_second, self.body_mib_per_second);
+        let (per_second, mib) = (self.messages_per_second, self.body_mib_per_second);
         writeln!(f, "topic        {}", self.topic)?;
         match self.rate_per_second {
             Some(rate) => writeln!(f, "load         {rate} sends/s of {} B", self.body_bytes)?,
@@ -94,6 +99,9 @@ impl std::fmt::Display for ProduceReport {
                 "load         {} in flight over {} connections, {} B",
                 self.window, self.connections, self.body_bytes
             )?,
+        }
+        if self.batch > 1 {
+            writeln!(f, "batch        {} messages in each send", self.batch)?;
         }
         if self.protocol == Some(Protocol::Grpc) {
             writeln!(f, "protocol     gRPC")?;
@@ -104,6 +112,9 @@ impl std::fmt::Display for ProduceReport {
         writeln!(f, "sent         {} in {:.1} s", self.sent, self.seconds)?;
         writeln!(f, "throughput   {per_second:.0} msgs/s  {mib:.1} MiB/s")?;
         write!(f, "latency      {}", self.latency)?;
+        if self.unanswered > 0 {
+            write!(f, "\nunanswered   {} sends at the end", self.unanswered)?;
+        }
         if !self.refused.is_empty() {
             write!(f, "\nrefused      {:?} (response code: count)", self.refused)?;
         }
@@ -140,6 +151,8 @@ pub(super) struct Tally {
     refused: BTreeMap<i32, u64>,
     connections_lost: u64,
     unknown: u64,
+    /// Sends that were in flight at the end of the run.
+    pub unanswered: u64,
     /// Targets that were leaderless or unresponsive at the end of the run, with the last error.
     pub dead: BTreeMap<String, String>,
 }
@@ -179,6 +192,8 @@ pub(super) struct LoadOptions {
     pub clients: usize,
     /// Number of tags to cycle through.
     pub tags: u8,
+    /// Messages in each send.
+    pub batch: u16,
     pub run: u64,
     /// Origin of the timestamps encoded in message ids.
     pub start: Instant,
@@ -195,6 +210,7 @@ impl LoadOptions {
             rate,
             clients,
             tags: 0,
+            batch: 1,
             run,
             start,
             endpoints: Vec::new(),
@@ -209,7 +225,10 @@ pub(super) async fn run(
     let connections = arguments.connections.max(1);
     let window = arguments.window.max(connections);
     let mut how = LoadOptions::new(connections, window, arguments.rate, arguments.clients);
-    how.tags = arguments.tags;
+    (how.tags, how.batch) = (arguments.tags, arguments.batch);
+    if how.batch > 1 && arguments.load.size > FRAME_BYTES_MAX / usize::from(how.batch) {
+        return Err(BenchError::BatchTooLarge);
+    }
     if arguments.protocol == Protocol::Grpc {
         how.endpoints = arguments.endpoints.split(';').map(|one| one.trim().to_owned()).collect();
     }
@@ -255,6 +274,7 @@ pub(super) async fn drive(
         refused: BTreeMap::new(),
         connections_lost: 0,
         unknown: 0,
+        unanswered: 0,
         dead: BTreeMap::new(),
     }));
     let plan = Plan {
@@ -302,7 +322,7 @@ fn send_by_remoting(
     let topic = plan.directory.topic();
     let templates: Vec<Arc<[SendTemplate]>> = brokers
         .iter()
-        .map(|broker| queue_templates(topic, broker, how.tags, body).into())
+        .map(|broker| queue_templates(topic, broker, how.tags, body, how.batch).into())
         .collect();
     let send = |index: usize| {
         let broker_index = index % brokers.len();
@@ -340,6 +360,7 @@ fn send_by_grpc(how: &LoadOptions, plan: &Plan, tally: &Arc<Mutex<Tally>>, body:
             calls: share(how, index),
             topic: plan.directory.topic().to_owned(),
             tags: how.tags,
+            batch: how.batch,
             body: body.clone(),
             written: AtomicU64::new(0),
             unanswered: AtomicU64::new(0),
@@ -353,6 +374,7 @@ fn report(target: &TargetArgs, load: &LoadArgs, how: &LoadOptions, tally: &Tally
     let total = tally.timeline.total();
     let seconds = load.duration.as_secs_f64();
     let per_second = total.count() as f64 / seconds;
+    let messages_per_second = per_second * f64::from(how.batch);
     ProduceReport {
         topic: target.topic.clone(),
         protocol: (!how.endpoints.is_empty()).then_some(Protocol::Grpc),
@@ -361,14 +383,17 @@ fn report(target: &TargetArgs, load: &LoadArgs, how: &LoadOptions, tally: &Tally
         clients: how.clients,
         rate_per_second: how.rate,
         body_bytes: load.size,
+        batch: how.batch,
         seconds,
         sent: total.count(),
         sent_per_second: per_second,
-        body_mib_per_second: per_second * load.size as f64 / (1024.0 * 1024.0),
+        messages_per_second,
+        body_mib_per_second: messages_per_second * load.size as f64 / (1024.0 * 1024.0),
         latency: total.summary(),
         refused: tally.refused.clone(),
         connections_lost: tally.connections_lost,
         unknown: tally.unknown,
+        unanswered: tally.unanswered,
         dead: tally.dead.clone(),
         acknowledged: tally.acknowledged,
     }
@@ -390,6 +415,9 @@ fn report_data(
     report_data.set("topic", &target.topic);
     report_data.set_brokers(brokers);
     report_data.set("connections", how.connections);
+    if how.batch > 1 {
+        report_data.set("messages in each send", how.batch);
+    }
     if how.clients > 0 {
         report_data.set("further clients, connected", how.clients);
     }
@@ -403,11 +431,13 @@ pub(super) fn queue_templates(
     broker: &Broker,
     tags: u8,
     body: &[u8],
+    batch: u16,
 ) -> Vec<SendTemplate> {
     let with_tag = |turn: u8| {
         let tag = tag(turn.into(), tags);
-        (0..broker.queues)
-            .map(move |queue| SendTemplate::new(topic, &broker.name, queue, tag.as_deref(), body))
+        (0..broker.queues).map(move |queue| {
+            SendTemplate::new(topic, &broker.name, queue, tag.as_deref(), body, batch)
+        })
     };
     (0..tags.max(1)).flat_map(with_tag).collect()
 }
@@ -455,6 +485,7 @@ impl Sender {
                 }
             }
         }
+        self.tally.lock().unanswered += self.slots.in_flight() as u64;
         let oldest = self.slots.abandon().into_iter().min();
         if let Some(silence) = self.watch.end(self.plan.stop, oldest) {
             self.tally.lock().timeline.silent(silence);

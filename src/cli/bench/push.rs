@@ -95,6 +95,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, ReportData)
     let start = Instant::now();
     *received.lock() = Received::from(start, arguments);
     let drive_by = LoadOptions {
+        batch: 1,
         connections: brokers.len(),
         window: brokers.len(),
         rate: Some(arguments.rate),

@@ -79,8 +79,8 @@ mod tests {
     fn benchmark_requests_have_valid_acl_signatures() {
         sign_as(Some(Credentials::new("ann", "secret")));
         let mut out = BytesMut::new();
-        let template = SendTemplate::new("T", "broker-a", 3, Some("T7"), b"hello");
-        for sequence in 0..2 {
+        for (sequence, count) in [(0, 1), (1, 3)] {
+            let template = SendTemplate::new("T", "broker-a", 3, Some("T7"), b"hello", count);
             template.write(&mut out, 1, 1_700_000_000_123, UniqueId { run: 1, sequence });
         }
         write_request(&mut out, 105, 0, r#""topic":"T","group":"g""#, b"body");
