@@ -16,8 +16,8 @@ def group(folder: str | None, settings: list[str], **attributes: object) -> Any:
     return measuring.running(systems.RaftmqWithMetrics, folder, extra_settings=every, **attributes)
 
 
-def admin(system: Any, line: str) -> bool:
-    command = [systems.RAFTMQ, "admin", *line.split(), "-n", system.name_servers, "-c", "RaftCluster"]
+def admin(system: Any, line: str, *more: str) -> bool:
+    command = [systems.RAFTMQ, "admin", *line.split(), *more, "-n", system.name_servers, "-c", "RaftCluster"]
     return subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode == 0
 
 

@@ -9,20 +9,29 @@ import os
 import sys
 from pathlib import Path
 
-from groups import measuring
+from groups import measuring, systems
 
 from .apache import SYSTEMS, peers, sdk
+from .archives import archived, keep, restore, storage
 from .consumers import cold, push, reads
+from .gateway_isolation import churn, isolation
 from .hardware import cores, disk
+from .membership import join, picture, sites
+from .mqtt_amqp import devices, gateways
 from .producers import access, groups, secured, sends
+from .rebalancing import rebalance
 from .scale import backlog, growth
+from .sizing import KINDS, sizes
 from .stalls import steady, timers
+from .standbys import losses, standby, switches
+from .streams import compaction, pipeline
 from .tables import write_results
 
 LOADS = {
     load.__name__: load
     for load in (sends, secured, access, groups, disk, cores, reads, cold, push, steady, timers, growth, backlog)
-    + (peers, sdk)
+    + (peers, sdk, gateways, devices, isolation, churn, join, sites, picture, switches, losses, standby)
+    + (storage, restore, archived, keep, pipeline, compaction, rebalance, sizes)
 }
 # The links to tests/benchmarks/bench are documented commands of earlier releases. Each of their parts stands for loads.
 LINKS = {
@@ -31,22 +40,43 @@ LINKS = {
     "floors": {"groups": "groups", "push": "push", "crowds": "growth", "newer": "sends reads", "secured": "access"},
     "costs": {"disk": "disk cores"},
     "loads": {"reads": "reads cold push", "growth": "growth", "cores": "cores", "steady": "steady"},
+    "gateways": {"gateways": "gateways devices"},
+    "gateway-isolation": {"delays": "isolation", "memory": "churn"},
+    "members": {"join": "join", "sites": "sites"},
+    "standby": {"switches": "switches", "losses": "losses", "latency": "standby"},
+    "storage": {"rates": "storage", "restore": "restore", "catch-up": "archived", "keep": "keep"},
+    "pipelines": {"pipeline": "pipeline", "sends": "sends", "compaction": "compaction"},
+    **{name: {name: name} for name in ("picture", "rebalance", "sizes")},
 }
-QUICK = {"rounds": 1, "seconds": 1, "steady_seconds": 2, "messages": 100_000, "kills": 1, "peer_kills": 0}
+LINK_DEFAULTS: dict[str, dict[str, object]] = {
+    "gateway-isolation": {"seconds": 8},
+    "standby": {"rounds": 10},
+    "storage": {"rounds": 3, "seconds": 2},
+    "pipelines": {"rounds": 7, "without_apache": True},
+    "picture": {"seconds": 20, "picture": systems.ROOT / "docs/failover.svg"},
+    "rebalance": {"seconds": 15},
+    "sizes": {"seconds": 30},
+}
+# What --only selects, unless it is the parts.
+LINK_ONLY = {"compare": "systems", "storage": "setups", "sizes": "kinds"}
+QUICK: dict[str, object] = {"rounds": 1, "seconds": 1, "steady_seconds": 2, "messages": 100_000, "kills": 1}
+QUICK |= {"peer_kills": 0, "count": 500, "consumers": 50, "keys": 1_000, "mib": 32, "gigabytes": 0.001, "rate": 200}
+QUICK |= {"setups": "aes|disk"}
 # The sockets of a broker and of the load generator, and as many files again for the log.
-OPEN_FILES = 20_000
+OPEN_FILES = 60_000
 
 
 def parser(command: str) -> argparse.ArgumentParser:
-    loads = "loads:\n" + "\n".join(f"  {name:8} {load.__doc__}" for name, load in LOADS.items())
+    loads = "loads:\n" + "\n".join(f"  {name:10} {load.__doc__}" for name, load in LOADS.items())
     made = argparse.ArgumentParser(description=__doc__, epilog=loads, formatter_class=argparse.RawTextHelpFormatter)
     add = made.add_argument
     add("loads", nargs="*", metavar="LOAD", help="default: all")
     add("--quick", action="store_true", help="one short, small round, which only shows that the loads run")
-    add("--rounds", type=int, default=5)
+    add("--rounds", "--losses", type=int, default=5)
     add("--seconds", type=int, default=3, help="length of one measurement")
-    add("--other", type=Path, metavar="PROGRAM", help="another build, for sends, secured, disk, reads, steady, timers")
-    add("--without-apache", "--without-peer", action="store_true")
+    add("--other", "--peer", "--against", type=Path, metavar="PROGRAM", help="another build, for the loads of rates")
+    add("--built", action="store_true", help="measure target/release/raftmq as it is")
+    add("--without-apache", "--without-peer", "--without-peers", action="store_true", help="run no other product")
     add("--folder", help="for the stores (up to 50 GiB)")
     add("--memory", default="/dev/shm", help="a tmpfs for the stores (some GiB)")
     add("--results", metavar="FILE.json", help="write the figures for `raftmq bench --report ... --beside`")
@@ -61,7 +91,20 @@ def parser(command: str) -> argparse.ArgumentParser:
     add("--kills", type=int, default=20, help="peers: how often our leader is killed")
     add("--peer-kills", type=int, default=3, help="peers: how often DLedger's leader is killed")
     add("--soak", type=int, default=0, metavar="SECONDS", help="peers: full load while our memory is watched")
-    add("--only", dest="systems" if command == "compare" else "only", help=argparse.SUPPRESS)
+    add("--count", type=int, help="churn, sizes: objects of each kind")
+    add("--kinds", default=",".join(KINDS), help="sizes: some of %(default)s")
+    add("--rate", type=int, help="losses, picture, rebalance: sends a second")
+    add("--delay-ms", type=float, help="between sites, in each direction; default: 2, and 30 to standbys")
+    add("--gigabytes", type=float, default=3, help="join: log for the new member")
+    add("--new-folder", help="join: for the new member's store, if it is not to share a disk")
+    add("--picture", metavar="FILE", help="picture: an .svg or .html file")
+    add("--setups", default="", metavar="REGEX", help="storage: of aes, sm4, archive-{in-memory,on-the-disk,in-s3}")
+    add("--mib", type=int, default=1024, help="restore, archived, keep: how much is sent")
+    add("--keys", type=int, default=1_000_000, help="compaction: keys")
+    add("--consumers", type=int, default=5_000, help="rebalance: consumers")
+    add("--nice", type=int, default=0, help="rebalance: niceness of the consumers")
+    add("--only", dest=LINK_ONLY.get(command, "only"), help=argparse.SUPPRESS)
+    made.set_defaults(**LINK_DEFAULTS.get(command, {}))
     return made
 
 
@@ -71,13 +114,16 @@ def main() -> None:
     if arguments.parse_args().quick:
         arguments.set_defaults(**QUICK)
     options = arguments.parse_args()
+    if command == "picture" and options.loads:
+        options.picture = options.loads.pop()
     parts = LINKS.get(command, {name: name for name in LOADS})
     chosen = options.only.split(",") if vars(options).get("only") else options.loads or list(parts)
-    for names, known in ((chosen, parts), (options.systems.split(","), SYSTEMS)):
+    for names, known in ((chosen, parts), (options.systems.split(","), SYSTEMS), (options.kinds.split(","), KINDS)):
         if unknown := [name for name in names if name not in known]:
             arguments.error(f"{unknown[0]} is not one of: {', '.join(known)}")
     measuring.allow_open_files(OPEN_FILES)
-    measuring.build([])
+    if not options.built:
+        measuring.build([])
     print(f"{os.cpu_count()} cores, shared with the load generator; {options.rounds} rounds of {options.seconds} s.\n")
     if options.quick:
         print("The figures of a quick run mean nothing.\n")

@@ -96,12 +96,29 @@ def with_retention(options: Namespace, program: Path, kept_bytes: int = 0) -> It
         yield system
 
 
+def has_peer(options: Namespace, program: str) -> bool:
+    """Whether another product takes part."""
+    if options.without_apache:
+        return False
+    if not (found := shutil.which(program)):
+        print(f"{program} is not installed, so this load runs without it.\n")
+    return bool(found)
+
+
+@contextmanager
+def compiled(folder: str | None, name: str) -> Iterator[Path]:
+    """A Rust program of the benchmark, in a temporary folder that it may use."""
+    with tempfile.TemporaryDirectory(dir=folder) as own:
+        program = Path(own, name)
+        subprocess.run(["rustc", "-O", "--edition=2024", "-o", program, systems.HERE / f"{name}.rs"], check=True)
+        yield program
+
+
 @contextmanager
 def bare_log(folder: str | None) -> Iterator[Any]:
-    with tempfile.TemporaryDirectory(dir=folder) as own:
-        program, port = Path(own, "bare_log"), systems.free_ports(1)[0]
-        subprocess.run(["rustc", "-O", "--edition=2024", "-o", program, systems.HERE / "bare_log.rs"], check=True)
-        with subprocess.Popen([program, own, str(port)], stdout=subprocess.PIPE) as process:
+    with compiled(folder, "bare_log") as program:
+        port = systems.free_ports(1)[0]
+        with subprocess.Popen([program, program.parent, str(port)], stdout=subprocess.PIPE) as process:
             try:
                 assert process.stdout and process.stdout.readline() == b"ready\n"
                 yield SimpleNamespace(name_servers=f"127.0.0.1:{port}")

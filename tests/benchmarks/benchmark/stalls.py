@@ -14,7 +14,7 @@ from wire import GET_MAX_OFFSET, GET_MIN_OFFSET, QUEUES, SEND_MESSAGE_V2, Wire, 
 
 from .clients import FULL_WINDOW, produce, scaled, send, send_figures
 from .setups import OTHER, bare_log, builds, start, with_retention
-from .tables import FAILED, P99, RATE, Figure, Figures, Ratio, Rounds, Table, alternate
+from .tables import FAILED, LONGEST, P99, RATE, Figure, Figures, Ratio, Rounds, Table, alternate
 
 STEADY_SHARE = 0.7
 STEADY_KEPT_BYTES = 12 << 30
@@ -29,7 +29,7 @@ def stored(wire: Wire, topic: str) -> int:
 def at_rate(system: Any, rate: int, seconds: int) -> tuple[int, Figures]:
     """The number of acknowledged sends, and their latencies."""
     report = produce(system, seconds, "-t", "Steady", "-r", str(rate))
-    tail = {Figure("p99.9", "ms"): report["latency"]["p999_ms"], Figure("longest", "ms"): report["latency"]["max_ms"]}
+    tail = {Figure("p99.9", "ms"): report["latency"]["p999_ms"], LONGEST: report["latency"]["max_ms"]}
     return report["sent"], send_figures(report) | tail
 
 

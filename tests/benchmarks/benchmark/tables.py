@@ -17,6 +17,7 @@ class Figure(NamedTuple):
 
 RATE, P50, P99 = Figure("rate", "k/s"), Figure("p50", "ms"), Figure("p99", "ms")
 FAILED, MISSING, MEMORY = Figure("failed", ""), Figure("not delivered", ""), Figure("private memory", "MiB")
+LONGEST, TIME = Figure("longest", "ms"), Figure("time", "s")
 # A table with more figures has a row for each figure instead of a column.
 COLUMNS_MAX = 13
 
