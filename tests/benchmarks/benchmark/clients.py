@@ -15,14 +15,17 @@ DELIVERY_P50, DELIVERY_P99 = Figure("to the consumer, p50", "ms"), Figure("to th
 FULL_WINDOW = ("-w", "1024")
 
 
+def process_us(pid: int) -> list[float]:
+    """The user time and the kernel time that a process has used so far."""
+    stat = Path(f"/proc/{pid}/stat").read_text()
+    return [int(ticks) * 1e6 / os.sysconf("SC_CLK_TCK") for ticks in stat.rsplit(")")[-1].split()[11:13]]
+
+
 def processor_us(system: Any) -> Figures:
     """The processor time that a group of three has used so far. Empty for any other system."""
     if not isinstance(system, systems.Raftmq) or len(system.ports) != 3:
         return {}
-    members = []
-    for member in range(3):
-        stat = Path("/proc", str(system.processes[f"broker-n{member}"].pid), "stat").read_text()
-        members.append([int(ticks) * 1e6 / os.sysconf("SC_CLK_TCK") for ticks in stat.rsplit(")")[-1].split()[11:13]])
+    members = [process_us(system.processes[f"broker-n{member}"].pid) for member in range(3)]
     user, kernel = members.pop(system.leading_member)
     return {LEADER_USER: user, LEADER_KERNEL: kernel, FOLLOWER: sum(map(sum, members)) / len(members)}
 

@@ -16,6 +16,7 @@ from .archives import archived, keep, restore, storage
 from .consumers import cold, push, reads
 from .gateway_isolation import churn, isolation
 from .hardware import cores, disk
+from .java_clients import java
 from .membership import join, picture, sites
 from .mqtt_amqp import devices, gateways
 from .producers import access, groups, secured, sends
@@ -30,7 +31,7 @@ from .tables import write_results
 LOADS = {
     load.__name__: load
     for load in (sends, secured, access, groups, disk, cores, reads, cold, push, steady, timers, growth, backlog)
-    + (peers, sdk, gateways, devices, isolation, churn, join, sites, picture, switches, losses, standby)
+    + (java, peers, sdk, gateways, devices, isolation, churn, join, sites, picture, switches, losses, standby)
     + (storage, restore, archived, keep, pipeline, compaction, rebalance, sizes)
 }
 # The links to tests/benchmarks/bench are documented commands of earlier releases. Each of their parts stands for loads.
@@ -61,7 +62,7 @@ LINK_DEFAULTS: dict[str, dict[str, object]] = {
 LINK_ONLY = {"compare": "systems", "storage": "setups", "sizes": "kinds"}
 QUICK: dict[str, object] = {"rounds": 1, "seconds": 1, "steady_seconds": 2, "messages": 100_000, "kills": 1}
 QUICK |= {"peer_kills": 0, "count": 500, "consumers": 50, "keys": 1_000, "mib": 32, "gigabytes": 0.001, "rate": 200}
-QUICK |= {"setups": "aes|disk"}
+QUICK |= {"setups": "aes|disk", "warm_up": 0}
 # The sockets of a broker and of the load generator, and as many files again for the log.
 OPEN_FILES = 60_000
 
@@ -91,6 +92,8 @@ def parser(command: str) -> argparse.ArgumentParser:
     add("--kills", type=int, default=20, help="peers: how often our leader is killed")
     add("--peer-kills", type=int, default=3, help="peers: how often DLedger's leader is killed")
     add("--soak", type=int, default=0, metavar="SECONDS", help="peers: full load while our memory is watched")
+    add("--warm-up", type=int, default=300, metavar="SECONDS", help="java: Kafka's warm-up")
+    add("--chart", type=Path, metavar="FILE.svg", help="java: draw the rates")
     add("--count", type=int, help="churn, sizes: objects of each kind")
     add("--kinds", default=",".join(KINDS), help="sizes: some of %(default)s")
     add("--rate", type=int, help="losses, picture, rebalance: sends a second")

@@ -2,7 +2,7 @@
 
 import os
 from argparse import Namespace
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -58,8 +58,16 @@ def evict(system: Any, pattern: str = "*") -> None:
     files = [path for path in system.folder.glob(f"store-n*/**/{pattern}") if path.is_file()]
     assert files, f"no {pattern} in {system.folder}"
     for file in files:
-        with file.open("rb") as opened:
+        # A running server may have deleted it.
+        with suppress(FileNotFoundError), file.open("rb") as opened:
             os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def restart_cold(system: Any) -> None:
+    stop_and_evict(system)
+    system.start_members()
+    # A start reads the last segment.
+    evict(system, "[0-9]" * 20)
 
 
 def cold_read(system: Any, tags: str) -> Figures:
@@ -67,10 +75,7 @@ def cold_read(system: Any, tags: str) -> Figures:
         leader = system.processes[f"broker-n{system.leading_member}"]
         return int(Path(f"/proc/{leader.pid}/io").read_text().partition("read_bytes:")[2].split()[0]) / 1e6
 
-    stop_and_evict(system)
-    system.start_members()
-    # A start reads the last segment.
-    evict(system, "[0-9]" * 20)
+    restart_cold(system)
     before_mb = read_mb()
     return read(system, TOPIC, "--subscription", tags) | {Figure("from the disk", "MB"): read_mb() - before_mb}
 
