@@ -19,7 +19,7 @@ from .hardware import cores, disk
 from .java_clients import java
 from .membership import join, picture, sites
 from .mqtt_amqp import devices, gateways
-from .producers import access, groups, secured, sends
+from .producers import access, features, groups, secured, sends
 from .rebalancing import rebalance
 from .scale import backlog, growth
 from .sizing import KINDS, sizes
@@ -32,7 +32,7 @@ LOADS = {
     load.__name__: load
     for load in (sends, secured, access, groups, disk, cores, reads, cold, push, steady, timers, growth, backlog)
     + (java, peers, sdk, gateways, devices, isolation, churn, join, sites, picture, switches, losses, standby)
-    + (storage, restore, archived, keep, pipeline, compaction, rebalance, sizes)
+    + (features, storage, restore, archived, keep, pipeline, compaction, rebalance, sizes)
 }
 # The links to tests/benchmarks/bench are documented commands of earlier releases. Each of their parts stands for loads.
 LINKS = {

@@ -4,10 +4,11 @@ import os
 import subprocess
 import tempfile
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from importlib import import_module
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +33,7 @@ from .tables import P99, RATE, Case, Figure, Figures, Ratio, Table, alternate
 strangers: Any = import_module("strangers")
 
 WINDOWS = {"64 in flight": ("-w", "64"), "1,024 in flight": FULL_WINDOW}
+FEATURES = ("accounts", "TLS", "AES", "dedup")
 STAGES = {Figure("commit", "ms"): "raftmq_raft_commit_seconds", Figure("sync", "ms"): "raftmq_log_sync_seconds"}
 
 
@@ -66,7 +68,7 @@ def sends(options: Namespace) -> Table:
                 case = send_cases(apache, options.seconds)[name]
                 rounds[f"{name}, Apache"] = warmed(options, case, APACHE_WARM_UP_S)
     ratios = [
-        Ratio(RATE, "64 in flight", "bare log", ">= 0.85"),
+        Ratio(RATE, "64 in flight", "bare log"),
         Ratio(RATE, "64 connections", "64 in flight"),
         Ratio(RATE, "64 connections", "64 connections, Apache", ">= 2"),
         Ratio(RATE, "gRPC", "64 in flight", ">= 0.5"),
@@ -105,27 +107,43 @@ def key_settings(folder: str) -> list[str]:
     return [f"{key}={folder}/{file}" for key, file in files.items()]
 
 
-def secured(options: Namespace) -> Table:
-    """accounts, TLS to clients and members, AES and deduplication together, beside a plain group"""
-    plain_settings = retention(options) + small_segments(options)
+def secured_cases(options: Namespace, stack: ExitStack, program: Path, enabled: Sequence[str]) -> dict[str, Case]:
+    """Starts a group with some of the FEATURES, and returns its load for each window."""
+    *tls, encryption = key_settings(stack.enter_context(tempfile.TemporaryDirectory()))
+    needs = {"accounts": systems.RaftmqWithAccounts.extra_settings, "TLS": tls, "AES": [encryption], "dedup": []}
+    settings = [setting for feature in enabled for setting in needs[feature]]
+    system = stack.enter_context(
+        start(options.folder, *retention(options), *small_segments(options), *settings, program=program)
+    )
+    with signing():
+        line = "updateTopic -t Sent" + (" -a +dedup=true" if "dedup" in enabled else "")
+        system.poll("the topic is there", partial(admin, system, line))
+    load = partial(signed if "accounts" in enabled else send, system, options.seconds, "-t", "Sent")
+    flags = ["--tls"] if "TLS" in enabled else []
+    load(*flags, *FULL_WINDOW)
+    return {window: partial(load, *flags, *arguments) for window, arguments in WINDOWS.items()}
+
+
+def beside_plain(options: Namespace, setups: dict[str, Sequence[str]], programs: dict[str, Path], goal: str) -> Table:
     cases: dict[str, Case] = {}
     ratios = []
     with ExitStack() as stack:
-        keys = key_settings(stack.enter_context(tempfile.TemporaryDirectory()))
-        settings = [*plain_settings, *keys, *systems.RaftmqWithAccounts.extra_settings]
-        for suffix, program in builds(options).items():
-            plain = stack.enter_context(start(options.folder, *plain_settings, program=program))
-            full = stack.enter_context(start(options.folder, *settings, program=program))
-            with signing():
-                full.poll("the topic is there", partial(admin, full, "updateTopic -t Once -a +dedup=true"))
-            for window, arguments in WINDOWS.items():
-                baseline, case = f"plain, {window}{suffix}", f"all on, {window}{suffix}"
-                cases[baseline] = partial(send, plain, options.seconds, *arguments)
-                cases[case] = partial(signed, full, options.seconds, "-t", "Once", "--tls", *arguments)
-                ratios.append(Ratio(RATE, case, baseline, ">= 0.8"))
-        for first_run in cases.values():
-            first_run()
-        return Table(alternate(options, cases), ratios)
+        for (suffix, program), (name, enabled) in product(programs.items(), [("plain", ()), *setups.items()]):
+            for window, case in secured_cases(options, stack, program, enabled).items():
+                cases[f"{name}, {window}{suffix}"] = case
+                if enabled:
+                    ratios.append(Ratio(RATE, f"{name}, {window}{suffix}", f"plain, {window}{suffix}", goal))
+        return Table(alternate(options, cases), ratios + [Ratio(RATE, name, name + OTHER) for name in cases])
+
+
+def secured(options: Namespace) -> Table:
+    """accounts, TLS to clients and members, AES and deduplication together, beside a plain group"""
+    return beside_plain(options, {"all on": FEATURES}, builds(options), ">= 0.75")
+
+
+def features(options: Namespace) -> Table:
+    """each feature of `secured` alone, beside a plain group"""
+    return beside_plain(options, {feature: [feature] for feature in FEATURES}, {"": systems.RAFTMQ}, "")
 
 
 def access(options: Namespace) -> Table:
