@@ -83,17 +83,42 @@ fn rust_files_have_a_header_a_bounded_size_and_no_forbidden_text() {
     assert!(problems.is_empty(), "\n{problems}");
 }
 
+/// Whether the file exists that a page links to, and the heading if the link names one.
+fn link_resolves(page: &Path, target: &str) -> bool {
+    let Some((file, anchor)) = target.split_once('#') else {
+        return page.with_file_name(target).exists();
+    };
+    let file = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
+    let text = fs::read_to_string(file).unwrap_or_default().to_lowercase();
+    text.lines().filter(|line| line.starts_with('#')).any(|heading| {
+        let words = heading.replace(|it: char| !it.is_alphanumeric() && !" -_".contains(it), "");
+        words.trim().replace(' ', "-") == anchor
+    })
+}
+
 #[test]
-fn markdown_links_lead_to_existing_files() {
+fn each_alert_rule_links_to_its_runbook() {
+    let rules = fs::read_to_string(root().join("conf/alerts.yml")).unwrap();
+    let rules = Vec::from_iter(rules.split("- alert: ").skip(1));
+    assert!(!rules.is_empty());
+    for rule in rules {
+        let runbook = format!("docs/alerts.md#{}", rule.lines().next().unwrap().to_lowercase());
+        assert!(
+            rule.contains(&runbook) && link_resolves(&root().join("README.md"), &runbook),
+            "{runbook}"
+        );
+    }
+}
+
+#[test]
+fn markdown_links_lead_to_existing_files_and_headings() {
     let root = root();
     let mut problems = String::new();
     for path in files_below(&root, "md") {
         let text = fs::read_to_string(&path).unwrap();
         for target in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-            let file = target.split('#').next().unwrap();
-            let elsewhere = file.is_empty() || file.contains("://");
-            if !elsewhere && !path.parent().unwrap().join(file).exists() {
-                writeln!(problems, "{}: no {file}", path.display()).unwrap();
+            if !target.contains("://") && !link_resolves(&path, target) {
+                writeln!(problems, "{}: no {target}", path.display()).unwrap();
             }
         }
     }
