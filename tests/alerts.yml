@@ -104,144 +104,144 @@ tests:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "No standby of a has the last 10 seconds of its log."
-              runbook: "docs/alerts.md#raftmqstandbybehind"
+              runbook: "docs/operate/alerts.md#raftmqstandbybehind"
       - alertname: RaftmqNoLeader
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "a has no leader, and refuses sends."
-              runbook: "docs/alerts.md#raftmqnoleader"
+              runbook: "docs/operate/alerts.md#raftmqnoleader"
       - alertname: RaftmqMemberUnreachable
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a", peer: "n1"}
             exp_annotations:
               summary: "a does not reach its member n1."
-              runbook: "docs/alerts.md#raftmqmemberunreachable"
+              runbook: "docs/operate/alerts.md#raftmqmemberunreachable"
       - alertname: RaftmqGroupGone
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "No member of a reports metrics."
-              runbook: "docs/alerts.md#raftmqgroupgone"
+              runbook: "docs/operate/alerts.md#raftmqgroupgone"
       - alertname: RaftmqMemberRecovering
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a", member: "n0"}
             exp_annotations:
               summary: "n0 of a does not vote."
-              runbook: "docs/alerts.md#raftmqmemberrecovering"
+              runbook: "docs/operate/alerts.md#raftmqmemberrecovering"
       - alertname: RaftmqMemberStalled
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: C, node_id: a, member: n0}
             exp_annotations:
               summary: "n0 of a stores or applies nothing."
-              runbook: "docs/alerts.md#raftmqmemberstalled"
+              runbook: "docs/operate/alerts.md#raftmqmemberstalled"
       - alertname: RaftmqGroupAddressFailing
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: C, node_id: a, member: n0}
             exp_annotations:
               summary: "n0 of a does not find its group at groupAddress."
-              runbook: "docs/alerts.md#raftmqgroupaddressfailing"
+              runbook: "docs/operate/alerts.md#raftmqgroupaddressfailing"
       - alertname: RaftmqFollowerBehind
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a", peer: "n1"}
             exp_annotations:
               summary: "n1 of a is far behind its leader."
-              runbook: "docs/alerts.md#raftmqfollowerbehind"
+              runbook: "docs/operate/alerts.md#raftmqfollowerbehind"
       - alertname: RaftmqLeaderChangesOften
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "a has changed its leader more than five times in 15 minutes."
-              runbook: "docs/alerts.md#raftmqleaderchangesoften"
+              runbook: "docs/operate/alerts.md#raftmqleaderchangesoften"
       - alertname: RaftmqDiskFilling
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a", instance: "h:5557"}
             exp_annotations:
               summary: "The disk of h:5557 is 80 % full."
-              runbook: "docs/alerts.md#raftmqdiskfilling"
+              runbook: "docs/operate/alerts.md#raftmqdiskfilling"
       - alertname: RaftmqDiskFull
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: "C", node_id: "a", instance: "h:5557"}
             exp_annotations:
               summary: "The disk of h:5557 is so full that sends are refused."
-              runbook: "docs/alerts.md#raftmqdiskfull"
+              runbook: "docs/operate/alerts.md#raftmqdiskfull"
       - alertname: RaftmqSlowSyncs
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a", member: "n0"}
             exp_annotations:
               summary: "Syncs of n0 of a take more than half a second."
-              runbook: "docs/alerts.md#raftmqslowsyncs"
+              runbook: "docs/operate/alerts.md#raftmqslowsyncs"
       - alertname: RaftmqClockWrong
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a", member: "n0"}
             exp_annotations:
               summary: "The clock of n0 of a is more than 2 s off."
-              runbook: "docs/alerts.md#raftmqclockwrong"
+              runbook: "docs/operate/alerts.md#raftmqclockwrong"
       - alertname: RaftmqSendsRefused
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "a keeps refusing sends."
-              runbook: "docs/alerts.md#raftmqsendsrefused"
+              runbook: "docs/operate/alerts.md#raftmqsendsrefused"
       - alertname: RaftmqClientsRefused
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "a has no room for more clients."
-              runbook: "docs/alerts.md#raftmqclientsrefused"
+              runbook: "docs/operate/alerts.md#raftmqclientsrefused"
       - alertname: RaftmqConsumerBehind
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", consumer_group: "g", topic: "T"}
             exp_annotations:
               summary: "g has a message of T waiting for ten minutes."
-              runbook: "docs/alerts.md#raftmqconsumerbehind"
+              runbook: "docs/operate/alerts.md#raftmqconsumerbehind"
       - alertname: RaftmqDeadLetters
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", consumer_group: "g"}
             exp_annotations:
               summary: "g has given messages up."
-              runbook: "docs/alerts.md#raftmqdeadletters"
+              runbook: "docs/operate/alerts.md#raftmqdeadletters"
       - alertname: RaftmqArchiveBehind
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "The archive of a is more than five minutes behind."
-              runbook: "docs/alerts.md#raftmqarchivebehind"
+              runbook: "docs/operate/alerts.md#raftmqarchivebehind"
       - alertname: RaftmqArchiveUnreported
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "b"}
             exp_annotations:
               summary: "No member of b writes its archive."
-              runbook: "docs/alerts.md#raftmqarchiveunreported"
+              runbook: "docs/operate/alerts.md#raftmqarchiveunreported"
       - alertname: RaftmqArchiveDamaged
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "The archive of a has lost objects."
-              runbook: "docs/alerts.md#raftmqarchivedamaged"
+              runbook: "docs/operate/alerts.md#raftmqarchivedamaged"
       - alertname: RaftmqEarlyRemoval
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
             exp_annotations:
               summary: "a has deleted messages before their time. auditLog names the consumer groups."
-              runbook: "docs/alerts.md#raftmqearlyremoval"
+              runbook: "docs/operate/alerts.md#raftmqearlyremoval"

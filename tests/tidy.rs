@@ -102,7 +102,8 @@ fn each_alert_rule_links_to_its_runbook() {
     let rules = Vec::from_iter(rules.split("- alert: ").skip(1));
     assert!(!rules.is_empty());
     for rule in rules {
-        let runbook = format!("docs/alerts.md#{}", rule.lines().next().unwrap().to_lowercase());
+        let runbook =
+            format!("docs/operate/alerts.md#{}", rule.lines().next().unwrap().to_lowercase());
         assert!(
             rule.contains(&runbook) && link_resolves(&root().join("README.md"), &runbook),
             "{runbook}"

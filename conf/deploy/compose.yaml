@@ -4,7 +4,7 @@
 #   docker compose -f conf/deploy/compose.yaml exec namesrv raftmq admin clusterList -n 127.0.0.1:9876
 # Clients use the name server 127.0.0.1:9876, or 127.0.0.1:8081 if they speak gRPC. For clients on
 # other machines or in containers, set RAFTMQ_ADDRESS to an IPv4 address of this machine. Switch
-# accounts on first (docs/security.md): ports that Docker publishes bypass most firewall rules.
+# accounts on first (docs/deploy/security.md): ports that Docker publishes bypass most firewall rules.
 
 name: raftmq
 
@@ -77,7 +77,7 @@ services:
     configs: [{source: broker-2, target: /etc/raftmq/broker.conf}]
     volumes: ["broker-2:/var/lib/raftmq"]
 
-  # With `--profile five` these two start too, and wait for addMember (docs/members.md).
+  # With `--profile five` these two start too, and wait for addMember (docs/operate/members.md).
   broker-3:
     <<: *broker
     profiles: [five]

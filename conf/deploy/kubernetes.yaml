@@ -215,7 +215,7 @@ kind: StatefulSet
 metadata: {name: raftmq-broker, namespace: raftmq}
 spec:
   serviceName: raftmq-broker
-  # Raise this number before addMember, and lower it after removeMember (docs/members.md).
+  # Raise this number before addMember, and lower it after removeMember (docs/operate/members.md).
   replicas: 3
   # One after the other would never begin: the first is ready only when there is a majority.
   podManagementPolicy: Parallel

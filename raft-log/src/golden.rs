@@ -1,4 +1,4 @@
-//! The stored formats, byte by byte, as `docs/log-format.md` shows them. A test that fails here means
+//! The stored formats, byte by byte, as `docs/understand/log-format.md` shows them. A test that fails here means
 //! that existing logs cannot be read any more, or that the page is wrong.
 #![allow(clippy::unwrap_used)]
 
@@ -12,7 +12,7 @@ use crate::files::snapshot::BoundarySnapshot;
 use crate::options::LogOptions;
 use crate::types::{Boundary, LogIndex, Position, Term};
 
-const PAGE: &str = include_str!("../../docs/log-format.md");
+const PAGE: &str = include_str!("../../docs/understand/log-format.md");
 
 /// Returns the bytes of the first code block after `caption` in the documentation page.
 fn documented(caption: &str) -> Vec<u8> {

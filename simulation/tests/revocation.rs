@@ -1,5 +1,5 @@
 //! A user is deleted while one member cannot learn of the deletion. That member must stop serving the user within the
-//! time documented in docs/security.md, and must not resume after a restart.
+//! time documented in docs/deploy/security.md, and must not resume after a restart.
 
 use std::time::Duration;
 

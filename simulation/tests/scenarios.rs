@@ -67,7 +67,7 @@ fn a_killed_leader_pauses_sends_for_a_tenth_of_a_second_at_most() {
 #[test]
 #[allow(clippy::disallowed_methods, reason = "these files belong to no run")]
 fn the_documented_chaos_scenario_passes_but_fails_with_a_long_election_timeout() {
-    let manual = include_str!("../../docs/chaos.md");
+    let manual = include_str!("../../docs/applications/chaos.md");
     let text = manual.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
     let path = |name: &str| format!("{}/{name}", env!("CARGO_TARGET_TMPDIR"));
     std::fs::write(path("my-outage.toml"), text).unwrap();

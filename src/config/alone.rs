@@ -78,8 +78,8 @@ fn refuse_follower(properties: &Properties) -> Result<(), Problem> {
             key,
             value,
             "the members of a group elect their leader, and this file names no group",
-            "follow docs/master-slave.md: import the master's store into three members, or join a running master with \
-             an empty directory and addMember",
+            "follow docs/start/master-slave.md: import the master's store into three members, or join a running \
+             master with an empty directory and addMember",
         )),
     }
 }

@@ -145,12 +145,12 @@ settings_with_tls! {
         [Group] gateway_state_bytes_max: usize = "gatewayStateBytesMax", "268435456", "bytes", Between(0, i64::MAX),
             "Memory limit for MQTT sessions, subscriptions and retained messages. The same limit applies separately to \
              AMQP exchanges, queues and bindings. Above it, a further quarter is reserved for users who hold little. \
-             The leader also holds decoded forms; see docs/limits.md.";
+             The leader also holds decoded forms; see docs/deploy/limits.md.";
     }
 
     "Access" => {
         [Equal] authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
-            "Whether clients and tools have to sign their requests as a user: see docs/security.md. Set \
+            "Whether clients and tools have to sign their requests as a user: see docs/deploy/security.md. Set \
              innerClientAuthenticationCredentials on all brokers and name servers first.";
         [Equal] authorization_enabled: bool = "authorizationEnabled", "false", "", Any,
             "Whether users are restricted to their permissions. Super users may do everything.";

@@ -195,7 +195,7 @@ fn check_mode(config: &BrokerConfig, properties: &Properties) -> Result<(), Prob
             "enableControllerMode",
             true,
             "the group elects its leader itself",
-            "remove the key and the controller's address; docs/master-slave.md has the steps",
+            "remove the key and the controller's address; docs/start/master-slave.md has the steps",
         ));
     }
     Ok(())

@@ -75,8 +75,8 @@ settings_with_tls! {
 
     "Access" => {
         authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
-            "Whether clients, tools and brokers have to sign their requests: see docs/security.md. Users and their \
-             permissions come from the brokers.";
+            "Whether clients, tools and brokers have to sign their requests: see docs/deploy/security.md. \
+             Users and their permissions come from the brokers.";
         init_authentication_user: Option<Credentials> = "initAuthenticationUser", "", "", Any,
             "The initial super user, the same as in the brokers' files.";
         inner_client_authentication_credentials: Option<Credentials> =

@@ -338,7 +338,7 @@ fn a_config_without_dledger_keys_yields_a_single_node_group() {
         ("dLegerSelfId=n0", "dLegerGroup is missing"),
         ("enableDLegerCommitLog=true", "dLegerGroup is missing"),
         ("brokerRole=SLAVE", "brokerRole=SLAVE does not fit the other settings"),
-        ("brokerId=1", "docs/master-slave.md"),
+        ("brokerId=1", "docs/start/master-slave.md"),
     ];
     for (line, expected) in cases {
         let error = refused(line).to_string();

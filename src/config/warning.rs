@@ -130,7 +130,7 @@ impl Warning {
             Warning::Alone => warn!(
                 origin,
                 "no Raft group is named: this broker is a group of one, and nothing is replicated. \
-                 docs/master-slave.md leads to a group of three with the data kept"
+                 docs/start/master-slave.md leads to a group of three with the data kept"
             ),
             Warning::CountsAs { key, value, counts_as } => {
                 warn!(origin, key, value, counts_as, "invalid value replaced, as in RocketMQ");

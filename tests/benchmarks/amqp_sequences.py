@@ -1,7 +1,7 @@
 """Drawn sequences of AMQP methods. The peer gets one method after the other, and raftmq each burst at once.
 
 Each queue has its own channel, so that delivery tags do not depend on the order between queues. The draw avoids
-most differences that docs/amqp.md lists, and notes the bursts that meet the others."""
+most differences that docs/applications/amqp.md lists, and notes the bursts that meet the others."""
 
 import struct
 from collections import defaultdict

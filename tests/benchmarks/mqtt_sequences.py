@@ -8,7 +8,7 @@ from typing import Any
 
 from gateway_wire import Mqtt, packet
 
-# As raftmq does, and as the standard allows: see docs/mqtt.md.
+# As raftmq does, and as the standard allows: see docs/applications/mqtt.md.
 PEER_SETTINGS = "allow_duplicate_messages true\nqueue_qos0_messages true\n"
 TOPICS = ["a", "b", "a/b", "a/", "a/b/c"]
 FILTERS = [*TOPICS, "#", "+", "a/#", "a/+", "+/b"]

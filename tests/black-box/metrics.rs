@@ -222,7 +222,7 @@ fn expressions(value: &Value, found: &mut Vec<String>) {
 fn the_manual_lists_what_is_exported(page: &str) {
     let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let exported: BTreeSet<(&str, &str)> = types.collect();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/operate/metrics.md");
     let manual = std::fs::read_to_string(path).unwrap();
     let rows = manual.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
@@ -231,7 +231,10 @@ fn the_manual_lists_what_is_exported(page: &str) {
     let is_metric = |name: &str| name.starts_with("raftmq_") || name.starts_with("rocketmq_");
     let listed: BTreeSet<(&str, &str)> = rows.filter(|(name, _)| is_metric(name)).collect();
     let differing: Vec<_> = exported.symmetric_difference(&listed).collect();
-    assert!(differing.is_empty(), "only exported, or only in docs/metrics.md: {differing:?}");
+    assert!(
+        differing.is_empty(),
+        "only exported, or only in docs/operate/metrics.md: {differing:?}"
+    );
 }
 
 fn the_board_names_what_is_exported(page: &str) {

@@ -1,4 +1,4 @@
-//! A second site follows as standbys. The procedures are those of `docs/standby.md`.
+//! A second site follows as standbys. The procedures are those of `docs/recover/standby.md`.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-// What each kind of object may answer, as docs/guarantees.md promises it. Client.java says what the numbers mean.
+// What each kind of object may answer, as docs/start/guarantees.md promises it. Client.java says what the numbers mean.
 //
 // A call with an unknown outcome always takes effect here. It has no end, so Porcupine can put it after all others.
 

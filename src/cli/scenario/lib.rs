@@ -65,7 +65,7 @@ pub struct Fault {
     pub line: usize,
 }
 
-/// What a fault does. `docs/chaos.md` describes each.
+/// What a fault does. `docs/applications/chaos.md` describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {

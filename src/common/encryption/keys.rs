@@ -405,7 +405,7 @@ mod tests {
         }
     }
 
-    /// The expected bytes are from OpenSSL, by the description in docs/log-format.md.
+    /// The expected bytes are from OpenSSL, by the description in docs/understand/log-format.md.
     #[test]
     fn the_ciphertext_matches_the_openssl_test_vector() {
         let keys = keys(&line(1), &[]);

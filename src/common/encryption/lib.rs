@@ -1,6 +1,6 @@
 //! Encryption at rest: master keys, and the envelope in which entries, snapshots and checkpoints are stored.
 //!
-//! This crate does no I/O and generates no random numbers. `docs/log-format.md` specifies the format.
+//! This crate does no I/O and generates no random numbers. `docs/understand/log-format.md` specifies the format.
 //!
 //! This crate is internal to raftmq: any release may change it.
 

@@ -134,7 +134,7 @@ pub fn log_if_unauthenticated(config: &BrokerConfig, access: &AccessControl) {
         tracing::info!(
             bind_address = %config.bind_address,
             "clients need no account: whoever reaches this broker may read and change everything; see \
-             docs/security.md"
+             docs/deploy/security.md"
         );
     }
 }

@@ -1,4 +1,4 @@
-"""What clients, topics, queues, groups and a backlog cost a broker. See docs/limits.md.
+"""What clients, topics, queues, groups and a backlog cost a broker. See docs/deploy/limits.md.
 
 Memory is private memory (RssAnon) of the member of a group of three that has most of it. A cost is measured by
 many of a kind; what a machine carries is calculated: half of its memory, less what an idle broker and its

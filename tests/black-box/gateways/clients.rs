@@ -107,8 +107,13 @@ fn the_mqtt_and_amqp_doc_examples_print_the_documented_output() {
     await_gateways(&cluster, ROOT);
     let (python, follower) = (home.join("venv/bin/python"), follower(&cluster));
     for (page, language, program, (usual, own)) in [
-        ("mqtt.md", "sh", Path::new("sh"), ("1883", cluster.mqtt_addresses()[follower])),
-        ("amqp.md", "python", &python, ("5672", cluster.amqp_addresses()[follower])),
+        (
+            "applications/mqtt.md",
+            "sh",
+            Path::new("sh"),
+            ("1883", cluster.mqtt_addresses()[follower]),
+        ),
+        ("applications/amqp.md", "python", &python, ("5672", cluster.amqp_addresses()[follower])),
     ] {
         let example = block(page, language).replace(usual, &own.port().to_string());
         let output =

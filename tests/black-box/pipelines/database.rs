@@ -1,4 +1,4 @@
-//! A PostgreSQL server on loopback, with the tables of docs/exactly-once.md.
+//! A PostgreSQL server on loopback, with the tables of docs/applications/exactly-once.md.
 
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::os::unix::process::CommandExt as _;
@@ -44,7 +44,7 @@ impl Database {
         server.args(["-c", "idle_in_transaction_session_timeout=2s"]);
         let server = Process::spawn("postgres", server, &directory.path().join("postgres.log"));
         let database = Database { server, programs, ports, _directory: directory };
-        let page = include_str!("../../../docs/exactly-once.md");
+        let page = include_str!("../../../docs/applications/exactly-once.md");
         let tables = page.split("```sql").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
         poll::until("the tables are created", LIMIT, || database.query(tables));
         database

@@ -39,7 +39,7 @@ fn stock_consumer_misses_nothing_in_the_runbooks_for_a_drill_a_lost_site_and_a_r
         let (east, west) = (site.cluster.raft_address(at).to_string(), site.free_address());
         site.names.extend([(format!("east{at}:40911"), east), (format!("west{at}:40911"), west)]);
     }
-    let [lines, add] = blocks("standby.md", "Add standbys");
+    let [lines, add] = blocks("recover/standby.md", "Add standbys");
     let mut west =
         WEST.map(|name| site.start_another(name, &lines.replace("=n3", &format!("={name}"))));
     site.run(&add);
@@ -53,7 +53,7 @@ fn stock_consumer_misses_nothing_in_the_runbooks_for_a_drill_a_lost_site_and_a_r
     west.iter_mut().for_each(Process::kill);
     site.run("rm -r store-n0 store-n1 store-n2 n3 n4 n5");
     std::fs::rename(&away, &archive).unwrap();
-    let [restore, add] = blocks("backup.md", "# Restore");
+    let [restore, add] = blocks("recover/backup.md", "# Restore");
     site.run(&restore.replace("n0.conf", "broker-n0.conf"));
     site.cluster.restart_all(&[1, 2, 0]);
     site.cluster.await_leader(None);
@@ -66,7 +66,7 @@ fn stock_consumer_misses_nothing_in_the_runbooks_for_a_drill_a_lost_site_and_a_r
 
 /// The drill's file has a `groupAddress` that leads to the real group.
 fn rehearse(site: &mut Site, standby: &mut Process) -> [Process; 2] {
-    let [recover] = blocks("standby.md", "Rehearse");
+    let [recover] = blocks("recover/standby.md", "Rehearse");
     standby.kill();
     site.run("cp -a n3 drill; cp namesrv.conf drill-namesrv.conf");
     *standby = site.start_file("n3");
@@ -93,7 +93,7 @@ fn lose_site(site: &mut Site, west: &mut [Process; 3]) {
     consume_ahead(site);
     let last_leader = site.cluster.await_leader(None).0;
     site.cluster.kill_all();
-    let [recover] = blocks("standby.md", "A site is lost");
+    let [recover] = blocks("recover/standby.md", "A site is lost");
     let recover = format!("echo {BROKER_NAME} | {recover}");
     west[0] = site.start_file("n3");
     assert!(site.try_run(&recover.replace("n3", "n4")).1.contains("the standby n3 runs"));
@@ -105,7 +105,7 @@ fn lose_site(site: &mut Site, west: &mut [Process; 3]) {
     go_on(site);
     site.run(&format!("raftmq admin waitUntilStoppable -g {BROKER_NAME} -m n3 --timeout 10"));
 
-    let [export] = blocks("standby.md", "The old site is back");
+    let [export] = blocks("recover/standby.md", "The old site is back");
     let end = said.split_once("--lost-after ").unwrap().1.split(' ').next().unwrap();
     let resent = site.run(
         &export.replace("4:81230", end).replace("n0.conf", &format!("broker-n{last_leader}.conf")),

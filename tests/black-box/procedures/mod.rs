@@ -16,7 +16,7 @@ use crate::support::steady_clients::STOCK_SEND_MS;
 
 fn switch_accounts_on(site: &mut Site) {
     let [credentials, users, at_brokers, at_name_servers] =
-        blocks("security.md", "Switching accounts on");
+        blocks("deploy/security.md", "Switching accounts on");
     site.round_of_name_servers(&credentials);
     site.round_of_brokers(&credentials);
     site.run(&users);
@@ -33,13 +33,14 @@ fn the_runbooks_for_enabling_authentication_and_rotating_secrets_work() {
     let mut site = Site::open(built());
     switch_accounts_on(&mut site);
 
-    let [second_user, old_user_goes] = blocks("security.md", "Replacing a user's secret");
+    let [second_user, old_user_goes] = blocks("deploy/security.md", "Replacing a user's secret");
     site.run(&second_user);
     site.change_clients("sign orders2 NEW-SECRET");
     site.run(&old_user_goes);
     site.finish("a user's secret");
 
-    let [helpers, credentials, helpers_go] = blocks("security.md", "Replacing the servers' secret");
+    let [helpers, credentials, helpers_go] =
+        blocks("deploy/security.md", "Replacing the servers' secret");
     site.run(&helpers);
     site.round_of_brokers(&credentials);
     site.round_of_name_servers(&credentials);
@@ -57,9 +58,9 @@ fn the_runbooks_for_enabling_authentication_and_rotating_secrets_work() {
 #[test]
 fn the_runbooks_for_enabling_tls_and_rotating_a_certificate_work() {
     let mut site = Site::open(built());
-    let [authority, certificate] = blocks("security.md", "# Certificates");
+    let [authority, certificate] = blocks("deploy/security.md", "# Certificates");
     site.run(&format!("{authority}{certificate}"));
-    let [own, trust, enforcing] = blocks("security.md", "Only TLS");
+    let [own, trust, enforcing] = blocks("deploy/security.md", "Only TLS");
     for lines in [own, trust] {
         site.round_of_name_servers(&lines);
         site.round_of_brokers(&lines);
@@ -83,13 +84,13 @@ fn the_runbooks_for_enabling_tls_and_rotating_a_certificate_work() {
 #[test]
 fn the_runbook_for_enabling_tls_between_members_works() {
     let mut site = Site::open(built());
-    let [authority, certificate] = blocks("security.md", "# Certificates");
+    let [authority, certificate] = blocks("deploy/security.md", "# Certificates");
     site.run(
         &format!("{authority}{certificate}")
             .replace("authority.", "members-authority.")
             .replace("server.", "member."),
     );
-    let [files, permissive] = blocks("security.md", "Members of a group");
+    let [files, permissive] = blocks("deploy/security.md", "Members of a group");
     site.round_of_brokers(&format!("{files}{permissive}"));
     for (member, file) in BROKER_FILES.iter().enumerate() {
         let text = std::fs::read_to_string(site.path(file)).unwrap();
@@ -105,7 +106,7 @@ fn the_runbooks_for_replacing_a_machine_and_recovering_from_quorum_loss_work() {
     let mut site = Site::open(built());
     let address = site.free_address();
     site.names.push(("host3:40911".to_owned(), address));
-    let [joins, replace] = blocks("members.md", "Replace a machine");
+    let [joins, replace] = blocks("operate/members.md", "Replace a machine");
     let mut new = site.start_another("n3", &joins);
     let printed = site.run(&replace);
     let lines = Vec::from_iter(printed.lines().filter(|line| line.contains('='))).join("\n");
@@ -129,7 +130,7 @@ fn the_runbooks_for_replacing_a_machine_and_recovering_from_quorum_loss_work() {
     ]);
     site.names
         .push(site.names.iter().find(|(example, _)| example == "host3:40911").unwrap().clone());
-    let [check, recover, add] = blocks("recovery.md", "A majority is lost");
+    let [check, recover, add] = blocks("recover/recovery.md", "A majority is lost");
     assert!(site.run(check.lines().next().unwrap().trim_start_matches("$ ")).contains("whole"));
     site.run(&format!("echo {BROKER_NAME} | {recover}"));
     site.cluster.restart(1);
@@ -163,7 +164,7 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
          raftmq admin sendMessage -t Ledger -p unread",
     );
     let _new = start_second_group(&mut site);
-    let [add] = blocks("members.md", "Add a broker group");
+    let [add] = blocks("operate/members.md", "Add a broker group");
     site.run(add.lines().next().unwrap());
     assert!(site.try_run("raftmq admin doctor").1.contains("and refuses them: orders"));
     assert!(site.run(&add).contains("(--allTopics takes them): Ledger"));
@@ -180,7 +181,7 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
     );
     site.finish("add a broker group");
 
-    let [retire] = blocks("members.md", "Retire a broker group");
+    let [retire] = blocks("operate/members.md", "Retire a broker group");
     let (may_go, said) = site.try_run(&retire);
     assert!(!may_go && said.contains("no other group takes sends for Ledger"), "{said}");
     assert!(site.run("raftmq admin addBrokerGroup -g broker-b --allTopics").contains("0 users"));
@@ -225,8 +226,8 @@ fn stock_clients_notice_no_restart_of_the_name_server_and_the_leader() {
 fn stock_clients_move_from_a_retired_group_to_a_new_one() {
     let mut site = Site::open_stock();
     let _new = start_second_group(&mut site);
-    let [add] = blocks("members.md", "Add a broker group");
-    let [retire] = blocks("members.md", "Retire a broker group");
+    let [add] = blocks("operate/members.md", "Add a broker group");
+    let [retire] = blocks("operate/members.md", "Retire a broker group");
     assert!(site.run(&format!("{add}{retire}")).contains("It may go"));
     site.clients.ask("flow");
     site.finish("retire a broker group, stock clients");
@@ -235,8 +236,8 @@ fn stock_clients_move_from_a_retired_group_to_a_new_one() {
 /// Upgrades a group from the program of a release.
 pub fn upgrade_from(released: &Path) {
     let mut site = Site::open(released);
-    let [away] = blocks("upgrading.md", "From 53e8eb0");
-    let [raise] = blocks("upgrading.md", "Upgrade a group");
+    let [away] = blocks("operate/upgrading.md", "From 53e8eb0");
+    let [raise] = blocks("operate/upgrading.md", "Upgrade a group");
     site.round_of_name_servers("");
     for member in 0..3 {
         site.run(&away.replace("n1", &format!("n{}", (member + 1) % 3)));

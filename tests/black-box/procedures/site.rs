@@ -107,7 +107,7 @@ impl Site {
 
     /// Restarts a member as the manual says, with this program.
     pub fn restart(&mut self, member: usize, program: &Path) {
-        let [steps, _] = blocks("operation.md", "Restart one member after the other");
+        let [steps, _] = blocks("operate/operation.md", "Restart one member after the other");
         for line in steps.replace("n0", &format!("n{member}")).lines() {
             if line.starts_with("systemctl restart") {
                 self.cluster.process_mut(member).terminate();
@@ -129,7 +129,7 @@ impl Site {
 
     pub fn round_of_name_servers(&mut self, lines: &str) {
         self.add("namesrv.conf", lines);
-        let [_, steps] = blocks("operation.md", "Restart one member after the other");
+        let [_, steps] = blocks("operate/operation.md", "Restart one member after the other");
         for line in steps.lines() {
             match line.starts_with("systemctl restart") {
                 true => self.cluster.replace_name_server(built()),

@@ -53,7 +53,7 @@ fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
     let mut site = open();
     let mut all = Acknowledged::default();
     let segments = |site: &Site, disk: &str| files_below(&site.path(disk)).len().saturating_sub(1);
-    let [three] = blocks("disks.md", "Add disks");
+    let [three] = blocks("operate/disks.md", "Add disks");
     site.add(BROKER_FILES[0], &three);
     site.restart(0, built());
     under_load(&mut site, &mut all, |_| {});
@@ -61,7 +61,7 @@ fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
     assert!(["disk1", "disk2", "disk3"].iter().all(|disk| segments(&site, disk) > 0));
     assert!(site.run("raftmq admin brokerStatus -c RaftCluster").contains("commitLogDiskRatio_/"));
 
-    let [read_only, drain] = blocks("disks.md", "Drain a disk");
+    let [read_only, drain] = blocks("operate/disks.md", "Drain a disk");
     let two = three.replace("/disk1/raftmq,", "");
     stop_first(&mut site);
     under_load(&mut site, &mut all, |site| {
@@ -76,7 +76,7 @@ fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
     start_first(&mut site);
     site.finish("drain a disk");
 
-    let [replace] = blocks("disks.md", "Replace a disk");
+    let [replace] = blocks("operate/disks.md", "Replace a disk");
     site.run("raftmq admin waitUntilStoppable -g RaftNode00 -m n0");
     under_load(&mut site, &mut all, |site| {
         site.cluster.kill(0);
@@ -100,12 +100,12 @@ fn the_runbooks_for_encryption_archiving_tiering_and_restore_lose_no_message() {
     let mut site = open();
     let mut all = Acknowledged::default();
     under_load(&mut site, &mut all, |_| {});
-    let [make_key, key_line] = blocks("encryption.md", "Turn it on");
-    let [directory, bucket] = blocks("backup.md", "Turn the archive on");
+    let [make_key, key_line] = blocks("deploy/encryption.md", "Turn it on");
+    let [directory, bucket] = blocks("recover/backup.md", "Turn the archive on");
     // A store for this test alone, with the manual's bucket and credentials.
     let location = std::env::var("RAFTMQ_S3")
         .map_or(directory, |url| bucket.replace("https://s3.example.com", &url));
-    let [tiers] = blocks("backup.md", "Tiered storage");
+    let [tiers] = blocks("recover/backup.md", "Tiered storage");
     site.run(&format!("{make_key}mkdir /mnt/archive"));
     for (member, file) in BROKER_FILES.iter().enumerate() {
         site.run(&format!("mkdir keys-{member}; cp /etc/raftmq/master.key keys-{member}"));
@@ -120,7 +120,7 @@ fn the_runbooks_for_encryption_archiving_tiering_and_restore_lose_no_message() {
     let first = poll::until("the group encrypts", LIMIT, || key(&site));
     site.finish("encryption, archive and tiers on");
 
-    let [generate, add_key, retire] = blocks("encryption.md", "Replace the key");
+    let [generate, add_key, retire] = blocks("deploy/encryption.md", "Replace the key");
     site.run(&format!("{generate}{add_key}"));
     assert!(!site.try_run(&generate).0, "a key is never overwritten");
     let (_, early) = site.try_run(&format!("{} --timeout 1", retire.trim()));
@@ -140,19 +140,19 @@ fn the_runbooks_for_encryption_archiving_tiering_and_restore_lose_no_message() {
     site.finish("a master key");
 
     site.clients.stop();
-    let [look] = blocks("backup.md", "List, verify and prune");
-    let [by_hand] = blocks("backup.md", "Make a backup by hand");
+    let [look] = blocks("recover/backup.md", "List, verify and prune");
+    let [by_hand] = blocks("recover/backup.md", "Make a backup by hand");
     poll::until("the archive has all", LIMIT, || {
         let behind = "raftmq admin brokerStatus -c RaftCluster | grep 'archiveBehindBytes *: 0$'";
         site.try_run(behind).0.then_some(())
     });
     assert!(site.run(&format!("{look}{by_hand}")).contains("are intact"));
-    let [give_up, init] = blocks("backup.md", "Damage");
+    let [give_up, init] = blocks("recover/backup.md", "Damage");
     assert!(site.run(&format!("{give_up}{init}")).contains("given up: 0"));
     rehearse(&mut site, &all);
     site.cluster.kill_all();
     site.run("rm -r store-n0 store-n1 store-n2");
-    let [restore, add] = blocks("backup.md", "# Restore");
+    let [restore, add] = blocks("recover/backup.md", "# Restore");
     site.run(&restore);
     site.cluster.restart(0);
     site.run("raftmq admin waitUntilBack -g RaftNode00");
@@ -175,7 +175,7 @@ fn the_runbooks_for_encryption_archiving_tiering_and_restore_lose_no_message() {
 
 /// Rehearses a restore: the restored broker has all messages, accepts one more, and adds no run to the archive.
 fn rehearse(site: &mut Site, all: &Acknowledged) {
-    let [restore] = blocks("backup.md", "Rehearse a restore");
+    let [restore] = blocks("recover/backup.md", "Rehearse a restore");
     let (address, peer, store) = (site.free_address(), site.free_address(), site.path("drill"));
     let (port, store) = (address.split_once(':').unwrap().1, store.display());
     site.run(&format!("cp {} drill.conf", BROKER_FILES[0]));

@@ -1,5 +1,5 @@
 //! The reference model of authorization: what a user's ACL rules allow it to read and change, as specified in
-//! docs/security.md.
+//! docs/deploy/security.md.
 //!
 //! Invariant: the model is an upper bound. The product may deny more, and the official clients' test suites show that
 //! it does not deny too much.

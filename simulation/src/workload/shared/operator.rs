@@ -18,7 +18,7 @@ use crate::workload::operator::ask;
 
 const REVOKED: &str = "no member serves a deleted user for longer than the manual says";
 const CLOSED: &str = "a retired group refuses sends";
-/// How long a member may keep serving a deleted user. See `docs/security.md`.
+/// How long a member may keep serving a deleted user. See `docs/deploy/security.md`.
 const TRUSTED_FOR: Duration = Duration::from_secs(15);
 const USERS: usize = 4;
 

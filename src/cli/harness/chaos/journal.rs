@@ -21,7 +21,7 @@ pub(super) enum Protocol {
     Amqp,
 }
 
-/// What happened to a message. `docs/chaos.md` describes each.
+/// What happened to a message. `docs/applications/chaos.md` describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Event {

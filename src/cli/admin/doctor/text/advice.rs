@@ -38,8 +38,8 @@ texts! {
         "start the brokers, and see that their namesrvAddr names these name servers",
         "请启动 Broker，并确认其 namesrvAddr 指向这些 NameServer";
     run_three():
-        "for data that must survive, run groups of three (addMember; docs/master-slave.md)",
-        "对不能丢失的数据，请使用三个成员的组（addMember；docs/master-slave.md）";
+        "for data that must survive, run groups of three (addMember; docs/start/master-slave.md)",
+        "对不能丢失的数据，请使用三个成员的组（addMember；docs/start/master-slave.md）";
     finish_retirement(group):
         "raftmq admin retireBrokerGroup -g {group} says when it may go",
         "raftmq admin retireBrokerGroup -g {group} 会告知何时可以下线";
@@ -104,8 +104,9 @@ texts! {
         "upgrade the other members too: features of the newer version wait for them",
         "请同时升级其他成员：新版本的特性要等它们升级后才可用";
     restrict_access():
-        "keep the ports in a network that you trust, or set bindAddress or authenticationEnabled (docs/security.md)",
-        "请将端口置于可信的网络中，或设置 bindAddress 或 authenticationEnabled（docs/security.md）";
+        "keep the ports in a network that you trust, or set bindAddress or authenticationEnabled \
+         (docs/deploy/security.md)",
+        "请将端口置于可信的网络中，或设置 bindAddress 或 authenticationEnabled（docs/deploy/security.md）";
     renew_certificate():
         "write a new certificate over the old file: the member uses it within a second, without a restart",
         "请用新证书覆盖旧文件：成员会在一秒内启用，无需重启";
@@ -240,8 +241,8 @@ texts! {
         "raftmq admin updateTopicPerm -p 6 opens them",
         "可用 raftmq admin updateTopicPerm -p 6 重新开放";
     free_pool():
-        "delete what is unused, or for state and memory raise gatewayStateBytesMax; see docs/limits.md",
-        "删除不再使用的内容；对于 state 和 memory 可调高 gatewayStateBytesMax；参见 docs/limits.md";
+        "delete what is unused, or for state and memory raise gatewayStateBytesMax; see docs/deploy/limits.md",
+        "删除不再使用的内容；对于 state 和 memory 可调高 gatewayStateBytesMax；参见 docs/deploy/limits.md";
     settle_deliveries():
         "have its consumers ack, or free its dead-letter target; purgeQueue drops waiting messages and dead \
          letters",

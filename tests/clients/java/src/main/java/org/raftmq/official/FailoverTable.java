@@ -6,7 +6,7 @@ import java.util.List;
 
 /**
  * {@code FailoverTable <name servers>}: producers and consumers at work while the runner causes faults.
- * One side has the client's defaults, the other the settings that docs/clients.md recommends.
+ * One side has the client's defaults, the other the settings that docs/applications/clients.md recommends.
  *
  * <p>When a round begins, it answers {@code mark} with {@code MARKED}. When the round ends, it answers
  * {@code report} with a line {@code ROUND} for each side. It answers {@code end} with a line {@code END}

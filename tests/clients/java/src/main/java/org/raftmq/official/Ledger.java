@@ -13,7 +13,8 @@ import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.common.message.MessageExt;
 
 /**
- * The example of docs/exactly-once.md: a listener that adds each message's amount to a balance in PostgreSQL, once.
+ * The example of docs/applications/exactly-once.md: a listener that adds each message's amount to a balance in
+ * PostgreSQL, once.
  * A message's key is the account, and its body the amount in cents.
  */
 public final class Ledger implements MessageListenerConcurrently {
