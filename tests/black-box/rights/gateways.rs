@@ -12,8 +12,8 @@ use crate::support::gateways::{Amqp, Link, Mqtt, amqp_at, mqtt_at};
 pub struct Visitor {
     device: Mqtt,
     application: Amqp,
-    /// A queue of the operator that is named like the first group, and one of the user.
-    queues: [String; 2],
+    /// A queue of the operator that is named like the first group, and those of the user.
+    queues: Vec<String>,
 }
 
 /// As the operator, publishes a retained message to each topic and one message to the operator's queue.
@@ -58,7 +58,7 @@ impl Visitor {
         let mut visitor = Visitor {
             device: Link::over(blocking(site.mqtt(machine)).into_inner(), mqtt::decode),
             application: Link::over(blocking(site.amqp(machine)).into_inner(), amqp::decode),
-            queues: [tenants.groups[0].clone(), tenants.groups[2].clone()],
+            queues: vec![tenants.groups[0].clone(), tenants.groups[2].clone()],
         };
         visitor.device.send(&Connect { user: signer.0, ..Connect::default() }.encode());
         for filter in ["#", "+", &format!("$share/{}/#", tenants.groups[0]), &tenants.topics[0]] {
@@ -68,11 +68,26 @@ impl Visitor {
         (0..amqp::OPENING_ANSWERS).for_each(|_| drop(visitor.application.next()));
         let own = visitor.queues[1].clone();
         visitor.tell(&amqp::declare_queue(&own, EXCLUSIVE, &[]));
-        for key in ["#", &tenants.topics[0], &tenants.topics[1]] {
-            visitor.tell(&amqp::bind(&own, "amq.topic", key));
+        visitor.declare_server_named_queue();
+        for queue in visitor.queues.clone().iter().skip(1) {
+            for key in ["#", &tenants.topics[0], &tenants.topics[1]] {
+                visitor.tell(&amqp::bind(queue, "amq.topic", key));
+            }
         }
         visitor.await_device();
         visitor
+    }
+
+    /// Such a queue needs no permission, so only the check of each delivery protects its messages.
+    fn declare_server_named_queue(&mut self) {
+        if self.application.ask(&amqp::declare_queue("", EXCLUSIVE, &[]))
+            == Some(Event::Declared(0))
+        {
+            let heard = &self.application.heard;
+            let at = heard.windows(4).rposition(|bytes| bytes == b"amq.").unwrap();
+            let name = &heard[at..][..usize::from(heard[at - 1])];
+            self.queues.push(String::from_utf8(name.to_vec()).unwrap());
+        }
     }
 
     /// Sends a synchronous AMQP method, and reopens the channel if the method closes it.
