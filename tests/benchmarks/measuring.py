@@ -89,8 +89,8 @@ def largest_during(system, *load):
 class CatchUp:
     """Reads a topic from its beginning, again and again, as fast as possible."""
 
-    def __init__(self, system, topic):
-        self.command = bench_command(system, "consume", "-t", topic)
+    def __init__(self, system, topic, *more: str):
+        self.command = bench_command(system, "consume", "-t", topic, *more)
 
     def __enter__(self):
         # A loop in a shell, so that a consumer that has read everything begins again at once.

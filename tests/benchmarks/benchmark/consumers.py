@@ -12,7 +12,7 @@ from groups import measuring
 from . import clients
 from .clients import DELIVERY_P99, FULL_WINDOW, fill, read, scaled, send, settle
 from .setups import APACHE_WARM_UP_S, OTHER, ApacheWithProxy, builds, start, warmed
-from .tables import P99, RATE, Case, Figure, Figures, Ratio, Table, alternate
+from .tables import MEMORY, P99, RATE, Case, Figure, Figures, Ratio, Table, alternate
 
 TOPIC, MESSAGES = "Read", 400_000
 SUBSCRIPTIONS = {"pull": "*", "one tag of ten": "T0"}
@@ -96,13 +96,15 @@ def push(options: Namespace) -> Table:
         pushing = partial(clients.push, system, options.seconds)
         alone = partial(pushing, "Push", scaled(options, 5_000))
 
-        def beside_catch_up() -> Figures:
-            with measuring.CatchUp(system, TOPIC):
-                return alone()
+        def beside_catch_up(*more: str) -> Figures:
+            with measuring.CatchUp(system, TOPIC, *more):
+                return alone() | {MEMORY: system.memory_mib("RssAnon")}
 
         cases: dict[str, Case] = {"push": alone, "beside a catch-up": beside_catch_up}
+        cases["beside pulls of 32"] = partial(beside_catch_up, "-m", "32")
         cases["half the greatest rate"] = partial(pushing, "Half", greatest / 2)
         cases["POP"] = partial(pushing, "Pop", 100, "--pop")
         settle(options)
         ratios = [Ratio(P99, "beside a catch-up", "push", "<= 1.5"), Ratio(DELIVERY_P99, "beside a catch-up", "push")]
+        ratios += [Ratio(figure, "beside a catch-up", "beside pulls of 32") for figure in (P99, MEMORY)]
         return Table(alternate(options, cases), ratios)
