@@ -21,6 +21,7 @@ use super::error::ClientError;
 use super::instance::Client;
 use super::message::ReceivedMessage;
 use super::remote::{Answer, Ask};
+use super::route::when_ready;
 use super::timeout_budget::TimeoutBudget;
 
 /// A broker as the NameServer reports it.
@@ -226,7 +227,7 @@ impl Admin {
 
     /// A topic's route.
     pub async fn route(&self, topic: &str) -> Result<TopicRouteData, ClientError> {
-        self.client.shared.routes.fetch(topic, false).await
+        when_ready(|| self.client.shared.routes.fetch(topic, false)).await
     }
 
     /// The offsets of a topic's queues on one broker.

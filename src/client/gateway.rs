@@ -25,15 +25,16 @@ use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::route::MASTER_ID;
 use raftmq_protocol::topic::TopicConfig;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::admin::{Admin, BrokerAddress};
 use super::error::ClientError;
 use super::instance::{Client, LiteLoss, Shared};
-use super::leader::{Attempts, PAUSE_MAX, RETRIES, Timeouts};
+use super::leader::{Attempts, RETRIES, Timeouts};
 use super::options::ClientOptions;
 use super::remote::{Answer, Ask};
 use super::route::TopicRoute;
+use super::route::when_ready;
 use super::security::ClientSecurity;
 use super::selector::RoundRobin;
 use super::transaction::Question;
@@ -43,8 +44,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Grace period for a response beyond the long-polling time. It exceeds the clients' timeout, because the front end
 /// needs the response to make undelivered messages visible again.
 const POLL_MARGIN: Duration = Duration::from_secs(60);
-/// Maximum wait for a freshly started name server to learn all topics. Clients wait at most 3 s.
-const READY_WITHIN: Duration = Duration::from_millis(2_500);
 /// Cache TTL of topic and group settings.
 const SETTINGS_TTL: Duration = Duration::from_secs(5);
 /// Maximum number of entries in each of the topic and group settings caches.
@@ -124,15 +123,7 @@ impl Gateway {
 
     /// The route of a topic that exists.
     pub async fn route(&self, topic: &str) -> Result<Arc<TopicRoute>, ClientError> {
-        let began = Instant::now();
-        loop {
-            match self.client.shared.routes.for_reading(topic).await {
-                Err(ClientError::NotReady(_)) if began.elapsed() < READY_WITHIN => {
-                    sleep(PAUSE_MAX).await;
-                }
-                route => return route,
-            }
-        }
+        when_ready(|| self.client.shared.routes.for_reading(topic)).await
     }
 
     /// A topic's settings, at most a few seconds old.

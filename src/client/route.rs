@@ -22,9 +22,10 @@ use raftmq_protocol::route::{BrokerData, MASTER_ID, TopicRouteData};
 use raftmq_protocol::tags::java_string_hash;
 use raftmq_protocol::topic::permission;
 use tokio::sync::watch;
-use tokio::time::{Duration, sleep};
+use tokio::time::{Duration, Instant, sleep};
 
 use super::error::ClientError;
+use super::leader::PAUSE_MAX;
 use super::remote::{Answer, Ask, Remote};
 
 /// Maximum number of queues of a topic that is auto-created by its first send.
@@ -351,6 +352,24 @@ impl Routes {
             }
         }
         addresses
+    }
+}
+
+/// Maximum wait for a freshly started name server to learn all topics. Clients wait at most 3 s.
+const READY_WITHIN: Duration = Duration::from_millis(2_500);
+
+/// Retries a lookup while a name server that has just started cannot tell whether the topic exists.
+pub(super) async fn when_ready<T, F: Future<Output = Result<T, ClientError>>>(
+    lookup: impl Fn() -> F,
+) -> Result<T, ClientError> {
+    let began = Instant::now();
+    loop {
+        match lookup().await {
+            Err(ClientError::NotReady(_)) if began.elapsed() < READY_WITHIN => {
+                sleep(PAUSE_MAX).await
+            }
+            route => return route,
+        }
     }
 }
 

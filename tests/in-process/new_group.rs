@@ -1,6 +1,7 @@
 //! A new group reaches the highest feature level whatever happens in its first minutes, and does not bootstrap too
 //! early.
 
+use raftmq_client::{Admin, Client, ClientError, ClientOptions};
 use raftmq_config::{Configuration as _, NamesrvConfig};
 use raftmq_namesrv::NameServer;
 use raftmq_protocol::code::response;
@@ -40,4 +41,18 @@ async fn a_new_cluster_elects_no_leader_during_the_name_servers_startup_grace_pe
     cluster.leader().await;
     // The name server counts whole milliseconds.
     assert!(started.elapsed() >= Duration::from_millis(3_998), "{:?}", started.elapsed());
+}
+
+#[tokio::test]
+async fn an_admin_route_lookup_waits_for_the_name_servers_startup_grace_period() {
+    let directory = tempfile::tempdir().unwrap();
+    let kept = directory.path().join("kvConfig.json");
+    let text = format!(
+        "listenPort=0\nbindAddress=127.0.0.1\nrouteGraceMillis=1500\nkvConfigPath={}",
+        kept.display()
+    );
+    let server = NameServer::start(NamesrvConfig::from_text(&text).unwrap(), None).await.unwrap();
+    let client = Client::start(ClientOptions::new(&server.local_addr().to_string())).await.unwrap();
+    let route = Admin::new(&client).route("Missing").await;
+    assert!(matches!(route, Err(ClientError::NoRoute(_))), "{route:?}");
 }
