@@ -37,10 +37,7 @@ def server(command: list[str], port: int, folder: Path, variables: dict[str, str
     with (folder / f"{port}.log").open("w") as log:
         process = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log, start_new_session=True)
     try:
-        while True:
-            with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", port)) == 0:
-                    break
+        while not systems.is_listening(port):
             if process.poll() is not None or time.monotonic() > deadline:
                 raise SystemExit(f"{command[0]} does not start: {(folder / f'{port}.log').read_text()[-2000:]}")
             time.sleep(0.2)

@@ -12,6 +12,7 @@ import signal
 import socket
 import struct
 import subprocess
+import sys
 import time
 import json
 from pathlib import Path
@@ -42,6 +43,19 @@ def is_free(port: int) -> bool:
         except OSError:
             return False
     return True
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def fetch_libraries(folder: Path) -> None:
+    """Copies the dependencies of a folder's pom.xml into its target/lib, unless they are up to date."""
+    libraries = folder / "target" / "lib"
+    if not libraries.exists() or libraries.stat().st_mtime < (folder / "pom.xml").stat().st_mtime:
+        shutil.rmtree(libraries, ignore_errors=True)
+        subprocess.run(["mvn", "-q", "-B", "dependency:copy-dependencies"], cwd=folder, stdout=sys.stderr, check=True)
 
 
 def free_ports(count):
@@ -354,11 +368,7 @@ class Apache(System):
 
     @staticmethod
     def prepare():
-        wanted, libraries = HERE / "pom.xml", HERE / "target" / "lib"
-        if not libraries.exists() or libraries.stat().st_mtime < wanted.stat().st_mtime:
-            shutil.rmtree(libraries, ignore_errors=True)
-            command = ["mvn", "-q", "-B", "dependency:copy-dependencies"]
-            subprocess.run(command, cwd=HERE, check=True)
+        fetch_libraries(HERE)
 
 
 class ApacheDLedger(Apache):

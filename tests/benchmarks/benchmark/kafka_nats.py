@@ -1,8 +1,6 @@
 """Three nodes of Kafka or of NATS on loopback."""
 
 import os
-import shutil
-import socket
 import subprocess
 import sys
 from typing import Any
@@ -15,17 +13,9 @@ CLASS_PATH = f"{JAVA}/target/classes:{JAVA}/target/lib/*"
 
 def prepare_java() -> None:
     """Fetches Kafka and the clients, and compiles the loads."""
-    libraries = JAVA / "target/lib"
-    if not libraries.exists() or libraries.stat().st_mtime < (JAVA / "pom.xml").stat().st_mtime:
-        shutil.rmtree(libraries, ignore_errors=True)
-        subprocess.run(["mvn", "-q", "-B", "dependency:copy-dependencies"], cwd=JAVA, stdout=sys.stderr, check=True)
+    systems.fetch_libraries(JAVA)
     flags = ["-proc:none", "-Xlint:all,-path,-classfile", "-Werror", "-cp", CLASS_PATH, "-d", "target/classes"]
     subprocess.run(["javac", *flags, *JAVA.glob("*.java")], cwd=JAVA, check=True)
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 class Kafka(systems.System):  # type: ignore[misc]
@@ -48,7 +38,7 @@ class Kafka(systems.System):  # type: ignore[misc]
             formatting = [*java, "kafka.tools.StorageTool", "format", "-t", cluster_id, "-c", file]
             subprocess.run(formatting, cwd=self.folder, stdout=sys.stderr, check=True)
             self.spawn(f"broker-n{node}", [*java, "kafka.Kafka", file])
-        self.poll("Kafka listens", lambda: all(map(is_listening, self.ports)))
+        self.poll("Kafka listens", lambda: all(map(systems.is_listening, self.ports)))
         return self
 
 
