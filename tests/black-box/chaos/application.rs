@@ -149,7 +149,11 @@ fn two_groups_with_accounts_and_mutual_tls_are_healthy_and_journaled() {
          export TLS_CERT_PATH={certificate} TLS_KEY_PATH={key}
          seq 16 | raftmq produce T
          raftmq topics | grep \"^T  *16 \"
-         for try in $(seq 20); do raftmq admin status && exit; sleep 1; done; exit 1'"
+         raftmq admin updateKvConfig -s shop -k color -v red
+         for try in $(seq 20); do
+             raftmq admin status && raftmq admin auditLog -c RaftCluster | grep NameServer: && exit
+             sleep 1
+         done; exit 1'"
     );
     expect(&[], &[&file("a"), &file("b")], &arguments);
 }

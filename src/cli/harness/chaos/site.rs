@@ -182,6 +182,9 @@ impl Site {
         }
         let mut values = scenario.machines[0].tls.clone();
         values.retain(|key, _| key.starts_with("tls.") && !key.starts_with("tls.peer."));
+        // The name server signs the changes that it reports to the brokers' audit log.
+        let key = "innerClientAuthenticationCredentials";
+        values.extend(scenario.machines[0].values.get(key).map(|value| (key, value.clone())));
         values.extend([
             ("bindAddress", HIDDEN.to_string()),
             ("listenPort", self.name_server.address.port().to_string()),
