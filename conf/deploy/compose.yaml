@@ -9,7 +9,7 @@
 name: raftmq
 
 x-broker: &broker
-  image: raftmq:0.1.0
+  image: raftmq:0.1.1
   depends_on:
     namesrv: {condition: service_healthy}
   # `on-failure` would not start it after a reboot. A container that ends again and again with exit
@@ -37,7 +37,7 @@ x-broker: &broker
 
 services:
   namesrv:
-    image: raftmq:0.1.0
+    image: raftmq:0.1.1
     build: {context: ../.., dockerfile: conf/deploy/Containerfile}
     command: [namesrv, -c, /etc/raftmq/namesrv.conf]
     configs: [{source: namesrv, target: /etc/raftmq/namesrv.conf}]

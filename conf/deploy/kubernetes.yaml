@@ -1,5 +1,5 @@
 # Two name servers and a group of three brokers in Kubernetes, each with an identity and a disk of
-# its own that outlive its pod. The image raftmq:0.1.0 (conf/deploy/Containerfile) must be where the
+# its own that outlive its pod. The image raftmq:0.1.1 (conf/deploy/Containerfile) must be where the
 # nodes find it; the cluster's domain is taken to be cluster.local.
 #   kubectl apply -f conf/deploy/kubernetes.yaml
 #   kubectl -n raftmq rollout status statefulset/raftmq-broker
@@ -67,7 +67,7 @@ spec:
               labelSelector: {matchLabels: {app: raftmq-namesrv}}
       containers:
         - name: namesrv
-          image: raftmq:0.1.0
+          image: raftmq:0.1.1
           args: [namesrv, -c, /etc/raftmq/namesrv.conf]
           ports: [{name: remoting, containerPort: 9876}]
           readinessProbe: {tcpSocket: {port: remoting}, periodSeconds: 2, failureThreshold: 3}
@@ -244,7 +244,7 @@ spec:
               labelSelector: {matchLabels: {app: raftmq-broker}}
       containers:
         - name: broker
-          image: raftmq:0.1.0
+          image: raftmq:0.1.1
           args: [broker, -c, /etc/raftmq/$(POD_NAME).conf]
           env:
             - name: POD_NAME
