@@ -202,7 +202,8 @@ class System:
 
     def stop(self):
         for process in self.processes.values():
-            process.send_signal(signal.SIGKILL)
+            # An instrumented build writes its profile at an orderly exit.
+            process.send_signal(signal.SIGTERM if "LLVM_PROFILE_FILE" in os.environ else signal.SIGKILL)
         for process in self.processes.values():
             process.wait()
         shutil.rmtree(self.folder, ignore_errors=True)
