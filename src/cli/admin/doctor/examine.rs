@@ -218,7 +218,10 @@ impl<'a> Group<'a> {
             self.said.get(member).map_or_else(
                 || self.is_out_of_reach(**member),
                 |(_, said)| {
-                    !said.status.role.eq_ignore_ascii_case("recovering") && !said.is_stopping()
+                    let reached = said.status.peers.iter().filter(|peer| peer.connected);
+                    !said.status.role.eq_ignore_ascii_case("recovering")
+                        && !said.is_stopping()
+                        && self.voters_among(reached.map(|peer| &peer.member)) > 0
                 },
             )
         };

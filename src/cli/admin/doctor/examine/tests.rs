@@ -264,3 +264,12 @@ fn two_voters_have_none_to_spare_and_get_a_warning() {
     assert_eq!(margin(&facts).unwrap(), "0 more voters may fail");
     assert!(one(&facts).what.contains("two voters"));
 }
+
+#[test]
+fn voters_that_reach_no_other_voter_leave_none_to_spare() {
+    let mut facts = healthy();
+    for broker in facts.brokers.values_mut() {
+        broker.said.as_mut().unwrap().status.peers.iter_mut().for_each(|it| it.connected = false);
+    }
+    assert_eq!(margin(&facts).unwrap(), "0 more voters may fail");
+}
