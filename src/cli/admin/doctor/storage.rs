@@ -51,10 +51,13 @@ impl Group<'_> {
             };
             let behind_s = number("archiveBehindSeconds");
             if let Some(failure) = fact("archiveFailure") {
-                let advice = advice::repair_archive();
+                let is_denied = ["Read-only file system", "Permission denied"]
+                    .iter()
+                    .any(|it| failure.contains(it));
+                let advice =
+                    if is_denied { advice::allow_writes() } else { advice::repair_archive() };
                 findings.push(warning(place(), what::archive_fails(failure), advice));
-            }
-            if let Some(behind_s) =
+            } else if let Some(behind_s) =
                 behind_s.filter(|behind_s| *behind_s > limit_s(BEHIND_INTERVALS))
             {
                 let behind_mib = number("archiveBehindBytes").unwrap_or(0) >> 20;
@@ -63,6 +66,7 @@ impl Group<'_> {
             }
             if let Some(unseen_s) =
                 number("archiveUnseenSeconds").filter(|it| *it > limit_s(UNSEEN_INTERVALS))
+                && fact("archiveFailure").is_none()
             {
                 findings.push(warning(
                     place(),
@@ -142,5 +146,17 @@ mod tests {
             let finding = with(|said| drop(said.runtime.insert(key.into(), value.into())));
             assert!(finding.severity == severity && finding.what.contains(value), "{finding:?}");
         }
+    }
+
+    #[test]
+    fn an_unwritable_archive_is_one_finding_that_names_the_systemd_setting() {
+        let facts = [
+            ("archiveFailure", "Read-only file system (os error 30)"),
+            ("archiveBehindSeconds", "400"),
+            ("archiveUnseenSeconds", "400"),
+        ];
+        let finding =
+            with(|said| said.runtime.extend(facts.map(|(key, it)| (key.into(), it.into()))));
+        assert!(finding.advice.contains("ReadWritePaths"), "{finding:?}");
     }
 }

@@ -113,7 +113,9 @@ impl<'a> PolledState<'a> {
             self.do_name_servers_answer()?;
         }
         let found = groups(self.facts).into_iter().find(|group| group.name == name);
-        found.ok_or_else(|| format!("no member of {name} is registered"))
+        found.ok_or_else(|| {
+            format!("no member of {name} is registered; clusterList names the groups")
+        })
     }
 
     fn do_name_servers_answer(&self) -> Result<(), String> {

@@ -29,11 +29,11 @@ texts! {
         "start the brokers. To see more, sign with the keys of innerClientAuthenticationCredentials",
         "请启动 Broker。如需更多信息，请使用 innerClientAuthenticationCredentials 的密钥签名";
     start_name_server():
-        "start it: clients cannot find brokers without a name server",
-        "请启动它：没有 NameServer，客户端找不到 Broker";
+        "start it, or name the other name servers with -n: clients need one to find brokers",
+        "请启动它，或用 -n 指定其他 NameServer：没有 NameServer，客户端找不到 Broker";
     start_or_remove_name_server():
-        "start it, or take it out of namesrvAddr everywhere",
-        "请启动它，或将它从所有 namesrvAddr 中移除";
+        "start it or the broker that hosts it, or take it out of namesrvAddr everywhere",
+        "请启动它或内置它的 Broker，或将它从所有 namesrvAddr 中移除";
     start_brokers():
         "start the brokers, and see that their namesrvAddr names these name servers",
         "请启动 Broker，并确认其 namesrvAddr 指向这些 NameServer";
@@ -72,8 +72,9 @@ texts! {
         "synchronize both clocks with NTP: delays and retention depend on the clocks of most members",
         "请用 NTP 同步这两个时钟：延时和保留期取决于多数成员的时钟";
     free_space():
-        "free space, or lower fileReservedTime or diskMaxUsedSpaceRatio to keep fewer messages",
-        "请释放空间，或调低 fileReservedTime 或 diskMaxUsedSpaceRatio 以少保留消息";
+        "free space; only if du shows that the store fills the disk, lower fileReservedTime or \
+         diskMaxUsedSpaceRatio: see docs/operate/disks.md",
+        "请释放空间；仅当 du 显示磁盘被存储目录占满时，才调低 fileReservedTime 或 diskMaxUsedSpaceRatio：参见 docs/operate/disks.md";
     enlarge_disk():
         "enlarge the disk, or lower fileReservedTime to keep fewer messages",
         "请扩容磁盘，或调低 fileReservedTime 以少保留消息";
@@ -172,6 +173,10 @@ texts! {
         "mend the store or the keys objectStore* and tieredStoreFilePath: until then a restore lacks the newest \
          entries",
         "请修复存储，或修正配置项 objectStore* 与 tieredStoreFilePath：在此之前，恢复时会缺少最新的条目";
+    allow_writes():
+        "let the broker's user write there; under systemd, add the directory to ReadWritePaths: see \
+         docs/deploy/deployment.md",
+        "请允许 Broker 的用户写入该目录；使用 systemd 时，请将其加入 ReadWritePaths：参见 docs/deploy/deployment.md";
     speed_up_archive():
         "see that the store takes data as fast as it is sent: segments stay on the disks meanwhile",
         "请确保存储的写入速度跟得上发送速度：其间日志段会留在磁盘上";
