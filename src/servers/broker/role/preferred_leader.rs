@@ -49,15 +49,20 @@ pub async fn keep_preferred(core: Arc<Core>) {
         _ = timeout(POLL_PERIOD, core.address.reach_fell.notified()).await;
         let found =
             if core.is_stopping() || !core.serving() { None } else { successor(&core).await };
-        let candidate = found.map(|(id, _)| id);
+        let candidate = found.map(|(id, ..)| id);
         fit = if candidate == fit.0 { (candidate, fit.1 + 1) } else { (candidate, 1) };
-        let Some((member, is_urgent)) = found else { continue };
+        let Some((member, is_urgent, handicap)) = found else { continue };
         let may_be_load =
             is_urgent && core.address.reach() != Reach::Silent && !group_address::is_lacking(&core);
         if may_be_load && fit.1 < backoff.polls() || !is_urgent && fit.1 < FIT_POLLS {
             continue;
         }
         fit = (None, 0);
+        tracing::info!(
+            broker = core.config.broker_name,
+            ?handicap,
+            "another member is preferred or fitter to lead"
+        );
         match core.replica.transfer_leader(Some(member)).await {
             Ok(leader) => {
                 if may_be_load {
@@ -83,8 +88,8 @@ pub async fn keep_preferred(core: Arc<Core>) {
     }
 }
 
-/// Returns the member that should lead instead of this one, and whether clients are waiting for that.
-async fn successor(core: &Core) -> Option<(u64, bool)> {
+/// Returns the member that should lead instead, whether clients are waiting for that, and this member's handicap.
+async fn successor(core: &Core) -> Option<(u64, bool, Handicap)> {
     let (status, members, mut report) =
         (core.status.borrow().clone(), core.members(), ExtFields::default());
     candidate::describe(core, &mut report);
@@ -116,7 +121,7 @@ async fn successor(core: &Core) -> Option<(u64, bool)> {
     if is_urgent {
         tracing::warn!(broker = core.config.broker_name, handicap = ?own.handicap, "this leader cannot serve");
     }
-    Some((next.id, is_urgent))
+    Some((next.id, is_urgent, own.handicap))
 }
 
 /// The member that should lead instead of this one: the first fit member of `preferred`, unless this member comes
