@@ -1,5 +1,5 @@
 # Alert rules for Prometheus: name this file under rule_files. The metrics are listed in docs/operate/metrics.md.
-# When one fires, `raftmq admin doctor` names the cause and the next command.
+# When one fires, follow its runbook.
 groups:
   - name: raftmq
     rules:
@@ -76,7 +76,7 @@ groups:
         expr: max by (cluster, node_id, instance) (raftmq_disk_used_percent) >= 90
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is so full that sends are refused."
+          summary: "The disk of {{ $labels.instance }} is so full that its member refuses sends as leader."
           runbook: "docs/operate/alerts.md#raftmqdiskfull"
       - alert: RaftmqEarlyRemoval
         expr: sum by (cluster, node_id) (increase(raftmq_early_removals_total[15m])) > 0

@@ -173,7 +173,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: "C", node_id: "a", instance: "h:5557"}
             exp_annotations:
-              summary: "The disk of h:5557 is so full that sends are refused."
+              summary: "The disk of h:5557 is so full that its member refuses sends as leader."
               runbook: "docs/operate/alerts.md#raftmqdiskfull"
       - alertname: RaftmqSlowSyncs
         eval_time: 30m
