@@ -8,8 +8,8 @@
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
 
-/// The prefix of the names of sled's threads.
-const SLED_THREADS: &str = "sled";
+/// The prefixes of the names of sled's threads.
+const SLED_THREADS: [&str; 2] = ["sled", "log flusher"];
 
 thread_local! {
     static CONTAINED: Cell<bool> = const { Cell::new(false) };
@@ -37,7 +37,8 @@ pub fn end_on_panic() {
     set_hook(Box::new(move |panic| {
         report(panic);
         let thread = std::thread::current();
-        let is_sleds = thread.name().is_some_and(|name| name.starts_with(SLED_THREADS));
+        let name = thread.name().unwrap_or_default();
+        let is_sleds = SLED_THREADS.iter().any(|prefix| name.starts_with(prefix));
         if !CONTAINED.get() && !is_sleds {
             std::process::abort();
         }

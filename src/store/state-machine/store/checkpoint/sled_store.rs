@@ -2,11 +2,12 @@
 //!
 //! Invariant: nothing relies on sled being correct. Its flush does not survive a loss of power, and it may fail to open
 //! after an abrupt stop. With corrupt files it panics, or skips records and reads on. Each of these costs a replay of
-//! the log, never a message. sled has no flush thread here and a small cache, because the whole state is in memory
-//! anyway. A database that is still in use is never taken for a corrupt one.
+//! the log, never a message. sled has a small cache here, because the whole state is in memory anyway. A database
+//! that is still in use is never taken for a corrupt one.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use raft_log::LogIndex;
 use raftmq_base::contained::contained;
@@ -23,6 +24,11 @@ const LOCKED_FILE: &str = "db";
 const CACHE_BYTES: u64 = 2 << 20;
 /// Maximum number of changes in one batch. Until a batch ends, sled keeps about 4 KiB for each.
 const BATCH_CHANGES_MAX: usize = 1_024;
+/// Period of sled's flush thread, which also collects garbage. Without that thread, the file grows while the state does
+/// not. Each round costs an fsync.
+const GC_PERIOD_MS: u64 = if cfg!(test) { 50 } else { 5_000 };
+/// Closing a database waits for its flush thread, and would wait forever if that has panicked.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The checkpoint in a sled database.
 pub struct SledCheckpoint {
@@ -110,8 +116,7 @@ impl CheckpointStore for SledCheckpoint {
 
     fn wipe(&mut self) -> Result<(), StoreError> {
         if let Some(database) = self.database.take() {
-            // Closing the database may panic too.
-            let _ = contained(|| drop(database));
+            close(database, CLOSE_TIMEOUT);
         }
         match std::fs::remove_dir_all(&self.dir) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -122,6 +127,26 @@ impl CheckpointStore for SledCheckpoint {
         self.database = Some(open_database(&self.dir).map_err(|reason| self.error(&reason))?);
         Ok(())
     }
+}
+
+impl Drop for SledCheckpoint {
+    fn drop(&mut self) {
+        if self.database.take().is_some_and(|database| !close(database, CLOSE_TIMEOUT)) {
+            // The file may still be locked, and the next `open` in this process would wait for it.
+            let removed = std::fs::remove_dir_all(&self.dir);
+            tracing::warn!(?removed, "checkpoint does not close; a restart will replay the log");
+        }
+    }
+}
+
+/// Drops a database on another thread. Returns false if that panics or times out.
+fn close(database: impl Send + 'static, timeout: Duration) -> bool {
+    let (report, outcome) = std::sync::mpsc::channel();
+    let closing = move || {
+        let _ = report.send(contained(|| drop(database)));
+    };
+    let started = raft_log::start_thread("checkpoint-close", closing);
+    started.is_ok() && outcome.recv_timeout(timeout) == Ok(Ok(()))
 }
 
 /// Each change leaves an old copy of its page in sled's memory. sled frees a few of these in each later call, and a
@@ -146,7 +171,10 @@ fn await_holder(dir: &Path) {
 }
 
 fn open_database(dir: &Path) -> Result<sled::Db, String> {
-    let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES).flush_every_ms(None);
+    let config = sled::Config::new()
+        .path(dir)
+        .cache_capacity(CACHE_BYTES)
+        .flush_every_ms(Some(GC_PERIOD_MS));
     let opened = contained(|| config.open()).map_err(|panicked| panicked.to_string())?;
     opened.map_err(|error| error.to_string())
 }
@@ -171,7 +199,8 @@ fn read_all(database: &sled::Db) -> sled::Result<Option<Checkpoint>> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use std::sync::mpsc::RecvTimeoutError;
-    use std::time::Duration;
+
+    use rustix::fs::inotify;
 
     use super::*;
 
@@ -209,6 +238,54 @@ mod tests {
         store.apply(&[change("0", Some("2"))], None).unwrap();
         drop(store);
         assert_eq!(SledCheckpoint::open(dir.path()).unwrap().load(), None);
+    }
+
+    fn is_modified_within(path: &Path, timeout: Duration) -> bool {
+        let events = inotify::init(inotify::CreateFlags::CLOEXEC).unwrap();
+        inotify::add_watch(&events, path, inotify::WatchFlags::MODIFY).unwrap();
+        let (report, modified) = std::sync::mpsc::channel();
+        let watching = move || {
+            let _ = report.send(rustix::io::read(events, &mut [0; 256]));
+        };
+        raft_log::start_thread("watcher", watching).unwrap();
+        matches!(modified.recv_timeout(timeout), Ok(Ok(_)))
+    }
+
+    #[test]
+    fn garbage_is_collected_between_saves() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut store = SledCheckpoint::open(dir.path()).unwrap();
+        let path = dir.path().join(LOCKED_FILE);
+        let file = || std::fs::read(&path).unwrap();
+        // Scattered keys, as in an encrypted checkpoint.
+        let key = |n: u64| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes().to_vec();
+        // Not every save leaves a segment that is worth collecting.
+        let is_collected = (0..100).any(|round| {
+            let items = (0..300).map(|n| (key(300 * round + n), Some(vec![1; 2_000])));
+            store.save(&Vec::from_iter(items), LogIndex(round + 1)).unwrap();
+            let saved = file();
+            // sled shortens the file without a collection too.
+            is_modified_within(&path, Duration::from_millis(3 * GC_PERIOD_MS))
+                && file().iter().zip(&saved).any(|(now, before)| now != before)
+        });
+        assert!(is_collected, "sled has moved no page");
+        let loaded = store.load().unwrap();
+        assert_eq!(loaded.entries.len() as u64, 300 * loaded.applied.0);
+    }
+
+    #[test]
+    fn closing_reports_a_database_that_hangs_or_panics() {
+        struct OnDrop<F: FnMut()>(F);
+        impl<F: FnMut()> Drop for OnDrop<F> {
+            fn drop(&mut self) {
+                self.0();
+            }
+        }
+        assert!(close(OnDrop(|| ()), CLOSE_TIMEOUT));
+        assert!(!close(OnDrop(|| panic!("on purpose")), CLOSE_TIMEOUT));
+        let (release, released) = std::sync::mpsc::channel();
+        assert!(!close(OnDrop(move || released.recv().unwrap()), Duration::from_millis(10)));
+        release.send(()).unwrap();
     }
 
     #[test]
