@@ -76,8 +76,8 @@ texts! {
          diskMaxUsedSpaceRatio: see docs/operate/disks.md",
         "请释放空间；仅当 du 显示磁盘被存储目录占满时，才调低 fileReservedTime 或 diskMaxUsedSpaceRatio：参见 docs/operate/disks.md";
     enlarge_disk():
-        "enlarge the disk, or lower fileReservedTime to keep fewer messages",
-        "请扩容磁盘，或调低 fileReservedTime 以少保留消息";
+        "free space or enlarge the disk; if du shows that the store fills it, lower fileReservedTime",
+        "请释放空间或扩容磁盘；若 du 显示磁盘被存储目录占满，请调低 fileReservedTime";
     raise_connection_limit():
         "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or serverConnectionsMax, or \
          spread the clients over more groups",
