@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use raftmq_base::output;
-use raftmq_client::{Admin, Message, Producer, ProducerOptions};
+use raftmq_client::{Admin, ClientError, Message, Producer, ProducerOptions};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
@@ -102,6 +102,16 @@ impl ProduceArgs {
     }
 }
 
+/// After a timeout, the client's error names only the last attempt.
+fn explain(error: &ClientError) -> String {
+    match error {
+        ClientError::Budget { .. } => format!(
+            "{error}; this line may or may not be stored. Run `raftmq doctor` to see whether the group has a leader"
+        ),
+        _ => error.to_string(),
+    }
+}
+
 pub async fn run(admin: &Admin, arguments: ProduceArgs) -> Result<(), AdminError> {
     let producer = Producer::start(admin.client(), ProducerOptions::new("raftmq_produce"))?;
     if std::io::stdin().is_terminal() {
@@ -139,7 +149,7 @@ pub async fn run(admin: &Admin, arguments: ProduceArgs) -> Result<(), AdminError
             }
             None => producer.send(&message).await,
         };
-        let sent = sent.map_err(|error| stopped(&error))?;
+        let sent = sent.map_err(|error| stopped(&explain(&error)))?;
         count += 1;
         if arguments.output == OutputFormat::Json {
             // The rest of the input is sent even if nobody reads the receipts.
@@ -154,6 +164,14 @@ pub async fn run(admin: &Admin, arguments: ProduceArgs) -> Result<(), AdminError
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_send_that_timed_out_points_to_doctor() {
+        let last = Box::new(ClientError::NoLeader("a".into()));
+        let timed_out = ClientError::Budget { waited: Duration::ZERO, attempts: 2, last };
+        assert!(explain(&timed_out).contains("`raftmq doctor`"));
+        assert!(!explain(&ClientError::IllegalMessage("empty".into())).contains("doctor"));
+    }
 
     #[test]
     fn a_json_line_overrides_the_flags_and_a_mistyped_field_is_refused() {
