@@ -510,7 +510,7 @@ fn run<E: std::error::Error>(
     server: impl Future<Output = Result<(), E>>,
     exit_code: impl FnOnce(&E) -> i32,
 ) -> ExitCode {
-    let runtime = match tokio::runtime::Runtime::new() {
+    let runtime = match allocator::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             output::remark(format_args!("raftmq: the runtime did not start: {error}"));

@@ -6,7 +6,7 @@
 
 use tokio::time::{Duration, sleep};
 
-/// Keep-alive interval for the spare thread. Below the 10 s after which the runtime stops an idle thread.
+/// Keep-alive interval for the spare thread. Below the time after which the runtime stops an idle thread.
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// Keeps a blocking thread alive until the runtime shuts down.
