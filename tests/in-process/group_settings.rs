@@ -52,6 +52,10 @@ async fn a_preferred_leader_without_the_archive_configured_transfers_leadership(
         timeout(LIMIT, status.wait_for(|status| status.serving)).await.unwrap().unwrap();
     };
     until_leads(1).await;
+    // A leader refuses to hand over to a member that has not reconnected yet.
+    let mut status = cluster.node(1).status.clone();
+    let connected = status.wait_for(|status| status.peers.iter().all(|peer| peer.connected));
+    drop(timeout(LIMIT, connected).await.unwrap().unwrap());
     let moved = Ask::new()
         .fields(&cluster.node(1).address, request::TRANSFER_LEADER, &[("target", "1")])
         .await;
