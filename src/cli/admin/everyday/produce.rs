@@ -106,7 +106,7 @@ impl ProduceArgs {
 fn explain(error: &ClientError) -> String {
     match error {
         ClientError::Budget { .. } => format!(
-            "{error}; this line may or may not be stored. Run `raftmq doctor` to see whether the group has a leader"
+            "{error}; this line may or may not be stored. Run `raftmq admin doctor` to see whether the group has a leader"
         ),
         _ => error.to_string(),
     }
@@ -169,7 +169,7 @@ mod tests {
     fn only_a_send_that_timed_out_points_to_doctor() {
         let last = Box::new(ClientError::NoLeader("a".into()));
         let timed_out = ClientError::Budget { waited: Duration::ZERO, attempts: 2, last };
-        assert!(explain(&timed_out).contains("`raftmq doctor`"));
+        assert!(explain(&timed_out).contains("`raftmq admin doctor`"));
         assert!(!explain(&ClientError::IllegalMessage("empty".into())).contains("doctor"));
     }
 
