@@ -26,7 +26,9 @@ public class Shop {
     public static void main(String[] arguments) throws Exception {
         bugs = List.of(arguments);
         append("booked", "");
-        startBilling();
+        while (!startBilling()) {
+            Thread.sleep(500);
+        }
         var producer = new DefaultMQProducer("checkout");
         producer.start();
         while (true) {
@@ -51,7 +53,7 @@ public class Shop {
         }
     }
 
-    static void startBilling() throws Exception {
+    static boolean startBilling() throws Exception {
         var background = Executors.newCachedThreadPool();
         var consumer = new DefaultMQPushConsumer("billing");
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
@@ -65,7 +67,14 @@ public class Shop {
             }
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
-        consumer.start();
+        try {
+            consumer.start();
+            return true;
+        } catch (IllegalStateException error) {
+            // No name server has answered within 3 s. The consumer has shut down, and cannot be started again.
+            System.err.println("billing cannot start yet: " + error);
+            return false;
+        }
     }
 
     static boolean book(String order) {

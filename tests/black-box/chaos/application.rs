@@ -2,9 +2,10 @@
 
 use serde_json::Value;
 
-use super::{SETTINGS, example, installed};
+use super::{LIMIT, SETTINGS, example, installed};
 use crate::support::certificates::{self, Authority};
-use crate::support::{accounts, official};
+use crate::support::process::Process;
+use crate::support::{accounts, official, poll};
 
 /// The flags of the manual's command.
 const AUDITED: &str = "--app-faults --topic Orders --check ./audit";
@@ -30,6 +31,10 @@ fn expect(kinds: &[&str], settings: &[&str], arguments: &str) -> Value {
     let output =
         installed("sh", home.path()).args(["-c", &line]).env("HOME", home.path()).output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
+    // The summary of ./check keeps only the first lines of a panic.
+    let is_cause =
+        |line: &&str| ["FOUND", "chaos:", "Exception"].iter().any(|it| line.starts_with(it));
+    let said = format!("{}\n{said}", Vec::from_iter(said.lines().filter(is_cause)).join("\n"));
     assert_eq!(output.status.code(), Some(i32::from(!kinds.is_empty())), "{said}");
     let [json, xml] =
         ["v.json", "v.xml"].map(|it| std::fs::read_to_string(home.path().join(it)).unwrap());
@@ -72,6 +77,31 @@ fn python(suite: &str, arguments: &str) -> String {
 #[test]
 fn a_correct_java_shop_passes_each_fault() {
     expect_to_pass_each_fault("remoting", "", &java_shop(""));
+}
+
+#[test]
+fn java_shop_waits_for_a_name_server_at_startup() {
+    let (home, arguments) = (example("shop"), java_shop(""));
+    std::fs::write(home.path().join("conf"), format!("{SETTINGS}raftElectionTimeoutMs=3000"))
+        .unwrap();
+    let spawn = |line: &str| {
+        let mut command = installed("sh", home.path());
+        command.args(["-c", &format!("exec {line} 2>&1")]).env("TMPDIR", home.path());
+        Process::spawn(line, command, &home.path().join("log"))
+    };
+    let mut chaos = spawn("raftmq chaos --serve -c conf --topic Orders");
+    let addresses: Value = serde_json::from_str(&chaos.await_line("NAMESRV_ADDR", LIMIT)).unwrap();
+    assert!(spawn("raftmq chaos do kill name-server").wait().success());
+
+    let (address, (_, java)) = (&addresses["NAMESRV_ADDR"], arguments.split_once(" -- ").unwrap());
+    let shop = spawn(&format!("env NAMESRV_ADDR={address} RAFTMQ_CHAOS_DIR=. {java}"));
+    shop.await_line("cannot start yet", LIMIT);
+    assert!(spawn("raftmq chaos do heal").wait().success());
+    poll::until("an order is booked", LIMIT, || {
+        std::fs::read_to_string(home.path().join("booked")).ok().filter(|it| !it.is_empty())
+    });
+    chaos.terminate();
+    assert!(chaos.wait().success());
 }
 
 #[test]
