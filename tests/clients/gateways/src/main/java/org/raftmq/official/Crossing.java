@@ -55,10 +55,12 @@ final class Crossing {
     private static Client remoting(String nameServer) throws Exception {
         DefaultMQProducer producer = new DefaultMQProducer("crossing");
         producer.setNamesrvAddr(nameServer);
+        producer.setMqClientApiTimeout((int) Gateways.LIMIT_MS);
         producer.setSendMsgTimeout((int) Gateways.LIMIT_MS);
         producer.start();
         DefaultLitePullConsumer consumer = new DefaultLitePullConsumer("remoting");
         consumer.setNamesrvAddr(nameServer);
+        consumer.setMqClientApiTimeout((int) Gateways.LIMIT_MS);
         consumer.start();
         var queues = consumer.fetchMessageQueues(TOPIC);
         consumer.assign(queues);
