@@ -52,8 +52,11 @@ pub async fn reread(
     let is_kept = position >= cluster.given_up(group);
     let has_records = answer.code == response::SUCCESS && !answer.body.is_empty();
     // A member that has not applied a rewrite yet still returns the original.
-    let is_carried = RecordView::parse(&answer.body)
-        .is_ok_and(|given| is_carried_copy(given, record) || is_carried_copy(record, given));
+    let is_carried = RecordView::parse(&answer.body).is_ok_and(|given| {
+        is_carried_copy(given, record)
+            || is_carried_copy(record, given)
+            || code == request::PULL_MESSAGE && skips_only_delivered(&cluster, group, given, record)
+    });
     if has_records && is_kept && !is_carried && !answer.body.starts_with(&stored) {
         let byte = stored.iter().zip(&answer.body).position(|(right, given)| right != given);
         let what = format!(
@@ -61,6 +64,21 @@ pub async fn reread(
         );
         cluster.findings.report(DELIVERED, what);
     }
+}
+
+/// Returns whether `given` follows the delayed message `asked` in its level, and all before it were delivered. A
+/// rewrite drops delivered messages, so a pull of one continues at the next.
+fn skips_only_delivered(
+    cluster: &Cluster,
+    group: usize,
+    given: RecordView<'_>,
+    asked: RecordView<'_>,
+) -> bool {
+    let mut members = cluster.members.iter().filter_map(|member| member.live(group));
+    [asked.topic, given.topic] == [SCHEDULE_TOPIC; 2]
+        && given.queue_id == asked.queue_id
+        && given.queue_offset > asked.queue_offset
+        && members.any(|live| given.queue_offset <= live.view.schedule_next(asked.queue_id))
 }
 
 /// Returns whether `given` is a delayed message rewritten at a later position, and otherwise differs only in recording
