@@ -51,7 +51,8 @@ pub async fn reread(
     // After retention, a topic that was deleted may have another message at that offset.
     let is_kept = position >= cluster.given_up(group);
     let has_records = answer.code == response::SUCCESS && !answer.body.is_empty();
-    // A member that has not applied a rewrite yet still returns the original.
+    // A member that has not applied a rewrite yet still returns the original. So does a topic after a rewrite for an
+    // AMQP queue.
     let is_carried = RecordView::parse(&answer.body).is_ok_and(|given| {
         is_carried_copy(given, record)
             || is_carried_copy(record, given)
@@ -81,13 +82,13 @@ fn skips_only_delivered(
         && members.any(|live| given.queue_offset <= live.view.schedule_next(asked.queue_id))
 }
 
-/// Returns whether `given` is a delayed message rewritten at a later position, and otherwise differs only in recording
-/// its original position.
+/// Returns whether `given` is `original` rewritten at a later position. A delayed message then also records its
+/// original position.
 fn is_carried_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
     let RecordView { bytes, physical_offset, prepared_transaction_offset, .. } = original;
-    original.topic == SCHEDULE_TOPIC
-        && given.physical_offset > physical_offset
-        && [prepared_transaction_offset, -physical_offset]
-            .contains(&given.prepared_transaction_offset)
+    let records_origin =
+        original.topic == SCHEDULE_TOPIC && given.prepared_transaction_offset == -physical_offset;
+    given.physical_offset > physical_offset
+        && (records_origin || given.prepared_transaction_offset == prepared_transaction_offset)
         && original == RecordView { bytes, physical_offset, prepared_transaction_offset, ..given }
 }
