@@ -83,12 +83,22 @@ fn skips_only_delivered(
 }
 
 /// Returns whether `given` is `original` rewritten at a later position. A delayed message then also records its
-/// original position.
+/// original position. The copy's store time is earlier if the log's time was set back in between.
 fn is_carried_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
-    let RecordView { bytes, physical_offset, prepared_transaction_offset, .. } = original;
+    let RecordView {
+        bytes, physical_offset, prepared_transaction_offset, store_timestamp_ms, ..
+    } = original;
     let records_origin =
         original.topic == SCHEDULE_TOPIC && given.prepared_transaction_offset == -physical_offset;
     given.physical_offset > physical_offset
         && (records_origin || given.prepared_transaction_offset == prepared_transaction_offset)
-        && original == RecordView { bytes, physical_offset, prepared_transaction_offset, ..given }
+        && given.store_timestamp_ms <= store_timestamp_ms
+        && original
+            == RecordView {
+                bytes,
+                physical_offset,
+                prepared_transaction_offset,
+                store_timestamp_ms,
+                ..given
+            }
 }

@@ -4,8 +4,9 @@
 //! A queue is rewritten in offset order, one entry at a time. Each entry replaces whole previously rewritten ranges, or
 //! the oldest messages still at their original positions, or both.
 //!
-//! Invariant: an entry is written only if its queue's rewritten ranges are unchanged since they were read. A tombstone
-//! outlives every earlier message of its key: it is rewritten once, which puts it after all of them in the log.
+//! Invariant: an entry is written only if its queue's rewritten ranges are unchanged since they were read, and the
+//! log's time was not set back since. A tombstone outlives every earlier message of its key: it is rewritten once,
+//! which puts it after all of them in the log.
 
 use raft_log::Position;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
@@ -22,7 +23,7 @@ use super::view::{GroupView, QueueBounds};
 use super::write::{CarryPart, WriteError};
 use crate::state::{CarriedRange, Carry, Command, LIGHT_QUEUE_ID};
 use crate::store::StoreError;
-use crate::store::extent::QueueKey;
+use crate::store::extent::{QueueKey, set_store_timestamp_ms};
 
 /// Maximum size of a rewritten range of several messages. A pull reads a whole range, and each range takes one state
 /// item.
@@ -64,6 +65,7 @@ pub struct Carried {
 
 /// Gathers the records of one entry.
 struct RecordCollector<'a> {
+    view: &'a GroupView,
     keeps: Keeps<'a>,
     records: Vec<u8>,
     offsets: Vec<i64>,
@@ -80,6 +82,7 @@ impl RecordCollector<'_> {
         let before = (self.records.len(), self.offsets.len(), self.deleted.len());
         for (offset, record) in source {
             if self.stays(offset, &record, ends_deletions) {
+                let start = self.records.len();
                 match record.topic {
                     SCHEDULE_TOPIC => record::copy_with_transaction_offset(
                         &record,
@@ -88,6 +91,9 @@ impl RecordCollector<'_> {
                     ),
                     _ => self.records.extend_from_slice(record.bytes),
                 }
+                // A rewind of the log's time corrects only the records before it, and the copy comes after it.
+                let stored_ms = self.view.corrected_store_ms(&record);
+                set_store_timestamp_ms(&mut self.records[start..], stored_ms);
                 self.offsets.push(offset);
             }
         }
@@ -113,7 +119,7 @@ impl RecordCollector<'_> {
             return false;
         }
         let is_over = ends_deletions
-            && record.store_timestamp_ms < deleted_before_ms
+            && self.view.corrected_store_ms(record) < deleted_before_ms
             && is_deletion(record.body, record.properties);
         if is_over {
             self.deleted.push((key, record.queue_offset));
@@ -138,6 +144,7 @@ impl GroupView {
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(None) };
         let from = self.first_offset_to_carry(queue, offset.max(bounds.min), below);
         let mut collector = RecordCollector {
+            view: self,
             keeps,
             records: Vec::new(),
             offsets: Vec::new(),
@@ -268,7 +275,8 @@ impl GroupSequencer {
     }
 
     pub(super) fn guard_carry(&mut self, part: &CarryPart) -> Result<Vec<Command>, WriteError> {
-        if self.carried_by > part.read_at || !self.is_same_incarnation(part) {
+        let is_rewound = self.rewound_by.is_some_and(|entry| entry > part.read_at);
+        if self.carried_by > part.read_at || is_rewound || !self.is_same_incarnation(part) {
             return Err(WriteError::Stale);
         }
         Ok(vec![part.carry.clone().into_command()])

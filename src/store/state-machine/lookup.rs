@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use raft_log::{LogIndex, Position, Term};
-use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::outline::Outline;
 use raftmq_protocol::properties::Indexed;
 use raftmq_protocol::record::{RecordView, place_of};
@@ -119,12 +118,10 @@ impl GroupView {
     /// Returns a record's store time, corrected if the log's time has been set back since.
     #[doc(hidden)]
     pub fn corrected_store_ms(&self, record: &RecordView<'_>) -> i64 {
-        // A rewrite keeps the timestamp, so the position at which it was taken decides which rewinds apply.
-        let position = match (record.topic, record.prepared_transaction_offset) {
-            (SCHEDULE_TOPIC, origin @ ..0) => origin,
-            _ => record.physical_offset,
-        };
-        self.corrected_ms(Position(position.unsigned_abs()), record.store_timestamp_ms)
+        self.corrected_ms(
+            Position(record.physical_offset.cast_unsigned()),
+            record.store_timestamp_ms,
+        )
     }
 
     pub(super) fn corrected_ms(&self, position: Position, stored_ms: i64) -> i64 {

@@ -3,7 +3,7 @@
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 
 use super::*;
-use crate::state::{EnabledRules, Expire, Kind};
+use crate::state::{EnabledRules, Expire, Kind, RewindTime};
 
 const QUEUE: (&str, i32) = ("t", 0);
 
@@ -103,6 +103,45 @@ fn messages_moved_by_log_cleaning_keep_offsets_timestamps_and_keys_after_restart
     assert_eq!(found.queue_offset, 3);
     let position = Position(found.physical_offset.cast_unsigned());
     assert_eq!(view.read_message_at(position).unwrap().as_deref(), Some(found.bytes));
+}
+
+fn rewind_time(node: &mut Node, to_ms: i64) {
+    let timers = node.group.view.with_state(|state| state.timers().progress());
+    let rewind = RewindTime { to_ms, timers_rolled_to: node.group.view.max_position().0 };
+    node.now_ms = to_ms;
+    node.propose(Write::new(Guard::Rewind { rewind, timers }, []));
+    node.settle();
+}
+
+#[test]
+fn rewritten_messages_keep_the_correction_of_a_time_rewind() {
+    let mut node = node_with(RESERVE_TIME, "1000");
+    for (now_ms, host) in [(2_000, "10.0.0.1:1"), (900_000, "10.0.0.1:1"), (900_001, "[::1]:1")] {
+        node.now_ms = now_ms;
+        let born_host = host.parse().unwrap();
+        node.send_message("t", 0, NewMessage { born_host, ..message("kept", "", "key") });
+    }
+    let sent = read(&node);
+    rewind_time(&mut node, 3_000);
+    for _ in 0..2 {
+        turn_over(&mut node);
+        let times = [0, 1, 2].map(|offset| node.group.view.store_time("t", 0, offset).unwrap());
+        assert_eq!(times, [2_000, 3_000, 3_000].map(Some));
+        assert_eq!(read(&node), sent);
+    }
+}
+
+#[test]
+fn a_rewrite_that_was_read_before_a_time_rewind_is_refused() {
+    let mut node = node_with(RESERVE_TIME, "1000");
+    node.now_ms = 900_000;
+    put(&mut node, "key", "kept");
+    let (below, view) = (next_segment(&mut node), node.group.view.clone());
+    let next = || view.next_carried(QUEUE, 0, below, Keeps::All).unwrap().unwrap();
+    let stale = next();
+    rewind_time(&mut node, 3_000);
+    assert!(!is_carried(&mut node, stale));
+    assert!(is_carried(&mut node, next()));
 }
 
 #[test]

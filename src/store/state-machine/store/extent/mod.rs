@@ -21,6 +21,7 @@ mod unit;
 pub use self::file::{ExtentFile, FileFault, encode};
 pub use self::missing::ExtentBuilder;
 pub use self::open::{EntryMark, OpenExtent};
+pub(crate) use self::record::set_store_timestamp_ms;
 pub use self::record::{RecordFacts, key_hash, store_timestamp_ms, topic_seed};
 pub use self::recover::forget_files;
 pub use self::search::QueueKey;

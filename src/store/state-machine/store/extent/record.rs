@@ -105,9 +105,20 @@ pub fn key_hash(topic_seed: u64, key: &str) -> u32 {
 
 /// Returns the store timestamp from the first bytes of a record; `None` when they end before it.
 pub fn store_timestamp_ms(head: &[u8]) -> Option<i64> {
+    Some(i64::from_be_bytes(*head.get(store_timestamp_at(head)?..)?.first_chunk()?))
+}
+
+/// Overwrites the store timestamp of a complete record.
+pub(crate) fn set_store_timestamp_ms(record: &mut [u8], timestamp_ms: i64) {
+    if let Some(at) = store_timestamp_at(record) {
+        record[at..][..size_of::<i64>()].copy_from_slice(&timestamp_ms.to_be_bytes());
+    }
+}
+
+fn store_timestamp_at(head: &[u8]) -> Option<usize> {
     const SYS_FLAG_AT: usize = 36;
     const BORN_HOST_AT: usize = 48;
     let sys_flag = i32::from_be_bytes(*head.get(SYS_FLAG_AT..)?.first_chunk()?);
     let host_bytes = if sys_flag & sysflag::BORN_HOST_V6 == 0 { 8 } else { 20 };
-    Some(i64::from_be_bytes(*head.get(BORN_HOST_AT + host_bytes..)?.first_chunk()?))
+    Some(BORN_HOST_AT + host_bytes)
 }
