@@ -14,6 +14,7 @@ mod stamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -67,6 +68,8 @@ pub struct Lineage {
     inner: Mutex<Inner>,
     store: Store,
     status: watch::Sender<HistoryStatus>,
+    /// Outside the lock, which is held during disk writes.
+    generation: AtomicU64,
     /// Wakes the Raft task.
     wake: Arc<Notify>,
 }
@@ -140,6 +143,7 @@ impl Lineage {
             group: group.to_owned(),
             status: watch::Sender::new(inner.status()),
             inner: Mutex::new(inner),
+            generation: AtomicU64::new(0),
             store: Box::new(move |record| file.store(record)),
             wake,
         })
@@ -281,6 +285,11 @@ impl Lineage {
         let inner = self.inner.lock();
         inner.fenced_by().is_none()
             && rules::meet(&inner.own, peer, report) == HandshakeDecision::Accept
+    }
+
+    /// Returns how often this process has replaced its committed history with a successor.
+    pub(super) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
     }
 
     /// Records whether a peer's version supports history ids, after its handshake was accepted.
@@ -450,6 +459,7 @@ impl Lineage {
         if record.state == HistoryState::Committed && !is_known {
             let (history, origin) = (&record.history, record.history.origin.word());
             tracing::info!(group = self.group, %history, origin, "the group's history");
+            self.generation.fetch_add(u64::from(committed.is_some()), Ordering::Release);
         }
         inner.set_record(Some(record));
         self.publish(inner);

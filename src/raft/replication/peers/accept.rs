@@ -97,8 +97,9 @@ impl Acceptor {
         };
         let mut welcome = self.identity.welcome(refusal, heard);
         if let Ok(hello) = of_group {
-            welcome.history = Some(self.identity.roster.lineage.report_to(hello.member));
+            // Read in this order, the membership cannot belong to a later history than the reported one.
             welcome.members = self.identity.roster.text();
+            welcome.history = Some(self.identity.roster.lineage.report_to(hello.member));
             welcome.leads = self.identity.roster.leads();
         }
         if answer(&mut reader, &welcome).await.is_err() {

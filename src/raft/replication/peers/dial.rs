@@ -2,7 +2,7 @@
 //!
 //! Invariants: messages queued for a broken connection are dropped, never sent on the next one; raft retransmits those
 //! that still matter. A successful write does not prove liveness: the connection is closed when nothing is received
-//! from the peer.
+//! from the peer. A connection carries messages of one history only.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -75,6 +75,8 @@ pub(super) async fn run(
     loop {
         // Measure the backoff from the start of the attempt, so that a timed-out attempt is retried immediately.
         let (address, mut pause_from) = (peer.address(), Instant::now());
+        let generation = identity.roster.lineage.generation();
+        let has_new_history = || identity.roster.lineage.generation() != generation;
         match connect(&identity, &peer, Purpose::Messages).await {
             Ok(stream) => {
                 tracing::info!(
@@ -90,7 +92,7 @@ pub(super) async fn run(
                 // Detects that this outbound connection is black-holed while the peer's inbound one still works.
                 keepalive::limit_silence(tls::socket(&stream), SILENCE_MAX);
                 peer.note_heard(Instant::now());
-                let speaking = write_loop(stream, &peer, &mut queued);
+                let speaking = write_loop(stream, &peer, &mut queued, has_new_history);
                 #[cfg(madsim)]
                 let speaking = crate::mischief::until_stalled(peer.id, SILENCE_MAX, speaking);
                 let broken = tokio::select! {
@@ -254,6 +256,7 @@ async fn write_loop(
     stream: Stream,
     peer: &Peer,
     queued: &mut mpsc::Receiver<Envelope>,
+    has_new_history: impl Fn() -> bool,
 ) -> io::Error {
     let (full_bytes, mut pad_at) =
         (keepalive::full_packet_bytes(tls::socket(&stream)), Instant::now());
@@ -273,6 +276,10 @@ async fn write_loop(
                 None => return io::Error::other("the member stopped"),
             },
             () = alarm.at(last_write + KEEPALIVE) => frames.put_keepalive(),
+        }
+        // The peer would take the new history's membership and terms for those of the history in the handshake.
+        if has_new_history() {
+            return io::Error::other("this member has adopted a new history");
         }
         #[cfg(madsim)]
         crate::mischief::link_delay(peer.id).await;

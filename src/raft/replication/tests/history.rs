@@ -1,11 +1,17 @@
 //! Tests of how a group gets its history id, and how the id keeps unrelated logs apart.
 
+use prost::Message as _;
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Disk, History, Origin};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::cluster::{Cluster, Settings, within};
-use super::{append_many, values};
+use super::{append_many, knock, values};
 use crate::forced;
+use crate::peers::frame::FrameReader;
+use crate::versions::PROTOCOL_VERSION;
+use crate::wire::{FrameBuffer, Hello, HistoryReport, MAGIC, Purpose, Welcome};
 
 impl<D: Disk> Cluster<D> {
     /// The committed history of a member, once it has one.
@@ -95,4 +101,50 @@ async fn a_member_is_fenced_when_it_learns_of_a_different_incarnation_of_its_gro
     assert!(!lineage.is_fenced());
     lineage.yield_to(History::founded(!own.id));
     assert!(lineage.is_fenced());
+}
+
+/// Poses as an empty member 2. Returns the next connection for messages, and the history in its handshake.
+async fn accept_messages(listener: &TcpListener) -> (FrameReader<TcpStream>, Option<History>) {
+    loop {
+        let mut reader = FrameReader::new(listener.accept().await.unwrap().0, 1 << 20);
+        let hello = Hello::decode(reader.next().await.unwrap().unwrap()).unwrap();
+        if hello.purpose == Purpose::Messages as i32 {
+            let mut frames = FrameBuffer::default();
+            frames.put_plain(&Welcome {
+                magic: MAGIC,
+                version: PROTOCOL_VERSION,
+                member: 2,
+                history: Some(HistoryReport::default()),
+                ..Welcome::default()
+            });
+            reader.get_mut().write_all(&frames.take_chunks().concat()).await.unwrap();
+            return (reader, History::decode(&hello.history.unwrap().history));
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_adopts_a_successor_repeats_its_handshakes() {
+    let mut cluster = Cluster::prepare(Settings::default()).await;
+    cluster.start_member(1).await;
+    let old = History::founded(1);
+    let successor = History::successor_of(Some(&old), 2);
+    let lineage = cluster.handle(1).lineage();
+    let report = HistoryReport { history: old.encode(), ..HistoryReport::default() };
+    lineage.meet(3, Some(&report)).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    cluster.links[&(1, 2)].lead_to(listener.local_addr().unwrap());
+    let (mut from_member, _) = within("a handshake", accept_messages(&listener)).await;
+    let as_empty = |hello: &mut Hello| hello.history = Some(HistoryReport::default());
+    let mut to_member = knock(&cluster, as_empty).await.unwrap();
+
+    lineage.hear_of(&successor, false);
+    within("the end of the old connection", async {
+        while let Ok(Some(_)) = from_member.next().await {
+            // A keepalive, so that the member does not close the connection because its peer is silent.
+            to_member.write_u32(0).await.unwrap();
+        }
+    })
+    .await;
+    assert_eq!(within("a new handshake", accept_messages(&listener)).await.1, Some(successor));
 }
