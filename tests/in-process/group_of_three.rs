@@ -51,6 +51,24 @@ async fn a_follower_forwards_writes_to_the_leader() {
 }
 
 #[tokio::test]
+async fn only_the_leader_serves_a_forwarded_pull() {
+    let cluster = Cluster::start(3, "").await;
+    let leader = cluster.node(cluster.leader().await).address.as_str();
+    let follower = cluster.node(cluster.follower().await).address.as_str();
+    let ask = Ask::new();
+    let forwarded = || pull_command("Orders", 0, 0, 0).with_ext("raftHop", 1);
+    ask.send(leader, "Orders", "x").await;
+    assert_eq!(bodies_of(&ask.request(leader, forwarded()).await.body), ["x"]);
+    // That pull created the consumer group. A follower that has the group has the message too.
+    let group = [("group", "consumers")];
+    assert_eq!(ask.fields(follower, request::GET_SUBSCRIPTIONGROUP_CONFIG, &group).await.code, 0);
+
+    let refused = ask.request(follower, forwarded()).await;
+    assert_eq!(refused.code, response::SERVICE_NOT_AVAILABLE);
+    assert_eq!(refused.ext_fields.get("raftNotLeader"), Some("true"), "the sender may retry");
+}
+
+#[tokio::test]
 async fn only_the_leader_answers_a_pull_past_the_end_with_offset_moved() {
     let cluster = Cluster::start(3, "").await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);

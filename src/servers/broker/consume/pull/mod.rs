@@ -62,6 +62,10 @@ pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
         Ok(CheckedPull { reset: Some(_), .. }) if !core.serving() => {
             refused(core, request, principal, no_leader());
         }
+        // The sender wants the leader's answer. A former leader may lag behind it, and still have a deleted topic.
+        Ok(_) if !core.serving() && is_forwarded(&request.command) => {
+            refuse(request.responder, &no_leader());
+        }
         // A removed or stalled member gets no more messages, and clients may keep its address for half a minute.
         Ok(_) if !core.serving() && !core.is_member() || core.forwards_pulls() => {
             refused(core, request, principal, no_leader())
