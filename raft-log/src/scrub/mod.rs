@@ -127,6 +127,14 @@ impl<D: Disk> Shared<D> {
 }
 
 impl<D: Disk> LogReader<D> {
+    /// Checks that the log still accepts writes, including repairs.
+    ///
+    /// # Errors
+    /// The failed write or sync after which it accepts none.
+    pub fn check_writable(&self) -> Result<(), LogError> {
+        self.shared.check_writable()
+    }
+
     /// Sets the callback for detected corruption. The log's owner sets it once, at startup.
     pub fn on_damage(&self, tell: impl Fn() + Send + Sync + 'static) {
         // Only the first callback is kept.

@@ -69,13 +69,14 @@ impl<D: Disk> Repairer<D> {
     }
 
     /// Repairs entries until none is corrupt. With `give_up`, stops at an entry that no peer can repair and returns it.
+    /// Also stops when the log accepts no more writes, because no retry can succeed then.
     pub(super) async fn mend(&self, give_up: bool) -> Option<DamagedEntry> {
         let mut backoff = Backoff::new(self.identity.instance);
         let mut throttle = LogThrottle::default();
         let mut waiting = Waiting::default();
         loop {
             let round = self.round(&mut waiting).await;
-            if round.problems.is_empty() {
+            if round.problems.is_empty() || self.reader.check_writable().is_err() {
                 return None;
             }
             let text = round.problems.join("; ");

@@ -92,7 +92,7 @@ pub enum MendedLog {
 /// startup and cannot wait for a repair.
 ///
 /// # Errors
-/// When the log is damaged and the member has no peers.
+/// When the log is damaged and the member has no peers, or a write or sync of the repair fails.
 pub async fn mend_log<D: Disk>(
     log: &Log<D>,
     applied: LogIndex,
@@ -113,6 +113,7 @@ pub async fn mend_log<D: Disk>(
     let source = LiveLog { reader: reader.clone(), status };
     let repairer = Repairer { identity: stage.identity.clone(), reader, progress: None };
     let hopeless = stage.serving(&listener, Arc::new(source), repairer.mend(true)).await?;
+    repairer.reader.check_writable()?;
     options.listen = Listen::Bound(listener);
     match hopeless {
         None => Ok(MendedLog::Whole),
