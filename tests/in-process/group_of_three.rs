@@ -66,6 +66,15 @@ async fn only_the_leader_serves_a_forwarded_pull() {
     let refused = ask.request(follower, forwarded()).await;
     assert_eq!(refused.code, response::SERVICE_NOT_AVAILABLE);
     assert_eq!(refused.ext_fields.get("raftNotLeader"), Some("true"), "the sender may retry");
+
+    // A follower's permissions may be stale too.
+    let write_only =
+        [("topic", "Orders"), ("readQueueNums", "4"), ("writeQueueNums", "4"), ("perm", "2")];
+    assert_eq!(ask.fields(follower, request::UPDATE_AND_CREATE_TOPIC, &write_only).await.code, 0);
+    while ask.pull(follower, "Orders", 0, 0).await.code != response::NO_PERMISSION {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(ask.request(follower, forwarded()).await.code, response::SERVICE_NOT_AVAILABLE);
 }
 
 #[tokio::test]

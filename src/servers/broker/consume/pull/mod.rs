@@ -56,23 +56,16 @@ pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
     {
         return refuse(request.responder, &failure);
     }
+    let leads = core.serving();
+    // The sender wants the leader's answer. A former leader may lag behind it, and a member that was just elected may
+    // not have applied its log yet.
+    if !leads && is_forwarded(&request.command) {
+        return refuse(request.responder, &no_leader());
+    }
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
     match header.and_then(|header| check(core, &header, request.command.language)) {
-        // Only the leader can record that the group has seen its offset reset.
-        Ok(CheckedPull { reset: Some(_), .. }) if !core.serving() => {
-            refused(core, request, principal, no_leader());
-        }
-        // The sender wants the leader's answer. A former leader may lag behind it, and still have a deleted topic.
-        Ok(_) if !core.serving() && is_forwarded(&request.command) => {
-            refuse(request.responder, &no_leader());
-        }
-        // A removed or stalled member gets no more messages, and clients may keep its address for half a minute.
-        Ok(_) if !core.serving() && !core.is_member() || core.forwards_pulls() => {
-            refused(core, request, principal, no_leader())
-        }
-        // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
-        Ok(checked) if !core.serving() && lacks_carried(&core.view, &checked.topic) => {
-            refused(core, request, principal, no_leader());
+        Ok(checked) if !leads && needs_leader(core, &checked) => {
+            refused(core, request, principal, no_leader(), leads);
         }
         Ok(mut checked) => {
             let connection_id = request.connection.id();
@@ -98,8 +91,19 @@ pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
             };
             serve::run(core, pull, step);
         }
-        Err(failure) => refused(core, request, principal, failure),
+        Err(failure) => refused(core, request, principal, failure, leads),
     }
+}
+
+/// Returns whether a follower has to forward this valid pull.
+fn needs_leader(core: &Core, checked: &CheckedPull) -> bool {
+    // Only the leader can record that the group has seen its offset reset.
+    checked.reset.is_some()
+        // A removed or stalled member gets no more messages, and clients may keep its address for half a minute.
+        || !core.is_member()
+        || core.forwards_pulls()
+        // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
+        || lacks_carried(&core.view, &checked.topic)
 }
 
 fn lacks_carried(view: &GroupView, topic: &str) -> bool {
@@ -120,7 +124,15 @@ fn missed_reset(core: &Core, checked: &CheckedPull, connection_id: u64) -> Optio
 }
 
 /// Handles a refused pull. The leader may know the topic or group, or the group has to be created first.
-fn refused(core: &Arc<Core>, request: Request, principal: Principal, failure: Failure) {
+///
+/// `leads` is the role in which the pull was validated. Reading it again could forward a pull a second time.
+fn refused(
+    core: &Arc<Core>,
+    request: Request,
+    principal: Principal,
+    failure: Failure,
+    leads: bool,
+) {
     let unknown_here = matches!(
         failure.code,
         response::TOPIC_NOT_EXIST
@@ -130,11 +142,6 @@ fn refused(core: &Arc<Core>, request: Request, principal: Principal, failure: Fa
             | response::INVALID_PARAMETER
             | response::SERVICE_NOT_AVAILABLE
     );
-    let leads = core.serving();
-    if !leads && unknown_here && is_forwarded(&request.command) {
-        // A member that was just elected may not have applied its log yet.
-        return refuse(request.responder, &no_leader());
-    }
     let group = request.command.ext_fields.get("consumerGroup").unwrap_or_default().to_owned();
     let may_succeed = match leads {
         true => {
