@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use raft_log::{Boundary, DamagedEntry, Disk, LogIndex, LogReader, MendError, Mended, Position};
+use raft_log::{
+    Boundary, DamagedEntry, Disk, LogError, LogIndex, LogReader, MendError, Mended, Position,
+};
 use raftmq_base::log_throttle::LogThrottle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -64,24 +66,29 @@ impl<D: Disk> Repairer<D> {
     pub async fn run(self, hurt: Arc<Notify>) {
         loop {
             hurt.notified().await;
-            self.mend(false).await;
+            if let Err(error) = self.mend(false).await {
+                tracing::warn!(group = %self.identity.group, %error, "cannot repair the log");
+            }
         }
     }
 
     /// Repairs entries until none is corrupt. With `give_up`, stops at an entry that no peer can repair and returns it.
-    /// Also stops when the log accepts no more writes, because no retry can succeed then.
-    pub(super) async fn mend(&self, give_up: bool) -> Option<DamagedEntry> {
+    ///
+    /// # Errors
+    /// When the log accepts no more writes, because no retry can succeed then.
+    pub(super) async fn mend(&self, give_up: bool) -> Result<Option<DamagedEntry>, LogError> {
         let mut backoff = Backoff::new(self.identity.instance);
         let mut throttle = LogThrottle::default();
         let mut waiting = Waiting::default();
         loop {
             let round = self.round(&mut waiting).await;
-            if round.problems.is_empty() || self.reader.check_writable().is_err() {
-                return None;
+            self.reader.check_writable()?;
+            if round.problems.is_empty() {
+                return Ok(None);
             }
             let text = round.problems.join("; ");
             if give_up && let Some(hopeless) = round.hopeless {
-                return Some(hopeless);
+                return Ok(Some(hopeless));
             }
             if throttle.is_due(text.clone()) {
                 tracing::warn!(
@@ -272,7 +279,7 @@ pub(crate) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
 pub(crate) async fn check_unapplied<D: Disk>(
     reader: &LogReader<D>,
     applied: LogIndex,
-) -> Result<(), raft_log::LogError> {
+) -> Result<(), LogError> {
     let last = reader.last_index();
     // If the applied index is outside the log, the state is rebuilt from the log's start, so verify everything.
     let known = applied >= LogIndex(reader.first_index().0 - 1) && applied <= last;

@@ -112,8 +112,7 @@ pub async fn mend_log<D: Disk>(
     let (_status, status) = watch::channel(ReplicaStatus { commit, ..ReplicaStatus::default() });
     let source = LiveLog { reader: reader.clone(), status };
     let repairer = Repairer { identity: stage.identity.clone(), reader, progress: None };
-    let hopeless = stage.serving(&listener, Arc::new(source), repairer.mend(true)).await?;
-    repairer.reader.check_writable()?;
+    let hopeless = stage.serving(&listener, Arc::new(source), repairer.mend(true)).await??;
     options.listen = Listen::Bound(listener);
     match hopeless {
         None => Ok(MendedLog::Whole),

@@ -7,7 +7,7 @@ use tokio::time::{Duration, timeout};
 use super::app::Shared;
 use super::cluster::{Cluster, Settings};
 use super::{append_many, values};
-use crate::mend_log;
+use crate::{StartError, mend_log};
 
 const PAGE_BYTES: u64 = 4096;
 const SEGMENT_BYTES: u64 = 64 << 10;
@@ -15,8 +15,8 @@ const SEGMENT_BYTES: u64 = 64 << 10;
 /// Time limit for the repair, far less than one backoff per entry on the page.
 const AT_ONCE: Duration = Duration::from_secs(10);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_entries_on_an_unreadable_page_are_repaired_together() {
+/// Returns a group whose logs have sealed segments, its leader, and a killed follower.
+async fn with_killed_follower() -> (Cluster<SimDisk>, u64, u64) {
     // One entry for each value.
     let settings =
         Settings { segment_bytes: SEGMENT_BYTES, entry_bytes_target: 1, ..Settings::default() };
@@ -25,9 +25,14 @@ async fn all_entries_on_an_unreadable_page_are_repaired_together() {
     let leader = cluster.leader().await;
     append_many(&cluster, leader, 0, 1500, 40).await;
     cluster.converge(leader).await;
-    let lost = cluster.others(leader)[0];
-    cluster.kill(lost).await;
+    let follower = cluster.others(leader)[0];
+    cluster.kill(follower).await;
+    (cluster, leader, follower)
+}
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_entries_on_an_unreadable_page_are_repaired_together() {
+    let (cluster, _, lost) = with_killed_follower().await;
     let (log, mut options) = cluster.mended_log(lost).await.unwrap();
     let reader = log.reader();
     assert!(reader.sealed_to() > LogIndex(300), "{}", reader.sealed_to());
@@ -48,16 +53,7 @@ async fn all_entries_on_an_unreadable_page_are_repaired_together() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn applying_a_corrupt_entry_waits_for_its_repair() {
-    let settings =
-        Settings { segment_bytes: SEGMENT_BYTES, entry_bytes_target: 1, ..Settings::default() };
-    let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
-    cluster.start_all().await;
-    let leader = cluster.leader().await;
-    append_many(&cluster, leader, 0, 1500, 40).await;
-    cluster.converge(leader).await;
-    let hurt = cluster.others(leader)[0];
-    cluster.kill(hurt).await;
-
+    let (mut cluster, leader, hurt) = with_killed_follower().await;
     // Flip the bit after the startup check of the log.
     let (log, options) = cluster.mended_log(hurt).await.unwrap();
     let reader = log.reader();
@@ -69,4 +65,18 @@ async fn applying_a_corrupt_entry_waits_for_its_repair() {
     assert_eq!(values(&cluster, hurt), (0..1500).collect::<Vec<_>>());
     assert_eq!((reader.damages(), reader.damaged()), (1, Vec::new()));
     assert_eq!(*cluster.fatal.lock(), []);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_sync_of_a_startup_repair_ends_the_start() {
+    let (cluster, _, hurt) = with_killed_follower().await;
+    let (log, mut options) = cluster.mended_log(hurt).await.unwrap();
+    let position = log.reader().position_of(LogIndex(200)).unwrap().0;
+    let path = cluster.log_dir(hurt).join(format!("{:020}", 0));
+    assert!(cluster.disk(hurt).flip_bit(&path, position + 50, 3));
+    cluster.disk(hurt).fail_sync(1);
+
+    let mended = timeout(AT_ONCE, mend_log(&log, LogIndex(0), &mut options)).await;
+    assert!(matches!(mended.expect("the repair is not retried"), Err(StartError::Log(_))));
+    assert!(log.reader().check_writable().is_err());
 }
