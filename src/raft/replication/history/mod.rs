@@ -69,7 +69,7 @@ pub struct Lineage {
     store: Store,
     status: watch::Sender<HistoryStatus>,
     /// Outside the lock, which is held during disk writes.
-    generation: AtomicU64,
+    switch_count: AtomicU64,
     /// Wakes the Raft task.
     wake: Arc<Notify>,
 }
@@ -143,7 +143,7 @@ impl Lineage {
             group: group.to_owned(),
             status: watch::Sender::new(inner.status()),
             inner: Mutex::new(inner),
-            generation: AtomicU64::new(0),
+            switch_count: AtomicU64::new(0),
             store: Box::new(move |record| file.store(record)),
             wake,
         })
@@ -288,8 +288,8 @@ impl Lineage {
     }
 
     /// Returns how often this process has replaced its committed history with a successor.
-    pub(super) fn generation(&self) -> u64 {
-        self.generation.load(Ordering::Acquire)
+    pub(super) fn switch_count(&self) -> u64 {
+        self.switch_count.load(Ordering::Acquire)
     }
 
     /// Records whether a peer's version supports history ids, after its handshake was accepted.
@@ -459,7 +459,7 @@ impl Lineage {
         if record.state == HistoryState::Committed && !is_known {
             let (history, origin) = (&record.history, record.history.origin.word());
             tracing::info!(group = self.group, %history, origin, "the group's history");
-            self.generation.fetch_add(u64::from(committed.is_some()), Ordering::Release);
+            self.switch_count.fetch_add(u64::from(committed.is_some()), Ordering::Release);
         }
         inner.set_record(Some(record));
         self.publish(inner);

@@ -75,8 +75,8 @@ pub(super) async fn run(
     loop {
         // Measure the backoff from the start of the attempt, so that a timed-out attempt is retried immediately.
         let (address, mut pause_from) = (peer.address(), Instant::now());
-        let generation = identity.roster.lineage.generation();
-        let has_new_history = || identity.roster.lineage.generation() != generation;
+        let switch_count = identity.roster.lineage.switch_count();
+        let has_new_history = || identity.roster.lineage.switch_count() != switch_count;
         match connect(&identity, &peer, Purpose::Messages).await {
             Ok(stream) => {
                 tracing::info!(
