@@ -27,8 +27,7 @@ const TUNING: &[(&str, &[&str])] = &[
     ("logScrubBytesPerSecond", &["4194304", "1073741824"]),
     ("logSpareSegmentsMax", &["0", "1"]),
     ("diskMaxUsedSpaceRatio", &["50", "82"]),
-    // The final read of all queues needs a run's whole archive in the cache.
-    ("tieredStoreCacheBytes", &["134217728"]),
+    ("tieredStoreCacheBytes", &["33554432"]),
     ("traceTopicEnable", &["false"]),
     ("sendThreadPoolQueueCapacity", &["16", "100"]),
     ("maxTransferBytesOnMessageInMemory", &["16384", "1048576"]),

@@ -23,7 +23,7 @@ pub const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, 
 /// Why a member did not return the expected records.
 #[derive(Debug)]
 pub enum ReadFailure {
-    /// The member is repairing its log.
+    /// The member is repairing its log, or fetching from the archive.
     NotYet(String),
     /// The member returned wrong data or an error.
     Wrong(String),
@@ -39,6 +39,10 @@ pub struct Record {
 
 /// Records by topic and queue id. The queues of a deleted topic stay, but are empty.
 type Queues = BTreeMap<String, BTreeMap<i32, Vec<Record>>>;
+
+/// The position of the last verified record, by topic and queue id. A retry resumes there, because the archive may be
+/// larger than the member's cache.
+pub type Verified = BTreeMap<(String, i32), u64>;
 
 /// Returns whether a command deletes the named topic or light queue.
 fn ends(command: &Kind, name: &str) -> bool {
@@ -108,12 +112,17 @@ fn carried_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
 ///
 /// # Errors
 /// When the member does not return the expected records.
-pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), ReadFailure> {
+pub fn read(
+    view: &GroupView,
+    committed: &[LogEntry],
+    verified: &mut Verified,
+) -> Result<(), ReadFailure> {
     let applied = committed.len().min(view.applied().0 as usize);
     let carried = carried_from(&committed[..applied]);
     // Skip queues with their own retention rules: the `ledger` module checks them.
     let mut all = queues_of(&committed[..applied]);
     all.retain(|topic, _| view.rules(topic).is_none() && !gateway::is_queue(topic));
+    let mut outcome = Ok(());
     for (topic, queues) in &all {
         // Pending messages are always in the local log, never only in the archive.
         let kept_from =
@@ -128,10 +137,14 @@ pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), ReadFailure>
                 Some(last) => queue[last].offset + 1,
                 None => first,
             };
-            read_queue(view, topic, *queue_id, first, left)?;
+            match read_queue(view, topic, *queue_id, first, left, verified) {
+                // Go on, so that all queues read a part of the archive while it is cached.
+                Err(waits @ ReadFailure::NotYet(_)) => outcome = outcome.and(Err(waits)),
+                read => read?,
+            }
         }
     }
-    Ok(())
+    outcome
 }
 
 fn read_queue(
@@ -139,8 +152,14 @@ fn read_queue(
     topic: &str,
     queue_id: i32,
     mut next: i64,
-    mut left: &[Record],
+    expected: &[Record],
+    verified: &mut Verified,
 ) -> Result<(), ReadFailure> {
+    let (key, mut left) = ((topic.to_owned(), queue_id), expected);
+    let resume_after = verified.get(&key);
+    if let Some(last) = expected.iter().position(|it| Some(&it.position) == resume_after) {
+        (next, left) = (expected[last].offset + 1, &expected[last + 1..]);
+    }
     loop {
         let at = |what: String| format!("{topic} {queue_id} from offset {next} on: {what}");
         let fetched =
@@ -152,6 +171,9 @@ fn read_queue(
             (FetchStatus::Found, _) => {
                 left = behind(left, next, &fetched.records)
                     .map_err(|what| ReadFailure::Wrong(at(what)))?;
+                if let Some(last) = expected[..expected.len() - left.len()].last() {
+                    verified.insert(key.clone(), last.position);
+                }
             }
             (FetchStatus::OffsetTooSmall, _) => {}
             (_, None) => return Ok(()),

@@ -33,7 +33,7 @@ use crate::invariants::newest_registration::NewestRegistration;
 use crate::invariants::no_false_disk_loss;
 use crate::invariants::offsets_after_delivery;
 use crate::invariants::one_leader::OneLeader;
-use crate::invariants::readable::{self, ReadFailure};
+use crate::invariants::readable::{self, ReadFailure, Verified};
 use crate::invariants::retired_keys;
 use crate::invariants::sent_bytes;
 use crate::invariants::timer_delivery::DeliveredTimer;
@@ -119,11 +119,11 @@ impl Inspector {
             let began = world.trace.elapsed();
             world.fetch_archived(member, group).await;
             end += world.trace.elapsed().saturating_sub(began);
-            while let Err(unread) = self.read_on(member, group, world) {
+            let mut verified = Verified::new();
+            while let Err(unread) = self.read_on(member, group, world, &mut verified) {
                 match unread {
                     ReadFailure::NotYet(_) if world.trace.elapsed() < end => {
                         sleep(REPAIR_POLL_INTERVAL).await;
-                        world.fetch_archived(member, group).await;
                     }
                     ReadFailure::NotYet(what) | ReadFailure::Wrong(what) => {
                         let what = format!("{}: {what}", member.machine.name);
@@ -134,7 +134,13 @@ impl Inspector {
         }
     }
 
-    fn read_on(&self, member: &Member, group: usize, world: &World) -> Result<(), ReadFailure> {
+    fn read_on(
+        &self,
+        member: &Member,
+        group: usize,
+        world: &World,
+        verified: &mut Verified,
+    ) -> Result<(), ReadFailure> {
         let is_away = || ReadFailure::NotYet("it does not run".to_owned());
         let live = member.live(group).ok_or_else(is_away)?;
         if member.machine.has_diverged_state(group, live.view.applied().0) {
@@ -142,9 +148,13 @@ impl Inspector {
         }
         let mut seen = self.seen();
         seen.look(&world.cluster, &world.findings);
-        let read = readable::read(&live.view, seen.groups[group].equal_logs.entries());
+        let read = readable::read(&live.view, seen.groups[group].equal_logs.entries(), verified);
         // A process that hit an unreadable page would have crashed before returning any data.
-        if member.is_there() { read } else { Err(is_away()) }
+        if !member.is_there() {
+            verified.clear();
+            return Err(is_away());
+        }
+        read
     }
 
     /// Waits until the members have found and repaired the damage on their disks, for a limited time.
