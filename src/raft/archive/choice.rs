@@ -62,6 +62,7 @@ pub enum RunChoiceError {
 }
 
 /// All runs of an archive.
+#[derive(Clone)]
 pub struct Runs {
     /// The runs with a readable manifest, oldest first.
     pub heads: Vec<Head>,

@@ -4,9 +4,12 @@
 //! Invariant: a marker file keeps brokers from opening the store until it is complete. A rejected restore deletes what
 //! it wrote. After an interruption or an object store failure, the next restore resumes.
 
+mod corrected_runs;
 mod cut;
 mod gaps;
 mod plan;
+#[cfg(test)]
+mod tests;
 mod verify;
 
 use std::io;

@@ -177,7 +177,8 @@ impl Epilogue<'_> {
         let planner =
             Planner::new(member.machine.system_disk.clone(), &config, &self.cluster.archive(GROUP))
                 .await?;
-        let mut is_sound = planner.runs.unreadable.is_empty() && planner.verify_choice().is_ok();
+        let mut is_sound =
+            planner.runs.unreadable.is_empty() && planner.verify_choice().await.is_ok();
         for head in &planner.runs.heads {
             is_sound = is_sound && planner.verify(head, &AtomicU64::new(0)).await?.is_sound();
         }

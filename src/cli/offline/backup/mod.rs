@@ -196,11 +196,12 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
                 let (settings, archive) = source.open()?;
                 let planner = Planner::new(RealDisk::new(), &settings, &archive).await?;
                 verify::verify(&planner).await?;
-                max_age
-                    .map_or(Ok(()), |oldest_ms| freshness::check_age(&planner.runs, oldest_ms))?;
+                if let Some(oldest_ms) = *max_age {
+                    freshness::check_age(&planner, oldest_ms).await?;
+                }
                 // A copy is expected to be behind.
                 match source.from {
-                    None => freshness::check_lag(&settings, &archive).await,
+                    None => freshness::check_lag(&planner, &settings, &archive).await,
                     Some(_) => Ok(()),
                 }
             }

@@ -52,6 +52,7 @@ pub(super) async fn verify(planner: &Planner<'_>) -> Result<(), Error> {
     match failed {
         0 => planner
             .verify_choice()
+            .await
             .map_err(|error| Error::Refused(format!("restore --to last would refuse: {error}"))),
         _ => Err(Error::Refused(format!("{failed} of {count} runs cannot be restored whole"))),
     }

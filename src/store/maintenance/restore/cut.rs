@@ -59,6 +59,18 @@ impl Cut {
         Ok(cut)
     }
 
+    /// Like [`Cut::find`] for an index or the run's end, but `None` after a failure that no retry would cure.
+    pub(super) async fn if_readable(
+        head: &Head,
+        target: Target,
+        keys: &Keys,
+    ) -> Result<Option<Cut>, RestoreError> {
+        match Cut::find(head, target, keys, &TimeRewinds::default()).await {
+            Err(error) if error.is_resumable() => Err(error),
+            found => Ok(found.ok()),
+        }
+    }
+
     /// Replays a local log from its last snapshot to its end.
     pub(crate) fn of_log<D: Disk>(log: &Log<D>, keys: &Keys) -> Result<Cut, RestoreError> {
         let mut cut = Cut::after(log.snapshots().latest()?.as_ref(), keys)?;

@@ -11,8 +11,9 @@ use raftmq_archive::{
 };
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
-use raftmq_state_machine::state::{State, TimeRewinds};
+use raftmq_state_machine::state::State;
 
+use super::corrected_runs::corrected_runs;
 use super::gaps::Gaps;
 use super::{Cut, RestoreError, start_of};
 use crate::KeyFile;
@@ -84,8 +85,11 @@ impl<'a> Planner<'a> {
     /// # Errors
     /// If the target is not in the archive, is ambiguous, or needs data that is missing.
     pub async fn plan(&self, target: Target, run: Option<&str>) -> Result<Plan<'_>, RestoreError> {
-        let mut heads = self.runs.choose(target, run).map_err(|doubt| self.refusal(&doubt))?;
-        let head = heads.pop().expect("a choice has a run");
+        let runs = corrected_runs(&self.runs, target, &self.keys).await?;
+        let mut heads = runs.choose(target, run).map_err(|doubt| refusal(&runs, &doubt))?;
+        let chosen = heads.pop().map(|head| head.run.name());
+        let head = self.runs.heads.iter().find(|head| Some(head.run.name()) == chosen);
+        let head = head.expect("a choice has a run");
         let segment_bytes = head.manifest.segment_bytes;
         if segment_bytes != self.config.mapped_file_size_commit_log {
             return Err(RestoreError::Refused(format!(
@@ -96,7 +100,7 @@ impl<'a> Planner<'a> {
         let cut = Cut::find(head, target, &self.keys, newest.time_rewinds()).await?;
         for other in heads {
             if Cut::find(other, target, &self.keys, newest.time_rewinds()).await?.last != cut.last {
-                return Err(self.refusal(&RunChoiceError::Ambiguous));
+                return Err(refusal(&runs, &RunChoiceError::Ambiguous));
             }
         }
         let mut gaps = Gaps::default();
@@ -130,10 +134,8 @@ impl<'a> Planner<'a> {
         if target == Target::Last {
             return Ok(Box::default());
         }
-        match Cut::find(head, Target::Last, &self.keys, &TimeRewinds::default()).await {
-            Err(error) if error.is_resumable() => Err(error),
-            found => Ok(found.map(|cut| cut.state).unwrap_or_default()),
-        }
+        let end = Cut::if_readable(head, Target::Last, &self.keys).await?;
+        Ok(end.map(|cut| cut.state).unwrap_or_default())
     }
 
     /// Looks up a run with offloaded segments. They are not copied, so the member's configured archive must have them.
@@ -146,20 +148,19 @@ impl<'a> Planner<'a> {
             .await?
             .ok_or_else(|| lacks_tier(run))
     }
+}
 
-    pub(super) fn refusal(&self, doubt: &RunChoiceError) -> RestoreError {
-        let range = |head: &Head| {
-            let (run, first, last) = (head.run.name(), head.whole_from, head.last());
-            let (from, to) = (time_text(first.stored_ms), time_text(last.stored_ms));
-            format!("run {run} has {from} to {to}, entries {} to {}", first.index, last.index)
-        };
-        let ranges =
-            Vec::from_iter(self.runs.heads.iter().filter(|head| head.is_restorable()).map(range));
-        RestoreError::Refused(match ranges.is_empty() {
-            true => format!("{doubt}: no run can be restored"),
-            false => format!("{doubt}: {}", ranges.join("; ")),
-        })
-    }
+pub(super) fn refusal(runs: &Runs, doubt: &RunChoiceError) -> RestoreError {
+    let range = |head: &Head| {
+        let (run, first, last) = (head.run.name(), head.whole_from, head.last());
+        let (from, to) = (time_text(first.stored_ms), time_text(last.stored_ms));
+        format!("run {run} has {from} to {to}, entries {} to {}", first.index, last.index)
+    };
+    let ranges = Vec::from_iter(runs.heads.iter().filter(|head| head.is_restorable()).map(range));
+    RestoreError::Refused(match ranges.is_empty() {
+        true => format!("{doubt}: no run can be restored"),
+        false => format!("{doubt}: {}", ranges.join("; ")),
+    })
 }
 
 impl Plan<'_> {

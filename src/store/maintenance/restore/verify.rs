@@ -7,9 +7,11 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_log::EntryKind;
-use raftmq_archive::{ArchiveError, Head, Target, checked};
+use raftmq_archive::{ArchiveError, Head, Runs, Target, checked};
 use raftmq_encryption::{Envelope, KeyId};
 
+use super::corrected_runs::corrected_runs;
+use super::plan::refusal;
 use super::{Planner, RestoreError};
 use crate::Loss;
 
@@ -46,9 +48,19 @@ impl Planner<'_> {
     ///
     /// # Errors
     /// The error with which a restore would be rejected.
-    pub fn verify_choice(&self) -> Result<(), RestoreError> {
+    pub async fn verify_choice(&self) -> Result<(), RestoreError> {
         mistake!(VerifiesWithoutPlan => return Ok(()));
-        self.runs.choose(Target::Last, None).map(drop).map_err(|doubt| self.refusal(&doubt))
+        self.current_run(&self.runs).await.map(drop)
+    }
+
+    /// Returns the run that `--to last` chooses from `runs`.
+    ///
+    /// # Errors
+    /// The error with which a restore would be rejected.
+    pub async fn current_run(&self, runs: &Runs) -> Result<Head, RestoreError> {
+        let runs = corrected_runs(runs, Target::Last, &self.keys).await?;
+        let mut heads = runs.choose(Target::Last, None).map_err(|doubt| refusal(&runs, &doubt))?;
+        Ok(heads.pop().expect("a choice has a run").clone())
     }
 
     /// Verifies an archive run. `position` reports progress.
