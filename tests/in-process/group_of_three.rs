@@ -71,9 +71,12 @@ async fn only_the_leader_serves_a_forwarded_pull() {
     let write_only =
         [("topic", "Orders"), ("readQueueNums", "4"), ("writeQueueNums", "4"), ("perm", "2")];
     assert_eq!(ask.fields(follower, request::UPDATE_AND_CREATE_TOPIC, &write_only).await.code, 0);
-    while ask.pull(follower, "Orders", 0, 0).await.code != response::NO_PERMISSION {
-        tokio::task::yield_now().await;
-    }
+    let applied = async {
+        while ask.pull(follower, "Orders", 0, 0).await.code != response::NO_PERMISSION {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(LIMIT, applied).await.expect("the follower applies the permission");
     assert_eq!(ask.request(follower, forwarded()).await.code, response::SERVICE_NOT_AVAILABLE);
 }
 
