@@ -3,6 +3,8 @@
 //! A run that began, ended or was pruned while the clocks were ahead has that wrong time in its range. Only the log
 //! records the correction.
 
+use std::collections::BTreeSet;
+
 use raft_log::Position;
 use raftmq_archive::{Head, Moment, Runs, Target};
 use raftmq_encryption::Keys;
@@ -10,32 +12,39 @@ use raftmq_state_machine::state::TimeRewinds;
 
 use super::{Cut, RestoreError};
 
-/// Returns the runs with corrected times. Replays only where a correction could change the choice for `target`.
+/// Returns the runs with corrected times. Replays only for times that are after `target` or after their history's end.
 pub(super) async fn corrected_runs(
     runs: &Runs,
     target: Target,
     keys: &Keys,
 ) -> Result<Runs, RestoreError> {
     let mut corrected = runs.clone();
-    for head in corrected.heads.iter_mut().filter(|head| head.is_restorable()) {
-        let of_history = runs.heads.iter().filter(|it| it.history.id == head.history.id);
-        let Some(furthest) = of_history.max_by_key(|it| it.last().index) else { continue };
-        let target_ms = match target {
-            Target::Index(_) => continue,
-            Target::Last => furthest.last().stored_ms,
-            Target::Time(time_ms) => time_ms,
-        };
-        let is_continued = head.last().index < furthest.last().index;
-        let latest_in_doubt = if is_continued { head.last() } else { head.whole_from };
-        if latest_in_doubt.stored_ms.max(head.whole_from.stored_ms) <= target_ms {
+    for id in BTreeSet::from_iter(runs.heads.iter().map(|head| head.history.id)) {
+        let of_history = runs.heads.iter().filter(|head| head.history.id == id);
+        let Some(furthest) = of_history.max_by_key(|head| head.last().index) else { continue };
+        let heads = corrected.heads.iter_mut().filter(|head| head.history.id == id);
+        let in_doubt = Vec::from_iter(heads.filter(|it| is_in_doubt(it, furthest.last(), target)));
+        if in_doubt.is_empty() {
             continue;
         }
         let Some(end) = Cut::if_readable(furthest, Target::Last, keys).await? else { continue };
         let rewinds = end.state.time_rewinds();
-        head.whole_from.stored_ms = corrected_ms(head, head.whole_from, rewinds, keys).await?;
-        head.manifest.last_stored_ms = corrected_ms(head, head.last(), rewinds, keys).await?;
+        for head in in_doubt {
+            head.whole_from.stored_ms = corrected_ms(head, head.whole_from, rewinds, keys).await?;
+            head.manifest.last_stored_ms = corrected_ms(head, head.last(), rewinds, keys).await?;
+        }
     }
     Ok(corrected)
+}
+
+fn is_in_doubt(head: &Head, history_end: Moment, target: Target) -> bool {
+    let limit_ms = match target {
+        Target::Time(time_ms) => time_ms.min(history_end.stored_ms),
+        Target::Last | Target::Index(_) => history_end.stored_ms,
+    };
+    let is_continued = head.last().index < history_end.index;
+    let ends_later = is_continued && head.last().stored_ms > limit_ms;
+    head.is_restorable() && (ends_later || head.whole_from.stored_ms > limit_ms)
 }
 
 async fn corrected_ms(

@@ -36,6 +36,8 @@ pub struct Planner<'a> {
 /// What a restore copies.
 pub struct Plan<'a> {
     pub(super) planner: &'a Planner<'a>,
+    /// The planner's runs, with corrected times.
+    runs: Runs,
     /// The archive run to restore from.
     pub head: &'a Head,
     /// The snapshot after which the restored log starts; `None` to start at position zero.
@@ -85,7 +87,12 @@ impl<'a> Planner<'a> {
     /// # Errors
     /// If the target is not in the archive, is ambiguous, or needs data that is missing.
     pub async fn plan(&self, target: Target, run: Option<&str>) -> Result<Plan<'_>, RestoreError> {
-        let runs = corrected_runs(&self.runs, target, &self.keys).await?;
+        // If no time decides the choice, another run whose blocks the store refuses must not prevent the restore.
+        let is_explicit = run.is_some() || matches!(target, Target::Index(_));
+        let runs = match corrected_runs(&self.runs, target, &self.keys).await {
+            Err(_) if is_explicit && self.runs.choose(target, run).is_ok() => self.runs.clone(),
+            corrected => corrected?,
+        };
         let mut heads = runs.choose(target, run).map_err(|doubt| refusal(&runs, &doubt))?;
         let chosen = heads.pop().map(|head| head.run.name());
         let head = self.runs.heads.iter().find(|head| Some(head.run.name()) == chosen);
@@ -126,7 +133,7 @@ impl<'a> Planner<'a> {
         let from = start_of(snapshot.as_ref()).0;
         let snapshot = self.pass_lost_blocks(head, from, &cut, &mut gaps).await?.or(snapshot);
         snapshot.iter().try_for_each(|snapshot| self.keys.check_known(&snapshot.state))?;
-        Ok(Plan { planner: self, head, snapshot, cut: Arc::new(cut), newest, gaps })
+        Ok(Plan { planner: self, runs, head, snapshot, cut: Arc::new(cut), newest, gaps })
     }
 
     /// Returns the state at the run's end if that is after the target and readable, and otherwise an empty state.
@@ -171,7 +178,7 @@ impl Plan<'_> {
 
     /// Returns the plan for the restored member's history, which replaces all that the archive knows.
     pub fn successor(&self, purpose: Purpose) -> Successor {
-        let Planner { config, runs, .. } = self.planner;
+        let (config, runs) = (self.planner.config, &self.runs);
         let mut successor =
             Successor::new(config, purpose, Arc::clone(&self.cut), Some(self.head.history.clone()));
         (successor.commands, successor.found) =

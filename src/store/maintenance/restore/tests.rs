@@ -2,20 +2,67 @@
 
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use raft::eraftpb::Entry;
 use raft_log::fault::SimDisk;
 use raft_log::{History, Log, LogOptions, Position, SEGMENT_BYTES_MIN};
-use raftmq_archive::{Archive, GroupMetadata, Location, Moment, StateFacts, Target};
-use raftmq_encryption::Keys;
+use raftmq_archive::{
+    Answer, Archive, ArchiveError, GroupMetadata, Location, Moment, ObjectStore, StateFacts, Target,
+};
+use raftmq_config::{BrokerConfig, Configuration};
 use raftmq_state_machine::state::{Command, CommandBatch, Kind, LEVEL, RewindTime, payload};
 
-use super::corrected_runs::corrected_runs;
+use super::Planner;
+use crate::successor::Purpose;
 
+/// Later than the real clock, which a successor reads.
+const AHEAD_MS: i64 = 9_000_000_000_000;
 /// The timestamps of entries 1 to 6.
-const STORED_MS: [i64; 6] = [10, 900, 901, 20, 30, 40];
+const STORED_MS: [i64; 6] = [10, AHEAD_MS, AHEAD_MS + 1, 20, 30, 40];
 const REWIND_INDEX: u64 = 4;
+
+/// An object store that can refuse to read the objects of one run.
+struct Store {
+    objects: Arc<dyn ObjectStore>,
+    refused_run: OnceLock<String>,
+    _directory: tempfile::TempDir,
+}
+
+impl Default for Store {
+    fn default() -> Store {
+        let directory = tempfile::tempdir().unwrap();
+        let objects = Location::Directory(directory.path().to_owned()).store();
+        Store { objects, refused_run: OnceLock::new(), _directory: directory }
+    }
+}
+
+impl ObjectStore for Store {
+    fn put<'a>(&'a self, name: &'a str, content: Vec<Bytes>) -> Answer<'a, ()> {
+        self.objects.put(name, content)
+    }
+    fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Option<Bytes>> {
+        match self.refused_run.get().is_some_and(|run| name.contains(run)) {
+            true => Box::pin(async { Err(ArchiveError::Store("refused".to_owned())) }),
+            false => self.objects.get(name),
+        }
+    }
+    fn list<'a>(&'a self, folder: &'a str) -> Answer<'a, Vec<String>> {
+        self.objects.list(folder)
+    }
+    fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+        self.objects.delete(name)
+    }
+}
+
+fn config() -> BrokerConfig {
+    let text =
+        "dLegerGroup=g\nbrokerName=g\ndLegerPeers=n0-h:1\ndLegerSelfId=n0\nstorePathRootDir=/store";
+    let mut config = BrokerConfig::from_text(text).unwrap();
+    config.mapped_file_size_commit_log = SEGMENT_BYTES_MIN;
+    config
+}
 
 fn log_with_rewind() -> Log<SimDisk> {
     let options =
@@ -34,10 +81,13 @@ fn log_with_rewind() -> Log<SimDisk> {
     log
 }
 
-/// Archives one run for each range of restorable entries, and returns the last index of the chosen run.
-async fn chosen(ranges: &[RangeInclusive<usize>], target: Target) -> Option<u64> {
-    let directory = tempfile::tempdir().unwrap();
-    let archive = Archive::new(Location::Directory(directory.path().to_owned()).store(), "c", "g");
+/// Archives one run for each range of restorable entries.
+async fn planner<'a>(
+    config: &'a BrokerConfig,
+    store: Arc<Store>,
+    ranges: &[RangeInclusive<usize>],
+) -> Planner<'a> {
+    let archive = Archive::new(store, "c", "g");
     let (log, history) = (log_with_rewind(), History::founded(7));
     let entries = log.reader().entries_from(Position(0), usize::MAX).unwrap();
     for (first, last) in ranges.iter().map(|range| (*range.start(), *range.end())) {
@@ -49,9 +99,14 @@ async fn chosen(ranges: &[RangeInclusive<usize>], target: Target) -> Option<u64>
         let end = GroupMetadata { last_stored_ms: STORED_MS[last - 1], ..GroupMetadata::default() };
         writer.write(&end).await.unwrap();
     }
-    let runs = archive.survey().await.unwrap();
-    let runs = corrected_runs(&runs, target, &Keys::default()).await.unwrap();
-    Some(runs.choose(target, None).ok()?.pop()?.last().index)
+    Planner::new(SimDisk::new(), config, &archive).await.unwrap()
+}
+
+/// Returns the last index of the chosen run.
+async fn chosen(ranges: &[RangeInclusive<usize>], target: Target) -> Option<u64> {
+    let config = config();
+    let planner = planner(&config, Arc::default(), ranges).await;
+    Some(planner.plan(target, None).await.ok()?.head.last().index)
 }
 
 #[tokio::test]
@@ -72,4 +127,33 @@ async fn a_run_that_ends_at_a_wrong_time_does_not_hide_later_entries() {
     assert_eq!(chosen(&ranges, Target::Last).await, Some(6));
     assert_eq!(chosen(&ranges, Target::Time(30)).await, Some(6));
     assert_eq!(chosen(&ranges, Target::Time(15)).await, Some(3));
+}
+
+#[tokio::test]
+async fn a_run_that_ends_at_a_wrong_time_does_not_postpone_the_successor() {
+    let config = config();
+    let planner = planner(&config, Arc::default(), &[1..=3, 3..=6]).await;
+    for target in [Target::Last, Target::Time(30), Target::Index(5)] {
+        let successor = planner.plan(target, None).await.unwrap().successor(Purpose::Replace);
+        assert!(successor.begun_ms < AHEAD_MS, "{target:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_later_run_fails_only_a_choice_by_time() {
+    let (config, store) = (config(), Arc::<Store>::default());
+    let planner = planner(&config, Arc::clone(&store), &[1..=3, 3..=6]).await;
+    let [first, later] = [0, 1].map(|nth| planner.runs.heads[nth].run.name());
+    store.refused_run.set(later.to_owned()).unwrap();
+    for (target, run) in [(Target::Time(15), Some(first)), (Target::Index(1), None)] {
+        assert_eq!(planner.plan(target, run).await.unwrap().cut.moment().index, 1);
+    }
+    assert!(planner.plan(Target::Last, None).await.is_err_and(|error| error.is_resumable()));
+}
+
+#[tokio::test]
+async fn a_run_that_is_named_after_a_wrong_time_does_not_hide_a_later_run() {
+    for target in [Target::Last, Target::Time(30)] {
+        assert_eq!(chosen(&[2..=3, 4..=6], target).await, Some(6), "{target:?}");
+    }
 }
