@@ -130,8 +130,14 @@ pub(crate) fn block_name(segment_bytes: u64, start: u64) -> String {
 }
 
 impl Run {
-    pub(crate) fn name_for(began_ms: i64, history: &History) -> String {
-        format!("{:013}-{history}", began_ms.max(0))
+    /// Returns a name that sorts after the history's other runs, whatever the clock shows. A damaged run has only its
+    /// name to show that it is the newest.
+    pub(crate) fn next_name(runs: &[Run], history: &History, now_ms: i64) -> String {
+        /// Leaves room for later runs within 13 digits.
+        const TIME_MAX_MS: i64 = 9_999_000_000_000;
+        let previous_ms = runs.iter().rfind(|run| run.is_of(history)).and_then(Run::began_ms);
+        let earliest_ms = previous_ms.map_or(0, |ms| ms.saturating_add(1));
+        format!("{:013}-{history}", now_ms.min(TIME_MAX_MS).max(earliest_ms))
     }
 
     /// Returns the run's name, which consists of its start time and history id.

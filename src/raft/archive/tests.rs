@@ -46,11 +46,13 @@ async fn copy_as(
 ) -> Result<(), ArchiveError> {
     static TERM: AtomicU64 = AtomicU64::new(1);
     let (term, reader) = (TERM.fetch_add(1, Ordering::Relaxed), log.reader());
+    let runs = archive.runs().await?;
     let resumed =
-        archive.resume(history, term, |index| reader.chain_crc_at(LogIndex(index))).await?;
-    let now_ms = archive.runs().await?.len() as i64;
-    let begin =
-        || archive.begin((history, term), (SEGMENT, reader.start()), Default::default(), now_ms);
+        Archive::resume(&runs, history, term, |index| reader.chain_crc_at(LogIndex(index))).await?;
+    let now_ms = runs.len() as i64;
+    let begin = || {
+        archive.begin(&runs, (history, term), (SEGMENT, reader.start()), Default::default(), now_ms)
+    };
     let mut writer = resumed.unwrap_or_else(begin);
     for entry in &entries(log)[writer.next_index() as usize - 1..last as usize] {
         if entry.position.0 % SEGMENT == 0 {
@@ -337,4 +339,28 @@ async fn a_log_archived_before_a_restore_does_not_block_pruning_of_the_new_log()
     copy_as(&restored_at(25), &archive, &log, ENTRIES).await.unwrap();
     let pruned = archive.prune(i64::MAX).await.unwrap();
     assert!(pruned[0].segments == 0 && pruned[1].segments > 0, "{pruned:?}");
+}
+
+#[tokio::test]
+async fn an_unreadable_newest_run_is_not_skipped_after_the_clock_was_set_back() {
+    let (log, history) = (log_of(0), History::founded(7));
+    for first_ms in [20, 5_000, i64::MAX] {
+        let (store, archive) = in_memory();
+        let mut written = Vec::new();
+        for (last, now_ms) in [(2, first_ms), (4, 20)] {
+            let (runs, start) = (archive.runs().await.unwrap(), (SEGMENT, log.reader().start()));
+            let mut writer = archive.begin(&runs, (&history, 1), start, Default::default(), now_ms);
+            entries(&log)[..last].iter().for_each(|entry| writer.push(entry));
+            writer.write(&GroupMetadata::default()).await.unwrap();
+            written.push(writer.run().clone());
+        }
+        for chunk in written[1].list(run::TAIL).await.unwrap() {
+            let path = written[1].path(&format!("{}/{chunk}", run::TAIL));
+            store.put(&path, vec![Bytes::from_static(b"corrupt")]).await.unwrap();
+        }
+        let runs = archive.survey().await.unwrap();
+        assert_eq!((runs.heads.len(), runs.unreadable.len()), (1, 1), "{first_ms}");
+        let choice = runs.choose(Target::Last, None);
+        assert!(matches!(choice, Err(RunChoiceError::Damaged(_))), "{first_ms}");
+    }
 }

@@ -61,18 +61,18 @@ struct TailChunk {
 }
 
 impl Archive {
-    /// Returns a writer that resumes the newest run of `history` whose last entry is in the caller's log, if there is
-    /// one. `crc_at` returns that log's header checksums.
+    /// Returns a writer that resumes the newest of `runs` that is of `history` and whose last entry is in the caller's
+    /// log, if there is one. `crc_at` returns that log's header checksums.
     ///
     /// # Errors
     /// When an object store request fails.
     pub async fn resume(
-        &self,
+        runs: &[Run],
         history: &History,
         term: u64,
         mut crc_at: impl FnMut(u64) -> Option<u32>,
     ) -> Result<Option<Writer>, ArchiveError> {
-        for run in self.runs().await?.into_iter().rev().filter(|run| run.is_of(history)) {
+        for run in runs.iter().rev().filter(|run| run.is_of(history)) {
             let replaced = run.list(TAIL).await?;
             // Without an intact tail, resume from the run's last restore point.
             let written = match checked(run.newest_chunk().await)? {
@@ -84,15 +84,17 @@ impl Archive {
             };
             let mut is_in_log = |mark: Mark| crc_at(mark.index) == Some(mark.crc);
             if is_in_log(written.in_blocks) && is_in_log(written.end) {
-                return Ok(Some(Writer { replaced, ..Writer::new(run, term, written) }));
+                return Ok(Some(Writer { replaced, ..Writer::new(run.clone(), term, written) }));
             }
         }
         Ok(None)
     }
 
-    /// Returns a writer for a new run from a segment's start. The caller must first push the restore point there.
+    /// Returns a writer for a new run after `runs`, from a segment's start. The caller must first push the restore
+    /// point there.
     pub fn begin(
         &self,
+        runs: &[Run],
         (history, term): (&History, u64),
         (segment_bytes, start): (u64, Boundary),
         (whole_from, began_index): (Moment, u64),
@@ -109,7 +111,7 @@ impl Archive {
             end: start.into(),
             ..Manifest::default()
         };
-        Writer::new(self.run(&Run::name_for(now_ms, history)), term, manifest)
+        Writer::new(self.run(&Run::next_name(runs, history, now_ms)), term, manifest)
     }
 }
 

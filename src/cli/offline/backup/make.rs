@@ -8,7 +8,7 @@ use raft_log::{
     Boundary, Depth, Found, HistoryState, LogIndex, Position, RealDisk, SpreadDisk, StoppedLog,
     StoredEntry,
 };
-use raftmq_archive::{GroupMetadata, Location, Moment, StateFacts, Writer};
+use raftmq_archive::{Archive, GroupMetadata, Location, Moment, StateFacts, Writer};
 use raftmq_base::{clock, output};
 use raftmq_cli_common::progress;
 use raftmq_config::BrokerConfig;
@@ -72,9 +72,11 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
     }
     let (archive, history, term) = (config.archive_at(to), &history, hard_state.term.0);
     let crc_at = |index| chain_crc_at(&log, start, LogIndex(index)).filter(|_| index <= last.index);
-    let mut writer = match archive.resume(history, term, crc_at).await? {
+    let runs = archive.runs().await?;
+    let mut writer = match Archive::resume(&runs, history, term, crc_at).await? {
         Some(writer) => writer,
         None => archive.begin(
+            &runs,
             (history, term),
             (identity.segment_bytes, start),
             (whole_from, last.index),

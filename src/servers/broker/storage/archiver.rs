@@ -177,7 +177,8 @@ impl<D: Disk> Archiver<'_, D> {
     async fn writer(&self, history: &History, term: Term) -> Result<Option<Writer>, Failure> {
         let core = self.core;
         let crc_at = |index| self.log.chain_crc_at(LogIndex(index));
-        if let Some(writer) = self.archive.resume(history, term.0, crc_at).await? {
+        let runs = self.archive.runs().await?;
+        if let Some(writer) = Archive::resume(&runs, history, term.0, crc_at).await? {
             return Ok(Some(writer));
         }
         // Confirm leadership: a deposed leader finds an archive run ahead of its log, and must not start another.
@@ -193,8 +194,8 @@ impl<D: Disk> Archiver<'_, D> {
         let Some((index, stored_ms)) = whole_from else { return Ok(None) };
         let log = (core.config.mapped_file_size_commit_log, start);
         let (whole_from, now_ms) = (Moment { index, stored_ms }, core.replica.now_ms());
-        let writer =
-            self.archive.begin((history, term.0), log, (whole_from, core.view.applied().0), now_ms);
+        let from = (whole_from, core.view.applied().0);
+        let writer = self.archive.begin(&runs, (history, term.0), log, from, now_ms);
         tracing::info!(run = writer.run().name(), position = %start.position, "a run of the archive begins");
         Ok(Some(writer))
     }

@@ -93,7 +93,8 @@ async fn planner<'a>(
     for (first, last) in ranges.iter().map(|range| (*range.start(), *range.end())) {
         let from = Moment { index: first as u64, stored_ms: STORED_MS[first - 1] };
         let start = (SEGMENT_BYTES_MIN, log.reader().start());
-        let mut writer = archive.begin((&history, 1), start, (from, from.index), from.stored_ms);
+        let mut writer =
+            archive.begin(&[], (&history, 1), start, (from, from.index), from.stored_ms);
         writer.push_point(StateFacts::default(), None);
         entries[..last].iter().for_each(|entry| writer.push(entry));
         let end = GroupMetadata { last_stored_ms: STORED_MS[last - 1], ..GroupMetadata::default() };
