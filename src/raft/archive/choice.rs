@@ -208,8 +208,12 @@ impl Runs {
 fn furthest<'a>(runs: &[&'a Head]) -> Result<&'a Head, RunChoiceError> {
     let whole = runs.iter().copied().filter(|head| Target::Last.is_within(head));
     let has_all = |head: &&Head| {
-        let mut later = runs.iter().filter(|other| other.run.name() >= head.run.name());
-        later.all(|other| other.began_index() <= head.last().index)
+        // Earlier releases name runs by the clock alone, so an incomplete run may be later than its name says.
+        let may_be_later =
+            |other: &Head| other.run.name() >= head.run.name() || !Target::Last.is_within(other);
+        runs.iter()
+            .filter(|other| may_be_later(other))
+            .all(|other| other.began_index() <= head.last().index)
     };
     let furthest = whole.max_by_key(|head| (head.last().stored_ms, head.last().index));
     furthest.filter(has_all).ok_or_else(|| RunChoiceError::Incomplete(runs[0].history.clone()))

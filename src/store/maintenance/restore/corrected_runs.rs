@@ -12,29 +12,61 @@ use raftmq_state_machine::state::TimeRewinds;
 
 use super::{Cut, RestoreError};
 
-/// Returns the runs with corrected times. Replays only for times that are after `target` or after their history's end.
+/// Returns the runs with corrected times, and the store's error if that prevented a correction. Replays only for times
+/// that are after `target` or after their history's end.
 pub(super) async fn corrected_runs(
     runs: &Runs,
     target: Target,
     keys: &Keys,
-) -> Result<Runs, RestoreError> {
-    let mut corrected = runs.clone();
+) -> (Runs, Result<(), RestoreError>) {
+    let (mut corrected, mut outcome) = (runs.clone(), Ok(()));
     for id in BTreeSet::from_iter(runs.heads.iter().map(|head| head.history.id)) {
         let of_history = runs.heads.iter().filter(|head| head.history.id == id);
         let Some(furthest) = of_history.max_by_key(|head| head.last().index) else { continue };
         let heads = corrected.heads.iter_mut().filter(|head| head.history.id == id);
-        let in_doubt = Vec::from_iter(heads.filter(|it| is_in_doubt(it, furthest.last(), target)));
+        let mut in_doubt =
+            Vec::from_iter(heads.filter(|it| is_in_doubt(it, furthest.last(), target)));
         if in_doubt.is_empty() {
             continue;
         }
-        let Some(end) = Cut::if_readable(furthest, Target::Last, keys).await? else { continue };
-        let rewinds = end.state.time_rewinds();
-        for head in in_doubt {
-            head.whole_from.stored_ms = corrected_ms(head, head.whole_from, rewinds, keys).await?;
-            head.manifest.last_stored_ms = corrected_ms(head, head.last(), rewinds, keys).await?;
+        if let Err(error) = correct(&mut in_doubt, furthest, keys).await {
+            for head in in_doubt {
+                exclude_times_after(head, furthest.last().stored_ms, keys).await;
+            }
+            if error.is_resumable() {
+                outcome = Err(error);
+            }
         }
     }
-    Ok(corrected)
+    (corrected, outcome)
+}
+
+async fn correct(
+    heads: &mut [&mut Head],
+    furthest: &Head,
+    keys: &Keys,
+) -> Result<(), RestoreError> {
+    let end = Cut::find(furthest, Target::Last, keys, &TimeRewinds::default()).await?;
+    let rewinds = end.state.time_rewinds();
+    for head in heads {
+        head.whole_from.stored_ms = corrected_ms(head, head.whole_from, rewinds, keys).await?;
+        let last_ms = corrected_ms(head, head.last(), rewinds, keys).await?;
+        if last_ms < head.last().stored_ms {
+            // The rewind has that time too, and is not in this run.
+            head.manifest.last_stored_ms = last_ms.saturating_sub(1);
+        }
+    }
+    Ok(())
+}
+
+/// Ends the run's time range before its first entry that is later than the history's end. The true time of that entry
+/// is unknown, so only an index or `last` selects it.
+async fn exclude_times_after(head: &mut Head, end_ms: i64, keys: &Keys) {
+    if head.last().stored_ms > end_ms {
+        let cut = Cut::find(head, Target::Time(end_ms), keys, &TimeRewinds::default()).await;
+        let last = cut.map_or(head.whole_from, |cut| cut.moment());
+        head.manifest.last_stored_ms = last.stored_ms.min(end_ms);
+    }
 }
 
 fn is_in_doubt(head: &Head, history_end: Moment, target: Target) -> bool {
@@ -58,6 +90,8 @@ async fn corrected_ms(
     }
     // Rewinds are recorded by position, and a moment has only an index.
     let cut = Cut::if_readable(head, Target::Index(index), keys).await?;
-    let last_byte = cut.map(|cut| Position(cut.end.saturating_sub(1)));
+    // If the run's end is damaged, the start of its tail is near enough: at worst the range ends too early.
+    let tail = (index == head.last().index).then_some(head.manifest.blocks_end);
+    let last_byte = cut.map(|cut| cut.end).or(tail).map(|end| Position(end.saturating_sub(1)));
     Ok(last_byte.map_or(stored_ms, |position| rewinds.corrected_ms(position, stored_ms)))
 }

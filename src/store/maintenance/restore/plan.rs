@@ -89,11 +89,12 @@ impl<'a> Planner<'a> {
     pub async fn plan(&self, target: Target, run: Option<&str>) -> Result<Plan<'_>, RestoreError> {
         // If no time decides the choice, another run whose blocks the store refuses must not prevent the restore.
         let is_explicit = run.is_some() || matches!(target, Target::Index(_));
-        let runs = match corrected_runs(&self.runs, target, &self.keys).await {
-            Err(_) if is_explicit && self.runs.choose(target, run).is_ok() => self.runs.clone(),
-            corrected => corrected?,
-        };
-        let mut heads = runs.choose(target, run).map_err(|doubt| refusal(&runs, &doubt))?;
+        let (runs, correction) = corrected_runs(&self.runs, target, &self.keys).await;
+        let choice = runs.choose(target, run);
+        if !is_explicit || choice.is_err() {
+            correction?;
+        }
+        let mut heads = choice.map_err(|doubt| refusal(&runs, &doubt))?;
         let chosen = heads.pop().map(|head| head.run.name());
         let head = self.runs.heads.iter().find(|head| Some(head.run.name()) == chosen);
         let head = head.expect("a choice has a run");

@@ -23,10 +23,10 @@ const AHEAD_MS: i64 = 9_000_000_000_000;
 const STORED_MS: [i64; 6] = [10, AHEAD_MS, AHEAD_MS + 1, 20, 30, 40];
 const REWIND_INDEX: u64 = 4;
 
-/// An object store that can refuse to read the objects of one run.
+/// An object store that can fail to read the objects of one run.
 struct Store {
     objects: Arc<dyn ObjectStore>,
-    refused_run: OnceLock<String>,
+    failure: OnceLock<(String, ArchiveError)>,
     _directory: tempfile::TempDir,
 }
 
@@ -34,7 +34,7 @@ impl Default for Store {
     fn default() -> Store {
         let directory = tempfile::tempdir().unwrap();
         let objects = Location::Directory(directory.path().to_owned()).store();
-        Store { objects, refused_run: OnceLock::new(), _directory: directory }
+        Store { objects, failure: OnceLock::new(), _directory: directory }
     }
 }
 
@@ -43,9 +43,9 @@ impl ObjectStore for Store {
         self.objects.put(name, content)
     }
     fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Option<Bytes>> {
-        match self.refused_run.get().is_some_and(|run| name.contains(run)) {
-            true => Box::pin(async { Err(ArchiveError::Store("refused".to_owned())) }),
-            false => self.objects.get(name),
+        match self.failure.get().filter(|(run, _)| name.contains(run)) {
+            Some((_, error)) => Box::pin(async { Err(error.clone()) }),
+            None => self.objects.get(name),
         }
     }
     fn list<'a>(&'a self, folder: &'a str) -> Answer<'a, Vec<String>> {
@@ -81,7 +81,7 @@ fn log_with_rewind() -> Log<SimDisk> {
     log
 }
 
-/// Archives one run for each range of restorable entries.
+/// Archives one run for each range of restorable entries, named by the clock alone, as earlier releases do.
 async fn planner<'a>(
     config: &'a BrokerConfig,
     store: Arc<Store>,
@@ -127,6 +127,7 @@ async fn a_run_that_ends_at_a_wrong_time_does_not_hide_later_entries() {
     let ranges = [1..=3, 3..=6];
     assert_eq!(chosen(&ranges, Target::Last).await, Some(6));
     assert_eq!(chosen(&ranges, Target::Time(30)).await, Some(6));
+    assert_eq!(chosen(&ranges, Target::Time(20)).await, Some(6));
     assert_eq!(chosen(&ranges, Target::Time(15)).await, Some(3));
 }
 
@@ -140,16 +141,52 @@ async fn a_run_that_ends_at_a_wrong_time_does_not_postpone_the_successor() {
     }
 }
 
+/// Archives a run that ends at a wrong time and a run with the correction. Reads of the `nth` then fail.
+async fn planner_with_failing_run(
+    config: &BrokerConfig,
+    nth: usize,
+    error: ArchiveError,
+) -> Planner<'_> {
+    let store = Arc::<Store>::default();
+    let planner = planner(config, Arc::clone(&store), &[1..=3, 3..=6]).await;
+    store.failure.set((planner.runs.heads[nth].run.name().to_owned(), error)).unwrap();
+    planner
+}
+
+fn permanent_error() -> ArchiveError {
+    ArchiveError::Newer { name: "a restore point".to_owned(), version: u16::MAX }
+}
+
 #[tokio::test]
-async fn a_refused_later_run_fails_only_a_choice_by_time() {
-    let (config, store) = (config(), Arc::<Store>::default());
-    let planner = planner(&config, Arc::clone(&store), &[1..=3, 3..=6]).await;
-    let [first, later] = [0, 1].map(|nth| planner.runs.heads[nth].run.name());
-    store.refused_run.set(later.to_owned()).unwrap();
-    for (target, run) in [(Target::Time(15), Some(first)), (Target::Index(1), None)] {
-        assert_eq!(planner.plan(target, run).await.unwrap().cut.moment().index, 1);
+async fn an_unreadable_correction_fails_only_a_choice_that_depends_on_it() {
+    let config = config();
+    let refusal = ArchiveError::Store("refused".to_owned());
+    for (error, is_resumable) in [(refusal, true), (permanent_error(), false)] {
+        let planner = planner_with_failing_run(&config, 1, error).await;
+        let first = Some(planner.runs.heads[0].run.name());
+        for (target, run, index) in
+            [(Target::Time(10), first, 1), (Target::Index(2), None, 2), (Target::Last, first, 3)]
+        {
+            let plan = planner.plan(target, run).await.unwrap();
+            assert_eq!(plan.cut.moment().index, index);
+            assert!(index > 1 || plan.successor(Purpose::Replace).begun_ms < AHEAD_MS);
+        }
+        for (target, run) in
+            [(Target::Last, None), (Target::Time(30), None), (Target::Time(30), first)]
+        {
+            let error = planner.plan(target, run).await.err();
+            assert_eq!(error.map(|it| it.is_resumable()), Some(is_resumable), "{target:?} {run:?}");
+        }
     }
-    assert!(planner.plan(Target::Last, None).await.is_err_and(|error| error.is_resumable()));
+}
+
+#[tokio::test]
+async fn an_unreadable_run_that_ends_at_a_wrong_time_does_not_hide_a_later_run() {
+    let config = config();
+    let planner = planner_with_failing_run(&config, 0, permanent_error()).await;
+    for (target, index) in [(Target::Last, 6), (Target::Time(30), 5)] {
+        assert_eq!(planner.plan(target, None).await.unwrap().cut.moment().index, index);
+    }
 }
 
 #[tokio::test]
@@ -157,4 +194,14 @@ async fn a_run_that_is_named_after_a_wrong_time_does_not_hide_a_later_run() {
     for target in [Target::Last, Target::Time(30)] {
         assert_eq!(chosen(&[2..=3, 4..=6], target).await, Some(6), "{target:?}");
     }
+}
+
+#[tokio::test]
+async fn a_run_that_is_named_after_a_wrong_time_does_not_replace_a_damaged_later_run() {
+    let config = config();
+    let mut planner = planner(&config, Arc::default(), &[2..=3, 4..=6]).await;
+    let later = planner.runs.heads.iter_mut().find(|head| head.last().index == 6).unwrap();
+    later.flaw = Some(ArchiveError::Missing("the tail".to_owned()));
+    let error = planner.plan(Target::Last, None).await.err().unwrap();
+    assert!(error.to_string().contains("--run"), "{error}");
 }

@@ -58,7 +58,8 @@ impl Planner<'_> {
     /// # Errors
     /// The error with which a restore would be rejected.
     pub async fn current_run(&self, runs: &Runs) -> Result<Head, RestoreError> {
-        let runs = corrected_runs(runs, Target::Last, &self.keys).await?;
+        let (runs, correction) = corrected_runs(runs, Target::Last, &self.keys).await;
+        correction?;
         let mut heads = runs.choose(Target::Last, None).map_err(|doubt| refusal(&runs, &doubt))?;
         Ok(heads.pop().expect("a choice has a run").clone())
     }
