@@ -129,18 +129,23 @@ impl Runs {
             Target::Time(time_ms) if run.is_none() => time_ms,
             _ => i64::MAX,
         };
-        let begun = Vec::from_iter(named.filter(|head| self.begun_ms(&head.history) <= until_ms));
+        let had_begun = |head: &&Head| self.begun_ms(&head.history) <= until_ms;
+        let begun = Vec::from_iter(named.clone().filter(had_begun));
+        // Such a run may hold the correction of a candidate's times, even if its name is after the target.
+        let may_correct = |it: &Run| within.iter().any(|head| shows_clock_set_back(head, it));
         let unreadable = self
             .unreadable
             .iter()
-            .filter(|(it, _)| is_named(it) && it.began_ms() <= Some(until_ms));
-        let cut_short = begun.iter().filter(|head| !target.is_reached_by(head));
+            .filter(|(it, _)| is_named(it) && (it.began_ms() <= Some(until_ms) || may_correct(it)));
+        let cut_short = named.filter(|head| {
+            (had_begun(head) || may_correct(&head.run)) && !target.is_reached_by(head)
+        });
         let cut_short = cut_short.filter_map(|head| Some((&head.run, head.flaw.as_ref()?)));
         for (damaged, flaw) in cut_short.chain(unreadable.map(|(it, flaw)| (it, flaw))) {
             let continues = |head: &&Head| {
                 // Before its begin a successor has only its predecessor's entries, and perhaps not all of them.
                 let is_current = self.is_last_writer(&head.history)
-                    && self.begun_ms(&head.history) <= until_ms
+                    && had_begun(head)
                     && !matches!(target, Target::Index(_));
                 head.comes_after(damaged) && (is_current || damaged.is_of(&head.history))
             };
@@ -202,6 +207,14 @@ impl Runs {
             None => Ok(left),
         }
     }
+}
+
+/// Returns whether a later run of the same history began before `earlier` ended, or inherited the time in its name.
+fn shows_clock_set_back(earlier: &Head, later: &Run) -> bool {
+    let inherited_ms = earlier.run.began_ms().map(|ms| ms.saturating_add(1));
+    later.is_of(&earlier.history)
+        && later.name() > earlier.run.name()
+        && (later.began_ms() < Some(earlier.last().stored_ms) || later.began_ms() == inherited_ms)
 }
 
 /// Returns the run that holds the newest entry, among the runs of one history.

@@ -145,7 +145,8 @@ impl Run {
         &self.name
     }
 
-    /// When a leader began the run; none if the name is not that of a run.
+    /// When a leader began the run; none if the name is not that of a run. The time is too late if the clocks were
+    /// ahead then, or when an earlier run began.
     pub fn began_ms(&self) -> Option<i64> {
         let (time, history) = self.name.split_once('-')?;
         let is_id = history.len() == 16 && history.bytes().all(|byte| byte.is_ascii_hexdigit());

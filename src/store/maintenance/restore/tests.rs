@@ -9,7 +9,8 @@ use raft::eraftpb::Entry;
 use raft_log::fault::SimDisk;
 use raft_log::{History, Log, LogOptions, Position, SEGMENT_BYTES_MIN};
 use raftmq_archive::{
-    Answer, Archive, ArchiveError, GroupMetadata, Location, Moment, ObjectStore, StateFacts, Target,
+    Answer, Archive, ArchiveError, GroupMetadata, Location, Moment, ObjectStore, RunChoiceError,
+    StateFacts, Target,
 };
 use raftmq_config::{BrokerConfig, Configuration};
 use raftmq_state_machine::state::{Command, CommandBatch, Kind, LEVEL, RewindTime, payload};
@@ -87,14 +88,24 @@ async fn planner<'a>(
     store: Arc<Store>,
     ranges: &[RangeInclusive<usize>],
 ) -> Planner<'a> {
+    let runs = ranges.iter().map(|range| (range.clone(), STORED_MS[range.start() - 1]));
+    planner_with_names(config, store, runs).await
+}
+
+/// Archives one run for each range of restorable entries, with the given time in its name.
+async fn planner_with_names(
+    config: &BrokerConfig,
+    store: Arc<Store>,
+    runs: impl IntoIterator<Item = (RangeInclusive<usize>, i64)>,
+) -> Planner<'_> {
     let archive = Archive::new(store, "c", "g");
     let (log, history) = (log_with_rewind(), History::founded(7));
     let entries = log.reader().entries_from(Position(0), usize::MAX).unwrap();
-    for (first, last) in ranges.iter().map(|range| (*range.start(), *range.end())) {
+    for (range, name_ms) in runs {
+        let (first, last) = range.into_inner();
         let from = Moment { index: first as u64, stored_ms: STORED_MS[first - 1] };
         let start = (SEGMENT_BYTES_MIN, log.reader().start());
-        let mut writer =
-            archive.begin(&[], (&history, 1), start, (from, from.index), from.stored_ms);
+        let mut writer = archive.begin(&[], (&history, 1), start, (from, from.index), name_ms);
         writer.push_point(StateFacts::default(), None);
         entries[..last].iter().for_each(|entry| writer.push(entry));
         let end = GroupMetadata { last_stored_ms: STORED_MS[last - 1], ..GroupMetadata::default() };
@@ -204,4 +215,33 @@ async fn a_run_that_is_named_after_a_wrong_time_does_not_replace_a_damaged_later
     later.flaw = Some(ArchiveError::Missing("the tail".to_owned()));
     let error = planner.plan(Target::Last, None).await.err().unwrap();
     assert!(error.to_string().contains("--run"), "{error}");
+}
+
+#[tokio::test]
+async fn a_time_target_needs_the_run_with_the_correction_whatever_time_its_name_has() {
+    let (config, target) = (config(), Target::Time(35));
+    for names_ms in [[10, 40], [AHEAD_MS, AHEAD_MS + 1], [AHEAD_MS + 5, AHEAD_MS + 6]] {
+        let runs = [1..=3, 4..=6].into_iter().zip(names_ms);
+        let mut planner = planner_with_names(&config, Arc::default(), runs).await;
+        assert_eq!(planner.plan(target, None).await.unwrap().cut.moment().index, 5);
+
+        let (mut later, flaw) = (planner.runs.heads.remove(1), permanent_error());
+        let (mut unreadable, mut cut_short) = (planner.runs.clone(), planner.runs.clone());
+        unreadable.unreadable.push((later.run.clone(), flaw.clone()));
+        (later.flaw, later.manifest.last_stored_ms) = (Some(flaw.clone()), 20);
+        cut_short.heads.push(later);
+        for runs in [unreadable, cut_short] {
+            let error = runs.choose(target, None).err();
+            assert_eq!(error, Some(RunChoiceError::Damaged(flaw.clone())), "{names_ms:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_time_target_does_not_need_a_run_that_began_after_the_chosen_run_ended() {
+    let config = config();
+    let mut planner = planner(&config, Arc::default(), &[4..=5, 6..=6]).await;
+    let later = planner.runs.heads.remove(1);
+    planner.runs.unreadable.push((later.run, permanent_error()));
+    assert_eq!(planner.plan(Target::Time(25), None).await.unwrap().cut.moment().index, 4);
 }
