@@ -12,55 +12,49 @@ use raftmq_state_machine::state::TimeRewinds;
 
 use super::{Cut, RestoreError};
 
-/// Returns the runs with corrected times, and the store's error if that prevented a correction. Replays only for times
-/// that are after `target` or after their history's end.
+/// Returns the runs with corrected times, and the errors that prevented a correction. Replays only for times that are
+/// after `target` or after their history's end.
 pub(super) async fn corrected_runs(
     runs: &Runs,
     target: Target,
     keys: &Keys,
-) -> (Runs, Result<(), RestoreError>) {
-    let (mut corrected, mut outcome) = (runs.clone(), Ok(()));
+) -> (Runs, Vec<RestoreError>) {
+    let (mut corrected, mut errors) = (runs.clone(), Vec::new());
     for id in BTreeSet::from_iter(runs.heads.iter().map(|head| head.history.id)) {
         let of_history = runs.heads.iter().filter(|head| head.history.id == id);
         let Some(furthest) = of_history.max_by_key(|head| head.last().index) else { continue };
         let heads = corrected.heads.iter_mut().filter(|head| head.history.id == id);
-        let mut in_doubt =
-            Vec::from_iter(heads.filter(|it| is_in_doubt(it, furthest.last(), target)));
+        let in_doubt = Vec::from_iter(heads.filter(|it| is_in_doubt(it, furthest.last(), target)));
         if in_doubt.is_empty() {
             continue;
         }
-        if let Err(error) = correct(&mut in_doubt, furthest, keys).await {
-            for head in in_doubt {
-                exclude_times_after(head, furthest.last().stored_ms, keys).await;
+        let end = Cut::find(furthest, Target::Last, keys, &TimeRewinds::default()).await;
+        for head in in_doubt {
+            if let Ok(end) = &end {
+                match correct(head, end.state.time_rewinds(), keys).await {
+                    Ok(()) => continue,
+                    Err(error) => errors.push(error),
+                }
             }
-            if error.is_resumable() {
-                outcome = Err(error);
-            }
+            exclude_times_after(head, furthest.last().stored_ms, keys).await;
         }
+        errors.extend(end.err());
     }
-    (corrected, outcome)
+    (corrected, errors)
 }
 
-async fn correct(
-    heads: &mut [&mut Head],
-    furthest: &Head,
-    keys: &Keys,
-) -> Result<(), RestoreError> {
-    let end = Cut::find(furthest, Target::Last, keys, &TimeRewinds::default()).await?;
-    let rewinds = end.state.time_rewinds();
-    for head in heads {
-        head.whole_from.stored_ms = corrected_ms(head, head.whole_from, rewinds, keys).await?;
-        let last_ms = corrected_ms(head, head.last(), rewinds, keys).await?;
-        if last_ms < head.last().stored_ms {
-            // The rewind has that time too, and is not in this run.
-            head.manifest.last_stored_ms = last_ms.saturating_sub(1);
-        }
+async fn correct(head: &mut Head, rewinds: &TimeRewinds, keys: &Keys) -> Result<(), RestoreError> {
+    head.whole_from.stored_ms = corrected_ms(head, head.whole_from, rewinds, keys).await?;
+    let last_ms = corrected_ms(head, head.last(), rewinds, keys).await?;
+    if last_ms < head.last().stored_ms {
+        // The rewind has that time too, and is not in this run.
+        head.manifest.last_stored_ms = last_ms.saturating_sub(1);
     }
     Ok(())
 }
 
 /// Ends the run's time range before its first entry that is later than the history's end. The true time of that entry
-/// is unknown, so only an index or `last` selects it.
+/// is unknown.
 async fn exclude_times_after(head: &mut Head, end_ms: i64, keys: &Keys) {
     if head.last().stored_ms > end_ms {
         let cut = Cut::find(head, Target::Time(end_ms), keys, &TimeRewinds::default()).await;

@@ -22,6 +22,8 @@ use crate::successor::{Purpose, Successor};
 /// Error text for an empty archive, which more likely means a wrong name than a group without a log.
 const EMPTY: &str =
     "the archive has nothing of this group; check the location, brokerClusterName and dLegerGroup";
+const UNCORRECTED_TIMES: &str = "the run's timestamps may be ahead, and their correction is unreadable, so the restore \
+    may end too early: check its last entry, or give --to an index";
 
 /// Plans restores from an archive, using nothing from the local store.
 pub struct Planner<'a> {
@@ -89,10 +91,17 @@ impl<'a> Planner<'a> {
     pub async fn plan(&self, target: Target, run: Option<&str>) -> Result<Plan<'_>, RestoreError> {
         // If no time decides the choice, another run whose blocks the store refuses must not prevent the restore.
         let is_explicit = run.is_some() || matches!(target, Target::Index(_));
-        let (runs, correction) = corrected_runs(&self.runs, target, &self.keys).await;
-        let choice = runs.choose(target, run);
-        if !is_explicit || choice.is_err() {
-            correction?;
+        let (runs, errors) = corrected_runs(&self.runs, target, &self.keys).await;
+        let (mut choice, mut gaps) = (runs.choose(target, run), Gaps::default());
+        // Naming a run is the operator's way around damage in the others.
+        if run.is_some() && choice.is_err() && !errors.is_empty() {
+            choice = self.runs.choose(target, run);
+            gaps.found.warnings.push(UNCORRECTED_TIMES.to_owned());
+        }
+        if (!is_explicit || choice.is_err())
+            && let Some(error) = errors.into_iter().find(RestoreError::is_resumable)
+        {
+            return Err(error);
         }
         let mut heads = choice.map_err(|doubt| refusal(&runs, &doubt))?;
         let chosen = heads.pop().map(|head| head.run.name());
@@ -111,7 +120,6 @@ impl<'a> Planner<'a> {
                 return Err(refusal(&runs, &RunChoiceError::Ambiguous));
             }
         }
-        let mut gaps = Gaps::default();
         let lost_tiers = self.pass_lost_tiers(head, &cut, &mut gaps).await?;
         for (run, positions) in cut.tiers().into_iter().skip(lost_tiers) {
             let tier = self.tier(&run).await?;

@@ -175,18 +175,22 @@ async fn an_unreadable_correction_fails_only_a_choice_that_depends_on_it() {
     for (error, is_resumable) in [(refusal, true), (permanent_error(), false)] {
         let planner = planner_with_failing_run(&config, 1, error).await;
         let first = Some(planner.runs.heads[0].run.name());
-        for (target, run, index) in
-            [(Target::Time(10), first, 1), (Target::Index(2), None, 2), (Target::Last, first, 3)]
-        {
+        for (target, run, index) in [
+            (Target::Time(10), first, 1),
+            (Target::Time(15), first, 1),
+            (Target::Index(1), None, 1),
+            (Target::Index(2), None, 2),
+            (Target::Last, first, 3),
+        ] {
             let plan = planner.plan(target, run).await.unwrap();
             assert_eq!(plan.cut.moment().index, index);
-            assert!(index > 1 || plan.successor(Purpose::Replace).begun_ms < AHEAD_MS);
+            // A successor never begins before the last timestamp in its own log.
+            let is_postponed = plan.successor(Purpose::Replace).begun_ms >= AHEAD_MS;
+            assert_eq!(is_postponed, plan.cut.moment().stored_ms >= AHEAD_MS, "{target:?}");
         }
-        for (target, run) in
-            [(Target::Last, None), (Target::Time(30), None), (Target::Time(30), first)]
-        {
-            let error = planner.plan(target, run).await.err();
-            assert_eq!(error.map(|it| it.is_resumable()), Some(is_resumable), "{target:?} {run:?}");
+        for target in [Target::Last, Target::Time(30)] {
+            let error = planner.plan(target, None).await.err();
+            assert_eq!(error.map(|it| it.is_resumable()), Some(is_resumable), "{target:?}");
         }
     }
 }
@@ -244,4 +248,24 @@ async fn a_time_target_does_not_need_a_run_that_began_after_the_chosen_run_ended
     let later = planner.runs.heads.remove(1);
     planner.runs.unreadable.push((later.run, permanent_error()));
     assert_eq!(planner.plan(Target::Time(25), None).await.unwrap().cut.moment().index, 4);
+}
+
+#[tokio::test]
+async fn a_named_run_with_an_unreadable_correction_is_restored_with_a_warning() {
+    let config = config();
+    let planner = planner_with_failing_run(&config, 1, permanent_error()).await;
+    for (time_ms, is_warned) in [(10, false), (15, true), (30, true)] {
+        let plan =
+            planner.plan(Target::Time(time_ms), Some(planner.runs.heads[0].run.name())).await;
+        let findings = plan.unwrap().successor(Purpose::Replace).found.to_string();
+        assert_eq!(findings.contains("may end too early"), is_warned, "{time_ms}: {findings}");
+    }
+}
+
+#[tokio::test]
+async fn a_store_error_on_one_run_does_not_prevent_the_correction_of_another() {
+    let (config, refusal) = (config(), ArchiveError::Store("refused".to_owned()));
+    let planner = planner_with_failing_run(&config, 0, refusal).await;
+    let plan = planner.plan(Target::Time(30), Some(planner.runs.heads[1].run.name())).await;
+    assert_eq!(plan.unwrap().cut.moment().index, 5);
 }

@@ -58,8 +58,8 @@ impl Planner<'_> {
     /// # Errors
     /// The error with which a restore would be rejected.
     pub async fn current_run(&self, runs: &Runs) -> Result<Head, RestoreError> {
-        let (runs, correction) = corrected_runs(runs, Target::Last, &self.keys).await;
-        correction?;
+        let (runs, errors) = corrected_runs(runs, Target::Last, &self.keys).await;
+        errors.into_iter().find(RestoreError::is_resumable).map_or(Ok(()), Err)?;
         let mut heads = runs.choose(Target::Last, None).map_err(|doubt| refusal(&runs, &doubt))?;
         Ok(heads.pop().expect("a choice has a run").clone())
     }
