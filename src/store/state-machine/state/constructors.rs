@@ -129,38 +129,51 @@ impl Command {
     }
 
     /// Returns the feature level that a member needs to apply this command.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        reason = "an older member would skip a new command that has no level, instead of stopping"
+    )]
     pub fn level(&self) -> u32 {
-        match &self.kind {
-            Some(Kind::RaiseLevel(raise)) => raise.level,
-            Some(Kind::ForgetTopics(_)) => level::CONTINUES_QUEUES,
-            Some(
-                Kind::OpenTransaction(_)
-                | Kind::CheckTransactions(_)
-                | Kind::EndTransaction(_)
-                | Kind::KeepTransaction(_),
-            ) => level::TRANSACTIONS,
-            Some(Kind::AdvanceTimers(_) | Kind::RecallTimers(_)) => level::TIMERS,
-            Some(
-                Kind::PopMessages(_)
-                | Kind::AckMessages(_)
-                | Kind::ChangeInvisibleTime(_)
-                | Kind::SetRequestMode(_),
-            ) => level::POP,
-            Some(Kind::EnterLightQueues(_) | Kind::ForgetLightQueues(_)) => level::LIGHT_QUEUES,
-            Some(Kind::SetAccount(_)) => level::ACCOUNTS,
-            Some(Kind::NoteChange(_)) => level::AUDIT,
-            Some(Kind::BeginQueue(_) | Kind::AdvanceMirror(_)) => level::OWN_MIRROR_COMMANDS,
-            Some(Kind::SetSubscription(_)) => level::SUBSCRIPTIONS,
-            Some(Kind::SetRetired(_)) => level::RETIREMENT,
-            Some(Kind::Offload(_) | Kind::MarkRestored(_)) => level::ARCHIVE,
-            Some(Kind::MarkInputs(_)) => level::EXACTLY_ONCE,
-            Some(Kind::SetTopicRules(_) | Kind::Expire(_) | Kind::Carry(_)) => level::TOPIC_RULES,
-            Some(Kind::ChangeRows(_)) => level::GATEWAYS,
-            Some(Kind::CarryQueued(_)) => level::CARRIED_QUEUES,
-            Some(Kind::SetSettings(_)) => level::GROUP_SETTINGS,
-            Some(Kind::RewindTime(_)) => level::TIME_REWINDS,
-            _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
-            _ => 0,
+        let Some(kind) = &self.kind else { return 0 };
+        match kind {
+            Kind::RaiseLevel(raise) => raise.level,
+            Kind::ResetOffsets(_) if self.queue_begin().is_some() => level::QUEUE_BEGINS,
+            Kind::UpsertTopic(_)
+            | Kind::CreateTopicIfAbsent(_)
+            | Kind::DeleteTopic(_)
+            | Kind::UpsertGroup(_)
+            | Kind::CreateGroupIfAbsent(_)
+            | Kind::DeleteGroup(_)
+            | Kind::CommitOffsets(_)
+            | Kind::Retain(_)
+            | Kind::LockQueues(_)
+            | Kind::ReleaseLocks(_)
+            | Kind::ResetOffsets(_)
+            | Kind::ResetsTaken(_)
+            | Kind::AdvanceSchedule(_) => 0,
+            Kind::ForgetTopics(_) => level::CONTINUES_QUEUES,
+            Kind::OpenTransaction(_)
+            | Kind::CheckTransactions(_)
+            | Kind::EndTransaction(_)
+            | Kind::KeepTransaction(_) => level::TRANSACTIONS,
+            Kind::AdvanceTimers(_) | Kind::RecallTimers(_) => level::TIMERS,
+            Kind::PopMessages(_)
+            | Kind::AckMessages(_)
+            | Kind::ChangeInvisibleTime(_)
+            | Kind::SetRequestMode(_) => level::POP,
+            Kind::EnterLightQueues(_) | Kind::ForgetLightQueues(_) => level::LIGHT_QUEUES,
+            Kind::SetAccount(_) => level::ACCOUNTS,
+            Kind::NoteChange(_) => level::AUDIT,
+            Kind::BeginQueue(_) | Kind::AdvanceMirror(_) => level::OWN_MIRROR_COMMANDS,
+            Kind::SetSubscription(_) => level::SUBSCRIPTIONS,
+            Kind::SetRetired(_) => level::RETIREMENT,
+            Kind::Offload(_) | Kind::MarkRestored(_) => level::ARCHIVE,
+            Kind::MarkInputs(_) => level::EXACTLY_ONCE,
+            Kind::SetTopicRules(_) | Kind::Expire(_) | Kind::Carry(_) => level::TOPIC_RULES,
+            Kind::ChangeRows(_) => level::GATEWAYS,
+            Kind::CarryQueued(_) => level::CARRIED_QUEUES,
+            Kind::SetSettings(_) => level::GROUP_SETTINGS,
+            Kind::RewindTime(_) => level::TIME_REWINDS,
         }
     }
 
