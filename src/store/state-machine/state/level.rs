@@ -4,23 +4,7 @@
 //! level's commands and rules are used only after the entry that raises the group to that level. The leader proposes
 //! that entry once every member supports the level.
 //!
-//! | level | since then |
-//! |---|---|
-//! | 0 | what the first release does |
-//! | 1 | a topic that is created again goes on with the queue offsets at which it ended |
-//! | 2 | transactions; timers, which are messages with a delivery time of their own; and topics that deduplicate |
-//! | 3 | POP; light queues, which messages enter besides the queue of their topic; messages of 16 MiB and more |
-//! | 4 | accounts, and records of what operators change |
-//! | 5 | lite topics, and POP from light queues |
-//! | 6 | members change by the log; queues that begin at any offset; mirrors |
-//! | 7 | every group has a history id; deletions cover all lite topics, and spare the messages in flight of a group |
-//! | 8 | the begin of a queue and the progress of a mirror are commands of their own |
-//! | 9 | the state holds the subscriptions that a member needs before a heartbeat; a group can be retired |
-//! | 10 | entries can be encrypted; a part of the log can be only in the archive; a restore is marked |
-//! | 11 | outputs name their inputs; applications name copies; retention by topic; compacted and static topics |
-//! | 12 | the state holds the sessions, queues and routes of MQTT and AMQP |
-//! | 13 | the state holds the group's settings and its replaced keys; queues of AMQP are carried; there are standbys |
-//! | 14 | the log's time goes back after clocks that had jumped ahead are corrected |
+//! The constants below name each feature's level. `docs/operate/upgrading.md` lists the features by level.
 //!
 //! Invariant: the level is never lowered. An entry's meaning depends on the level set by earlier entries, never on a
 //! member's version.
