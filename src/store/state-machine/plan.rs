@@ -14,9 +14,15 @@ use super::outputs::InputMarks;
 use super::write::{GroupPending, NewMessage, Records, Reply, Stored, Written};
 use crate::state::{Command, CommandBatch, Kind, payload};
 
-/// Upper bound on the encoded size of a batch's store timestamp plus the bootstrap marker, and of one command's length
-/// prefix.
+/// Upper bound on the encoded size of a batch's store timestamp plus the bootstrap marker. It also bounds what one
+/// command adds besides its own bytes: its key and length, and the field of an escaped level.
 const BATCH_OVERHEAD_BYTES: usize = 16;
+/// Maximum length of a protobuf key below 16 with a 64-bit varint.
+const VARINT_FIELD_BYTES_MAX: usize = 1 + 10;
+
+const _: () =
+    assert!(VARINT_FIELD_BYTES_MAX + payload::BOOTSTRAP_MARKER.len() <= BATCH_OVERHEAD_BYTES);
+const _: () = assert!(VARINT_FIELD_BYTES_MAX + payload::LEVEL_FIELD_BYTES <= BATCH_OVERHEAD_BYTES);
 
 /// The log entry under construction.
 pub(super) struct Plan {
@@ -128,8 +134,7 @@ impl Plan {
         self.commands.extend(entering);
         let mut batch = CommandBatch { commands: self.commands, store_timestamp_ms };
         let mark = if founds_group { &payload::BOOTSTRAP_MARKER[..] } else { &[] };
-        let records_start =
-            payload.len() + payload::PREFIX_BYTES + mark.len() + batch.encoded_len();
+        let records_start = payload.len() + payload::bytes_before_records(mark, &batch);
         let total = records_start + self.records_bytes;
         let base = (slot.place)(total);
         payload.reserve(total - payload.len());

@@ -16,7 +16,7 @@ use super::subscriptions::StoredSubscription;
 use super::time_rewinds::RewindTime;
 use super::topic_rules::SetTopicRules;
 
-/// All commands of one entry, with the time the leader gave it.
+/// All commands of one entry, with the time the leader gave it. The tags 3 and 15 are taken: see [`super::payload`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct CommandBatch {
     /// Applied in this order, before the entry's records.
