@@ -25,7 +25,7 @@ use super::sequencer::GroupSequencer;
 use super::shared::Shared;
 use super::view::GroupView;
 use crate::host::Host;
-use crate::state::{SnapshotError, State};
+use crate::state::{LEVEL, SnapshotError, State, payload};
 use crate::store::StoreError;
 use crate::store::checkpoint::{Checkpoint, CheckpointStore, EncryptedCheckpoint, Tally, unseal};
 use crate::store::decrypting::{DecryptingLog, decrypt_snapshot, key_error};
@@ -35,6 +35,9 @@ use crate::store::log::CommittedLog;
 use crate::store::tiered::{ArchivedLog, TieredLog};
 use crate::store::void::VoidingLog;
 use crate::store::worker::Worker;
+
+/// Payload bytes that the search for newer entries reads at a time.
+const SCAN_BYTES: usize = 1 << 20;
 
 /// A snapshot of the state at a segment's boundary.
 pub struct StateSnapshot {
@@ -158,7 +161,7 @@ pub struct Group {
 ///
 /// # Errors
 /// When the log or the derived files cannot be read, or when the log begins after every snapshot and checkpoint.
-/// Also when a key is missing.
+/// Also when a key is missing, or when a newer program wrote the state or an entry that is not applied yet.
 pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     let StorageOptions { keys, seal, former_keys, archive } = options.storage.clone();
     let tiered = Arc::new(TieredLog::new(options.log, archive));
@@ -173,6 +176,10 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
         *state = decrypted.map_err(|error| key_error(tiered.first_position(), error))?;
     }
     let (state, applied, tally) = initial_state(&mut options)?;
+    // A simulation runs only this program, and further disk calls would move the faults of its regression seeds.
+    if cfg!(not(madsim)) {
+        refuse_newer_entries(&*options.log, applied)?;
+    }
     tiered.follow(&state);
     state.order_keys(&keys);
     let kept_from =
@@ -304,6 +311,31 @@ fn usable(
         Err(error) => tracing::warn!(%applied, %error, "checkpoint does not decode: made again"),
     }
     Ok(None)
+}
+
+/// Fails if an entry after `applied` needs a feature level above this program's. A newer program that was killed before
+/// its next checkpoint leaves no other sign. Applying the entry would stop the member too, but only after it has voted.
+///
+/// An unreadable entry ends the search, because damage is repaired after the group is opened.
+fn refuse_newer_entries(log: &dyn CommittedLog, applied: LogIndex) -> Result<(), StoreError> {
+    let mut checked = applied;
+    while let Some(position) = log.position_of(LogIndex(checked.0 + 1)) {
+        let entries = log.entries_from(position, SCAN_BYTES).unwrap_or_default();
+        for entry in &entries {
+            let level = payload::level(&entry.payload);
+            if level > LEVEL {
+                return Err(StoreError::NewerFormat {
+                    name: format!("entry {}", entry.index),
+                    message: format!(
+                        "it needs feature level {level}, this program knows {LEVEL}: a newer version wrote it"
+                    ),
+                });
+            }
+        }
+        let Some(last) = entries.last() else { break };
+        checked = last.index;
+    }
+    Ok(())
 }
 
 /// Returns the end position of an entry, or the log's start if the entry precedes the log.

@@ -10,6 +10,7 @@ mod extent_files;
 mod filters;
 mod founding;
 mod leases;
+mod levels;
 mod light_queues;
 mod lives;
 mod mirrored;

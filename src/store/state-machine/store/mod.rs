@@ -39,7 +39,7 @@ pub enum StoreError {
         /// The system's error message.
         message: String,
     },
-    /// A newer program wrote the state. This program might derive another state from the same log.
+    /// A newer program wrote the state or an entry. This program might derive another state from the same log.
     #[error("{name}: {message}; start the version that ran here last, or a newer one")]
     NewerFormat {
         /// The file or directory that holds the state.
