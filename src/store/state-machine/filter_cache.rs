@@ -25,6 +25,8 @@ const BLOCKS_MAX: usize = 1 << 14;
 /// Maximum number of blocks that one search goes through.
 const BLOCKS_AT_ONCE: i64 = 1 << 10;
 
+const _: () = assert!(WORDS * 64 == BLOCK_MESSAGES as usize, "a block has a bit for each message");
+
 /// A filter and the queue to which it is applied.
 pub(super) struct Selection<'a> {
     pub filter: &'a PropertyFilter,

@@ -78,6 +78,8 @@ struct SlotRef {
     part: u32,
 }
 
+const _: () = assert!(size_of::<SlotRef>() == 8, "the table has one for each key");
+
 impl SlotRef {
     fn hash(&self) -> u64 {
         u64::from(self.part).wrapping_mul(HASH_MULTIPLIER)

@@ -22,6 +22,8 @@ const CHUNK_BYTES: usize = CHUNK_INPUTS as usize / 8;
 const CHUNK_OVERHEAD_BYTES: u64 = 128;
 const PIPELINE_BYTES: u64 = 1_024;
 
+const _: () = assert!(CHUNK_BYTES * 8 == CHUNK_INPUTS as usize, "a chunk has a bit for each input");
+
 /// A consume-transform-produce path: from one input queue, through one consumer group, to one output topic.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub struct Pipeline {

@@ -27,6 +27,9 @@ use super::topics::{Ended, Topic};
 /// level that it does not support.
 const FORMAT: u32 = 1;
 
+const _: () = assert!(FORMAT.checked_add(LEVEL).is_some(), "each known level has a format");
+const _: () = assert!(Gateway::ALL.len() == 2, "only the item kinds 70 and 71 hold gateways' rows");
+
 /// The key of a state item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {

@@ -19,6 +19,9 @@ const BLOCK_BITS: u32 = 12;
 const CRC_BYTES: usize = 4;
 const WORD_BITS: usize = u64::BITS as usize;
 
+const _: () = assert!(1 << BLOCK_BITS == 4_096, "stored files have a checksum for each 4 KiB");
+const _: () = assert!(CRC_BYTES == size_of::<u32>(), "a checksum is a CRC-32");
+
 /// How a body is divided, and where its checksums are.
 #[derive(Debug, Clone)]
 pub(super) struct Layout {

@@ -37,6 +37,8 @@ struct Link {
     previous: u32,
 }
 
+const _: () = assert!(size_of::<Link>() == 16, "each message of the open extent has a link");
+
 /// Consecutive offsets of one queue, whose index entries are in a [`Chain`].
 #[derive(Debug)]
 pub(super) struct ChainedRun {

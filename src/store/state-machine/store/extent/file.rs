@@ -30,6 +30,15 @@ const TOPIC_BYTES: usize = 8;
 const RUN_BYTES: usize = 24;
 const KEY_BYTES: usize = 8;
 
+const _: () = {
+    let (word, long) = (size_of::<u32>(), size_of::<u64>());
+    // Magic and version; the extent's number and size; five counts; two times; the last entry; two checksums.
+    assert!(HEADER_BYTES == 2 * word + 2 * long + 5 * word + 2 * long + 3 * long + 2 * word);
+    assert!(TOPIC_BYTES == 2 * word, "the start and the length of a name");
+    assert!(RUN_BYTES == 4 * word + long, "topic, queue, first offset, first unit and count");
+    assert!(KEY_BYTES == long, "a key's hash and distance sort as one number");
+};
+
 /// Why a file is not used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FileFault {

@@ -26,6 +26,8 @@ pub struct Unit {
 /// Bytes of an index entry in an extent file: distance from the extent's start, size, tag hash.
 pub(super) const FILE_UNIT_BYTES: usize = 12;
 
+const _: () = assert!(FILE_UNIT_BYTES == 3 * size_of::<u32>(), "a stored unit is three words");
+
 /// The index entries of a run, in memory or in a file.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Units<'a> {
