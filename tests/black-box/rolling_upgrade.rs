@@ -4,6 +4,8 @@
 //! `tests/released/prepare` builds those programs from the repository's history. `RAFTMQ_RELEASED=PATH`,
 //! `RAFTMQ_RELEASED_LEVEL_12=PATH` and `RAFTMQ_RELEASED_LEVEL_6=PATH` name ones that are built already.
 
+mod newer_level;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;

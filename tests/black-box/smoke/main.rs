@@ -11,6 +11,7 @@ mod everyday;
 mod failover;
 mod gateways;
 mod grpc_answers;
+mod newer_level;
 #[path = "../../support/mod.rs"]
 mod support;
 mod upgrade;
