@@ -22,4 +22,4 @@ pub use self::proposal::{
     DeliveryProposal, Group, GroupSequencer, KeyedProposal, MessagesProposal, NotedProposal,
     PlacedMessage, Proposal, TransactionProposal, open,
 };
-pub use crate::Records as DueMessages;
+pub use crate::write::Records as DueMessages;

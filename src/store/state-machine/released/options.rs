@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use raft_log::{Disk, Log, LogIndex};
 
+use crate::apply::EffectsSink;
 use crate::host::Host;
+use crate::open::{StateSnapshot, StorageOptions};
+use crate::shared::DedupLimits;
 use crate::store::StoreError;
 use crate::store::checkpoint::CheckpointStore;
 use crate::store::files::DerivedFiles;
 use crate::store::log::CommittedLog;
 use crate::store::worker::Worker;
-use crate::{DedupLimits, EffectsSink, StateSnapshot, StorageOptions};
 
 /// See [`crate::GroupOptions`], which documents the fields.
 pub struct GroupOptions {
@@ -54,10 +56,10 @@ impl GroupOptions {
         extent_bytes: u64,
         sink: Arc<dyn EffectsSink>,
     ) -> Result<GroupOptions, StoreError> {
-        crate::GroupOptions::of_log(log, host, dir, extent_bytes, sink).map(GroupOptions::of)
+        crate::open::GroupOptions::of_log(log, host, dir, extent_bytes, sink).map(GroupOptions::of)
     }
 
-    pub(crate) fn of(options: crate::GroupOptions) -> GroupOptions {
+    pub(crate) fn of(options: crate::open::GroupOptions) -> GroupOptions {
         GroupOptions {
             log: options.log,
             last_index: options.last_index,
@@ -72,8 +74,8 @@ impl GroupOptions {
         }
     }
 
-    pub(super) fn into_current(self) -> crate::GroupOptions {
-        crate::GroupOptions {
+    pub(super) fn into_current(self) -> crate::open::GroupOptions {
+        crate::open::GroupOptions {
             log: self.log,
             last_index: self.last_index,
             snapshot: self.snapshot,

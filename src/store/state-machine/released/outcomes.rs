@@ -3,7 +3,7 @@
 use raft_log::LogIndex;
 use raftmq_replication::machine::Refusal;
 
-use crate::{Stored, WriteError, WriteOutcome, Written};
+use crate::write::{Stored, WriteError, WriteOutcome, Written};
 
 pub type CommandReply = Box<dyn FnOnce(CommandOutcome) + Send>;
 pub type DeliveryReply = Box<dyn FnOnce(DeliveryOutcome) + Send>;

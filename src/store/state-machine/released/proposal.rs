@@ -12,12 +12,14 @@ use smallvec::{SmallVec, smallvec};
 
 use super::outcomes::{self, CommandReply, DeliveryReply, SendReply, TransactionReply};
 use super::{Command, DueMessages, GroupOptions};
+use crate::apply::GroupMachine;
+use crate::read::GroupView;
 use crate::state::audit::AuditRecord;
 use crate::state::{self, Kind};
 use crate::store::StoreError;
-use crate::{
-    Advance, DedupKeys, GroupMachine, GroupPending, GroupView, Guard, MessageKey, NewMessage,
-    Records, TransactionChange, Write, WriteOutcome,
+use crate::write::{
+    Advance, DedupKeys, GroupPending, Guard, MessageKey, NewMessage, Records, TransactionChange,
+    Write, WriteOutcome,
 };
 
 /// The frozen public API version of a [`Write`].
@@ -72,7 +74,7 @@ pub struct NotedProposal {
 }
 
 /// A [`crate::GroupSequencer`] that accepts the proposal types of the released API.
-pub struct GroupSequencer(crate::GroupSequencer);
+pub struct GroupSequencer(crate::sequencer::GroupSequencer);
 
 /// The frozen public API version of [`crate::Group`].
 pub struct Group {
@@ -83,7 +85,8 @@ pub struct Group {
 
 /// See [`crate::open()`].
 pub fn open(options: GroupOptions) -> Result<Group, StoreError> {
-    let crate::Group { sequencer, machine, view } = crate::open(options.into_current())?;
+    let crate::open::Group { sequencer, machine, view } =
+        crate::open::open(options.into_current())?;
     Ok(Group { sequencer: GroupSequencer(sequencer), machine, view })
 }
 
@@ -224,6 +227,6 @@ impl Sequencer for GroupSequencer {
     }
 
     fn abandon(pending: GroupPending, refusal: Refusal) {
-        crate::GroupSequencer::abandon(pending, refusal);
+        crate::sequencer::GroupSequencer::abandon(pending, refusal);
     }
 }

@@ -2,7 +2,7 @@
 
 use raft_log::Position;
 
-use crate::GroupView;
+use crate::read::GroupView;
 use crate::store::StoreError;
 
 impl GroupView {

@@ -10,12 +10,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use raft_log::{LogIndex, Position};
+use raft_log::{LogIndex, Position, StoredEntry};
 use raftmq_encryption::{ENVELOPE_BYTES, Envelope, KeyError, Keys, is_encrypted};
 
 use super::StoreError;
 use super::log::{CommittedLog, LogEntry};
 use super::tiered::outside;
+use crate::state::payload;
 
 /// A log wrapper that decrypts on read.
 pub struct DecryptingLog {
@@ -52,6 +53,19 @@ pub fn decrypt_payload(
 /// Same as [`decrypt_payload`].
 pub fn decrypt_snapshot(keys: &Keys, index: LogIndex, state: Bytes) -> Result<Bytes, KeyError> {
     if is_encrypted(&state) { keys.decrypt(index.0, &state).map(Bytes::from) } else { Ok(state) }
+}
+
+/// Returns the store timestamp of an entry; `None` for Raft's own entries.
+///
+/// # Errors
+/// When the entry is encrypted and cannot be decrypted.
+pub fn store_timestamp_ms(keys: &Keys, entry: &StoredEntry) -> Result<Option<i64>, KeyError> {
+    if entry.kind != raft_log::EntryKind::Normal {
+        return Ok(None);
+    }
+    let (mut position, mut bytes) = (entry.payload_position, entry.payload.clone());
+    decrypt_payload(keys, entry.index, &mut position, &mut bytes)?;
+    Ok(payload::parse(&bytes).ok().map(|payload| payload.batch.store_timestamp_ms))
 }
 
 pub(crate) fn key_error(position: Position, error: KeyError) -> StoreError {

@@ -8,6 +8,7 @@ pub mod decrypting;
 pub mod extent;
 pub mod files;
 pub mod log;
+pub(crate) mod losses;
 #[cfg(test)]
 pub mod testing;
 pub mod tiered;

@@ -4,7 +4,7 @@ use raftmq_protocol::properties;
 use raftmq_protocol::tags::tags_code;
 
 use super::*;
-use crate::fetch::IndexScan;
+use crate::read::IndexScan;
 use crate::store::extent::Unit;
 
 #[test]

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use raft_log::{LogIndex, Position, Term};
 use raftmq_protocol::gateway::Gateway;
 
-use super::{Advance, NewMessage};
-use crate::state::{Carry, Pipeline, Row};
-use crate::state::{RewindTime, TimerProgress};
+use super::advance::Advance;
+use super::messages::NewMessage;
+use crate::state::{Carry, Pipeline, RewindTime, Row, TimerProgress};
 
 /// A write's precondition, evaluated against the state including in-flight entries. The write's own commands invalidate
 /// the precondition, so a guarded write is idempotent.

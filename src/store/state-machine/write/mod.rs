@@ -5,7 +5,9 @@
 
 mod advance;
 mod guard;
+mod message_key;
 mod messages;
+mod origin;
 
 use std::sync::Arc;
 
@@ -18,9 +20,10 @@ use smallvec::SmallVec;
 
 pub use self::advance::{Advance, Revival, TimersAdvance, TimersRead};
 pub use self::guard::{CarryPart, GatewayMessage, GatewayStep, Guard, Input, TransactionChange};
+pub use self::message_key::MessageKey;
 use self::messages::OVERHEAD_BYTES;
 pub use self::messages::{NewMessage, Records, Stored};
-use crate::dedup::key::MessageKey;
+pub(crate) use self::origin::origin_marker;
 use crate::state::{Command, Kind};
 
 /// Called on the task that applies entries, so it must not block.

@@ -11,9 +11,9 @@ use raft_log::Position;
 use super::open::OpenExtent;
 use super::set::{Extents, IndexLocation, mark_of, records_of};
 use super::unit::Unit;
-use crate::Lost;
 use crate::store::StoreError;
 use crate::store::log::LogEntry;
+use crate::store::losses::Lost;
 
 /// Builds the index of one extent from its range of the log.
 pub struct ExtentBuilder {

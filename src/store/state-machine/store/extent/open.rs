@@ -12,8 +12,8 @@ use raftmq_base::hash::hash_bytes;
 use super::chain::{Chain, ChainedRun};
 use super::record::{RecordFacts, key_hash, topic_seed};
 use super::unit::{Run, Unit, Units};
-use crate::Lost;
 use crate::state::LIGHT_QUEUE_ID;
+use crate::store::losses::Lost;
 
 /// The last entry whose header lies in an extent. It ties the extent's file to the log from which
 /// it was made.

@@ -1,0 +1,32 @@
+//! The guard of an entry that rewrites messages.
+//!
+//! Invariant: such an entry is written only if its queue's rewritten ranges are unchanged since they were read, and the
+//! log's time was not set back since.
+
+use crate::sequencer::GroupSequencer;
+use crate::state::{Command, LIGHT_QUEUE_ID};
+use crate::write::{CarryPart, WriteError};
+
+impl GroupSequencer {
+    /// Returns whether the topic has not been deleted since it was read. A gateway never reuses a queue name.
+    fn is_same_incarnation(&mut self, part: &CarryPart) -> bool {
+        if part.carry.queue_id == LIGHT_QUEUE_ID {
+            return true;
+        }
+        let topic = self.known_topic(&part.carry.topic);
+        let created =
+            self.shared.topics.read().get(&*part.carry.topic).map(|it| it.created_position);
+        self.overlay.deleted_by(topic) <= part.read_at && created == Some(part.created_position)
+    }
+
+    pub(in crate::sequencer) fn guard_carry(
+        &mut self,
+        part: &CarryPart,
+    ) -> Result<Vec<Command>, WriteError> {
+        let is_rewound = self.rewound_by.is_some_and(|entry| entry > part.read_at);
+        if self.carried_by > part.read_at || is_rewound || !self.is_same_incarnation(part) {
+            return Err(WriteError::Stale);
+        }
+        Ok(vec![part.carry.clone().into_command()])
+    }
+}
