@@ -2,23 +2,23 @@
 //! there.
 #![allow(clippy::unwrap_used)]
 
-mod carried;
+mod bootstrap;
 mod dedup;
 mod delivery;
 mod derived;
 mod extent_files;
 mod filters;
-mod founding;
+mod incarnations;
 mod leases;
 mod levels;
 mod light_queues;
-mod lives;
 mod mirrored;
 mod outputs;
 mod popped;
 mod queues;
 mod real_log;
 mod released;
+mod rewritten;
 mod sequencing;
 mod timers;
 mod transactions;

@@ -96,7 +96,7 @@ impl Checkpointer {
             let mut whole = Tally::default();
             whole.take(&all_of(state));
             let is_whole = whole.digest() == digest;
-            debug_assert!(is_whole || !self.was_whole, "the state notes every piece that changes");
+            debug_assert!(is_whole || !self.was_whole, "the state notes every item that changes");
             self.was_whole = is_whole;
         }
         digest

@@ -28,7 +28,7 @@ struct CollectedKey {
     topic: Arc<str>,
     key: MessageKey,
     place: RecordLocation,
-    is_carried: bool,
+    is_rewritten: bool,
     is_timer: bool,
 }
 
@@ -103,7 +103,7 @@ impl KeyCollector {
             topic: Arc::clone(topic),
             key,
             place,
-            is_carried: record.is_carried(),
+            is_rewritten: record.is_carried(),
             is_timer: record.topic == names::TIMER_TOPIC,
         });
     }
@@ -115,15 +115,15 @@ impl KeyCollector {
         }
         let is_open = |half: i64| shared.state.read().transactions().get(half).is_some();
         shared.dedup.update(|window| {
-            for CollectedKey { topic, key, place, is_carried, is_timer } in self.found.drain(..) {
+            for CollectedKey { topic, key, place, is_rewritten, is_timer } in self.found.drain(..) {
                 // The entry itself may have deleted the topic.
                 let Some(created) = self.topics.get(&topic) else { continue };
                 if is_timer {
                     // A recall names the position of the timer's newest copy.
                     window.remove(&key);
                 }
-                match is_carried {
-                    true => window.carry(key, place),
+                match is_rewritten {
+                    true => window.note_rewritten(key, place),
                     false => window.insert(key, place, *created, is_open),
                 }
             }

@@ -23,7 +23,7 @@ const STEP: usize = 4096;
 ///
 /// # Errors
 /// When an index or the log cannot be read.
-pub(crate) fn recall(view: &GroupView) -> Result<(), StoreError> {
+pub(crate) fn rebuild_window(view: &GroupView) -> Result<(), StoreError> {
     match read(view) {
         Err(StoreError::Record { position, message }) => {
             tracing::warn!(%position, message, "an index points to no valid record; verifying indexes");
@@ -53,7 +53,7 @@ fn read(view: &GroupView) -> Result<(), StoreError> {
         }
         keys.flush_to_window(&view.shared);
     }
-    let known = view.shared.dedup.figures();
+    let known = view.shared.dedup.statistics();
     tracing::info!(messages = units.len(), keys = known.keys, "deduplication window loaded");
     Ok(())
 }
@@ -74,7 +74,7 @@ fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError>
     let since_ms = last_ms.saturating_sub(limits.window_ms);
     let keys_max = limits.keys_max;
     let waiting = WAITING_TOPICS.map(Arc::from);
-    let (mut units, mut carried) = (Vec::new(), Vec::new());
+    let (mut units, mut rewritten) = (Vec::new(), Vec::new());
     for topic in keys.topics().chain(&waiting) {
         let queues = view.with_state(|state| {
             let topic = state.topics().get(topic);
@@ -83,7 +83,8 @@ fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError>
         for queue_id in 0..i32::try_from(queues).unwrap_or(i32::MAX) {
             let max = view.max_offset(topic, queue_id);
             let since = view.offset_by_time(topic, queue_id, since_ms, Boundary::Lower)?;
-            let in_place = add_carried(view, (topic, queue_id), since_ms, keys_max, &mut carried)?;
+            let in_place =
+                add_rewritten(view, (topic, queue_id), since_ms, keys_max, &mut rewritten)?;
             let from = since.max(in_place).max(max.saturating_sub_unsigned(keys_max as u64));
             units.extend(view.units(topic, queue_id, from, max - from)?.1);
             if units.len() > 2 * keys_max {
@@ -94,14 +95,14 @@ fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError>
     if units.len() > keys_max {
         keep_newest(&mut units, keys_max);
     }
-    carried.truncate(keys_max - units.len());
-    units.append(&mut carried);
+    rewritten.truncate(keys_max - units.len());
+    units.append(&mut rewritten);
     Ok(units)
 }
 
 /// Adds a queue's recent messages that retention has rewritten, if the local log has them. Returns the offset from
 /// which messages are at their first position.
-fn add_carried(
+fn add_rewritten(
     view: &GroupView,
     (topic, queue_id): (&str, i32),
     since_ms: i64,
@@ -117,7 +118,7 @@ fn add_carried(
     let Some(kept) = kept else { return Ok(0) };
     let Some((queue, _)) = view.queue(topic, queue_id)? else { return Ok(0) };
     for range in kept.ranges_from(0).rev().filter(|it| it.position >= local_from.0) {
-        let (stored, before) = (view.read_carried_range(queue, range)?, units.len());
+        let (stored, before) = (view.read_rewritten_range(queue, range)?, units.len());
         let recent = from_offset(&stored, queue, kept.expired_below())
             .filter(|(_, it)| it.store_timestamp_ms >= since_ms);
         units.extend(recent.take(keys_max - before).map(|(_, it)| unit_of(&it)));

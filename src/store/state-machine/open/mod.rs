@@ -16,7 +16,7 @@ use raftmq_base::read_lock::RwLock;
 use raftmq_encryption::{Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
 
-use self::dedup_window::recall;
+use self::dedup_window::rebuild_window;
 use crate::apply::{Checkpointer, EffectsSink, GroupMachine, full_checkpoint};
 use crate::host::Host;
 use crate::read::GroupView;
@@ -216,7 +216,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
         traffic: Arc::default(),
         dedup: Dedup::new(options.dedup),
         filter_cache: FilterCache::default(),
-        new_timers: Mutex::default(),
+        recent_timers: Mutex::default(),
         lease_clock: LeaseClock::default(),
         marks: DigestHistory::default(),
         distrusted: AtomicBool::new(false),
@@ -226,7 +226,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     });
     shared.publish_all_topics();
     let view = GroupView::new(Arc::clone(&shared));
-    recall(&view)?;
+    rebuild_window(&view)?;
     shared.reads_archive.store(true, Ordering::Release);
     let checkpointer = Checkpointer::new(
         options.checkpoint,

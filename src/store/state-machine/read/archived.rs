@@ -125,7 +125,7 @@ impl GroupView {
             _ => return None,
         };
         let from = match self.locate(queue, offset) {
-            MessageLocation::Carried(stretch) => {
+            MessageLocation::Rewritten(stretch) => {
                 return (stretch.position == failed.0).then_some(stretch.last_offset + 1);
             }
             MessageLocation::InPlace(next) => next,

@@ -27,7 +27,7 @@ impl GroupView {
         while let Some(position) = next {
             let Some(entry) = log.entries_from(position, 1)?.into_iter().next() else { break };
             if !entry.payload.is_empty() {
-                return Ok(payload::founds_group(&entry.payload));
+                return Ok(payload::has_bootstrap_marker(&entry.payload));
             }
             next = log.position_of(raft_log::LogIndex(entry.index.0 + 1));
         }

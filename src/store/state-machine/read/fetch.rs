@@ -191,8 +191,8 @@ impl GroupView {
         let is_of_amqp = || matches!(gateway::queue_of(topic), Some((Gateway::Amqp, _)));
         for _ in 0..2 {
             let found = match self.locate(queue, offset) {
-                MessageLocation::Carried(stretch) => {
-                    self.fetch_carried((queue, stretch), offset, bounds, limits, wanted, may_read)
+                MessageLocation::Rewritten(stretch) => {
+                    self.fetch_rewritten((queue, stretch), offset, bounds, limits, wanted, may_read)
                 }
                 MessageLocation::InPlace(next) if next >= max => {
                     Ok(Some(empty(FetchStatus::NoMatchedMessage, max, bounds)))

@@ -144,8 +144,8 @@ impl GroupView {
         };
         let from = from.max(bounds.min);
         let from = match self.locate(queue, from) {
-            MessageLocation::Carried(stretch) => {
-                return Ok((bounds, self.carried_units(queue, stretch, (from, count))?));
+            MessageLocation::Rewritten(stretch) => {
+                return Ok((bounds, self.rewritten_units(queue, stretch, (from, count))?));
             }
             MessageLocation::InPlace(next) => next,
         };
@@ -219,14 +219,14 @@ impl GroupView {
         };
         let Some(topic) = self.topic(query.topic) else { return Ok(result) };
         // A rewritten message is indexed twice: under the time of the rewrite, and at its previous position.
-        let is_carried =
+        let has_rewritten =
             self.with_state(|state| state.kept_queues().carried_bytes(query.topic) > 0);
         let is_rewound = self
             .with_state(|state| state.time_rewinds().has_any_within(query.begin_ms, query.end_ms));
         let range =
-            (query.begin_ms, if is_carried || is_rewound { i64::MAX } else { query.end_ms });
+            (query.begin_ms, if has_rewritten || is_rewound { i64::MAX } else { query.end_ms });
         let mut places = BTreeSet::new();
-        let mut is_new = |bytes: &Bytes| !is_carried || places.insert(place_of(bytes));
+        let mut is_new = |bytes: &Bytes| !has_rewritten || places.insert(place_of(bytes));
         // Continue after a cache miss, so that all needed blocks are requested from the archive at once.
         let (mut damage, mut missed) = (None, 0);
         self.shared.extents.find_key(query.topic, query.key, range, &mut |position| {
@@ -301,8 +301,8 @@ impl GroupView {
 
     fn read_store_time(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<i64>, StoreError> {
         let offset = match self.locate(queue, offset) {
-            MessageLocation::Carried(stretch) => {
-                let stored = self.read_carried_range(queue, stretch)?;
+            MessageLocation::Rewritten(stretch) => {
+                let stored = self.read_rewritten_range(queue, stretch)?;
                 return Ok(from_offset(&stored, queue, offset)
                     .next()
                     .map(|(_, record)| self.corrected_store_ms(&record)));

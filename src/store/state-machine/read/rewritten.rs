@@ -20,8 +20,8 @@ use crate::store::log::CommittedLog as _;
 /// The state that determines the minimum offset of a queue with per-topic retention.
 pub(super) struct KeptBounds {
     expired_below: i64,
-    first_carried: i64,
-    carried_until: i64,
+    first_rewritten: i64,
+    rewritten_until: i64,
 }
 
 impl KeptBounds {
@@ -29,7 +29,7 @@ impl KeptBounds {
     pub(super) fn min_offset(&self, in_place: i64) -> i64 {
         // If the topic had no retention rule for a while, a gap separates the rewritten ranges from the rest of the
         // queue.
-        let first = if in_place <= self.carried_until { self.first_carried } else { in_place };
+        let first = if in_place <= self.rewritten_until { self.first_rewritten } else { in_place };
         first.max(self.expired_below)
     }
 }
@@ -37,7 +37,7 @@ impl KeptBounds {
 /// The location of the first message at or after an offset.
 pub(crate) enum MessageLocation {
     /// In this range of rewritten messages.
-    Carried(CarriedRange),
+    Rewritten(CarriedRange),
     /// At its original log position, starting at this offset.
     InPlace(i64),
 }
@@ -56,14 +56,14 @@ impl GroupView {
         queue_id: i32,
     ) -> Option<KeptBounds> {
         let queue = state.kept_queues().get(topic, queue_id)?;
-        let (kept_from, carried_until) = (self.shared.kept_from(state), queue.carried_until());
+        let (kept_from, rewritten_until) = (self.shared.kept_from(state), queue.carried_until());
         let lacks_log = kept_from > state.min_position();
         let lacked = lacks_log.then(|| queue.end_of_ranges_before(kept_from)).flatten();
         let first = queue.ranges_from(0).next().filter(|_| self.is_open());
         Some(KeptBounds {
             expired_below: queue.expired_below().max(lacked.unwrap_or(0)),
-            first_carried: first.map_or(carried_until, |stretch| stretch.first_offset),
-            carried_until,
+            first_rewritten: first.map_or(rewritten_until, |stretch| stretch.first_offset),
+            rewritten_until,
         })
     }
 
@@ -78,13 +78,13 @@ impl GroupView {
         let state = self.shared.state.read();
         let kept = state.kept_queues().get(queue.topic, queue.queue_id);
         match kept.and_then(|kept| kept.ranges_from(offset).next()) {
-            Some(stretch) => MessageLocation::Carried(stretch),
+            Some(stretch) => MessageLocation::Rewritten(stretch),
             None => MessageLocation::InPlace(offset.max(kept.map_or(0, KeptQueue::carried_until))),
         }
     }
 
     /// Reads the records of a rewritten range.
-    pub(crate) fn read_carried_range(
+    pub(crate) fn read_rewritten_range(
         &self,
         queue: QueueKey<'_>,
         stretch: CarriedRange,
@@ -103,7 +103,7 @@ impl GroupView {
     }
 
     /// Fetches the matching messages of a rewritten range, starting at an offset.
-    pub(super) fn fetch_carried(
+    pub(super) fn fetch_rewritten(
         &self,
         (queue, stretch): (QueueKey<'_>, CarriedRange),
         offset: i64,
@@ -116,7 +116,7 @@ impl GroupView {
         if self.shared.log.will_read(Position(stretch.position), bytes) && !may_read(bytes) {
             return Ok(Some(empty(FetchStatus::NotYet, offset, bounds)));
         }
-        let stored = match self.read_carried_range(queue, stretch) {
+        let stored = match self.read_rewritten_range(queue, stretch) {
             Ok(stored) => stored,
             Err(error @ StoreError::Damaged { .. }) => return Err(error),
             Err(_) => return self.removed(queue, offset, bounds),
@@ -144,13 +144,13 @@ impl GroupView {
     }
 
     /// Returns up to `count` index entries for a rewritten range, starting at `from`.
-    pub(super) fn carried_units(
+    pub(super) fn rewritten_units(
         &self,
         queue: QueueKey<'_>,
         stretch: CarriedRange,
         (from, count): (i64, i64),
     ) -> Result<Vec<Unit>, StoreError> {
-        let stored = self.read_carried_range(queue, stretch)?;
+        let stored = self.read_rewritten_range(queue, stretch)?;
         Ok(from_offset(&stored, queue, from)
             .take(usize::try_from(count).unwrap_or(0))
             .map(|(_, record)| unit_of(&record))

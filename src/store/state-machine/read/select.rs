@@ -207,7 +207,7 @@ impl FilterMatches {
             [records] => records.clone(),
             pieces => {
                 let mut records = BytesMut::with_capacity(self.bytes);
-                pieces.iter().for_each(|piece| records.extend_from_slice(piece));
+                pieces.iter().for_each(|item| records.extend_from_slice(item));
                 records.freeze()
             }
         };

@@ -55,7 +55,7 @@ impl GroupView {
 
     /// Returns the latest due time that can be delivered without skipping a timer stored since `read`.
     pub fn may_deliver_until(&self, read: &TimersRead) -> i64 {
-        match &*self.shared.new_timers.lock() {
+        match &*self.shared.recent_timers.lock() {
             Some(new) => new.earliest_due_after(read.stored).unwrap_or(read.store_timestamp_ms),
             None => i64::MAX,
         }

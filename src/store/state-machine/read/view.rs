@@ -52,7 +52,7 @@ impl GroupView {
 
     /// Returns the deduplication statistics: key count and effective window.
     pub fn dedup(&self) -> DedupFigures {
-        self.shared.dedup.figures()
+        self.shared.dedup.statistics()
     }
 
     /// Returns the index of the last applied entry.

@@ -1,5 +1,4 @@
-//! Rewrites ("carries") live messages: appends them again with the same offsets, before retention deletes their
-//! segment.
+//! Rewrites live messages: appends them again with the same offsets, before retention deletes their segment.
 //!
 //! A queue is rewritten in offset order, one entry at a time. Each entry replaces whole previously rewritten ranges, or
 //! the oldest messages still at their original positions, or both.
@@ -21,11 +20,11 @@ use crate::write::{CarryPart, MessageKey, origin_marker};
 
 /// Maximum size of a rewritten range of several messages. A pull reads a whole range, and each range takes one state
 /// item.
-const CARRIED_RANGE_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
+const REWRITTEN_RANGE_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
 /// A rewritten range below this size is merged into the previous range, even if its own segment is not being deleted.
-const MERGE_THRESHOLD_BYTES: usize = CARRIED_RANGE_BYTES_MAX / 4;
+const MERGE_THRESHOLD_BYTES: usize = REWRITTEN_RANGE_BYTES_MAX / 4;
 /// Maximum bytes read for one entry, because the read competes with sends for CPU.
-const READ_BYTES_MAX: usize = 2 * CARRIED_RANGE_BYTES_MAX;
+const READ_BYTES_MAX: usize = 2 * REWRITTEN_RANGE_BYTES_MAX;
 
 /// Selects which messages of a topic survive a rewrite.
 #[derive(Clone, Copy)]
@@ -91,7 +90,7 @@ impl RecordCollector<'_> {
                 self.offsets.push(offset);
             }
         }
-        let fits = before.0 == 0 || self.records.len() <= CARRIED_RANGE_BYTES_MAX.max(before.0);
+        let fits = before.0 == 0 || self.records.len() <= REWRITTEN_RANGE_BYTES_MAX.max(before.0);
         if !fits {
             self.records.truncate(before.0);
             self.offsets.truncate(before.1);
@@ -136,7 +135,7 @@ impl GroupView {
     ) -> Result<Option<Carried>, StoreError> {
         let read_at = self.applied();
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(None) };
-        let from = self.first_offset_to_carry(queue, offset.max(bounds.min), below);
+        let from = self.first_offset_to_rewrite(queue, offset.max(bounds.min), below);
         let mut collector = RecordCollector {
             view: self,
             keeps,
@@ -147,12 +146,12 @@ impl GroupView {
         let (mut until, mut read_bytes) = (from, 0);
         while read_bytes < READ_BYTES_MAX {
             let (next, bytes) = match self.locate(queue, until) {
-                MessageLocation::Carried(stretch) => {
+                MessageLocation::Rewritten(stretch) => {
                     let is_due = stretch.position < below.0;
                     if !is_due && stretch.bytes as usize >= MERGE_THRESHOLD_BYTES {
                         break;
                     }
-                    let stored = self.read_carried_range(queue, stretch)?;
+                    let stored = self.read_rewritten_range(queue, stretch)?;
                     let fits = collector.add(from_offset(&stored, queue, bounds.min), is_due);
                     (if fits { stretch.last_offset + 1 } else { until }, stored.len())
                 }
@@ -196,7 +195,7 @@ impl GroupView {
     ) -> Result<u64, StoreError> {
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(0) };
         let (from, mut bytes) =
-            (self.first_offset_to_carry(queue, offset.max(bounds.min), Position(0)), 0);
+            (self.first_offset_to_rewrite(queue, offset.max(bounds.min), Position(0)), 0);
         if from < bounds.max {
             self.shared.extents.scan(queue, from, bounds.max, &mut |at, unit| {
                 if unit.position < below && accepts(at) {
@@ -221,7 +220,7 @@ impl GroupView {
 
     /// Returns the first offset of the first rewritten range before `below`, or else the first offset not yet
     /// rewritten.
-    fn first_offset_to_carry(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
+    fn first_offset_to_rewrite(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
         let state = self.shared.state.read();
         let Some(kept) = state.kept_queues().get(queue.topic, queue.queue_id) else {
             return offset;

@@ -53,11 +53,11 @@ impl GroupSequencer {
             let exists = self.will_exist(topic)
                 || write.create_topics.iter().any(|it| *it.topic_name == **topic);
             messages.retain(|message| {
-                let life =
+                let incarnation =
                     if exists { self.incarnation_of(topic, message) } else { Incarnation::Former };
-                is_settled &= life != Incarnation::Unsettled;
-                former += usize::from(life == Incarnation::Former);
-                life != Incarnation::Former
+                is_settled &= incarnation != Incarnation::Unsettled;
+                former += usize::from(incarnation == Incarnation::Former);
+                incarnation != Incarnation::Former
             });
         }
         write.records.retain(|records| !records.messages.is_empty());

@@ -36,12 +36,12 @@ pub struct GroupSequencer {
     overlay: Overlay,
     routing: Routing,
     /// The last entry applied when this term began, or else the last entry that rewrites messages.
-    carried_by: LogIndex,
+    rewritten_by: LogIndex,
     last_store_timestamp_ms: i64,
     /// The last entry of this term that sets the log's time back.
     rewound_by: Option<LogIndex>,
     /// The next entry is the first one with a payload in the group's log.
-    founds_group: bool,
+    bootstraps_group: bool,
     encryptor: Encryptor,
     /// Ordinal of each queue in the entry under construction, in order of appearance.
     ordinals: FastMap<u64, u32>,
@@ -55,10 +55,10 @@ impl GroupSequencer {
             shared,
             overlay: Overlay::default(),
             routing: Routing::default(),
-            carried_by: LogIndex(0),
+            rewritten_by: LogIndex(0),
             last_store_timestamp_ms: 0,
             rewound_by: None,
-            founds_group: false,
+            bootstraps_group: false,
             encryptor: Encryptor::default(),
             ordinals: FastMap::default(),
             last_ordinal: 0,
@@ -101,13 +101,13 @@ impl Sequencer for GroupSequencer {
         self.routing = Routing::of(&self.shared.state.read(), term);
         mistake!(KeepsOldOffsets => return);
         self.overlay.clear();
-        *self.shared.new_timers.lock() = None;
-        self.carried_by = self.applied();
+        *self.shared.recent_timers.lock() = None;
+        self.rewritten_by = self.applied();
         self.rewound_by = None;
         let state = self.shared.state.read();
         self.last_store_timestamp_ms = state.last_store_timestamp_ms();
-        self.founds_group = state.is_untouched();
-        let first_seal = self.shared.configured_seal.filter(|_| self.founds_group);
+        self.bootstraps_group = state.is_untouched();
+        let first_seal = self.shared.configured_seal.filter(|_| self.bootstraps_group);
         self.encryptor = Encryptor::new(state.seal().or(first_seal));
         *self.shared.next_seal.lock() = None;
         self.shared.lease_clock.begin(state.locks().lease_time_ms());
@@ -146,7 +146,7 @@ impl Sequencer for GroupSequencer {
         self.last_ordinal = 0;
         // Prune before reading the state, so that the state includes every pruned entry.
         self.overlay.in_flight.forget_applied(self.applied());
-        while plan.carried.is_none()
+        while plan.rewritten.is_none()
             && plan.rewinds_to_ms.is_none()
             && queue.pop_front_if(|write| self.take(&mut plan, write, slot)).is_some()
         {}
@@ -158,10 +158,10 @@ impl Sequencer for GroupSequencer {
             (self.last_store_timestamp_ms, self.rewound_by) = (to_ms, Some(slot.index));
         }
         mistake!(TimeGoesBack => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
-        let founds_group = std::mem::take(&mut self.founds_group);
+        let bootstraps_group = std::mem::take(&mut self.bootstraps_group);
         assert!(payload.is_empty(), "an entry's payload begins empty");
         payload.resize(envelope_bytes, 0);
-        let pending = plan.write(slot, self.last_store_timestamp_ms, founds_group, payload);
+        let pending = plan.write(slot, self.last_store_timestamp_ms, bootstraps_group, payload);
         self.encryptor.encrypt(&self.shared.keys, slot.index, payload);
         Some(pending)
     }

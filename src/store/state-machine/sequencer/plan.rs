@@ -34,7 +34,7 @@ pub(super) struct Plan {
     /// The pipeline inputs that the entry marks as done, if it has that command.
     marks: Option<InputMarks>,
     /// Rewritten records, which need an entry of their own.
-    pub(super) carried: Option<Vec<u8>>,
+    pub(super) rewritten: Option<Vec<u8>>,
     /// The time to which the entry sets the log back. It holds nothing else then.
     pub(super) rewinds_to_ms: Option<i64>,
     /// The replies that belong to no send.
@@ -61,7 +61,7 @@ impl Plan {
             records_bytes: 0,
             record_count: 0,
             marks: None,
-            carried: None,
+            rewritten: None,
             rewinds_to_ms: None,
             replies: Vec::new(),
         }
@@ -89,10 +89,10 @@ impl Plan {
         self.marks.get_or_insert_default()
     }
 
-    pub(super) fn carry(&mut self, records: Vec<u8>, count: usize) {
-        assert!(self.sends.is_empty(), "carried records have an entry to themselves");
+    pub(super) fn rewrite(&mut self, records: Vec<u8>, count: usize) {
+        assert!(self.sends.is_empty(), "rewritten records have an entry to themselves");
         (self.records_bytes, self.record_count) = (records.len(), count);
-        self.carried = Some(records);
+        self.rewritten = Some(records);
     }
 
     pub(super) fn send(&mut self, send: PlannedSend) {
@@ -111,7 +111,7 @@ impl Plan {
         mut self,
         slot: &Slot<'_>,
         store_timestamp_ms: i64,
-        founds_group: bool,
+        bootstraps_group: bool,
         payload: &mut BytesMut,
     ) -> GroupPending {
         // Sorting references avoids moving the sends, which are large.
@@ -133,7 +133,7 @@ impl Plan {
         let entering = entering_light_queues(&sends);
         self.commands.extend(entering);
         let mut batch = CommandBatch { commands: self.commands, store_timestamp_ms };
-        let mark = if founds_group { &payload::BOOTSTRAP_MARKER[..] } else { &[] };
+        let mark = if bootstraps_group { &payload::BOOTSTRAP_MARKER[..] } else { &[] };
         let records_start = payload.len() + payload::bytes_before_records(mark, &batch);
         let total = records_start + self.records_bytes;
         let base = (slot.place)(total);
@@ -146,7 +146,7 @@ impl Plan {
             stretch.position = records_position;
         }
         payload::begin_with(mark, &batch, self.record_count, payload);
-        if let Some(mut records) = self.carried {
+        if let Some(mut records) = self.rewritten {
             record::set_positions(&mut records, records_position);
             payload.extend_from_slice(&records);
         }

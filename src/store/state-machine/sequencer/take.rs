@@ -76,7 +76,7 @@ impl GroupSequencer {
                 self.guard_transaction(change, &mut write.records, now_ms)
             }
             Guard::Mirror { origin, span } => self.guard_mirror(origin, span, &write.records[0]),
-            Guard::Carry(part) => self.guard_carry(part),
+            Guard::Carry(part) => self.guard_rewrite(part),
             Guard::Gateway(step) => self.guard_step(step, &mut write.records),
         }
     }
@@ -170,8 +170,8 @@ impl GroupSequencer {
                 self.overlay.in_flight.add(key, slot.index);
             }
             Guard::Carry(part) => {
-                self.carried_by = slot.index;
-                plan.carry(std::mem::take(&mut part.records), part.record_count);
+                self.rewritten_by = slot.index;
+                plan.rewrite(std::mem::take(&mut part.records), part.record_count);
             }
         }
         for command in progress.into_iter().chain(write.commands.drain(..)) {

@@ -235,7 +235,7 @@ mod tests {
         assert!(knows(&one, QUEUE) && knows(&same, QUEUE) && !knows(&other, QUEUE));
         assert!(!knows(&one, QueueKey { topic: "u", ..QUEUE }));
         assert!(!knows(&one, QueueKey { queue_id: 1, ..QUEUE }));
-        assert!(!knows(&one, QueueKey { created: Position(8), ..QUEUE }), "of another life");
+        assert!(!knows(&one, QueueKey { created: Position(8), ..QUEUE }), "of another incarnation");
     }
 
     #[test]

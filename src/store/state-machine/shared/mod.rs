@@ -37,7 +37,7 @@ pub(crate) use self::digest_history::{DigestHistory, is_marked};
 pub use self::digest_history::{Mark, Verdict};
 pub(crate) use self::filter_cache::{FilterCache, Selected, Selection};
 pub(crate) use self::lease_clock::LeaseClock;
-pub(crate) use self::recent_timers::NewTimers;
+pub(crate) use self::recent_timers::RecentTimers;
 
 /// A topic as request processors see it; cheap to clone.
 #[derive(Debug, Clone, PartialEq)]
@@ -76,7 +76,7 @@ pub(crate) struct Shared {
     /// Cached results of SQL92 filters.
     pub(crate) filter_cache: FilterCache,
     /// Due times of the timers that this leader stored. `None` until the first timer of its term.
-    pub(crate) new_timers: Mutex<Option<NewTimers>>,
+    pub(crate) recent_timers: Mutex<Option<RecentTimers>>,
     pub(crate) lease_clock: LeaseClock,
     /// Digests of the state that are compared with those of other members.
     pub(crate) marks: DigestHistory,

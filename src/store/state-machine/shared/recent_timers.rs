@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 const TIMERS_MAX: usize = 1 << 16;
 
 /// A monotonic queue of due times. Timers are numbered in the order in which they were stored.
-pub(crate) struct NewTimers {
+pub(crate) struct RecentTimers {
     /// Each timer's number and due time, both increasing.
     earliest: VecDeque<(u64, i64)>,
     /// The number of the last timer.
@@ -20,10 +20,10 @@ pub(crate) struct NewTimers {
     forgotten: u64,
 }
 
-impl NewTimers {
+impl RecentTimers {
     /// Starts tracking after the `stored` existing timers.
-    pub(crate) fn behind(stored: u64) -> NewTimers {
-        NewTimers { earliest: VecDeque::new(), last: stored, forgotten: stored }
+    pub(crate) fn behind(stored: u64) -> RecentTimers {
+        RecentTimers { earliest: VecDeque::new(), last: stored, forgotten: stored }
     }
 
     /// Records a newly stored timer.
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn the_new_timer_tracker_knows_the_earliest_due_time_after_a_given_offset() {
         let due_ms = [50, 20, 40, 30, 60, 60, 45];
-        let mut timers = NewTimers::behind(100);
+        let mut timers = RecentTimers::behind(100);
         due_ms.iter().for_each(|due_ms| timers.add(*due_ms));
         for known in 0..=due_ms.len() {
             let earliest_ms = due_ms[known..].iter().min().copied().unwrap_or(1_000);
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn the_list_of_newly_added_timers_is_bounded() {
-        let mut timers = NewTimers::behind(0);
+        let mut timers = RecentTimers::behind(0);
         let count = 2 * TIMERS_MAX as u64;
         (1..=count).for_each(|number| timers.add(number.cast_signed()));
         assert_eq!(timers.earliest.len(), TIMERS_MAX);

@@ -574,7 +574,7 @@ pub(crate) fn topic_settings(config: &TopicConfig) -> TopicSettings {
     TopicSettings { topic: config.topic_name.clone(), config_json: to_json(config) }
 }
 
-pub(crate) fn group_settings(config: &SubscriptionGroupConfig) -> GroupSettings {
+pub(crate) fn consumer_group_settings(config: &SubscriptionGroupConfig) -> GroupSettings {
     GroupSettings { group: config.group_name.clone(), config_json: to_json(config) }
 }
 

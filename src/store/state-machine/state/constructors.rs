@@ -9,7 +9,7 @@ use super::command::{
     AckMessages, AckedBatch, AdvanceSchedule, CheckTransactions, Command, CommitOffsets,
     CommittedOffset, DeleteGroup, DeleteTopic, EndTransaction, EnterLightQueues, ForgetLightQueues,
     ForgetTopics, KeepTransaction, Kind, LockQueues, OpenTransaction, QueueName, RaiseLevel,
-    ReleaseLocks, Retain, SetAccount, SetSubscription, TopicSettings, group_settings,
+    ReleaseLocks, Retain, SetAccount, SetSubscription, TopicSettings, consumer_group_settings,
     topic_settings,
 };
 use super::level;
@@ -32,12 +32,12 @@ impl Command {
 
     /// Creates the group or replaces its settings.
     pub fn upsert_group(config: &SubscriptionGroupConfig) -> Command {
-        Kind::UpsertGroup(group_settings(config)).into()
+        Kind::UpsertGroup(consumer_group_settings(config)).into()
     }
 
     /// Creates the group unless it exists.
     pub fn create_group_if_absent(config: &SubscriptionGroupConfig) -> Command {
-        Kind::CreateGroupIfAbsent(group_settings(config)).into()
+        Kind::CreateGroupIfAbsent(consumer_group_settings(config)).into()
     }
 
     /// Removes the group, and its offsets when asked.

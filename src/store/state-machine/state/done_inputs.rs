@@ -201,7 +201,7 @@ impl DoneInputs {
 }
 
 impl Pipeline {
-    pub(super) fn piece_name(&self) -> String {
+    pub(super) fn item_name(&self) -> String {
         let Pipeline { group, topic, queue_id, output_topic, output_number } = self;
         format!("{group}\0{topic}\0{queue_id}\0{output_topic}\0{output_number}")
     }

@@ -20,18 +20,18 @@ pub(super) fn holds(is_true: bool, invariant: Violation) -> Result<(), Violation
 impl State {
     /// Records whether a restored state breaks an invariant already.
     pub(super) fn note_if_broken(&mut self) {
-        let is_broken = |key| self.check_piece(&key).is_err();
+        let is_broken = |key| self.check_item(&key).is_err();
         self.came_broken = cfg!(debug_assertions) && self.keys().any(is_broken);
     }
 
     /// Asserts the invariants of a state item that has changed.
-    pub(super) fn assert_piece(&self, key: &Key) {
+    pub(super) fn assert_item(&self, key: &Key) {
         if !self.came_broken {
-            debug_assert_eq!(self.check_piece(key), Ok(()), "{key:?}");
+            debug_assert_eq!(self.check_item(key), Ok(()), "{key:?}");
         }
     }
 
-    fn check_piece(&self, key: &Key) -> Result<(), Violation> {
+    fn check_item(&self, key: &Key) -> Result<(), Violation> {
         match key {
             Key::Topic(name) | Key::Ended(name) => match self.topics.get(name) {
                 Some(topic) => self.check_topic(name, topic),
@@ -68,7 +68,7 @@ impl State {
                 self.is_kept_in_order(topic, *queue_id, *last),
                 "stretches have a topic, and do not overlap",
             ),
-            Key::Transactions(piece) => self.transactions.check_piece(*piece),
+            Key::Transactions(item) => self.transactions.check_item(*item),
             Key::RecalledTimers => {
                 let progress = self.timers.progress();
                 let all_pending =

@@ -1,6 +1,6 @@
 //! State of the queues with per-topic retention: which messages expired early, and which were rewritten.
 //!
-//! Before retention deletes a segment, the leader rewrites ("carries") the messages that must survive, keeping their
+//! Before retention deletes a segment, the leader rewrites the messages that must survive, keeping their
 //! offsets. The records of one such entry form a rewritten range. A queue consists of rewritten ranges up to some
 //! offset, followed by messages at their original positions. Offsets missing from the ranges were compacted away.
 //!
@@ -170,8 +170,8 @@ fn keys_of<'a>(
     queues: &'a BTreeMap<i32, KeptQueue>,
 ) -> impl Iterator<Item = Key> + 'a {
     queues.iter().flat_map(move |(queue_id, queue)| {
-        let pieces = std::iter::once(None).chain(queue.stretches.keys().copied().map(Some));
-        pieces.map(move |last| Key::KeptQueue(Arc::clone(topic), *queue_id, last))
+        let items = std::iter::once(None).chain(queue.stretches.keys().copied().map(Some));
+        items.map(move |last| Key::KeptQueue(Arc::clone(topic), *queue_id, last))
     })
 }
 
@@ -189,7 +189,7 @@ impl State {
         }
     }
 
-    pub(super) fn carry(&mut self, carry: &Carry) {
+    pub(super) fn apply_rewrite(&mut self, carry: &Carry) {
         let Some(topic) = self.owner_of(&carry.topic, carry.queue_id) else { return };
         let (topic, queue_id) = (Arc::clone(topic), carry.queue_id);
         if carry.from > self.kept_queues.queue_mut(&topic, queue_id).carried_until() {
@@ -200,13 +200,13 @@ impl State {
         queue.bounds.carried_until = queue.bounds.carried_until.max(carry.until);
         let replaced =
             queue.stretches.extract_if(carry.from..carry.until.max(carry.from), |_, _| true);
-        let mut pieces = Vec::from_iter(replaced.map(|(last, _)| Some(last)));
+        let mut items = Vec::from_iter(replaced.map(|(last, _)| Some(last)));
         if let Some(stretch) = carry.stretch {
             queue.stretches.insert(stretch.last_offset, stretch);
-            pieces.push(Some(stretch.last_offset));
+            items.push(Some(stretch.last_offset));
         }
         let key = |last| Key::KeptQueue(Arc::clone(&topic), queue_id, last);
-        self.changed.extend(pieces.into_iter().chain([None]).map(key));
+        self.changed.extend(items.into_iter().chain([None]).map(key));
     }
 
     pub(super) fn expire(&mut self, expire: &Expire) {

@@ -22,7 +22,7 @@ mod offsets;
 pub mod payload;
 mod popped;
 mod popped_in_order;
-mod popped_pieces;
+mod popped_items;
 mod queues;
 mod request_modes;
 mod retirement;
@@ -35,7 +35,7 @@ mod time_rewinds;
 mod timers;
 mod topic_rules;
 mod topics;
-mod transaction_pieces;
+mod transaction_items;
 mod transactions;
 
 #[cfg(test)]
@@ -295,7 +295,7 @@ impl State {
             Some(Kind::MarkInputs(mark)) => self.mark_inputs(at, mark),
             Some(Kind::SetTopicRules(set)) => self.set_topic_rules(at, set, effects),
             Some(Kind::Expire(expire)) => self.expire(expire),
-            Some(Kind::Carry(carry) | Kind::CarryQueued(carry)) => self.carry(carry),
+            Some(Kind::Carry(carry) | Kind::CarryQueued(carry)) => self.apply_rewrite(carry),
             Some(Kind::ChangeRows(change)) => self.change_rows(change),
             Some(Kind::SetSettings(set)) => self.set_settings(set),
             Some(Kind::RewindTime(rewind)) => {

@@ -185,7 +185,7 @@ pub fn prefix(payload: &[u8]) -> Result<(u32, usize), PayloadError> {
 }
 
 /// Returns whether a payload has the [`BOOTSTRAP_MARKER`].
-pub(crate) fn founds_group(payload: &[u8]) -> bool {
+pub(crate) fn has_bootstrap_marker(payload: &[u8]) -> bool {
     let marker_start = level_field_bytes(header_level(payload));
     let marker = split(payload).and_then(|(_, commands)| commands.get(marker_start..));
     marker.is_some_and(|marker| marker.starts_with(&BOOTSTRAP_MARKER))
@@ -310,7 +310,7 @@ mod tests {
                 let payload = Bytes::from([&head[..], b"records"].concat());
                 assert_eq!(payload[0] >> 4, 15, "releases read only these bits");
                 assert_eq!((header_level(&payload), level(&payload)), (needed, needed));
-                assert_eq!(founds_group(&payload), !mark.is_empty());
+                assert_eq!(has_bootstrap_marker(&payload), !mark.is_empty());
                 let parsed = parse_up_to(needed, &payload).expect("the level is known");
                 assert_eq!((parsed.batch, parsed.records_start), (raising(needed), head.len()));
                 let refused = parse_up_to(needed - 1, &payload).expect_err("the level is newer");

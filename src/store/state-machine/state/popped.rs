@@ -627,13 +627,13 @@ mod tests {
         let mut state = with_group();
         pop(&mut state, 100, None, 3, &[0, 1, 2]);
         let (queue, _) = state.popped().queues().next().unwrap();
-        let piece = state.popped().encode_piece(&queue).unwrap();
+        let item = state.popped().encode_item(&queue).unwrap();
         let mut read = Popped::default();
         for name in ["", "g\0t", "g\0t\0x"] {
-            assert!(read.read_piece(name, &piece).is_err(), "{name:?}");
+            assert!(read.read_item(name, &item).is_err(), "{name:?}");
         }
-        assert!(read.read_piece(&queue.piece_name(), &piece[1..]).is_err());
-        read.read_piece(&queue.piece_name(), &piece).unwrap();
+        assert!(read.read_item(&queue.item_name(), &item[1..]).is_err());
+        read.read_item(&queue.item_name(), &item).unwrap();
         assert_eq!(&read, state.popped());
     }
 }

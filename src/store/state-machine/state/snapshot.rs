@@ -1,4 +1,4 @@
-//! Encodes the state as key-value items ("pieces"), the format of snapshots and checkpoints.
+//! Encodes the state as key-value items, the format of snapshots and checkpoints.
 //!
 //! Invariant: equal states give equal bytes. Entries are written in the order of their keys, every
 //! value is a function of the state alone, and maps are ordered.
@@ -205,7 +205,7 @@ impl Key {
             Key::Locks(group) => [&[5], group.as_bytes()].concat(),
             Key::Ended(name) => [&[6], name.as_bytes()].concat(),
             // Fixed width, so that keys sort numerically.
-            Key::Transactions(piece) => [&[7], format!("{piece:016x}").as_bytes()].concat(),
+            Key::Transactions(item) => [&[7], format!("{item:016x}").as_bytes()].concat(),
             Key::ResumedTransactions => vec![8],
             Key::Timers => vec![12],
             Key::RecalledTimers => vec![13],
@@ -213,12 +213,12 @@ impl Key {
             Key::Subscription(group, topic) => {
                 [&[22], group.as_bytes(), &[0], topic.as_bytes()].concat()
             }
-            Key::Popped(queue) => [&[20], queue.piece_name().as_bytes()].concat(),
+            Key::Popped(queue) => [&[20], queue.item_name().as_bytes()].concat(),
             Key::LightQueue(name) => [&[40], name.as_bytes()].concat(),
             Key::LightQueuesBegin => vec![41],
             Key::Account(user) => [&[50], user.as_bytes()].concat(),
             Key::Audit(number) => [&[51], format!("{number:016x}").as_bytes()].concat(),
-            Key::DoneInputs(pipeline, number) => numbered(60, &pipeline.piece_name(), *number),
+            Key::DoneInputs(pipeline, number) => numbered(60, &pipeline.item_name(), *number),
             Key::KeptQueue(topic, queue_id, last) => {
                 numbered(61, &format!("{topic}\0{queue_id}"), *last)
             }
@@ -294,7 +294,7 @@ impl State {
         let locks = self.locks.iter().map(|(group, _)| Key::Locks(Arc::clone(group)));
         let ended = self.topics.ended.keys().map(|name| Key::Ended(Arc::clone(name)));
         let keys = meta.chain(topics).chain(groups).chain(offsets).chain(schedule);
-        let transactions = self.transactions.pieces().map(Key::Transactions);
+        let transactions = self.transactions.items().map(Key::Transactions);
         let last = [Key::ResumedTransactions, Key::Timers, Key::RecalledTimers];
         let popped = self.popped.queues().map(|(queue, _)| Key::Popped(queue));
         let keys = keys.chain(locks).chain(ended).chain(transactions).chain(last).chain(popped);
@@ -316,7 +316,7 @@ impl State {
     pub fn take_changes(&mut self) -> Vec<Change> {
         let mut keys = std::mem::take(&mut self.changed);
         for key in &keys {
-            self.assert_piece(key);
+            self.assert_item(key);
             if let Key::Topic(name) = key
                 && let Some(topic) = self.topics.by_name.get_mut(name)
             {
@@ -375,11 +375,11 @@ impl State {
                 let next_offsets = ended.queues.as_slice().to_vec();
                 EndedValue { position: ended.position.0, next_offsets }.encode_to_vec()
             }),
-            Key::Transactions(piece) => self.transactions.encode_piece(*piece),
+            Key::Transactions(item) => self.transactions.encode_item(*item),
             Key::ResumedTransactions => self.transactions.encode_resumed(),
             Key::Timers => self.timers.encode_progress(),
             Key::RecalledTimers => self.timers.encode_recalled(),
-            Key::Popped(queue) => self.popped.encode_piece(queue),
+            Key::Popped(queue) => self.popped.encode_item(queue),
             Key::RequestModes(group) => self.request_modes.encode_group(group),
             Key::Subscription(group, topic) => self.subscriptions.encode(group, topic),
             Key::LightQueue(name) => self.light_queues.encode(name),
@@ -493,11 +493,11 @@ impl State {
                 let ended = Ended { queues: value.next_offsets.into(), position };
                 self.topics.ended.insert(Arc::from(name), ended);
             }
-            7 => self.transactions.read_piece(value).map_err(decode_error)?,
+            7 => self.transactions.read_item(value).map_err(decode_error)?,
             8 => self.transactions.read_resumed(value).map_err(decode_error)?,
             12 => self.timers.read_progress(value).map_err(decode_error)?,
             13 => self.timers.read_recalled(value).map_err(decode_error)?,
-            20 => self.popped.read_piece(name, value)?,
+            20 => self.popped.read_item(name, value)?,
             21 => self.request_modes.read_group(name, value).map_err(decode_error)?,
             22 => {
                 let (group, topic) = name.split_once('\0').ok_or_else(|| {

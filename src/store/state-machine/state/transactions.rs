@@ -20,7 +20,7 @@ use super::invariants::{Violation, holds};
 use super::snapshot::Key;
 
 /// Number of consecutive transaction ids per snapshot item.
-const PIECE_TRANSACTIONS: i64 = 256;
+const ITEM_TRANSACTIONS: i64 = 256;
 
 /// An open transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,16 +146,16 @@ impl Transactions {
     }
 
     /// Iterates over the transactions in one snapshot item.
-    pub(super) fn of_piece(&self, piece: i64) -> impl Iterator<Item = (i64, &Transaction)> {
-        let first = piece * PIECE_TRANSACTIONS;
-        let open = self.open.range(first..first.saturating_add(PIECE_TRANSACTIONS));
+    pub(super) fn of_item(&self, item: i64) -> impl Iterator<Item = (i64, &Transaction)> {
+        let first = item * ITEM_TRANSACTIONS;
+        let open = self.open.range(first..first.saturating_add(ITEM_TRANSACTIONS));
         open.map(|(offset, transaction)| (*offset, transaction))
     }
 
     /// Checks that a snapshot item's transactions are indexed by check time and by producer group.
-    pub(super) fn check_piece(&self, piece: i64) -> Result<(), Violation> {
+    pub(super) fn check_item(&self, item: i64) -> Result<(), Violation> {
         holds(self.due.len() == self.open.len(), "only open transactions are checked")?;
-        self.of_piece(piece).try_for_each(|(offset, open)| {
+        self.of_item(item).try_for_each(|(offset, open)| {
             holds(
                 self.due.contains(&(open.check_at_ms, offset)),
                 "an open transaction is checked",
@@ -165,15 +165,15 @@ impl Transactions {
     }
 
     /// Iterates over the numbers of the non-empty snapshot items.
-    pub(super) fn pieces(&self) -> impl Iterator<Item = i64> + '_ {
+    pub(super) fn items(&self) -> impl Iterator<Item = i64> + '_ {
         let mut last = None;
-        let pieces = self.open.keys().map(|offset| piece_of(*offset));
-        pieces.filter(move |piece| last.replace(*piece) != Some(*piece))
+        let items = self.open.keys().map(|offset| item_of(*offset));
+        items.filter(move |item| last.replace(*item) != Some(*item))
     }
 }
 
-fn piece_of(offset: i64) -> i64 {
-    offset.div_euclid(PIECE_TRANSACTIONS)
+fn item_of(offset: i64) -> i64 {
+    offset.div_euclid(ITEM_TRANSACTIONS)
 }
 
 impl State {
@@ -253,7 +253,7 @@ impl State {
     }
 
     fn transaction_changed(&mut self, offset: i64) {
-        self.changed.insert(Key::Transactions(piece_of(offset)));
+        self.changed.insert(Key::Transactions(item_of(offset)));
     }
 }
 
@@ -356,13 +356,13 @@ mod tests {
         let mut state = State::default();
         apply(&mut state, 100, vec![open(600, 5), open(601, 5)]);
         let transactions = state.transactions();
-        assert_eq!(transactions.pieces().collect::<Vec<_>>(), [2]);
-        let piece = transactions.encode_piece(2).unwrap();
+        assert_eq!(transactions.items().collect::<Vec<_>>(), [2]);
+        let item = transactions.encode_item(2).unwrap();
         let mut read = Transactions::default();
-        read.read_piece(&piece).unwrap();
+        read.read_item(&item).unwrap();
         assert_eq!(&read, transactions);
         // Truncate the last field, which holds the groups of both transactions.
-        let short = &piece[..piece.len() - 4];
-        assert!(Transactions::default().read_piece(short).is_err());
+        let short = &item[..item.len() - 4];
+        assert!(Transactions::default().read_item(short).is_err());
     }
 }

@@ -124,8 +124,8 @@ impl Losses {
         for (queue, next) in
             Vec::from_iter(self.queues.iter().map(|(queue, it)| (queue.clone(), it.offsets.end)))
         {
-            let carried = self.after.kept_queues().get(&queue.0, queue.1);
-            for stretch in carried.iter().flat_map(|it| it.ranges_from(0)) {
+            let rewritten = self.after.kept_queues().get(&queue.0, queue.1);
+            for stretch in rewritten.iter().flat_map(|it| it.ranges_from(0)) {
                 let (position, offsets) =
                     (Position(stretch.position), stretch.first_offset..stretch.last_offset + 1);
                 if self.gaps.iter().any(|gap| gap.contains(&position)) {

@@ -243,13 +243,13 @@ fn a_half_message_may_be_sent_again_after_a_rollback() {
 
 #[test]
 fn a_dedup_key_outlives_its_segment_if_retention_rewrites_its_message() {
-    let mut node = carried::node_with("reserve.time", "365d");
+    let mut node = rewritten::node_with("reserve.time", "365d");
     let mut config = TopicConfig::clone(&node.group.view.topic("t").unwrap().config);
     config.attributes.insert(DEDUP_ATTRIBUTE.to_owned(), "true".to_owned());
     node.command(Command::upsert_topic(&config));
     for key in ["a", "b"] {
         send(&mut node, 0, &[key]);
-        carried::turn_over(&mut node);
+        rewritten::turn_over(&mut node);
     }
     send(&mut node, 0, &["c"]);
     send(&mut node, 0, &["a", "b", "c"]);

@@ -9,7 +9,7 @@ use crate::state::{LOCK_LIFE_MS, QueueName};
 
 const DAY_MS: i64 = 86_400_000;
 const LEASE: Duration = Duration::from_millis(LOCK_LIFE_MS.unsigned_abs());
-const MOMENT: Duration = Duration::from_millis(10);
+const MARGIN: Duration = Duration::from_millis(10);
 
 impl Node {
     /// Asks for the lock on behalf of a client, and returns its holder.
@@ -46,9 +46,9 @@ async fn a_wall_clock_that_jumps_ahead_ends_no_lease() {
     assert_eq!(node.lock("a"), "a");
     node.now_ms += DAY_MS;
     assert_eq!(node.lock("b"), "a");
-    advance(LEASE - MOMENT).await;
+    advance(LEASE - MARGIN).await;
     assert_eq!(node.lock("b"), "a");
-    advance(MOMENT).await;
+    advance(MARGIN).await;
     assert_eq!(node.lock("b"), "b", "its time is over");
 }
 
@@ -70,9 +70,9 @@ async fn a_new_leader_resumes_lease_time_from_the_log_not_the_wall_clock() {
     node.now_ms += DAY_MS;
     node.another_leads();
     assert_eq!(node.age_ms(), 1, "what passed since then is not known here");
-    advance(LEASE - MOMENT).await;
+    advance(LEASE - MARGIN).await;
     assert_eq!(node.lock("b"), "a");
-    advance(MOMENT).await;
+    advance(MARGIN).await;
     assert_eq!(node.lock("b"), "b");
 }
 

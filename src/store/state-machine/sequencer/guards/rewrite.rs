@@ -19,12 +19,12 @@ impl GroupSequencer {
         self.overlay.deleted_by(topic) <= part.read_at && created == Some(part.created_position)
     }
 
-    pub(in crate::sequencer) fn guard_carry(
+    pub(in crate::sequencer) fn guard_rewrite(
         &mut self,
         part: &CarryPart,
     ) -> Result<Vec<Command>, WriteError> {
         let is_rewound = self.rewound_by.is_some_and(|entry| entry > part.read_at);
-        if self.carried_by > part.read_at || is_rewound || !self.is_same_incarnation(part) {
+        if self.rewritten_by > part.read_at || is_rewound || !self.is_same_incarnation(part) {
             return Err(WriteError::Stale);
         }
         Ok(vec![part.carry.clone().into_command()])

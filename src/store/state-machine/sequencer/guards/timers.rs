@@ -5,14 +5,14 @@
 //!
 //! Invariant: no entry skips a timer that its leader has not read. A timer is due after the timestamp of the entry that
 //! stores it, and timestamps never decrease. So unread timers are due after the last entry that was read. A delivery
-//! goes beyond that time only if the timers stored since are also due later ([`NewTimers`]).
+//! goes beyond that time only if the timers stored since are also due later ([`RecentTimers`]).
 
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::properties::{self, TIMER_OUT_MS};
 use raftmq_protocol::timer;
 
 use crate::sequencer::GroupSequencer;
-use crate::shared::NewTimers;
+use crate::shared::RecentTimers;
 use crate::state::TimerPlace;
 use crate::write::{Records, TimersAdvance};
 
@@ -24,7 +24,7 @@ impl GroupSequencer {
         let delivers = until.delivered != read.progress.delivered;
         let stored = self.overlay.stored(TIMER_TOPIC, &state);
         let due_ms = until.delivered.due_ms;
-        let new = self.shared.new_timers.lock();
+        let new = self.shared.recent_timers.lock();
         let new = new.as_ref();
         let is_rewound = self.last_store_timestamp_ms < read.store_timestamp_ms;
         let passes_over = delivers
@@ -43,8 +43,8 @@ impl GroupSequencer {
             return;
         }
         let stored = || self.overlay.stored(TIMER_TOPIC, &self.shared.state.read());
-        let mut new = self.shared.new_timers.lock();
-        let new = new.get_or_insert_with(|| NewTimers::behind(stored()));
+        let mut new = self.shared.recent_timers.lock();
+        let new = new.get_or_insert_with(|| RecentTimers::behind(stored()));
         records.messages.iter().for_each(|message| new.add(timer::due_of(&message.properties)));
     }
 

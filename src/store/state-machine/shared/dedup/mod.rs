@@ -91,7 +91,7 @@ impl Dedup {
         query(&self.known.lock().window)
     }
 
-    pub fn figures(&self) -> DedupFigures {
+    pub fn statistics(&self) -> DedupFigures {
         let (keys, window_ms) = self.read(KeyWindow::extent);
         DedupFigures { keys, window_ms, copies: self.copies.load(Ordering::Relaxed) }
     }

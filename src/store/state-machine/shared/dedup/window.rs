@@ -158,7 +158,7 @@ impl KeyWindow {
     }
 
     /// Notes that retention has rewritten a message. Its store time is old, so it evicts no other key.
-    pub fn carry(&mut self, key: MessageKey, place: RecordLocation) {
+    pub fn note_rewritten(&mut self, key: MessageKey, place: RecordLocation) {
         let lasts = place.store_timestamp_ms >= self.last_ms.saturating_sub(self.limits.window_ms);
         match self.find(&key) {
             Some(at) => self.slots[at].kept_at = place.position,

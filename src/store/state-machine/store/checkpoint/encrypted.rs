@@ -32,16 +32,16 @@ impl EncryptedCheckpoint {
     fn encrypt(&self, (name, value): &Change) -> Result<Change, KeyError> {
         let seal = self.keys.newest().unwrap_or(self.seal);
         let encrypt = |value: &Vec<u8>| {
-            let piece = [&(name.len() as u64).to_be_bytes()[..], name, value].concat();
-            self.keys.encrypt(seal, NO_INDEX, &piece)
+            let item = [&(name.len() as u64).to_be_bytes()[..], name, value].concat();
+            self.keys.encrypt(seal, NO_INDEX, &item)
         };
         let alias = self.keys.alias(self.seal.key, name)?;
         Ok((alias.to_vec(), value.as_ref().map(encrypt).transpose()?))
     }
 
     fn decrypt(&self, (alias, bytes): &(Vec<u8>, Vec<u8>)) -> Option<(Vec<u8>, Vec<u8>)> {
-        let piece = self.keys.decrypt(NO_INDEX, bytes).ok()?;
-        let (length, rest) = piece.split_first_chunk()?;
+        let item = self.keys.decrypt(NO_INDEX, bytes).ok()?;
+        let (length, rest) = item.split_first_chunk()?;
         let (name, value) = rest.split_at_checked(u64::from_be_bytes(*length).try_into().ok()?)?;
         (self.keys.alias(self.seal.key, name).ok()? == alias[..])
             .then(|| (name.into(), value.into()))

@@ -310,7 +310,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods)] // sled's own files, outside of the Disk trait
-    fn what_is_damaged_is_given_as_it_was_once_or_not_at_all_and_begun_anew() {
+    fn a_damaged_checkpoint_loads_as_an_earlier_save_or_not_at_all_and_can_be_rebuilt() {
         const PAGE: usize = 4096;
         let dir = tempfile::tempdir().unwrap();
         let whole = dir.path().join("whole");

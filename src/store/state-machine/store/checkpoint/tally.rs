@@ -137,15 +137,15 @@ mod tests {
         for i in 0..4 {
             let mut lacks = sealed();
             lacks.entries.remove(i);
-            assert!(unseal(lacks).is_none(), "without piece {i}");
+            assert!(unseal(lacks).is_none(), "without item {i}");
             for at in 0..sealed().entries[i].1.len() {
                 let mut damaged = sealed();
                 damaged.entries[i].1[at] ^= 1;
-                assert!(unseal(damaged).is_none(), "piece {i} changed at {at}");
+                assert!(unseal(damaged).is_none(), "item {i} changed at {at}");
             }
             let mut twice = sealed();
             twice.entries.push(twice.entries[i].clone());
-            assert!(unseal(twice).is_none(), "piece {i} twice");
+            assert!(unseal(twice).is_none(), "item {i} twice");
         }
         assert!(unseal(Checkpoint { applied: LogIndex(8), ..sealed() }).is_none());
     }

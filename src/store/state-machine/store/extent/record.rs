@@ -14,7 +14,7 @@ use raftmq_protocol::timer;
 use crate::store::StoreError;
 
 /// The sentinel queue id of a rewritten record, which already has an offset in its queue.
-const CARRIED_QUEUE_ID: i32 = i32::MIN;
+const REWRITTEN_QUEUE_ID: i32 = i32::MIN;
 
 /// The indexed fields of one record.
 #[derive(Debug, Clone, Copy)]
@@ -61,14 +61,18 @@ impl<'a> RecordFacts<'a> {
     /// Marks the record as rewritten by an entry with this timestamp. Only its keys are indexed, under that timestamp,
     /// because retention takes the log's age from extent timestamps. A record that is no longer in its topic gets no
     /// keys.
-    pub(super) fn carried_at(self, store_timestamp_ms: i64, is_in_topic: bool) -> RecordFacts<'a> {
+    pub(super) fn rewritten_at(
+        self,
+        store_timestamp_ms: i64,
+        is_in_topic: bool,
+    ) -> RecordFacts<'a> {
         let properties = if is_in_topic { self.properties } else { &[] };
-        RecordFacts { queue_id: CARRIED_QUEUE_ID, store_timestamp_ms, properties, ..self }
+        RecordFacts { queue_id: REWRITTEN_QUEUE_ID, store_timestamp_ms, properties, ..self }
     }
 
     /// Returns whether the record is a rewritten copy that keeps its original offset.
     pub fn is_carried(&self) -> bool {
-        self.queue_id == CARRIED_QUEUE_ID
+        self.queue_id == REWRITTEN_QUEUE_ID
     }
 
     /// Returns the light queues that the record entered, and its offset in each.

@@ -504,7 +504,7 @@ pub(crate) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, Store
     if let Some((at_ms, is_in_topic)) = payload::carried_at_ms(&entry.payload).map_err(undecoded)? {
         return Ok(records
             .into_iter()
-            .map(|record| record.carried_at(at_ms, is_in_topic))
+            .map(|record| record.rewritten_at(at_ms, is_in_topic))
             .collect());
     }
     let light = payload::entering_light_queues(&entry.payload).map_err(undecoded)?;

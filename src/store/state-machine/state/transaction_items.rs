@@ -12,7 +12,7 @@ use super::transactions::{Transaction, Transactions};
 
 /// Transactions as columns. The name of a producer group is written once.
 #[derive(Clone, PartialEq, prost::Message)]
-struct PieceValue {
+struct ItemValue {
     #[prost(int64, repeated, tag = "1")]
     transactions: Vec<i64>,
     #[prost(uint64, repeated, tag = "2")]
@@ -40,14 +40,14 @@ struct ResumedValue {
 
 /// A state item that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum PieceError {
+pub(super) enum ItemError {
     #[error(transparent)]
     Decode(#[from] DecodeError),
     #[error("transaction {0} is incomplete")]
     Short(i64),
 }
 
-impl PieceValue {
+impl ItemValue {
     fn push(&mut self, offset: i64, transaction: &Transaction, group: u32) {
         self.transactions.push(offset);
         self.positions.push(transaction.position.0);
@@ -71,11 +71,11 @@ impl PieceValue {
 
 impl Transactions {
     /// Encodes one range of transactions, or returns `None` if it is empty.
-    pub(super) fn encode_piece(&self, piece: i64) -> Option<Vec<u8>> {
-        let mut value = PieceValue::default();
+    pub(super) fn encode_item(&self, item: i64) -> Option<Vec<u8>> {
+        let mut value = ItemValue::default();
         let mut groups: BTreeMap<&str, u32> = BTreeMap::new();
-        for (offset, transaction) in self.of_piece(piece) {
-            let next = u32::try_from(groups.len()).expect("a piece has few transactions");
+        for (offset, transaction) in self.of_item(item) {
+            let next = u32::try_from(groups.len()).expect("an item has few transactions");
             let group = *groups.entry(&transaction.producer_group).or_insert(next);
             if group == next {
                 value.producer_groups.push(transaction.producer_group.to_string());
@@ -85,10 +85,10 @@ impl Transactions {
         (!value.transactions.is_empty()).then(|| value.encode_to_vec())
     }
 
-    pub(super) fn read_piece(&mut self, bytes: &[u8]) -> Result<(), PieceError> {
-        let value = PieceValue::decode(bytes)?;
+    pub(super) fn read_item(&mut self, bytes: &[u8]) -> Result<(), ItemError> {
+        let value = ItemValue::decode(bytes)?;
         for (i, offset) in value.transactions.iter().enumerate() {
-            self.insert(*offset, value.get(i).ok_or(PieceError::Short(*offset))?);
+            self.insert(*offset, value.get(i).ok_or(ItemError::Short(*offset))?);
         }
         Ok(())
     }
@@ -100,7 +100,7 @@ impl Transactions {
         (!offsets.is_empty()).then(|| ResumedValue { offsets, positions }.encode_to_vec())
     }
 
-    pub(super) fn read_resumed(&mut self, bytes: &[u8]) -> Result<(), PieceError> {
+    pub(super) fn read_resumed(&mut self, bytes: &[u8]) -> Result<(), ItemError> {
         let value = ResumedValue::decode(bytes)?;
         let positions = value.positions.into_iter().map(Position);
         self.resumed = value.offsets.into_iter().zip(positions).collect();

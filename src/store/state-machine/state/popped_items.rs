@@ -49,11 +49,11 @@ struct BatchValue {
 
 impl GroupQueue {
     /// Returns the key of the queue's state item. Names contain no control characters, so zero bytes separate them.
-    pub(super) fn piece_name(&self) -> String {
+    pub(super) fn item_name(&self) -> String {
         format!("{}\0{}\0{:08x}", self.group, self.topic, self.queue_id)
     }
 
-    fn of_piece(name: &str) -> Option<GroupQueue> {
+    fn of_item(name: &str) -> Option<GroupQueue> {
         let (group, rest) = name.split_once('\0')?;
         let (topic, queue_id) = rest.split_once('\0')?;
         let queue_id = u32::from_str_radix(queue_id, 16).ok()?.cast_signed();
@@ -63,7 +63,7 @@ impl GroupQueue {
 
 impl Popped {
     /// Encodes a queue's state item, if the queue has unacked messages.
-    pub(super) fn encode_piece(&self, queue: &GroupQueue) -> Option<Vec<u8>> {
+    pub(super) fn encode_item(&self, queue: &GroupQueue) -> Option<Vec<u8>> {
         let in_flight = self.queue(&queue.group, &queue.topic, queue.queue_id)?;
         let batches = in_flight.batches.iter().map(|(id, batch)| BatchValue::of(*id, batch));
         let in_order = in_flight.in_order.as_ref().map(|popped| InOrderValue {
@@ -76,9 +76,9 @@ impl Popped {
         Some(QueueValue { batches: batches.collect(), in_order }.encode_to_vec())
     }
 
-    pub(super) fn read_piece(&mut self, name: &str, value: &[u8]) -> Result<(), SnapshotError> {
+    pub(super) fn read_item(&mut self, name: &str, value: &[u8]) -> Result<(), SnapshotError> {
         let refused = |what: &str| SnapshotError::Decode(format!("popped messages: {what}"));
-        let queue = GroupQueue::of_piece(name).ok_or_else(|| refused("no queue"))?;
+        let queue = GroupQueue::of_item(name).ok_or_else(|| refused("no queue"))?;
         let value = QueueValue::decode(value).map_err(|error| refused(&error.to_string()))?;
         let too_many = || refused("too many in a batch");
         for batch in value.batches {

@@ -32,11 +32,11 @@ fn next_segment(node: &mut Node) -> Position {
     Position(next)
 }
 
-fn is_carried(node: &mut Node, carried: Carried) -> bool {
+fn is_rewritten(node: &mut Node, rewrite: Carried) -> bool {
     let outcome = Arc::new(Mutex::new(None));
     let told = Arc::clone(&outcome);
     let reply = Box::new(move |outcome| *told.lock() = Some(outcome));
-    node.propose(Write { reply, ..Write::new(Guard::Carry(Box::new(carried.part)), []) });
+    node.propose(Write { reply, ..Write::new(Guard::Carry(Box::new(rewrite.part)), []) });
     node.settle();
     outcome.lock().take().unwrap().is_ok()
 }
@@ -51,9 +51,9 @@ pub(super) fn turn_over(node: &mut Node) {
         false => Keeps::All,
     };
     let mut offset = 0;
-    while let Some(carried) = view.next_carried(QUEUE, offset, below, keeps).unwrap() {
-        offset = carried.until;
-        assert!(is_carried(node, carried));
+    while let Some(rewrite) = view.next_carried(QUEUE, offset, below, keeps).unwrap() {
+        offset = rewrite.until;
+        assert!(is_rewritten(node, rewrite));
     }
     node.command(Command::retain(below));
     assert_eq!(view.min_position(), below);
@@ -140,8 +140,8 @@ fn a_rewrite_that_was_read_before_a_time_rewind_is_refused() {
     let next = || view.next_carried(QUEUE, 0, below, Keeps::All).unwrap().unwrap();
     let stale = next();
     rewind_time(&mut node, 3_000);
-    assert!(!is_carried(&mut node, stale));
-    assert!(is_carried(&mut node, next()));
+    assert!(!is_rewritten(&mut node, stale));
+    assert!(is_rewritten(&mut node, next()));
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn offline_log_replay_matches_the_live_state_digest_after_log_cleaning() {
     let mut node = node_with(RESERVE_TIME, "1000");
     put(&mut node, "key", "kept");
     let (below, view) = (next_segment(&mut node), node.group.view.clone());
-    assert!(is_carried(
+    assert!(is_rewritten(
         &mut node,
         view.next_carried(QUEUE, 0, below, Keeps::All).unwrap().unwrap()
     ));
@@ -192,10 +192,10 @@ fn log_cleaning_does_not_copy_a_deleted_topics_messages_into_the_recreated_topic
     let mut node = node_with(RESERVE_TIME, "1000");
     put(&mut node, "key", "former");
     let below = next_segment(&mut node);
-    let carried = node.group.view.next_carried(QUEUE, 0, below, Keeps::All).unwrap().unwrap();
+    let rewrite = node.group.view.next_carried(QUEUE, 0, below, Keeps::All).unwrap().unwrap();
     node.command(Command::delete_topic("t"));
     node.create_topic("t");
-    assert!(!is_carried(&mut node, carried));
+    assert!(!is_rewritten(&mut node, rewrite));
     assert_eq!((read(&node), node.group.view.rules("t")), (vec![], None));
 }
 
