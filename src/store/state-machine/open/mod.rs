@@ -163,15 +163,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     let StorageOptions { keys, seal, former_keys, archive } = options.storage.clone();
     let tiered = Arc::new(TieredLog::new(options.log, archive));
     options.log = Arc::clone(&tiered) as Arc<dyn CommittedLog>;
-    if let Some(seal) = seal {
-        options.log = Arc::new(DecryptingLog::new(options.log, Arc::clone(&keys)));
-        let checkpoint = EncryptedCheckpoint::new(options.checkpoint, Arc::clone(&keys), seal);
-        options.checkpoint = Box::new(checkpoint);
-    }
-    if let Some(StateSnapshot { index, state }) = &mut options.snapshot {
-        let decrypted = decrypt_snapshot(&keys, *index, std::mem::take(state));
-        *state = decrypted.map_err(|error| key_error(tiered.first_position(), error))?;
-    }
+    let mut options = decrypting(options)?;
     let (state, applied, tally) = initial_state(&mut options)?;
     // A simulation runs only this program, and further disk calls would move the faults of its regression seeds.
     if cfg!(not(madsim)) {
@@ -183,23 +175,8 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
         if tiered.may_use_archive() { state.min_position() } else { Position(u64::MAX) };
     let voids: Vec<Position> = state.void_entries().iter().map(|(_, position)| position).collect();
     let log = Arc::new(VoidingLog::new(Arc::clone(&options.log), voids.iter().copied())?);
-    // An earlier process may have closed these extents before it knew that the entries are void.
-    forget_files(&*options.files, options.extent_bytes, &log.void_stretches())?;
-    let extents = ExtentsOptions {
-        extent_bytes: options.extent_bytes,
-        log: Arc::clone(&log) as Arc<dyn CommittedLog>,
-        files: options.files,
-        worker: Arc::clone(&options.worker),
-    };
-    let (extents, recovered) = Extents::recover_keeping(extents, applied, kept_from)?;
+    let extents = recover_extents(&options, &log, applied, kept_from)?;
     let applied_end = end_of(&*log, applied)?;
-    tracing::info!(
-        %applied,
-        last_index = %options.last_index,
-        extent_files = recovered.files,
-        extents_rebuilt = recovered.rebuilt,
-        "derived data is open"
-    );
     let shared = Arc::new(Shared {
         state: RwLock::new(state),
         topics: RwLock::default(),
@@ -240,6 +217,46 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
         machine: GroupMachine::new(shared, checkpointer, options.sink, former_keys),
         view,
     })
+}
+
+/// Returns the options with a log, a checkpoint and a snapshot that give plain text.
+fn decrypting(mut options: GroupOptions) -> Result<GroupOptions, StoreError> {
+    let keys = Arc::clone(&options.storage.keys);
+    if let Some(seal) = options.storage.seal {
+        options.log = Arc::new(DecryptingLog::new(options.log, Arc::clone(&keys)));
+        let checkpoint = EncryptedCheckpoint::new(options.checkpoint, Arc::clone(&keys), seal);
+        options.checkpoint = Box::new(checkpoint);
+    }
+    if let Some(StateSnapshot { index, state }) = &mut options.snapshot {
+        let decrypted = decrypt_snapshot(&keys, *index, std::mem::take(state));
+        *state = decrypted.map_err(|error| key_error(options.log.first_position(), error))?;
+    }
+    Ok(options)
+}
+
+fn recover_extents(
+    options: &GroupOptions,
+    log: &Arc<VoidingLog>,
+    applied: LogIndex,
+    kept_from: Position,
+) -> Result<Extents, StoreError> {
+    // An earlier process may have closed these extents before it knew that the entries are void.
+    forget_files(&*options.files, options.extent_bytes, &log.void_stretches())?;
+    let extents = ExtentsOptions {
+        extent_bytes: options.extent_bytes,
+        log: Arc::clone(log) as Arc<dyn CommittedLog>,
+        files: Arc::clone(&options.files),
+        worker: Arc::clone(&options.worker),
+    };
+    let (extents, recovered) = Extents::recover_keeping(extents, applied, kept_from)?;
+    tracing::info!(
+        %applied,
+        last_index = %options.last_index,
+        extent_files = recovered.files,
+        extents_rebuilt = recovered.rebuilt,
+        "derived data is open"
+    );
+    Ok(extents)
 }
 
 fn initial_state(options: &mut GroupOptions) -> Result<(State, LogIndex, Tally), StoreError> {

@@ -254,27 +254,12 @@ impl State {
             Some(Kind::ResetsTaken(taken)) => self.resets_taken(taken),
             Some(Kind::LockQueues(lock)) => self.lock_queues(lock),
             Some(Kind::ReleaseLocks(release)) => self.release_locks(release),
-            Some(Kind::Retain(retain)) => {
-                if Position(retain.position) > self.min_position {
-                    self.min_position = Position(retain.position);
-                    self.storage.retain(self.min_position);
-                    self.voids.forget_below(self.min_position);
-                    self.retain_transactions(self.min_position);
-                    self.retain_done_inputs(self.min_position);
-                    self.retain_kept_queues(self.min_position);
-                    effects.retain = Some(self.min_position);
-                }
-            }
+            Some(Kind::Retain(retain)) => self.retain(Position(retain.position), effects),
             Some(Kind::AdvanceSchedule(advance)) => {
                 self.schedule.advance(advance.queue_id, advance.from, advance.until);
                 self.changed.insert(Key::Schedule);
             }
-            Some(Kind::RaiseLevel(raise)) => {
-                if raise.level > self.level {
-                    self.level = raise.level;
-                    tracing::info!(level = self.level, %at, "the group's feature level is raised");
-                }
-            }
+            Some(Kind::RaiseLevel(raise)) => self.raise_level(at, raise.level),
             Some(Kind::ForgetTopics(forget)) => self.forget_topics(&forget.topics),
             Some(Kind::OpenTransaction(opened)) => self.open_transaction(at, opened),
             Some(Kind::CheckTransactions(checked)) => self.check_transactions(checked),
@@ -305,6 +290,27 @@ impl State {
             Some(Kind::SetAccount(command)) => self.set_account(command),
             Some(Kind::NoteChange(record)) => self.note_change(record),
             None => panic!("{}", Misfit::Unknown),
+        }
+    }
+
+    fn retain(&mut self, position: Position, effects: &mut Effects) {
+        if position <= self.min_position {
+            return;
+        }
+        self.min_position = position;
+        self.storage.retain(position);
+        self.voids.forget_below(position);
+        self.retain_transactions(position);
+        self.retain_done_inputs(position);
+        self.retain_kept_queues(position);
+        effects.retain = Some(position);
+    }
+
+    /// A level above [`LEVEL`] does not come from a log, because [`payload::parse`] refuses its entry.
+    fn raise_level(&mut self, at: Position, level: u32) {
+        if level > self.level {
+            self.level = level;
+            tracing::info!(level, %at, "the group's feature level is raised");
         }
     }
 

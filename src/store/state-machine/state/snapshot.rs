@@ -445,48 +445,17 @@ impl State {
             key.split_first().ok_or_else(|| SnapshotError::Decode("empty key".to_owned()))?;
         let name = std::str::from_utf8(name).map_err(decode_error)?;
         match kind {
-            1 => {
-                let value = TopicValue::decode(value).map_err(decode_error)?;
-                let config = serde_json::from_slice(&value.config_json).map_err(decode_error)?;
-                let topic = Topic {
-                    config: Arc::new(config),
-                    created_position: Position(value.created_position),
-                    queues: value.next_offsets.into(),
-                    begins: value.first_offsets.into(),
-                    given_rules: value.given_rules,
-                    closed_at_ms: value.closed_at_ms,
-                    dirty: false,
-                };
-                self.topics.by_name.insert(Arc::from(name), topic);
-            }
+            1 => self.read_topic(name, value)?,
             2 => {
                 let config = serde_json::from_slice(value).map_err(decode_error)?;
                 self.groups.by_name.insert(Arc::from(name), Arc::new(config));
             }
-            3 => {
-                let (group, topic) = name
-                    .split_once('\0')
-                    .ok_or_else(|| SnapshotError::Decode("offsets without topic".to_owned()))?;
-                let value = OffsetsValue::decode(value).map_err(decode_error)?;
-                let progress = value.queue_ids.into_iter().zip(value.offsets).collect();
-                let resets = value.reset_queue_ids.into_iter().zip(value.reset_offsets).collect();
-                self.offsets.restore(group, topic, progress, resets);
-                if let Some(start) = value.start {
-                    self.offsets.set_start(group, topic, start);
-                }
-            }
+            3 => self.read_offsets(name, value)?,
             4 => {
                 let value = ScheduleValue::decode(value).map_err(decode_error)?;
                 self.schedule = value.next.into();
             }
-            5 => {
-                let value = LocksValue::decode(value).map_err(decode_error)?;
-                let locks = value.locks.into_iter().map(|lock| {
-                    let (client_id, granted_ms) = (Arc::from(lock.client_id), lock.granted_ms);
-                    ((Arc::from(lock.topic), lock.queue_id), QueueLock { client_id, granted_ms })
-                });
-                self.locks.restore(name, locks.collect());
-            }
+            5 => self.read_locks(name, value)?,
             6 => {
                 let value = EndedValue::decode(value).map_err(decode_error)?;
                 let position = Position(value.position);
@@ -517,6 +486,46 @@ impl State {
             70 | 71 => self.gateways[usize::from(kind - 70)].set(&Arc::from(name), Some(value)),
             other => return Err(SnapshotError::Decode(format!("unknown kind {other}"))),
         }
+        Ok(())
+    }
+
+    fn read_topic(&mut self, name: &str, value: &[u8]) -> Result<(), SnapshotError> {
+        let value = TopicValue::decode(value).map_err(decode_error)?;
+        let config = serde_json::from_slice(&value.config_json).map_err(decode_error)?;
+        let topic = Topic {
+            config: Arc::new(config),
+            created_position: Position(value.created_position),
+            queues: value.next_offsets.into(),
+            begins: value.first_offsets.into(),
+            given_rules: value.given_rules,
+            closed_at_ms: value.closed_at_ms,
+            dirty: false,
+        };
+        self.topics.by_name.insert(Arc::from(name), topic);
+        Ok(())
+    }
+
+    fn read_offsets(&mut self, name: &str, value: &[u8]) -> Result<(), SnapshotError> {
+        let (group, topic) = name
+            .split_once('\0')
+            .ok_or_else(|| SnapshotError::Decode("offsets without topic".to_owned()))?;
+        let value = OffsetsValue::decode(value).map_err(decode_error)?;
+        let progress = value.queue_ids.into_iter().zip(value.offsets).collect();
+        let resets = value.reset_queue_ids.into_iter().zip(value.reset_offsets).collect();
+        self.offsets.restore(group, topic, progress, resets);
+        if let Some(start) = value.start {
+            self.offsets.set_start(group, topic, start);
+        }
+        Ok(())
+    }
+
+    fn read_locks(&mut self, name: &str, value: &[u8]) -> Result<(), SnapshotError> {
+        let value = LocksValue::decode(value).map_err(decode_error)?;
+        let locks = value.locks.into_iter().map(|lock| {
+            let (client_id, granted_ms) = (Arc::from(lock.client_id), lock.granted_ms);
+            ((Arc::from(lock.topic), lock.queue_id), QueueLock { client_id, granted_ms })
+        });
+        self.locks.restore(name, locks.collect());
         Ok(())
     }
 }

@@ -15,6 +15,7 @@ use raftmq_base::hash::FastMap;
 
 use self::in_flight::{InFlight, Key};
 use self::light_queues::LightOverlay;
+use crate::state::command::TopicSettings;
 use crate::state::{Command, Kind, QueueBegin, State, Timers, level};
 
 /// The topics, delay levels, transactions and timers that the leader changed in its term.
@@ -192,58 +193,22 @@ impl Overlay {
 
     /// Applies a proposed command to the overlay.
     pub(crate) fn command(&mut self, command: &Command, entry: LogIndex, state: &State) {
-        let continues = self.level(state) >= level::CONTINUES_QUEUES;
-        let known = |topic: &str| state.topics().get(topic).map(|t| t.config.write_queue_nums);
         match &command.kind {
-            Some(Kind::UpsertTopic(settings)) => {
-                let id = self.topic(&settings.topic, || known(&settings.topic));
-                self.create(id, write_queue_nums(&settings.config_json), true, continues);
-            }
+            Some(Kind::UpsertTopic(settings)) => self.set_topic(settings, true, state),
+            Some(Kind::CreateTopicIfAbsent(settings)) => self.set_topic(settings, false, state),
             Some(Kind::SetTopicRules(set)) => {
-                let id = self.topic(&set.settings.topic, || known(&set.settings.topic));
-                self.create(id, write_queue_nums(&set.settings.config_json), true, continues);
+                self.set_topic(&set.settings, true, state);
                 if let Some(mapping) = set.rules.mapping() {
                     let led = mapping.led_queues().map(|(_, queue_id)| queue_id);
                     self.led_queues.insert(set.settings.topic.clone(), led.collect());
                 }
             }
-            Some(Kind::CreateTopicIfAbsent(settings)) => {
-                let id = self.topic(&settings.topic, || known(&settings.topic));
-                self.create(id, write_queue_nums(&settings.config_json), false, continues);
-            }
-            Some(Kind::DeleteTopic(delete)) => {
-                let id = self.topic(&delete.topic, || known(&delete.topic));
-                let topic = &mut self.topics[id as usize];
-                topic.exists = false;
-                topic.deleted_by = entry;
-                self.led_queues.remove(&delete.topic);
+            Some(Kind::DeleteTopic(delete)) => self.delete_topic(&delete.topic, entry, state),
+            Some(Kind::ForgetTopics(forget)) => self.forget_topics(&forget.topics, state),
+            Some(Kind::BeginQueue(_)) => self.begin_queue(command, state),
+            Some(Kind::ResetOffsets(_)) => {
                 self.in_flight.add(Key::AnyBatch, entry);
-                if !continues {
-                    topic.begin_anew();
-                }
-                if self.level(state) >= level::WHOLE_DELETIONS {
-                    let lite_topics = self.light_queues.below(&delete.topic, usize::MAX, state);
-                    self.light_queues.forget(&lite_topics, state);
-                }
-            }
-            Some(Kind::BeginQueue(_) | Kind::ResetOffsets(_)) => {
-                if let Some(Kind::ResetOffsets(_)) = command.kind {
-                    self.in_flight.add(Key::AnyBatch, entry);
-                }
-                let Some(begin) = command.queue_begin() else { return };
-                let id = self.topic(begin.topic, || known(begin.topic));
-                if self.can_begin(id, begin, state) {
-                    self.topics[id as usize].next[begin.queue_id as usize] = Some(begin.offset);
-                }
-            }
-            Some(Kind::ForgetTopics(forget)) => {
-                for name in &forget.topics {
-                    let id = self.topic(name, || known(name));
-                    let topic = &mut self.topics[id as usize];
-                    if !topic.exists {
-                        topic.begin_anew();
-                    }
-                }
+                self.begin_queue(command, state);
             }
             Some(Kind::ForgetLightQueues(forget)) => {
                 self.light_queues.forget(&forget.queues, state)
@@ -305,8 +270,18 @@ impl Overlay {
         }
     }
 
-    fn create(&mut self, id: u32, write_queue_nums: i32, replace: bool, continues: bool) {
+    /// Like [`Overlay::topic`], for a topic that is looked up in the applied state.
+    fn topic_in(&mut self, topic: &str, state: &State) -> u32 {
+        self.topic(topic, || state.topics().get(topic).map(|it| it.config.write_queue_nums))
+    }
+
+    fn set_topic(&mut self, settings: &TopicSettings, replace: bool, state: &State) {
+        let continues = self.level(state) >= level::CONTINUES_QUEUES;
+        let id = self.topic_in(&settings.topic, state);
         let topic = &mut self.topics[id as usize];
+        if replace || !topic.exists {
+            topic.write_queue_nums = write_queue_nums(&settings.config_json);
+        }
         if !topic.exists {
             topic.exists = true;
             topic.created = true;
@@ -314,9 +289,40 @@ impl Overlay {
             if !continues {
                 topic.begin_anew();
             }
-            topic.write_queue_nums = write_queue_nums;
-        } else if replace {
-            topic.write_queue_nums = write_queue_nums;
+        }
+    }
+
+    fn delete_topic(&mut self, name: &str, entry: LogIndex, state: &State) {
+        let (id, group_level) = (self.topic_in(name, state), self.level(state));
+        let topic = &mut self.topics[id as usize];
+        topic.exists = false;
+        topic.deleted_by = entry;
+        self.led_queues.remove(name);
+        self.in_flight.add(Key::AnyBatch, entry);
+        if group_level < level::CONTINUES_QUEUES {
+            topic.begin_anew();
+        }
+        if group_level >= level::WHOLE_DELETIONS {
+            let lite_topics = self.light_queues.below(name, usize::MAX, state);
+            self.light_queues.forget(&lite_topics, state);
+        }
+    }
+
+    fn forget_topics(&mut self, names: &[String], state: &State) {
+        for name in names {
+            let id = self.topic_in(name, state);
+            let topic = &mut self.topics[id as usize];
+            if !topic.exists {
+                topic.begin_anew();
+            }
+        }
+    }
+
+    fn begin_queue(&mut self, command: &Command, state: &State) {
+        let Some(begin) = command.queue_begin() else { return };
+        let id = self.topic_in(begin.topic, state);
+        if self.can_begin(id, begin, state) {
+            self.topics[id as usize].next[begin.queue_id as usize] = Some(begin.offset);
         }
     }
 }
