@@ -1,6 +1,4 @@
 //! What a simulation sees of the state: the applied entries, and the state's digest at some indexes.
-//!
-//! Invariant: observing changes nothing.
 
 use std::cell::RefCell;
 

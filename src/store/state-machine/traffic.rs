@@ -1,7 +1,7 @@
 //! Counts the messages that pass through a broker: stored messages by topic while it leads, pulled messages by
 //! consumer group and topic.
 //!
-//! Invariant: the hot path holds its counters directly. A table is locked only for a new name, once per pull, and to
+//! The hot path holds its counters directly. A table is locked only for a new name, once per pull, and to
 //! read statistics. The tables hold only topics and groups that exist.
 
 use std::collections::BTreeMap;

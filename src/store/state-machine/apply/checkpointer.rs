@@ -119,6 +119,10 @@ impl Checkpointer {
         self.saved_at = applied_end;
         let everything = self.failed.swap(false, Ordering::AcqRel);
         let seal = seal(self.digest(state), applied);
+        debug_assert!(
+            self.created.keys().all(|key| !self.changed.contains_key(key)),
+            "a save has one value for each item"
+        );
         let created =
             std::mem::take(&mut self.created).into_iter().map(|(key, value)| (key, Some(value)));
         let changed = std::mem::take(&mut self.changed).into_iter().chain(created);

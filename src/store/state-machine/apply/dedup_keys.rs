@@ -46,6 +46,11 @@ impl KeyCollector {
         self.was_used
     }
 
+    /// Returns whether all collected keys are in the window.
+    pub fn is_flushed(&self) -> bool {
+        self.found.is_empty()
+    }
+
     /// Returns the topics that deduplicate.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
         self.topics.keys()

@@ -1,6 +1,6 @@
 //! Notifies the broker of the effects of applied entries.
 //!
-//! Invariant: a sink is called once per batch of entries, after the effect is visible to readers. It runs on the apply
+//! A sink is called once per batch of entries, after the effect is visible to readers. It runs on the apply
 //! task, so it must only record the event and wake other tasks.
 
 use std::sync::Arc;

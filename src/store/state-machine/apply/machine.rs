@@ -257,6 +257,7 @@ impl Machine for GroupMachine {
         crate::observe::state(entry.index, || self.shared.state.read().digest());
         match pending {
             Some(pending) if fits => {
+                debug_assert!(self.keys.is_flushed(), "a retry after the reply finds its key");
                 self.runs.count(&self.shared);
                 pending.applied();
             }

@@ -3,7 +3,7 @@
 //! Such programs match these enums without a wildcard, so the enums cannot grow. The engine's own types grow instead,
 //! and the crate `raftmq` exports these copies, which convert at every call. The broker uses none of this.
 //!
-//! Invariant: these types never change. A newer command appears in its legacy form if it has one, and otherwise as a
+//! These types never change. A newer command appears in its legacy form if it has one, and otherwise as a
 //! command without a kind.
 
 mod command;

@@ -1,6 +1,6 @@
 //! Chooses the part of the log that may be removed.
 //!
-//! Invariant: the leader alone chooses, without I/O. The choice takes effect as a log entry, so all members
+//! The leader alone chooses, without I/O. The choice takes effect as a log entry, so all members
 //! remove the same part. The newest segment always stays.
 
 mod compaction;

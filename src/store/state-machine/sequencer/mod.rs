@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering;
 use bytes::BytesMut;
 use raft_log::{LogIndex, Term};
 use raftmq_base::hash::FastMap;
-use raftmq_encryption::ENVELOPE_BYTES;
+use raftmq_encryption::{ENVELOPE_BYTES, is_encrypted};
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
 use self::encryption::Encryptor;
@@ -163,6 +163,11 @@ impl Sequencer for GroupSequencer {
         payload.resize(envelope_bytes, 0);
         let pending = plan.write(slot, self.last_store_timestamp_ms, bootstraps_group, payload);
         self.encryptor.encrypt(&self.shared.keys, slot.index, payload);
+        debug_assert_eq!(
+            is_encrypted(payload),
+            self.encryptor.seal.is_some(),
+            "readers can tell an encrypted payload from a plain one"
+        );
         Some(pending)
     }
 

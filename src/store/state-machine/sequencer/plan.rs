@@ -132,6 +132,17 @@ impl Plan {
         self.commands.extend(self.marks.map(InputMarks::into_command));
         let entering = entering_light_queues(&sends);
         self.commands.extend(entering);
+        debug_assert!(
+            self.rewritten.is_none() || (self.commands.len() == 1 && sends.is_empty()),
+            "readers know rewritten records by their command being the entry's only one"
+        );
+        debug_assert!(self.rewinds_to_ms.is_none() || sends.is_empty(), "a rewind has no records");
+        debug_assert!(
+            self.rewritten.is_some()
+                || self.record_count
+                    == sends.iter().map(|it| it.records.messages.len()).sum::<usize>(),
+            "the header counts every record"
+        );
         let mut batch = CommandBatch { commands: self.commands, store_timestamp_ms };
         let mark = if bootstraps_group { &payload::BOOTSTRAP_MARKER[..] } else { &[] };
         let records_start = payload.len() + payload::bytes_before_records(mark, &batch);
@@ -146,6 +157,7 @@ impl Plan {
             stretch.position = records_position;
         }
         payload::begin_with(mark, &batch, self.record_count, payload);
+        debug_assert_eq!(payload.len(), records_start, "records begin where their positions say");
         if let Some(mut records) = self.rewritten {
             record::set_positions(&mut records, records_position);
             payload.extend_from_slice(&records);

@@ -170,6 +170,7 @@ impl GroupSequencer {
                 self.overlay.in_flight.add(key, slot.index);
             }
             Guard::Carry(part) => {
+                debug_assert!(plan.is_empty(), "a rewrite begins its entry");
                 self.rewritten_by = slot.index;
                 plan.rewrite(std::mem::take(&mut part.records), part.record_count);
             }

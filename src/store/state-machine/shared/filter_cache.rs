@@ -152,6 +152,7 @@ impl Generations {
             self.old = std::mem::take(&mut self.new);
         }
         self.new.insert(key, block);
+        debug_assert!(self.new.len() + self.old.len() <= BLOCKS_MAX, "the cache is bounded");
     }
 }
 

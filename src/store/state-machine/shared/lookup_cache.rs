@@ -42,6 +42,8 @@ impl LookupCache {
             self.parts.remove(&oldest);
             self.bytes -= oldest.1 + OVERHEAD_BYTES;
         }
+        debug_assert!(self.bytes <= BYTES_MAX, "the cache is bounded");
+        debug_assert_eq!(self.parts.len(), self.order.len(), "each range is evicted in its turn");
     }
 }
 

@@ -36,6 +36,13 @@ impl RecentTimers {
         if self.earliest.len() > TIMERS_MAX {
             self.forgotten = self.earliest.pop_front().map_or(self.last, |(number, _)| number);
         }
+        debug_assert!(self.earliest.len() <= TIMERS_MAX, "the tracked timers are bounded");
+        debug_assert!(
+            self.earliest.front().is_some_and(|(number, first_ms)| {
+                *number > self.forgotten && *first_ms <= due_ms
+            }),
+            "the first tracked timer is due first"
+        );
     }
 
     /// Returns the earliest due time of the timers stored after the first `known`, or `None` if they are not all

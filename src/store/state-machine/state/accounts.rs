@@ -1,6 +1,6 @@
 //! The group's users and their permissions.
 //!
-//! Invariant: an account change is a compare-and-set on the change counter that the leader read. If two operators
+//! An account change is a compare-and-set on the change counter that the leader read. If two operators
 //! change a user concurrently, one must retry.
 
 use std::sync::Arc;

@@ -84,6 +84,7 @@ impl Audit {
     }
 
     fn push(&mut self, record: AuditRecord) -> std::ops::Range<u64> {
+        let number = self.next();
         self.bytes += record.encoded_len();
         self.records.push_back(record);
         let first = self.first;
@@ -92,6 +93,8 @@ impl Audit {
             self.bytes -= oldest.encoded_len();
             self.first += 1;
         }
+        debug_assert_eq!(self.next(), number + 1, "no sequence number is used twice");
+        debug_assert!(self.bytes <= RECORDS_BYTES_MAX, "the records are bounded");
         first..self.first
     }
 }

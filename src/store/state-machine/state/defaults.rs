@@ -1,6 +1,6 @@
 //! The default topics and consumer groups, which a broker group's first leader creates.
 //!
-//! Invariant: the defaults are created by ordinary, idempotent proposals, so the state stays a function of the log.
+//! The defaults are created by ordinary, idempotent proposals, so the state stays a function of the log.
 
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;

@@ -1,6 +1,6 @@
 //! The replicated key-value rows of the MQTT and AMQP gateways; see [`raftmq_protocol::gateway`].
 //!
-//! Invariant: the last write to a row wins. Only the gateway decodes its rows, so a disabled gateway loses nothing.
+//! The last write to a row wins. Only the gateway decodes its rows, so a disabled gateway loses nothing.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

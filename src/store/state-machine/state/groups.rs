@@ -1,6 +1,6 @@
 //! Consumer groups' settings.
 //!
-//! Invariant: a group's offsets are separate from its settings, and survive its deletion unless the request removes
+//! A group's offsets are separate from its settings, and survive its deletion unless the request removes
 //! them too.
 
 use std::collections::BTreeMap;

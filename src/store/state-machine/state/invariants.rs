@@ -33,6 +33,11 @@ impl State {
 
     fn check_item(&self, key: &Key) -> Result<(), Violation> {
         match key {
+            Key::Meta => {
+                let ends = self.tiers().iter().map(|tier| tier.until);
+                let bounds = std::iter::once(self.min_position.0).chain(ends);
+                holds(bounds.is_sorted_by(|a, b| a < b), "tiers are retained and in log order")
+            }
             Key::Topic(name) | Key::Ended(name) => match self.topics.get(name) {
                 Some(topic) => self.check_topic(name, topic),
                 None => self.check_no_topic(name),

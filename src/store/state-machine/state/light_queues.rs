@@ -146,6 +146,7 @@ impl LightQueues {
             self.of_gateways -= usize::from(gateway::is_queue(&name));
             forgotten.push(name);
         }
+        debug_assert!(self.of_gateways <= self.by_name.len(), "only existing queues are counted");
         forgotten
     }
 

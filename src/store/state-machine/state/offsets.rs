@@ -3,7 +3,7 @@
 //! An operator's offset reset takes effect immediately, and stays pending until the group pulls from the reset offset.
 //! Consumers that have not seen the reset keep committing, and must not undo it.
 //!
-//! Invariant: the last commit wins even if it is lower, because a consumer may rewind on purpose. Commits are ignored
+//! The last commit wins even if it is lower, because a consumer may rewind on purpose. Commits are ignored
 //! while a reset is pending.
 
 use std::collections::BTreeMap;

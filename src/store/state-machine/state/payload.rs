@@ -220,7 +220,7 @@ pub(crate) fn begin_with(
     let command_bytes = bytes_before_records(mark, batch) - PREFIX_BYTES;
     let command_bytes = u32::try_from(command_bytes).expect("an entry is far below 4 GiB");
     assert!(command_bytes <= COMMAND_BYTES_MASK, "the commands of an entry are far below 256 MiB");
-    let level = level_of(batch);
+    let (level, start) = (level_of(batch), payload.len());
     payload.put_u32(level.min(LEVEL_ESCAPE) << LEVEL_SHIFT | command_bytes);
     payload.put_u32(u32::try_from(record_count).expect("an entry holds few records"));
     if level >= LEVEL_ESCAPE {
@@ -229,6 +229,7 @@ pub(crate) fn begin_with(
     }
     payload.put_slice(mark);
     batch.encode(payload).expect("a BytesMut grows as needed");
+    debug_assert_eq!(header_level(&payload[start..]), level, "a reader finds the entry's level");
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Whether this broker group is retired: it takes no new messages, and is shut down once the old ones are consumed.
 //!
-//! Invariant: retiring a retired group keeps the time at which it was retired.
+//! Retiring a retired group keeps the time at which it was retired.
 
 use super::State;
 use super::command::SetRetired;

@@ -314,6 +314,7 @@ impl State {
 
     /// Returns the items changed since the last call.
     pub fn take_changes(&mut self) -> Vec<Change> {
+        self.assert_item(&Key::Meta);
         let mut keys = std::mem::take(&mut self.changed);
         for key in &keys {
             self.assert_item(key);

@@ -3,7 +3,7 @@
 //! Earlier releases stored the retention and compaction attributes but ignored them. An upgrade alone must not start
 //! deleting or rejecting messages, so an attribute takes effect only once an operator sets it at this feature level.
 //!
-//! Invariant: an attribute's value is stored only in the topic's settings. Rules are deleted with their topic.
+//! An attribute's value is stored only in the topic's settings. Rules are deleted with their topic.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! A log and a directory in memory, for tests of derived data.
 //!
-//! Invariant: entries are laid out as in the real log: a header before each payload, aligned, and never across a
+//! Entries are laid out as in the real log: a header before each payload, aligned, and never across a
 //! segment boundary.
 
 use std::collections::BTreeMap;

@@ -5,9 +5,8 @@
 //! the original is committed.
 //!
 //! Every member keeps the keys of recent messages in memory ([`window`]). It collects them from applied entries, and at
-//! startup from the records still in the log. The next leader therefore has the keys, although no command,
-//! checkpoint or snapshot contains them. A duplicate whose original is still in flight waits here until that entry is
-//! applied.
+//! startup from the records still in the log. The next leader therefore has the keys, although no command, checkpoint
+//! or snapshot contains them. A duplicate whose original is still in flight waits here until that entry is applied.
 //!
 //! Invariant: the leader detects duplicates at proposal time, including against its in-flight entries. The response to
 //! a duplicate refers only to applied messages. Each waiting duplicate's reply is called exactly once, with no lock
@@ -168,6 +167,10 @@ impl Dedup {
         let taken: Vec<PendingDuplicate> = taken.into_values().flatten().collect();
         known.waiting_count -= taken.len();
         known.waiting_bytes -= taken.iter().map(|copy| copy.bytes).sum::<usize>();
+        debug_assert!(
+            !known.waiting.is_empty() || (known.waiting_count, known.waiting_bytes) == (0, 0),
+            "each waiting duplicate is taken once"
+        );
         taken
     }
 }

@@ -1,6 +1,6 @@
 //! A checkpoint in memory, for tests and simulations.
 //!
-//! Invariant: clones share one content, so that a test can restart on it.
+//! Clones share one content, so that a test can restart on it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

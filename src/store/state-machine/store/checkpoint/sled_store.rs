@@ -1,6 +1,6 @@
 //! The checkpoint in a sled database.
 //!
-//! Invariant: nothing relies on sled being correct. Its flush does not survive a loss of power, and it may fail to open
+//! Nothing relies on sled being correct. Its flush does not survive a loss of power, and it may fail to open
 //! after an abrupt stop. With corrupt files it panics, or skips records and reads on. Each of these costs a replay of
 //! the log, never a message. sled has a small cache here, because the whole state is in memory anyway. A database
 //! that is still in use is never taken for a corrupt one.

@@ -114,6 +114,7 @@ impl OpenExtent {
         self.store_times_ms = Some((first_ms.min(stored_ms), last_ms.max(stored_ms)));
         if indexed.unique_key.is_some() || indexed.keys.is_some() {
             let (seed, distance) = (topic_seed(record.topic), record.position.0 - self.start);
+            debug_assert!(distance >> 32 == 0, "a distance does not reach into its key's hash");
             for key in indexed.each_key().chain(indexed.unique_key) {
                 self.keys.push(u64::from(key_hash(seed, key)) << 32 | distance);
             }

@@ -2,7 +2,7 @@
 //!
 //! A log of a tebibyte has thousands of extents, and a process may have only a limited number of open files and maps.
 //!
-//! Invariant: a reopened file is verified again, because it may have been corrupted on disk meanwhile.
+//! A reopened file is verified again, because it may have been corrupted on disk meanwhile.
 
 use std::sync::Arc;
 
