@@ -1,10 +1,25 @@
-//! The membership struct of the released public API. Callers name every field, so no field can be added.
-//!
-//! Invariant: the shape never changes, and the broker itself uses none of this.
+//! Names and shapes that only the released public API still has. They never change, and the broker uses none of them.
+//! Callers name every field of a struct, so no field can be added.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Disk, GroupMembers, LogError, MembersFile};
+pub use crate::RecoveryState as Standing;
+use crate::{Disk, GroupMembers, Log, LogError, MembersFile};
+
+impl<D: Disk> Log<D> {
+    /// See [`Log::recovery_state`].
+    pub fn standing(&self) -> Standing {
+        self.recovery_state()
+    }
+
+    /// See [`Log::set_recovery_state`].
+    ///
+    /// # Errors
+    /// The same.
+    pub fn set_standing(&mut self, standing: Standing) -> Result<(), LogError> {
+        self.set_recovery_state(standing)
+    }
+}
 
 /// [`GroupMembers`] without the standbys, which appear as former members.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -11,8 +11,8 @@ use super::{Directories, DiskGauge, SpreadDisk};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{IoContext as _, LogError};
 use crate::files;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::{Segment, TRAILER_BYTES};
-use crate::files::standing::Standing;
 use crate::open;
 use crate::options::LogOptions;
 
@@ -120,7 +120,7 @@ impl Directories {
         }
         let lost = Vec::from_iter(records::marked(disk, first)?.difference(&found).copied());
         if let Some(&oldest) = lost.first() {
-            Standing::Lost.store(disk, first)?;
+            RecoveryState::Lost.store(disk, first)?;
             if found.first().is_none_or(|intact| oldest < *intact) {
                 // Recovery would mistake the next segment for the log's start. An empty placeholder is detected as
                 // corrupt.

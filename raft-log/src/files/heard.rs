@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::files::recovery_state::Past;
 use crate::files::sealed_text::{self, Fields};
-use crate::files::standing::Past;
 
 const TITLE: &str = "raftmq heard, format 1";
 

@@ -17,11 +17,11 @@ pub(crate) mod members;
 pub(crate) mod noted;
 pub(crate) mod pages;
 pub(crate) mod prepared;
+pub(crate) mod recovery_state;
 pub(crate) mod reserve;
 pub(crate) mod sealed_text;
 pub(crate) mod segment;
 pub(crate) mod snapshot;
-pub(crate) mod standing;
 pub(crate) mod unsynced;
 
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ use crate::error::{IoContext, LogError};
 
 pub(crate) const IDENTITY: &str = "identity";
 pub(crate) const HARD_STATE: &str = "hard-state";
-pub(crate) const STANDING: &str = "standing";
+pub(crate) const RECOVERY_STATE: &str = "standing";
 pub(crate) const UNSYNCED: &str = "unsynced";
 pub(crate) const HEARD: &str = "heard";
 pub(crate) const MEMBERS: &str = "members";

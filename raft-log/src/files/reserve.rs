@@ -1,6 +1,6 @@
 //! The reserve: a file that holds room on the disk for what must be written even when the disk is full.
 //!
-//! Accepted entries, their segment, snapshots and the recovery stage cannot wait for space to be freed: on a full disk,
+//! Accepted entries, their segment, snapshots and the recovery state cannot wait for space to be freed: on a full disk,
 //! the log needs them to drop its oldest segments. A writer that finds the disk full removes the reserve file and
 //! retries.
 

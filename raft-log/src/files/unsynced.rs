@@ -2,7 +2,7 @@
 //!
 //! A member that acknowledges entries before syncing them stores the machine's boot id in a small file. If the boot id
 //! is unchanged, the page cache has survived any process crash. After a reboot the log's tail may be missing, and the
-//! member must learn from its peers how far its log may have reached: [`Standing::Doubtful`].
+//! member must learn from its peers how far its log may have reached: [`RecoveryState::Doubtful`].
 //!
 //! Invariants: the file is durable before the first unsynced entry is acknowledged, and is removed only when all
 //! entries are synced. An unreadable file is treated as a reboot.
@@ -12,8 +12,8 @@ use std::path::Path;
 use crate::disk::Disk;
 use crate::error::LogError;
 use crate::files;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::sealed_text;
-use crate::files::standing::Standing;
 
 pub(crate) const TITLE: &str = "raftmq unsynced, format 1";
 
@@ -25,26 +25,26 @@ fn decode(content: &[u8]) -> Option<&str> {
     sealed_text::open(TITLE, std::str::from_utf8(content).ok()?)?.next("boot")
 }
 
-/// Returns the recovery stage `standing`, downgraded if a reboot may have lost acknowledged entries. An empty `boot` id
-/// is unknown and counts as a reboot.
+/// Returns the recovery state `recovery_state`, downgraded if a reboot may have lost acknowledged entries. An empty
+/// `boot` id is unknown and counts as a reboot.
 pub(crate) fn judge<D: Disk>(
     disk: &D,
     dir: &Path,
-    standing: Standing,
+    recovery_state: RecoveryState,
     boot: &str,
-) -> Result<Standing, LogError> {
+) -> Result<RecoveryState, LogError> {
     let path = dir.join(files::UNSYNCED);
     if !files::exists(disk, &path)? {
-        return Ok(standing);
+        return Ok(recovery_state);
     }
     let content = files::read_if_readable(disk, &path)?.unwrap_or_default();
     if !boot.is_empty() && decode(&content) == Some(boot) {
-        return Ok(standing);
+        return Ok(recovery_state);
     }
-    let doubtful = standing.without_end();
-    if doubtful != standing {
+    let doubtful = recovery_state.without_end();
+    if doubtful != recovery_state {
         tracing::warn!(
-            dir = %dir.display(), ?standing,
+            dir = %dir.display(), ?recovery_state,
             "the machine has rebooted, and entries had been acknowledged before they were \
              synced: the end of this member's log may be missing"
         );

@@ -7,8 +7,8 @@ use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::identity::Identity;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::{Segment, TRAILER_BYTES};
-use crate::files::standing::Standing;
 use crate::open::inventory::Inventory;
 use crate::options::LogOptions;
 
@@ -42,7 +42,7 @@ pub(super) fn create<D: Disk>(
             return Err(foreign("it holds a vote"));
         }
     }
-    Standing::New.store(disk, dir)?;
+    RecoveryState::New.store(disk, dir)?;
     HardStateFile::create(disk, dir)?;
     Segment::create(disk, dir, 0, options.segment_bytes)?;
     let identity = Identity::of(options);
@@ -115,9 +115,9 @@ mod tests {
             let log = Log::open(disk.clone(), Path::new("/log"), options).unwrap();
             (log.initial_state().unwrap().conf_state.voters, log)
         };
-        open(&[1]).1.set_standing(Standing::Lost).unwrap();
+        open(&[1]).1.set_recovery_state(RecoveryState::Lost).unwrap();
         let (voters, mut log) = open(&[1, 2, 3]);
-        assert_eq!((voters, log.standing()), (vec![1, 2, 3], Standing::Lost));
+        assert_eq!((voters, log.recovery_state()), (vec![1, 2, 3], RecoveryState::Lost));
         log.append(&[Entry { index: 1, term: 1, ..Entry::default() }]).unwrap();
         log.begin_sync().wait().unwrap();
         drop(log);

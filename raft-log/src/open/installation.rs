@@ -12,9 +12,9 @@ use crate::error::LogError;
 use crate::files;
 use crate::files::hard_state::HardStateFile;
 use crate::files::marker::{complete_install, decode_marker};
+use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::Segment;
 use crate::files::snapshot::{SnapshotStore, boundary_of};
-use crate::files::standing::Standing;
 use crate::types::Position;
 
 /// An interrupted snapshot installation.
@@ -54,21 +54,21 @@ pub(crate) fn begun<D: Disk>(
     ))
 }
 
-/// Downgrades the recovery stage when the install marker is unreadable and the newest snapshot is assumed. If a newer
+/// Downgrades the recovery state when the install marker is unreadable and the newest snapshot is assumed. If a newer
 /// snapshot existed, the member loses acknowledged entries, so it must hear from all peers before voting.
 pub(crate) fn without_marker<D: Disk>(
     disk: &D,
     dir: &Path,
-    standing: Standing,
+    recovery_state: RecoveryState,
     position: Position,
-) -> Result<Standing, LogError> {
-    let standing = standing.without_votes();
+) -> Result<RecoveryState, LogError> {
+    let recovery_state = recovery_state.without_votes();
     tracing::error!(
-        file = %dir.join(files::INSTALL).display(), %position, ?standing,
+        file = %dir.join(files::INSTALL).display(), %position, ?recovery_state,
         "the snapshot install marker is damaged; installing the newest snapshot"
     );
-    standing.store(disk, dir)?;
-    Ok(standing)
+    recovery_state.store(disk, dir)?;
+    Ok(recovery_state)
 }
 
 /// Completes a snapshot installation. Returns false if the snapshot is unreadable.

@@ -19,10 +19,10 @@ use crate::disk::Disk;
 use crate::error::{IoContext, LogError};
 use crate::files::identity::Identity;
 use crate::files::members::MembersFile;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::reserve::with_reserve;
 use crate::files::segment::Segment;
 use crate::files::snapshot::SnapshotStore;
-use crate::files::standing::Standing;
 use crate::files::{self, noted};
 use crate::memory::Shared;
 use crate::open::create::{create, is_discarded, is_unused};
@@ -100,9 +100,10 @@ pub(crate) fn open_locked<D: Disk>(
         }
         None => create(disk, dir, options)?,
     };
-    let (mut hard_state, mut standing) = promises::load(disk, dir, &options.boot)?;
+    let (mut hard_state, mut recovery_state) = promises::load(disk, dir, &options.boot)?;
     let membership = MembersFile::new(disk.clone(), dir).read()?;
-    let takes_no_part = matches!(standing, Standing::New | Standing::Lost) && membership.is_none();
+    let takes_no_part =
+        matches!(recovery_state, RecoveryState::New | RecoveryState::Lost) && membership.is_none();
     if identity.voters != options.voters
         && takes_no_part
         && hard_state.durable().term == 0
@@ -119,21 +120,27 @@ pub(crate) fn open_locked<D: Disk>(
     };
     if let Some(begun) = installation::begun(disk, dir, hard_state.durable().commit)? {
         if !begun.is_stated {
-            standing = installation::without_marker(disk, dir, standing, begun.position)?;
+            recovery_state =
+                installation::without_marker(disk, dir, recovery_state, begun.position)?;
         }
         if !installation::finish(disk, dir, options.segment_bytes, &begun, &mut hard_state)? {
             return headless(begun.position);
         }
     }
     let mut inventory = Inventory::of(disk, dir)?;
-    if standing == Standing::Lost && is_discarded(disk, dir, options, &inventory)? {
+    if recovery_state == RecoveryState::Lost && is_discarded(disk, dir, options, &inventory)? {
         files::remove_durably(disk, dir, &files::segment_path(dir, 0))?;
         drop(Segment::create(disk, dir, 0, options.segment_bytes)?);
         inventory.segments.insert(0);
     }
     if !alone {
-        standing =
-            short_segments::extend(disk, dir, options.segment_bytes, &mut inventory, standing)?;
+        recovery_state = short_segments::extend(
+            disk,
+            dir,
+            options.segment_bytes,
+            &mut inventory,
+            recovery_state,
+        )?;
     }
     let commit = LogIndex(hard_state.durable().commit);
     let mut recovery = Recovery::new(disk, dir, options, inventory, commit, identity.voters);
@@ -147,10 +154,10 @@ pub(crate) fn open_locked<D: Disk>(
         #[cfg(madsim)]
         TailStatus::Unknown(_) if options.cuts_unreadable_tail => {}
         TailStatus::Unknown(end) => {
-            standing = promises::without_end(disk, dir, standing, &table, &end, alone)?;
+            recovery_state = promises::without_end(disk, dir, recovery_state, &table, &end, alone)?;
         }
         TailStatus::Doubtful(end) => {
-            standing = promises::with_doubtful_end(disk, dir, standing, &end, alone)?;
+            recovery_state = promises::with_doubtful_end(disk, dir, recovery_state, &end, alone)?;
         }
         TailStatus::Missing(Missing { path, reason, durable_to }) => {
             let survey = recovery.survey(&table)?;
@@ -180,7 +187,7 @@ pub(crate) fn open_locked<D: Disk>(
     if let Some(noted) = &noted::load(disk, dir)? {
         shared.check_pages(noted);
     }
-    let log = Log::new(shared, standing, conf_state, options.boot.clone(), lock);
+    let log = Log::new(shared, recovery_state, conf_state, options.boot.clone(), lock);
     log.shared.request_preparation();
     Ok(Opened::Whole(log))
 }

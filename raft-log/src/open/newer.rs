@@ -10,8 +10,8 @@ use crate::error::{IoContext, LogError};
 use crate::files::format::Format;
 use crate::files::segment::{SYNC_MARKER_OFFSETS, TRAILER_BYTES};
 use crate::files::{
-    self, FileKind, hard_state, high_water, history, identity, marker, members, sealed_text,
-    segment, snapshot, standing, unsynced,
+    self, FileKind, hard_state, high_water, history, identity, marker, members, recovery_state,
+    sealed_text, segment, snapshot, unsynced,
 };
 
 /// Rejects a directory that a newer release wrote. Entry versions are checked later, when entries are read.
@@ -41,7 +41,7 @@ fn in_named<D: Disk>(disk: &D, path: &Path, name: &str) -> Result<Option<u32>, L
         files::HISTORY => history::TITLE,
         files::IDENTITY => identity::TITLE,
         files::MEMBERS => members::TITLE,
-        files::STANDING => standing::TITLE,
+        files::RECOVERY_STATE => recovery_state::TITLE,
         files::UNSYNCED => unsynced::TITLE,
         _ => return Ok(None),
     };

@@ -8,37 +8,37 @@ use std::path::Path;
 use crate::disk::Disk;
 use crate::error::LogError;
 use crate::files::hard_state::HardStateFile;
-use crate::files::standing::Standing;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::unsynced;
 use crate::memory::table::Table;
 use crate::open::recovery::ChainEnd;
 
-/// Loads the hard state and the recovery stage. If the hard state is unreadable, the member continues without it, but
+/// Loads the hard state and the recovery state. If the hard state is unreadable, the member continues without it, but
 /// may vote only after learning from its peers what it may have voted for and acknowledged.
 pub(super) fn load<D: Disk>(
     disk: &D,
     dir: &Path,
     boot: &str,
-) -> Result<(HardStateFile<D::File>, Standing), LogError> {
-    let standing = unsynced::judge(disk, dir, Standing::load(disk, dir)?, boot)?;
+) -> Result<(HardStateFile<D::File>, RecoveryState), LogError> {
+    let recovery_state = unsynced::judge(disk, dir, RecoveryState::load(disk, dir)?, boot)?;
     let found = HardStateFile::open(disk, dir)?;
     let found = match found {
-        Some(hard_state) if !hard_state.lacks_a_slot() => return Ok((hard_state, standing)),
+        Some(hard_state) if !hard_state.lacks_a_slot() => return Ok((hard_state, recovery_state)),
         found => found,
     };
-    let standing = standing.without_votes();
+    let recovery_state = recovery_state.without_votes();
     tracing::error!(
-        dir = %dir.display(), ?standing,
+        dir = %dir.display(), ?recovery_state,
         "the hard state is damaged: the votes that this member gave are lost"
     );
-    standing.store(disk, dir)?;
+    recovery_state.store(disk, dir)?;
     match found {
         // The surviving slot may be the older one, but its values were valid once.
         Some(mut hard_state) => {
             hard_state.renew_lost_slot()?;
-            Ok((hard_state, standing))
+            Ok((hard_state, recovery_state))
         }
-        None => Ok((HardStateFile::create(disk, dir)?, standing)),
+        None => Ok((HardStateFile::create(disk, dir)?, recovery_state)),
     }
 }
 
@@ -47,23 +47,23 @@ pub(super) fn load<D: Disk>(
 pub(super) fn without_end<D: Disk>(
     disk: &D,
     dir: &Path,
-    standing: Standing,
+    recovery_state: RecoveryState,
     table: &Table<D>,
     end: &ChainEnd,
     alone: bool,
-) -> Result<Standing, LogError> {
+) -> Result<RecoveryState, LogError> {
     let position = table.end.position.0;
     if alone {
         let reason = "the disk cannot read the end of the log, and no other member has it";
         return Err(LogError::corrupt(&end.path, position, reason));
     }
-    let standing = standing.without_votes();
+    let recovery_state = recovery_state.without_votes();
     tracing::error!(
-        file = %end.path.display(), position, ?standing,
+        file = %end.path.display(), position, ?recovery_state,
         "the disk cannot read the end of the log: what this member acknowledged last may be lost"
     );
-    standing.store(disk, dir)?;
-    Ok(standing)
+    recovery_state.store(disk, dir)?;
+    Ok(recovery_state)
 }
 
 /// Handles intact entries after an invalid one. They are truncated like a torn write, but may have been acknowledged,
@@ -71,19 +71,19 @@ pub(super) fn without_end<D: Disk>(
 pub(super) fn with_doubtful_end<D: Disk>(
     disk: &D,
     dir: &Path,
-    standing: Standing,
+    recovery_state: RecoveryState,
     end: &ChainEnd,
     alone: bool,
-) -> Result<Standing, LogError> {
+) -> Result<RecoveryState, LogError> {
     tracing::warn!(
         file = %end.path.display(),
         "truncating an invalid entry and the intact entries after it. Unless the machine lost power, the disk is \
          damaged, and acknowledged messages that no other member has are lost"
     );
     // A recovering member keeps its bound. If it became lost, a second power cut could stop the group for good.
-    if alone || standing != Standing::Voter {
-        return Ok(standing);
+    if alone || recovery_state != RecoveryState::Voter {
+        return Ok(recovery_state);
     }
-    Standing::Doubtful.store(disk, dir)?;
-    Ok(Standing::Doubtful)
+    RecoveryState::Doubtful.store(disk, dir)?;
+    Ok(RecoveryState::Doubtful)
 }

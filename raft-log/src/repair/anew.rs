@@ -11,7 +11,7 @@ use std::path::Path;
 use crate::disk::Disk;
 use crate::error::{IoContext, LogError};
 use crate::files::hard_state::{HardStateFile, HardStateValue};
-use crate::files::standing::Standing;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::{self, FileKind};
 
 /// Removes the log in `dir`. Recovery then creates an empty log and removes the leftovers. Every step is idempotent.
@@ -20,7 +20,7 @@ pub(crate) fn discard_log<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError>
         dir = %dir.display(),
         "discarding this member's log; the member rejoins once it has caught up with the leader"
     );
-    Standing::Lost.store(disk, dir)?;
+    RecoveryState::Lost.store(disk, dir)?;
     if let Some(mut file) = HardStateFile::open(disk, dir)? {
         // Reset the commit index, which would imply that the removed entries must exist.
         let value = HardStateValue { commit: 0, ..file.durable() };

@@ -3,7 +3,7 @@
 //! The local log continues after the corruption. All members' snapshots at a boundary are identical, and the next entry
 //! stores the chain checksum of the whole preceding log. If the local entry there matches the snapshot's checksum, the
 //! snapshot covers everything that is dropped. Later entries were acknowledged and are kept. The result equals a
-//! compaction, so term, vote and recovery stage are unchanged.
+//! compaction, so term, vote and recovery state are unchanged.
 //!
 //! Invariants:
 //! - The snapshot is durable before the first file is removed, and is the log's first snapshot from then on. Segments

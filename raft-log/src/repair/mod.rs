@@ -20,8 +20,8 @@ use crate::disk::{Disk, Lane};
 use crate::error::{IoContext, LogError};
 use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::pages::PagePatch;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::{Segment, SyncMarker};
-use crate::files::standing::Standing;
 use crate::files::{self, FileKind};
 use crate::open::damage::{DamagedLog, read_entry};
 use crate::open::{self, Opened};
@@ -164,13 +164,13 @@ impl<D: Disk> DamagedLog<D> {
         }
         if patchwork.lost_behind && !supersedes {
             // Possibly acknowledged entries become zeros here, and recovery would truncate them as a torn tail.
-            let standing = Standing::load(&self.disk, &self.dir)?.without_votes();
+            let recovery_state = RecoveryState::load(&self.disk, &self.dir)?.without_votes();
             tracing::error!(
-                file = %segment.path.display(), position = segment.start + offset, ?standing,
+                file = %segment.path.display(), position = segment.start + offset, ?recovery_state,
                 "the disk cannot read what follows in the log: what this member acknowledged last \
                  may be lost"
             );
-            standing.store(&self.disk, &self.dir)?;
+            recovery_state.store(&self.disk, &self.dir)?;
         }
         patchwork.write(segment)?;
         segment.sync()
@@ -182,7 +182,7 @@ impl<D: Disk> DamagedLog<D> {
     /// # Errors
     /// When disk I/O fails.
     pub fn is_lost(&self) -> Result<bool, LogError> {
-        Ok(Standing::load(&self.disk, &self.dir)? == Standing::Lost)
+        Ok(RecoveryState::load(&self.disk, &self.dir)? == RecoveryState::Lost)
     }
 
     /// Discards the log, marks the member as lost, and opens an empty log. Call only if every peer has committed all

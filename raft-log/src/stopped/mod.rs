@@ -20,9 +20,9 @@ use crate::entry::{EntryKind, StoredEntry};
 use crate::error::{IoContext, LogError};
 use crate::files::history::HistoryRecord;
 use crate::files::members::GroupMembers;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::{SyncMarker, TRAILER_BYTES};
 use crate::files::snapshot::BoundarySnapshot;
-use crate::files::standing::Standing;
 use crate::files::{self, FileKind};
 use crate::options::SEGMENT_BYTES_MIN;
 use crate::released::Membership;
@@ -111,8 +111,8 @@ pub struct Overview {
     pub members: Option<Membership>,
     /// The `history` file. None while the history has no id, or if the file is damaged.
     pub history: Option<HistoryRecord>,
-    /// The stored recovery stage, or the one that startup would assign if the stage or the hard state is corrupt.
-    pub standing: Standing,
+    /// The stored recovery state, or the one that startup would assign if the state or the hard state is corrupt.
+    pub standing: RecoveryState,
     /// The hard state. `None` if no slot is valid.
     pub hard_state: Option<StoredHardState>,
     /// Whether the member acknowledged entries before syncing them and did not shut down cleanly.
@@ -235,7 +235,7 @@ impl<D: Disk> StoppedLog<D> {
             group_members: small.members.clone(),
             members: small.members.clone().map(Membership::from),
             history: small.history.clone(),
-            standing: small.standing,
+            standing: small.recovery_state,
             hard_state: small.hard_state,
             is_unsynced: small.is_unsynced,
             start: walk.before_next(),

@@ -1,4 +1,4 @@
-//! The metadata files of a stopped log: identity, members, history, recovery stage, hard state and install marker.
+//! The metadata files of a stopped log: identity, members, history, recovery state, hard state and install marker.
 //!
 //! Invariant: an invalid file is reported as a flaw, but a file in a newer format is an error.
 
@@ -10,7 +10,7 @@ use crate::error::{IoContext, LogError};
 use crate::files::history::{self, HistoryRecord};
 use crate::files::identity::{self, Identity};
 use crate::files::members::{self, GroupMembers};
-use crate::files::standing::{self, Standing};
+use crate::files::recovery_state::{self, RecoveryState};
 use crate::files::{self, hard_state, marker, sealed_text};
 use crate::types::{LogIndex, Term};
 
@@ -19,7 +19,7 @@ pub(super) struct SmallFiles {
     pub(super) identity: Option<LogIdentity>,
     pub(super) members: Option<GroupMembers>,
     pub(super) history: Option<HistoryRecord>,
-    pub(super) standing: Standing,
+    pub(super) recovery_state: RecoveryState,
     pub(super) hard_state: Option<StoredHardState>,
     pub(super) is_unsynced: bool,
     /// The position of a snapshot whose installation was interrupted.
@@ -50,10 +50,14 @@ impl SmallFiles {
         let members = reader.text(files::MEMBERS, members::TITLE, decode)?;
         let decode = |text: &str| HistoryRecord::decode(text.as_bytes());
         let history = reader.text(files::HISTORY, history::TITLE, decode)?;
-        let standing = match reader.text(files::STANDING, standing::TITLE, Standing::decode)? {
-            Some(standing) => standing,
-            None if has(files::STANDING)? => Standing::Lost,
-            None => Standing::Voter,
+        let recovery_state = match reader.text(
+            files::RECOVERY_STATE,
+            recovery_state::TITLE,
+            RecoveryState::decode,
+        )? {
+            Some(recovery_state) => recovery_state,
+            None if has(files::RECOVERY_STATE)? => RecoveryState::Lost,
+            None => RecoveryState::Voter,
         };
         let hard_state = reader.hard_state()?;
         let installed = reader.installed()?;
@@ -66,7 +70,11 @@ impl SmallFiles {
             identity,
             members,
             history,
-            standing: if hard_state.is_some() { standing } else { standing.without_votes() },
+            recovery_state: if hard_state.is_some() {
+                recovery_state
+            } else {
+                recovery_state.without_votes()
+            },
             hard_state,
             is_unsynced: has(files::UNSYNCED)?,
             installed,

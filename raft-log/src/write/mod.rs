@@ -27,9 +27,9 @@ use crate::files::hard_state::HardStateValue;
 use crate::files::heard::Claim;
 use crate::files::history::HistoryFile;
 use crate::files::members::MembersFile;
+use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::{Segment, SyncMarker};
 use crate::files::snapshot::SnapshotStore;
-use crate::files::standing::Standing;
 use crate::files::unsynced;
 use crate::memory::Shared;
 use crate::memory::wanted::PendingReads;
@@ -50,7 +50,7 @@ pub struct Log<D: Disk> {
     pub(crate) snapshots: SnapshotStore<D>,
     pub(crate) hard_state: HardStateValue,
     hard_state_staged: bool,
-    standing: Standing,
+    recovery_state: RecoveryState,
     boot: String,
     pub(crate) conf_state: ConfState,
     pub(crate) epoch: u64,
@@ -68,7 +68,7 @@ impl<D: Disk> Log<D> {
     /// The log of a member whose directory was opened.
     pub(crate) fn new(
         shared: Arc<Shared<D>>,
-        standing: Standing,
+        recovery_state: RecoveryState,
         conf_state: ConfState,
         boot: String,
         lock: Arc<D::Lock>,
@@ -95,7 +95,7 @@ impl<D: Disk> Log<D> {
             active,
             hard_state,
             hard_state_staged: true,
-            standing,
+            recovery_state,
             boot,
             conf_state,
             epoch: 0,
@@ -180,23 +180,23 @@ impl<D: Disk> Log<D> {
         self.hard_state_staged = true;
     }
 
-    /// Returns the recovery stage: whether the directory still holds all of the member's votes and acknowledged
+    /// Returns the recovery state: whether the directory still holds all of the member's votes and acknowledged
     /// entries.
-    pub fn standing(&self) -> Standing {
-        self.standing
+    pub fn recovery_state(&self) -> RecoveryState {
+        self.recovery_state
     }
 
-    /// Sets the recovery stage; durable on return. Entries and hard state that justify a later stage must be durable
+    /// Sets the recovery state; durable on return. Entries and hard state that justify a later state must be durable
     /// first.
     ///
     /// # Errors
     /// When disk I/O fails. All errors are fatal, except `NoSpace` in a log that keeps a reserve.
-    pub fn set_standing(&mut self, standing: Standing) -> Result<(), LogError> {
+    pub fn set_recovery_state(&mut self, recovery_state: RecoveryState) -> Result<(), LogError> {
         self.shared.check_writable()?;
         let shared = &self.shared;
-        let stored = shared.write_with_reserve(|| standing.store(&shared.disk, &shared.dir));
+        let stored = shared.write_with_reserve(|| recovery_state.store(&shared.disk, &shared.dir));
         shared.latch_unless_recoverable(stored)?;
-        self.standing = standing;
+        self.recovery_state = recovery_state;
         Ok(())
     }
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use raft::eraftpb::Entry;
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{
-    Directories, Disk, Log, LogError, LogIndex, Opened, Patched, Position, SEGMENT_BYTES_MIN,
-    SpreadDisk, Standing,
+    Directories, Disk, Log, LogError, LogIndex, Opened, Patched, Position, RecoveryState,
+    SEGMENT_BYTES_MIN, SpreadDisk,
 };
 
 use crate::support::{ENTRIES, entry, fill, now, options};
@@ -152,7 +152,7 @@ fn a_replaced_disk_is_refilled_from_a_peer_and_the_member_flagged_for_recovery()
     fill(&mut peer);
     for dir in ["/a", "/b", "/c"] {
         let disk = filled();
-        open(&disk, &three()).unwrap().set_standing(Standing::Voter).unwrap();
+        open(&disk, &three()).unwrap().set_recovery_state(RecoveryState::Voter).unwrap();
         destroy(&disk, dir);
         let replace =
             |disk: &SimDisk| three().replace(disk, &options("n0"), &[dir.into()]).map(drop);
@@ -175,8 +175,8 @@ fn a_replaced_disk_is_refilled_from_a_peer_and_the_member_flagged_for_recovery()
             }
             let Ok(Opened::Whole(log)) = opened else { panic!("{dir} is not repaired") };
             assert_eq!(
-                (log.first_position(), log.standing()),
-                (Position(0), Standing::Lost),
+                (log.first_position(), log.recovery_state()),
+                (Position(0), RecoveryState::Lost),
                 "{dir}"
             );
             assert_has(&log, ENTRIES);

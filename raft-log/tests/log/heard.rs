@@ -4,7 +4,7 @@ use std::path::Path;
 
 use raft::eraftpb::{Entry, HardState};
 use raft_log::fault::{Loss, SimDisk};
-use raft_log::{Claim, Heard, HeardOf, Log, Standing};
+use raft_log::{Claim, Heard, HeardOf, Log, RecoveryState};
 
 use crate::support::empty::open;
 
@@ -77,7 +77,7 @@ fn the_term_and_index_reported_to_peers_never_regress_after_a_crash() {
         for loss in [Loss::All, Loss::Torn(call), Loss::Torn(call + 1000)] {
             let disk = SimDisk::new();
             let mut log = open(&disk);
-            log.set_standing(Standing::Voter).unwrap();
+            log.set_recovery_state(RecoveryState::Voter).unwrap();
             disk.power_off_at_call(call);
             let mut told = Claim::default();
             for step in 0..=6 {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use raft_log::fault::{Loss, SimDisk};
-use raft_log::{Disk as _, DiskFile as _, SEGMENT_BYTES_MIN, Standing};
+use raft_log::{Disk as _, DiskFile as _, RecoveryState, SEGMENT_BYTES_MIN};
 
 use crate::support::entry;
 use crate::support::hurt::{examine, filled, log_bytes, open, place, repair_from, segment};
@@ -11,7 +11,7 @@ use crate::support::now;
 
 fn voter(member: &str) -> SimDisk {
     let disk = filled(member);
-    open(&disk, member).set_standing(Standing::Voter).unwrap();
+    open(&disk, member).set_recovery_state(RecoveryState::Voter).unwrap();
     disk
 }
 
@@ -42,10 +42,10 @@ fn after_each_power_cut(disk: &SimDisk, check: impl Fn(&SimDisk)) {
 
 #[test]
 fn intact_entries_after_a_flipped_bit_are_truncated_only_once_the_member_is_doubtful() {
-    for (flipped, standing) in [(2, Standing::Doubtful), (3, Standing::Voter)] {
+    for (flipped, recovery_state) in [(2, RecoveryState::Doubtful), (3, RecoveryState::Voter)] {
         let disk = SimDisk::new();
         let mut log = open(&disk, "n0");
-        log.set_standing(Standing::Voter).unwrap();
+        log.set_recovery_state(RecoveryState::Voter).unwrap();
         log.append(&[1, 2, 3].map(entry)).unwrap();
         now(log.begin_sync()).unwrap();
         let disk = disk.medium();
@@ -53,7 +53,7 @@ fn intact_entries_after_a_flipped_bit_are_truncated_only_once_the_member_is_doub
         assert!(disk.flip_bit(&path, offset + 20, 0));
         after_each_power_cut(&disk, |disk| {
             let log = open(disk, "n0");
-            assert_eq!((log.last_index().0, log.standing()), (flipped - 1, standing));
+            assert_eq!((log.last_index().0, log.recovery_state()), (flipped - 1, recovery_state));
         });
     }
 }
@@ -67,7 +67,7 @@ fn a_segment_that_lost_its_end_is_repaired_from_a_peer() {
         truncate(&disk, &segment(0), bytes);
         after_each_power_cut(&disk, |disk| {
             repair_from(disk, &peer, peer.last_index().0).unwrap();
-            assert_eq!(open(disk, "n0").standing(), Standing::Voter);
+            assert_eq!(open(disk, "n0").recovery_state(), RecoveryState::Voter);
             assert!(log_bytes(disk) == log_bytes(&whole));
         });
     }
@@ -82,6 +82,6 @@ fn a_member_whose_last_segment_lost_its_end_counts_as_lost() {
     let peer = open(&filled("n2"), "n2");
     after_each_power_cut(&disk, |disk| {
         repair_from(disk, &peer, last).unwrap();
-        assert_eq!(open(disk, "n0").standing(), Standing::Lost);
+        assert_eq!(open(disk, "n0").recovery_state(), RecoveryState::Lost);
     });
 }

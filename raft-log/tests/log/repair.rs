@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, Snapshot};
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{
     BoundarySnapshot, DamageEnd, Disk, DiskFile, Log, LogError, LogIndex, Opened, PatchRefused,
-    Position, SEGMENT_BYTES_MIN, Standing,
+    Position, RecoveryState, SEGMENT_BYTES_MIN,
 };
 
 use crate::support::hurt::*;
@@ -194,7 +194,7 @@ fn discarding_a_corrupt_log_keeps_term_and_vote_across_power_loss() {
                     whole
                 }
             };
-            assert_eq!(whole.standing(), Standing::Lost, "{case}");
+            assert_eq!(whole.recovery_state(), RecoveryState::Lost, "{case}");
             let state = whole.initial_state().unwrap().hard_state;
             assert_eq!((state.term, state.vote, state.commit), (term, vote, 0), "{case}");
             if done {
@@ -218,7 +218,7 @@ fn snapshot_at(log: &Log<SimDisk>, nth: u64) -> Bytes {
 fn filled_from(nth: u64) -> SimDisk {
     let disk = filled("n0");
     let mut log = open(&disk, "n0");
-    log.set_standing(Standing::Voter).unwrap();
+    log.set_recovery_state(RecoveryState::Voter).unwrap();
     snapshot_at(&log, 1);
     log.compact_to(Position(nth * SEGMENT_BYTES_MIN)).unwrap();
     snapshot_at(&log, 2);
@@ -265,7 +265,7 @@ fn restarting_a_corrupt_log_from_a_later_snapshot_survives_power_loss() {
                     whole
                 }
             };
-            assert_eq!(whole.standing(), Standing::Voter, "{case}");
+            assert_eq!(whole.recovery_state(), RecoveryState::Voter, "{case}");
             assert_eq!((whole.first_position(), whole.last_index().0), (start, ENTRIES), "{case}");
             let state = whole.initial_state().unwrap().hard_state;
             let promised = (entry(ENTRIES).term, 1, ENTRIES);
@@ -435,7 +435,7 @@ fn an_interrupted_snapshot_install_completes_even_if_its_marker_file_is_unreadab
         hurt(&disk);
         for _ in 0..2 {
             let log = open(&disk, "n0");
-            assert_eq!(log.standing(), Standing::Lost, "call {call}");
+            assert_eq!(log.recovery_state(), RecoveryState::Lost, "call {call}");
             assert_eq!((log.first_position(), log.last_index().0), (start, index), "call {call}");
             let state = log.initial_state().unwrap().hard_state;
             assert_eq!((state.term, state.vote, state.commit), (term, 0, index), "call {call}");
@@ -454,7 +454,7 @@ fn resuming_a_snapshot_install_with_an_unreadable_marker_file_rejects_a_stale_sn
     let Opened::Headless(log) = examine(&disk).unwrap() else { panic!("its snapshot is lost") };
     assert_eq!(log.position(), Position(5 * SEGMENT_BYTES_MIN));
     let Opened::Whole(whole) = log.put(donated().data).unwrap() else { panic!("it was given") };
-    assert_eq!(whole.standing(), Standing::Lost);
+    assert_eq!(whole.recovery_state(), RecoveryState::Lost);
     drop((log, whole));
 
     // A snapshot older than the commit index cannot be the one that was being installed.

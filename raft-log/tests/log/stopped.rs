@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{
-    Depth, Disk, Found, Log, LogIndex, Opened, Overview, SEGMENT_BYTES_MIN, Standing, StoppedLog,
+    Depth, Disk, Found, Log, LogIndex, Opened, Overview, RecoveryState, SEGMENT_BYTES_MIN,
+    StoppedLog,
 };
 
 use crate::support::{ENTRIES, entry, fill, options};
@@ -60,7 +61,7 @@ fn offline_inspection_of_an_intact_log_finds_every_entry_and_no_corruption() {
         let shown = overview(&disk, depth);
         assert!(shown.is_whole && !shown.is_torn && shown.flaws.is_empty(), "{shown:?}");
         assert_eq!(shown.identity.unwrap().member, "n0");
-        assert_eq!(shown.standing, Standing::New);
+        assert_eq!(shown.standing, RecoveryState::New);
         assert_eq!(shown.hard_state.unwrap().commit, LogIndex(ENTRIES));
         assert_eq!((shown.end.index.0, shown.end.term.0), (ENTRIES, entry(ENTRIES).term));
         assert_eq!(shown.last_payload.unwrap().payload, entry(ENTRIES).data);

@@ -8,8 +8,8 @@ use raft::eraftpb::{Entry, HardState};
 use raft::{Storage as _, StorageError};
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{
-    Disk, HeadlessLog, Log, LogError, LogIndex, LogOptions, Opened, Position, SEGMENT_BYTES_MIN,
-    Standing,
+    Disk, HeadlessLog, Log, LogError, LogIndex, LogOptions, Opened, Position, RecoveryState,
+    SEGMENT_BYTES_MIN,
 };
 
 const DIR: &str = "/log";
@@ -49,7 +49,7 @@ fn append(log: &mut Log<SimDisk>, from: u64, to: u64) {
 fn filled(voters: u64) -> SimDisk {
     let disk = SimDisk::new();
     let mut log = try_open(&disk, voters).unwrap();
-    log.set_standing(Standing::Voter).unwrap();
+    log.set_recovery_state(RecoveryState::Voter).unwrap();
     append(&mut log, 1, WITNESSED);
     let vote = |term, vote| HardState { term, vote, commit: WITNESSED, ..HardState::default() };
     for (term, to) in [(3, 1), (4, 2), (5, 3)] {
@@ -80,7 +80,7 @@ fn truncating_an_unreadable_tail_flags_the_member_for_recovery() {
         let offset = offset_of(&disk, index) + at;
         assert!(disk.lose_page(&first_segment(), offset));
         let mut log = open(&disk);
-        assert_eq!(log.standing(), Standing::Lost, "entry {index}");
+        assert_eq!(log.recovery_state(), RecoveryState::Lost, "entry {index}");
         let last = log.last_index().0;
         assert!((WITNESSED..SYNCED).contains(&last), "what can be read stays: {last}");
         assert!(!disk.has_lost_pages(&first_segment()));
@@ -88,7 +88,7 @@ fn truncating_an_unreadable_tail_flags_the_member_for_recovery() {
         drop(log);
         disk.restart(Loss::All);
         let log = open(&disk);
-        assert_eq!((log.last_index().0, log.standing()), (SYNCED, Standing::Lost));
+        assert_eq!((log.last_index().0, log.recovery_state()), (SYNCED, RecoveryState::Lost));
     }
 }
 
@@ -97,7 +97,7 @@ fn corruption_is_not_mistaken_for_a_torn_write_if_the_sync_marker_is_unreadable(
     let disk = filled(3);
     assert!(disk.flip_bit(&first_segment(), offset_of(&disk, SYNCED - 3) + 60, 0));
     assert!(disk.lose_page(&first_segment(), options(3).segment_bytes));
-    assert_eq!(open(&disk).standing(), Standing::Lost);
+    assert_eq!(open(&disk).recovery_state(), RecoveryState::Lost);
 }
 
 #[test]
@@ -116,7 +116,10 @@ fn power_loss_while_truncating_an_unreadable_tail_does_not_hide_the_data_loss() 
         disk.restart(Loss::Torn(nth));
         let log = open(&disk);
         let whole = log.last_index().0 == SYNCED;
-        assert!(whole || log.standing() == Standing::Lost, "power lost during call {nth}");
+        assert!(
+            whole || log.recovery_state() == RecoveryState::Lost,
+            "power lost during call {nth}"
+        );
     }
 }
 
@@ -138,7 +141,7 @@ fn an_unreadable_page_past_the_log_end_is_harmless() {
     let tail = open(&disk).tail().0;
     assert!(disk.lose_page(&first_segment(), tail + 2 * 4096));
     let mut log = open(&disk);
-    assert_eq!((log.last_index().0, log.standing()), (SYNCED, Standing::Voter));
+    assert_eq!((log.last_index().0, log.recovery_state()), (SYNCED, RecoveryState::Voter));
     append(&mut log, SYNCED + 1, SYNCED + 9);
     assert!(!disk.has_lost_pages(&first_segment()));
 }
@@ -152,7 +155,7 @@ fn an_unreadable_hard_state_slot_flags_the_member_for_recovery() {
             assert!(disk.lose_page(&path, slot * 4096));
         }
         let mut log = open(&disk);
-        assert_eq!(log.standing(), Standing::Lost, "slots {slots:?}");
+        assert_eq!(log.recovery_state(), RecoveryState::Lost, "slots {slots:?}");
         let term = log.initial_state().unwrap().hard_state.term;
         assert_eq!(term >= 4, known, "the other slot is a bound: {term}");
         assert!(!disk.has_lost_pages(&path));
@@ -168,13 +171,13 @@ fn an_unreadable_hard_state_slot_flags_the_member_for_recovery() {
 
 #[test]
 fn the_log_opens_despite_an_unreadable_index_trailer_or_boot_id_file() {
-    let derived: [(&str, Standing); 3] = [
-        ("index", Standing::Voter),
-        ("trailer", Standing::Voter),
+    let derived: [(&str, RecoveryState); 3] = [
+        ("index", RecoveryState::Voter),
+        ("trailer", RecoveryState::Voter),
         // With a different or unknown boot id, the log's tail may be missing.
-        ("unsynced", Standing::Doubtful),
+        ("unsynced", RecoveryState::Doubtful),
     ];
-    for (what, standing) in derived {
+    for (what, recovery_state) in derived {
         let disk = filled(3);
         let mut log = open(&disk);
         append(&mut log, SYNCED + 1, 99);
@@ -192,7 +195,7 @@ fn the_log_opens_despite_an_unreadable_index_trailer_or_boot_id_file() {
         };
         assert!(disk.lose_page(&path, offset), "{what}");
         let log = open(&disk);
-        assert_eq!((log.last_index().0, log.standing()), (100, standing), "{what}");
+        assert_eq!((log.last_index().0, log.recovery_state()), (100, recovery_state), "{what}");
         if what != "unsynced" {
             assert!(!disk.has_lost_pages(&path), "{what} is made again");
         }
@@ -202,9 +205,9 @@ fn the_log_opens_despite_an_unreadable_index_trailer_or_boot_id_file() {
 #[test]
 fn an_unreadable_recovery_stage_file_is_treated_as_data_loss() {
     let disk = filled(3);
-    open(&disk).set_standing(Standing::Doubtful).unwrap();
+    open(&disk).set_recovery_state(RecoveryState::Doubtful).unwrap();
     assert!(disk.lose_page(&file("standing"), 0));
-    assert_eq!(open(&disk).standing(), Standing::Lost);
+    assert_eq!(open(&disk).recovery_state(), RecoveryState::Lost);
 }
 
 #[test]
@@ -286,7 +289,7 @@ fn an_unreadable_base_snapshot_is_replaced_by_a_matching_one_from_a_peer() {
     }
     assert_eq!(disk.contents(), before, "nothing was changed");
     let Opened::Whole(whole) = log.put(given.clone()).unwrap() else { panic!("it is not whole") };
-    assert_eq!((whole.last_index().0, whole.standing()), (3 * SYNCED, Standing::Voter));
+    assert_eq!((whole.last_index().0, whole.recovery_state()), (3 * SYNCED, RecoveryState::Voter));
     let snapshot = whole.snapshots().at(Position(SEGMENT_BYTES_MIN)).unwrap().unwrap();
     assert_eq!(snapshot.to_raft().data, given);
 }
@@ -310,7 +313,11 @@ fn discarding_a_log_with_an_unreadable_snapshot_survives_power_loss() {
         };
         let state = log.initial_state().unwrap().hard_state;
         assert_eq!((state.term, state.vote, state.commit), (5, 3, 0), "call {nth}");
-        assert_eq!((log.last_index().0, log.standing()), (0, Standing::Lost), "call {nth}");
+        assert_eq!(
+            (log.last_index().0, log.recovery_state()),
+            (0, RecoveryState::Lost),
+            "call {nth}"
+        );
         if done {
             assert!(nth > 20, "{nth} calls");
             return;

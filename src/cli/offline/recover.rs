@@ -170,12 +170,10 @@ async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
 
 fn table(members: &[Member]) -> String {
     let mut text = String::new();
-    let mut row = |[member, history, term, index, stored, standing]: [&str; 6]| {
+    let mut row = |[member, history, term, index, stored, log]: [&str; 6]| {
         // Writing to a string does not fail.
-        let _ = writeln!(
-            text,
-            "{member:<8} {history:<16} {term:>9} {index:>12}  {stored:<24} {standing}"
-        );
+        let _ =
+            writeln!(text, "{member:<8} {history:<16} {term:>9} {index:>12}  {stored:<24} {log}");
     };
     row(["#Member", "#History", "#LastTerm", "#LastIndex", "#LastStored", "#Log"]);
     for survivor in members {
@@ -184,14 +182,14 @@ fn table(members: &[Member]) -> String {
         let stored = survivor.last_stored_ms().map(jiff::Timestamp::from_millisecond);
         let stored =
             stored.and_then(Result::ok).map_or_else(|| "-".to_owned(), |at| at.to_string());
-        let standing = if survivor.is_whole() { "whole" } else { "was catching up" };
+        let log = if survivor.is_whole() { "whole" } else { "was catching up" };
         row([
             survivor.config.member_id(),
             &history,
             &term.to_string(),
             &index.to_string(),
             &stored,
-            standing,
+            log,
         ]);
     }
     text

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use raft::Storage as _;
 use raft::eraftpb::{Entry, HardState};
-use raft_log::{Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogIndex, Standing};
+use raft_log::{
+    Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogIndex, RecoveryState,
+};
 
 use super::options::{ReplicaOptions, StartError};
 use super::peers::{Roster, dial};
@@ -45,7 +47,7 @@ pub async fn begin<D: Disk>(
     log.begin_sync().await?;
     log.append(&[Entry { index, term, data: first_payload, ..Entry::default() }])?;
     log.begin_sync().await?;
-    log.set_standing(Standing::Voter)?;
+    log.set_recovery_state(RecoveryState::Voter)?;
     let mut members = GroupMembers::first(addresses.keys().copied().collect(), addresses);
     (members.version, members.voters) = (version, [options.member].into());
     Ok(log.members_file().write(&members)?)

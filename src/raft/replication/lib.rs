@@ -45,10 +45,10 @@ mod peers;
 mod queue;
 mod raft_task;
 mod recovery;
+mod recovery_state;
 mod released;
 mod repair;
 mod slog_bridge;
-mod standing;
 #[cfg(test)]
 mod tests;
 mod versions;

@@ -186,10 +186,10 @@ impl PeerEntry {
     }
 }
 
-/// A member's recovery stage on the wire; see the table in `docs/internals/lost-disk.md`.
+/// A member's recovery state on the wire; see the table in `docs/internals/lost-disk.md`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub(super) enum StandingKind {
+pub(super) enum RecoveryStateKind {
     /// The member's directory is new. Whether the group is new too is not known yet.
     New = 0,
     /// A majority of the members is new, so the group is bootstrapping.
@@ -219,9 +219,9 @@ pub(super) enum DiskSpace {
 /// A member's report about itself, sent on every new connection, after every change, and when a
 /// peer asks.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct StandingReport {
-    #[prost(enumeration = "StandingKind", tag = "1")]
-    pub standing: i32,
+pub(super) struct StatusReport {
+    #[prost(enumeration = "RecoveryStateKind", tag = "1")]
+    pub state: i32,
     #[prost(uint64, tag = "2")]
     pub term: u64,
     /// The end of the member's log, durable or not, or its recovery target if that is further.
@@ -235,7 +235,7 @@ pub(super) struct StandingReport {
     /// The member asks the receiver for a report.
     #[prost(bool, tag = "6")]
     pub asks: bool,
-    /// This report responds to the receiver's request, so the sender already knew the receiver's recovery stage.
+    /// This report responds to the receiver's request, so the sender already knew the receiver's recovery state.
     #[prost(bool, tag = "7")]
     pub answers: bool,
     /// The member's durable high-water mark: see [`raft_log::Claim`].
@@ -288,7 +288,7 @@ impl Welcome {
     }
 }
 
-impl StandingReport {
+impl StatusReport {
     /// Returns the member's durable high-water mark.
     pub fn claim(&self) -> Claim {
         Claim { term: self.claim_term, index: self.claim_index }
@@ -301,7 +301,7 @@ pub(super) enum Envelope {
     /// A message of raft's.
     Raft(eraftpb::Message),
     /// A member's report about itself.
-    Standing { from: u64, to: u64, report: StandingReport },
+    Report { from: u64, to: u64, report: StatusReport },
 }
 
 impl Envelope {
@@ -309,7 +309,7 @@ impl Envelope {
     pub fn from(&self) -> u64 {
         match self {
             Envelope::Raft(message) => message.from,
-            Envelope::Standing { from, .. } => *from,
+            Envelope::Report { from, .. } => *from,
         }
     }
 
@@ -317,13 +317,13 @@ impl Envelope {
     pub fn to(&self) -> u64 {
         match self {
             Envelope::Raft(message) => message.to,
-            Envelope::Standing { to, .. } => *to,
+            Envelope::Report { to, .. } => *to,
         }
     }
 }
 
 /// Message type of a status report. Raft's own message types have much lower numbers.
-const STANDING_KIND: i32 = 1000;
+const STATUS_REPORT_KIND: i32 = 1000;
 
 /// The wire envelope of a raft message or a status report.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -359,7 +359,7 @@ struct PeerMessage {
     #[prost(bytes = "bytes", optional, tag = "15")]
     snapshot: Option<Bytes>,
     #[prost(message, optional, tag = "17")]
-    standing: Option<StandingReport>,
+    report: Option<StatusReport>,
     // Last for the same reason as `PeerEntry::data`.
     #[prost(message, repeated, tag = "16")]
     entries: Vec<PeerEntry>,
@@ -443,10 +443,10 @@ impl FrameBuffer {
     pub fn put_parcel(&mut self, parcel: Envelope) {
         match parcel {
             Envelope::Raft(message) => self.put_message(message),
-            Envelope::Standing { from, to, report } => {
-                let kind = STANDING_KIND;
-                let standing = Some(report);
-                self.put_plain(&PeerMessage { kind, from, to, standing, ..Default::default() });
+            Envelope::Report { from, to, report } => {
+                let kind = STATUS_REPORT_KIND;
+                let report = Some(report);
+                self.put_plain(&PeerMessage { kind, from, to, report, ..Default::default() });
             }
         }
     }
@@ -537,7 +537,7 @@ fn to_wire(mut message: eraftpb::Message) -> PeerMessage {
         request_snapshot: message.request_snapshot,
         snapshot_metadata,
         snapshot,
-        standing: None,
+        report: None,
         entries: Vec::new(),
     }
 }
@@ -545,9 +545,9 @@ fn to_wire(mut message: eraftpb::Message) -> PeerMessage {
 /// Parses a frame's content. Payloads become slices of the frame.
 pub(super) fn decode(frame: Bytes) -> Result<Envelope, WireError> {
     let wire = PeerMessage::decode(frame)?;
-    match wire.standing {
-        Some(report) if wire.kind == STANDING_KIND => {
-            Ok(Envelope::Standing { from: wire.from, to: wire.to, report })
+    match wire.report {
+        Some(report) if wire.kind == STATUS_REPORT_KIND => {
+            Ok(Envelope::Report { from: wire.from, to: wire.to, report })
         }
         _ => Ok(Envelope::Raft(from_wire(wire)?)),
     }
@@ -590,7 +590,7 @@ pub(super) fn queued_bytes(parcel: &Envelope) -> usize {
     const FIXED_BYTES: usize = 256;
     let entries = match parcel {
         Envelope::Raft(message) => message.get_entries(),
-        Envelope::Standing { .. } => &[],
+        Envelope::Report { .. } => &[],
     };
     FIXED_BYTES + entries.iter().map(|entry| entry.data.len()).sum::<usize>()
 }

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use raft_log::{
-    Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk,
-    Standing, Term,
+    Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogError, LogIndex,
+    RecoveryState, SpreadDisk, Term,
 };
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
@@ -114,7 +114,7 @@ impl<D: Disk> Survivor<D> {
 
     /// Returns whether the member held everything that it had acknowledged, and all that the group kept then.
     pub fn is_whole(&self) -> bool {
-        self.log.standing() == Standing::Voter && !self.lacks_start()
+        self.log.recovery_state() == RecoveryState::Voter && !self.lacks_start()
     }
 
     /// Returns whether the log begins at a leader's snapshot, and ends before the entries that removed the earlier
@@ -209,5 +209,5 @@ pub fn declare_new<H: Host>(host: &H, config: &BrokerConfig) -> Result<(), Recov
     if has_past || log.claim().term > 0 {
         return Err(RecoverError::NotEmpty(dir.clone()));
     }
-    Ok(log.set_standing(Standing::Founding)?)
+    Ok(log.set_recovery_state(RecoveryState::Founding)?)
 }

@@ -3,7 +3,7 @@
 use raft::Storage as _;
 use raft::eraftpb::{Entry, HardState};
 use raft_log::fault::SimDisk;
-use raft_log::{Log, LogIndex, Standing};
+use raft_log::{Log, LogIndex, RecoveryState};
 
 use super::hurt::{lost_pages, open};
 use super::{ENTRIES, entry};
@@ -43,7 +43,7 @@ pub fn gone_on(last: u64) -> Log<SimDisk> {
 pub fn check_left(disk: &SimDisk, entries: u64, case: &str) {
     let log = open(disk, "n0");
     assert_eq!(log.last_index(), LogIndex(entries), "{case}");
-    assert_eq!(log.standing(), Standing::New, "{case}: it forgot nothing");
+    assert_eq!(log.recovery_state(), RecoveryState::New, "{case}: it forgot nothing");
     let state = log.initial_state().unwrap().hard_state;
     assert!(state.term >= LATER && state.vote == 0, "{case}: {state:?}");
     let held = log.reader().entries_from(log.first_position(), usize::MAX).unwrap();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{
-    ENTRY_HEADER_BYTES, Log, LogIndex, LogOptions, Position, RealDisk, SpreadDisk, Standing,
+    ENTRY_HEADER_BYTES, Log, LogIndex, LogOptions, Position, RealDisk, RecoveryState, SpreadDisk,
 };
 use raftmq_config::BrokerConfig;
 use raftmq_maintenance::MemberOptions as _;
@@ -85,7 +85,7 @@ impl Target {
         });
         self.sync()?;
         self.apply(self.index)?;
-        self.log.set_standing(Standing::Voter)?;
+        self.log.set_recovery_state(RecoveryState::Voter)?;
         drop(self.group);
         self.marker.remove()
     }

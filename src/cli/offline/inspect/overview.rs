@@ -8,7 +8,7 @@ use std::path::Path;
 
 use raft_log::{
     Depth, EntryKind, GroupMembers, HistoryRecord, HistoryState, LogError, Overview, Position,
-    Standing, StoredEntry,
+    RecoveryState, StoredEntry,
 };
 use raftmq_encryption::{KeyError, Keys};
 use raftmq_protocol::record::records;
@@ -112,7 +112,7 @@ impl OverviewReport<'_> {
             ("member", member.unwrap_or_else(unknown)),
             ("members", members.unwrap_or_else(unknown)),
             ("history", found.history.as_ref().map_or_else(|| "no id".to_owned(), history_text)),
-            ("standing", standing(found.standing).to_owned()),
+            ("standing", recovery_state_name(found.standing).to_owned()),
             ("hard state", hard_state.unwrap_or_else(unknown)),
             ("log begins", first.unwrap_or_else(unknown)),
             (
@@ -170,7 +170,7 @@ impl OverviewReport<'_> {
                 "id": record.history.to_string(), "state": record.state.word(),
                 "origin": record.history.origin.word(), "generation": record.history.generation,
             })),
-            "standing": standing(found.standing),
+            "standing": recovery_state_name(found.standing),
             "hardState": found.hard_state.map(|hard| json!({
                 "term": hard.term.0, "vote": hard.vote, "commit": hard.commit.0,
             })),
@@ -209,14 +209,14 @@ fn history_text(record: &HistoryRecord) -> String {
     }
 }
 
-fn standing(standing: Standing) -> &'static str {
-    match standing {
-        Standing::New => "new",
-        Standing::Founding => "founding",
-        Standing::Lost => "lost",
-        Standing::Doubtful => "doubtful",
-        Standing::Recovering(_) => "recovering",
-        Standing::Voter => "voter",
+fn recovery_state_name(state: RecoveryState) -> &'static str {
+    match state {
+        RecoveryState::New => "new",
+        RecoveryState::Founding => "founding",
+        RecoveryState::Lost => "lost",
+        RecoveryState::Doubtful => "doubtful",
+        RecoveryState::Recovering(_) => "recovering",
+        RecoveryState::Voter => "voter",
     }
 }
 

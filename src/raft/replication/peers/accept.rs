@@ -270,7 +270,7 @@ impl Acceptor {
             // Nothing is passed on once a newer connection of the peer exists: messages of the
             // peer's earlier process must not arrive after those of its later one.
             peer.is_heard(sequence, || {
-                if let Envelope::Standing { report, .. } = &parcel {
+                if let Envelope::Report { report, .. } = &parcel {
                     peer.heard.lock().note(hello.instance, report.claim());
                 }
                 place.send(PeerEvent::Envelope(parcel));

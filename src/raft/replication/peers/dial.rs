@@ -334,7 +334,7 @@ fn gather(
             Envelope::Raft(message) => crate::mischief::upset(&peer.address(), message)
                 .into_iter()
                 .for_each(|one| frames.put_message(one)),
-            standing @ Envelope::Standing { .. } => frames.put_parcel(standing),
+            report @ Envelope::Report { .. } => frames.put_parcel(report),
         }
         next = if frames.bytes() < WRITE_BYTES { queued.try_recv().ok() } else { None };
     }

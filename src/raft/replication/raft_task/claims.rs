@@ -12,10 +12,10 @@
 
 use std::collections::BTreeMap;
 
-use raft_log::{Claim, Standing};
+use raft_log::{Claim, RecoveryState};
 use tokio::time::{Duration, Instant};
 
-use crate::standing::Electorate;
+use crate::recovery_state::Electorate;
 
 /// This member's claims (high-water marks: term and last index), and those that its peers remember for it.
 pub(super) struct Claims {
@@ -50,9 +50,9 @@ pub(super) enum RollbackCheck {
 }
 
 impl Claims {
-    pub fn new(standing: Standing, held: Claim, now: Instant) -> Self {
-        let made_up = match standing {
-            Standing::Recovering(past) => past.into(),
+    pub fn new(state: RecoveryState, held: Claim, now: Instant) -> Self {
+        let made_up = match state {
+            RecoveryState::Recovering(past) => past.into(),
             _ => Claim::default(),
         };
         Claims {
@@ -65,7 +65,7 @@ impl Claims {
             missed: None,
             since: None,
             // A member that knows that its directory is empty has nothing to compare.
-            settled: matches!(standing, Standing::New | Standing::Lost),
+            settled: matches!(state, RecoveryState::New | RecoveryState::Lost),
         }
     }
 
@@ -136,7 +136,7 @@ impl Claims {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standing::group_of;
+    use crate::recovery_state::group_of;
     use raft_log::Past;
 
     const PATIENCE: Duration = Duration::from_secs(1);
@@ -152,10 +152,10 @@ mod tests {
     #[test]
     fn the_stale_disk_check_at_startup_awaits_all_peers_or_a_majority_after_a_timeout() {
         let now = Instant::now();
-        let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
+        let mut claims = Claims::new(RecoveryState::Voter, claim(3, 9), now);
         assert!(!claims.are_settled());
         assert_eq!(judge(&mut claims, 1, PATIENCE, now), RollbackCheck::Newest, "alone");
-        let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
+        let mut claims = Claims::new(RecoveryState::Voter, claim(3, 9), now);
         assert_eq!(judge(&mut claims, 3, PATIENCE, now + 9 * PATIENCE), RollbackCheck::Wait);
         claims.remembered.insert(2, claim(3, 9));
         assert_eq!(judge(&mut claims, 3, PATIENCE, now), RollbackCheck::Wait);
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn a_member_detects_its_disk_is_stale_if_one_peer_saw_it_at_a_later_log_position() {
         let now = Instant::now();
-        let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
+        let mut claims = Claims::new(RecoveryState::Voter, claim(3, 9), now);
         claims.remembered.insert(2, claim(3, 9));
         assert_eq!(judge(&mut claims, 3, Duration::ZERO, now), RollbackCheck::Newest);
         // Entries stored since startup do not mask a rollback.
@@ -181,7 +181,7 @@ mod tests {
         assert_eq!(judge(&mut claims, 3, PATIENCE, now), RollbackCheck::Newest);
         // A recovering member's log may be behind its earlier high-water mark.
         let past = Past { term: 4, last_term: 4, last_index: 70 };
-        let mut claims = Claims::new(Standing::Recovering(past), claim(3, 9), now);
+        let mut claims = Claims::new(RecoveryState::Recovering(past), claim(3, 9), now);
         claims.remembered.insert(2, claim(4, 70));
         assert_eq!(judge(&mut claims, 3, PATIENCE, now), RollbackCheck::Wait);
     }
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn last_index_reports_to_peers_wait_for_fsync_and_are_rate_limited_within_a_term() {
         let now = Instant::now();
-        let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
+        let mut claims = Claims::new(RecoveryState::Voter, claim(3, 9), now);
         claims.sync_began(claim(3, 10));
         assert!(!claims.is_due(now, PATIENCE));
         claims.synced();

@@ -8,14 +8,14 @@
 //! - On a full disk a member accepts nothing that it may be unable to write. Proposals that free disk space are
 //!   rejected last. The member keeps sending heartbeats, voting and serving reads.
 //! - Raft may already depend on a write that then runs out of space: entries that overwrite others, a snapshot, or a
-//!   recovery stage. The member then blocks until space is free, and only reports its full disk, because its next
+//!   recovery state. The member then blocks until space is free, and only reports its full disk, because its next
 //!   response depends on that write.
 
 use raft::eraftpb::{Entry, Message};
 use raft_log::{Disk, LogError};
 use tokio::time::{Duration, sleep};
 
-use super::recovery_state::ReportKind;
+use super::recovery_tracker::ReportKind;
 use super::{RaftTask, SPACE_POLL};
 use crate::MemberName;
 use crate::disks::GroupDisks;

@@ -11,7 +11,7 @@ use raft_log::{Disk, GroupMembers, LogError};
 use tokio::time::{Duration, Instant};
 
 use super::RaftTask;
-use super::recovery_state::ReportKind;
+use super::recovery_tracker::ReportKind;
 use crate::change::{self, ChangeError, Reconfiguration};
 use crate::fatal::MemberError;
 use crate::machine::{Refusal, Sequencer};

@@ -25,8 +25,8 @@ mod proposals;
 mod reads;
 mod ready;
 mod recovery_state;
+mod recovery_tracker;
 mod slow_disk_detector;
-mod standing;
 mod status;
 mod status_publisher;
 mod transfer;
@@ -64,7 +64,7 @@ use hard_state_tracker::HardStateTracker;
 use persist::Persist;
 use proposals::Proposals;
 use reads::Reads;
-use recovery_state::{RecoveryState, ReportKind};
+use recovery_tracker::{RecoveryTracker, ReportKind};
 use slow_disk_detector::SlowDiskDetector;
 use status_publisher::StatusPublisher;
 
@@ -137,7 +137,7 @@ pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     status: StatusPublisher,
     stopping: Option<Stopping>,
     commit_notices: CommitNotices,
-    recovery: RecoveryState,
+    recovery: RecoveryTracker,
     /// The leader's log contradicts an entry that is committed here.
     contradicted: Option<MemberError>,
     slow_disk: SlowDiskDetector,
@@ -181,7 +181,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             status: StatusPublisher::new(parts.status, parts.options.member),
             slow_disk: SlowDiskDetector::new(parts.options.slow_sync_ms),
             options: parts.options,
-            recovery: RecoveryState::new(parts.raft.store(), now),
+            recovery: RecoveryTracker::new(parts.raft.store(), now),
             reader: parts.raft.store().reader(),
             hard_state: HardStateTracker::new(parts.raft.raft.hard_state()),
             raft: parts.raft,
@@ -338,7 +338,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     fn take_event(&mut self, event: PeerEvent) {
         match event {
             PeerEvent::Envelope(Envelope::Raft(message)) => self.step(message),
-            PeerEvent::Envelope(Envelope::Standing { from, report, .. }) => {
+            PeerEvent::Envelope(Envelope::Report { from, report, .. }) => {
                 self.take_report(from, report);
             }
             PeerEvent::Closed(peer) => self.peer_closed(peer),

@@ -3,16 +3,16 @@
 
 use raft::Ready;
 use raft::eraftpb::{Entry, Message};
-use raft_log::{Claim, Disk, LogError, Standing};
+use raft_log::{Claim, Disk, LogError, RecoveryState};
 use tokio::time::{Duration, Instant};
 
 use super::RaftTask;
 use super::claims::RollbackCheck;
-use super::recovery_state::ReportKind;
+use super::recovery_tracker::ReportKind;
 use crate::MemberName;
 use crate::fatal::MemberError;
 use crate::machine::Sequencer;
-use crate::standing::Electorate;
+use crate::recovery_state::Electorate;
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Records the high-water mark that a newly connected peer remembers from this member's earlier runs.
@@ -38,10 +38,10 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     }
 
     /// Evaluates the peers' reports: either accepts the data directory as up to date, or enters the `Lost` recovery
-    /// stage.
+    /// state.
     pub(super) async fn check_rollback(&mut self) -> Result<(), MemberError> {
-        let standing = self.recovery.standing();
-        if matches!(standing, Standing::New | Standing::Lost) {
+        let state = self.recovery.state();
+        if matches!(state, RecoveryState::New | RecoveryState::Lost) {
             return Ok(());
         }
         let electorate = Electorate { member: self.options.member, group: &self.members.current };
@@ -52,7 +52,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             RollbackCheck::Newest if !claims.settled => {
                 claims.settled = true;
                 tracing::debug!(
-                    group = %self.options.group, asked = ?claims.remembered.keys(), ?standing,
+                    group = %self.options.group, asked = ?claims.remembered.keys(), ?state,
                     "no peer reports a rollback of this member's data directory"
                 );
                 self.log_report_request();
@@ -82,7 +82,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     pub(super) async fn become_lost(&mut self) -> Result<(), MemberError> {
         self.recovery.claims.settled = true;
         self.step_down();
-        self.change_standing(Standing::Lost).await
+        self.change_recovery_state(RecoveryState::Lost).await
     }
 
     /// Becomes a follower immediately and discards all unsent messages.

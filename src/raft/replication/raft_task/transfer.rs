@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::RaftTask;
 use super::duties::Transfer;
 use super::persist::Durability;
-use super::recovery_state::ReportKind;
+use super::recovery_tracker::ReportKind;
 use crate::machine::{Refusal, Sequencer};
 use crate::options::FlushMode;
 use crate::{MemberName, handover_limit};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use raft_log::fault::{Loss, SimDisk};
-use raft_log::{Fatal, Standing};
+use raft_log::{Fatal, RecoveryState};
 
 use super::cluster::{Cluster, Settings, within};
 use super::lost_disk::{all_have, stands_in_vain};
@@ -64,7 +64,7 @@ async fn try_tear(doubt_wait_ms: u64) -> Option<Torn> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_lost_unsynced_entries_does_not_vote_until_all_peers_respond() {
     let Torn { mut cluster, leader, forgot, behind } = torn(0).await;
-    assert_eq!(cluster.open_log(forgot).standing(), Standing::Doubtful);
+    assert_eq!(cluster.open_log(forgot).recovery_state(), RecoveryState::Doubtful);
     cluster.start_member(forgot).await;
     cluster.wait_recovering(forgot).await;
     stands_in_vain(&cluster, behind).await;

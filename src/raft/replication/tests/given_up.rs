@@ -2,7 +2,7 @@
 //! corrupt in a full segment.
 
 use raft_log::fault::SimDisk;
-use raft_log::{Log, LogIndex, Position, Standing};
+use raft_log::{Log, LogIndex, Position, RecoveryState};
 
 use super::app::Shared;
 use super::cluster::{Cluster, Settings, within};
@@ -92,7 +92,7 @@ async fn corruption_in_superseded_uncommitted_entries_does_not_block_startup() {
             within("a whole log", whole_log(&cluster, former, applied)).await;
         assert_eq!(again, 1, "the index was sound");
         assert!(log.last_index() < LogIndex(first.0 + ITS_OWN));
-        assert_eq!(log.standing(), Standing::Voter, "it forgot nothing");
+        assert_eq!(log.recovery_state(), RecoveryState::Voter, "it forgot nothing");
         cluster.start_on(former, state, log, options).await;
         cluster.converge(leader).await;
         let wanted: Vec<u64> = (0..SHARED).chain(1000..1000 + gone_on).collect();

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use raft::Storage as _;
-use raft_log::{Disk, RealDisk, Standing};
+use raft_log::{Disk, RealDisk, RecoveryState};
 use tokio::time::{Duration, timeout};
 
 use super::cluster::{Cluster, Settings};
 use super::proxy::Link;
 use super::{append_many, values};
-use crate::standing::NOBODY;
+use crate::recovery_state::NOBODY;
 use crate::{PeerState, ReplicaStatus, Role};
 
 impl Cluster<RealDisk> {
@@ -105,7 +105,7 @@ async fn a_wiped_follower_catches_up_and_votes_again() {
     let log = cluster.open_log(lost);
     let state = log.initial_state().unwrap().hard_state;
     assert_eq!((state.term, state.vote), (term, NOBODY), "it has no vote to give in that term");
-    assert_eq!(log.standing(), Standing::Voter);
+    assert_eq!(log.recovery_state(), RecoveryState::Voter);
     drop(log);
     cluster.start_member(lost).await;
     cluster.kill(leader).await;
@@ -155,7 +155,7 @@ async fn a_wiped_member_cannot_help_elect_a_leader_missing_committed_entries() {
     stands_in_vain(&cluster, behind).await;
     // No leader is elected even after the wiped member crashes again.
     cluster.kill(lost).await;
-    assert_eq!(cluster.open_log(lost).standing(), Standing::Lost);
+    assert_eq!(cluster.open_log(lost).recovery_state(), RecoveryState::Lost);
     cluster.start_member(lost).await;
     stands_in_vain(&cluster, behind).await;
     assert_eq!(cluster.handle(lost).status().borrow().role, Role::Recovering);
@@ -174,7 +174,7 @@ async fn a_member_that_lost_its_hard_state_keeps_its_log_and_recovers_from_peers
     cluster.kill(lost).await;
     let had = cluster.entries(lost);
     std::fs::remove_file(cluster.log_dir(lost).join("hard-state")).unwrap();
-    assert_eq!(cluster.open_log(lost).standing(), Standing::Lost);
+    assert_eq!(cluster.open_log(lost).recovery_state(), RecoveryState::Lost);
     assert_eq!(cluster.entries(lost), had, "entries are not lost with the votes");
     cluster.kill(other).await;
     cluster.start_member(lost).await;

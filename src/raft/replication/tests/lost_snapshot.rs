@@ -1,7 +1,7 @@
 //! Tests of members that cannot read the snapshot at their log's start, or entries that their peers have compacted.
 //! Peers supply the missing part, or a full copy.
 
-use raft_log::{LogError, Position, Standing};
+use raft_log::{LogError, Position, RecoveryState};
 
 use super::app::Shared;
 use super::cluster::{Cluster, Settings, within};
@@ -85,7 +85,7 @@ async fn an_unreadable_base_snapshot_is_restored_from_a_peer() {
     assert_eq!(values(&cluster, lost), (0..1010).collect::<Vec<_>>());
     assert_eq!(std::fs::read(cluster.snapshot_file(lost, 4)).unwrap(), before);
     cluster.kill(lost).await;
-    assert_eq!(cluster.open_log(lost).standing(), Standing::Voter, "it forgot nothing");
+    assert_eq!(cluster.open_log(lost).recovery_state(), RecoveryState::Voter, "it forgot nothing");
     cluster.start_member(lost).await;
     // The member votes: with `other` stopped there is no majority without it.
     cluster.kill(other).await;
@@ -175,7 +175,7 @@ async fn a_follower_missing_a_segment_that_peers_compacted_keeps_its_later_segme
         let (log, options) = cluster.mended_log(lost).await.unwrap();
         assert_eq!(log.first_position(), Position(5 * SEGMENT_BYTES));
         assert!(log.tail() > Position(7 * SEGMENT_BYTES), "its own end is {}", log.tail());
-        assert_eq!(log.standing(), Standing::Voter, "it forgot nothing");
+        assert_eq!(log.recovery_state(), RecoveryState::Voter, "it forgot nothing");
         drop((log, options));
         assert_eq!(std::fs::read(cluster.segment_file(lost, 6)).unwrap(), kept);
         let state = if with_its_state { applied } else { Shared::default() };
@@ -205,7 +205,7 @@ async fn an_unrepairable_log_gap_fails_startup_and_keeps_later_segments() {
 async fn a_member_with_corrupt_recovery_state_and_an_unrepairable_gap_fully_resyncs() {
     let (mut cluster, leader, _, lost) = without_a_segment().await;
     cluster.lose_segment(lost, 5);
-    #[allow(clippy::disallowed_methods)] // a standing that cannot be read counts as lost
+    #[allow(clippy::disallowed_methods)] // a recovery state that cannot be read counts as lost
     std::fs::write(cluster.log_dir(lost).join("standing"), b"damaged").unwrap();
     let others: Vec<u64> = (1..=3).filter(|&id| id != lost).collect();
     cluster.compact(leader, &others, 5, 2000).await;

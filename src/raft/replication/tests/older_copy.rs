@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use raft_log::fault::{Loss, SimDisk};
-use raft_log::{Disk, LogIndex, RealDisk, Standing};
+use raft_log::{Disk, LogIndex, RealDisk, RecoveryState};
 
 use super::app::Append;
 use super::cluster::{Cluster, Settings, within};
@@ -38,7 +38,11 @@ impl Cluster<RealDisk> {
     fn restore(&self, id: u64) {
         std::fs::remove_dir_all(self.log_dir(id)).unwrap();
         copy_dir(&self.backup_dir(id), &self.log_dir(id));
-        assert_eq!(self.open_log(id).standing(), Standing::Voter, "nothing of it looks wrong");
+        assert_eq!(
+            self.open_log(id).recovery_state(),
+            RecoveryState::Voter,
+            "nothing of it looks wrong"
+        );
     }
 }
 
@@ -109,7 +113,7 @@ async fn a_follower_restored_from_a_stale_disk_copy_catches_up() {
     cluster.wait_whole(restored).await;
     assert_eq!(values(&cluster, restored), acknowledged);
     cluster.kill(restored).await;
-    assert_eq!(cluster.open_log(restored).standing(), Standing::Voter);
+    assert_eq!(cluster.open_log(restored).recovery_state(), RecoveryState::Voter);
     // The member votes again, and is not flagged as rolled back a second time.
     cluster.start_member(restored).await;
     cluster.converge(leader).await;
@@ -137,7 +141,7 @@ async fn a_rolled_back_member_cannot_help_elect_a_leader_missing_committed_entri
     // The member was asked for its vote, and got a leader's messages. It reacts to neither, even
     // after another start.
     cluster.kill(restored).await;
-    assert_eq!(cluster.open_log(restored).standing(), Standing::Lost);
+    assert_eq!(cluster.open_log(restored).recovery_state(), RecoveryState::Lost);
     cluster.start_member(restored).await;
     stands_in_vain(&cluster, behind).await;
 

@@ -52,14 +52,14 @@ fn every_raft_message_field_round_trips() {
 
 #[test]
 fn a_recovery_status_report_round_trips() {
-    let report = StandingReport {
+    let report = StatusReport {
         is_behind_target: true,
         held_term: 3,
         held_index: 4,
         members_version: 4,
         first_voters: vec![1, 2],
         members: "text".to_owned(),
-        standing: StandingKind::Lost as i32,
+        state: RecoveryStateKind::Lost as i32,
         term: 1,
         last_term: 2,
         last_index: 3,
@@ -71,14 +71,14 @@ fn a_recovery_status_report_round_trips() {
         space: DiskSpace::Reserve as i32,
         disk_used_percent: 85,
     };
-    let parcel = Envelope::Standing { from: 1, to: 2, report };
+    let parcel = Envelope::Report { from: 1, to: 2, report };
     let mut buffer = FrameBuffer::default();
     buffer.put_parcel(parcel.clone());
     let frame = Bytes::from(buffer.take_chunks().concat()).slice(LENGTH_BYTES..);
     assert_eq!(decode(frame).unwrap(), parcel);
-    let empty = PeerMessage { kind: STANDING_KIND, ..Default::default() };
+    let empty = PeerMessage { kind: STATUS_REPORT_KIND, ..Default::default() };
     let refused = decode(empty.encode_to_vec().into());
-    assert!(matches!(refused, Err(WireError::UnknownKind { value: STANDING_KIND, .. })));
+    assert!(matches!(refused, Err(WireError::UnknownKind { value: STATUS_REPORT_KIND, .. })));
 }
 
 #[test]

@@ -1,7 +1,7 @@
-//! Recovery stages (`Standing`): distinguishes a new group from a lost disk, and decides when a member that lost its
+//! Recovery states: distinguishes a new group from a lost disk, and decides when a member that lost its
 //! Raft state may vote and campaign again.
 //!
-//! A member with an empty data directory requests its peers' recovery stages and sends nothing else. If a majority
+//! A member with an empty data directory requests its peers' recovery states and sends nothing else. If a majority
 //! including itself is new, and there is no other evidence that the group exists, the group bootstraps. Otherwise this
 //! member has lost its votes and log.
 //!
@@ -28,10 +28,10 @@
 
 use std::collections::BTreeMap;
 
-use raft_log::{Claim, GroupMembers, Past, Standing};
+use raft_log::{Claim, GroupMembers, Past, RecoveryState};
 
 use super::history::Founding;
-use super::wire::{StandingKind, StandingReport};
+use super::wire::{RecoveryStateKind, StatusReport};
 
 /// Stored as the vote of a member that may not vote in a term. No member has this id.
 pub(super) const NOBODY: u64 = u64::MAX;
@@ -48,32 +48,32 @@ pub(super) enum WaitStage {
 }
 
 /// The reports of the other members since this member started.
-pub(super) type Reports = BTreeMap<u64, StandingReport>;
+pub(super) type Reports = BTreeMap<u64, StatusReport>;
 
-impl StandingReport {
-    fn kind(&self) -> StandingKind {
-        // Treat an unknown recovery stage, sent by a newer version, as `Lost`.
-        StandingKind::try_from(self.standing).unwrap_or(StandingKind::Lost)
+impl StatusReport {
+    fn kind(&self) -> RecoveryStateKind {
+        // Treat an unknown recovery state, sent by a newer version, as `Lost`.
+        RecoveryStateKind::try_from(self.state).unwrap_or(RecoveryStateKind::Lost)
     }
 
     /// Whether the member has never been part of a group.
     fn is_new(&self) -> bool {
-        matches!(self.kind(), StandingKind::New | StandingKind::Founding)
+        matches!(self.kind(), RecoveryStateKind::New | RecoveryStateKind::Founding)
     }
 
     /// Whether the member takes part in the group, or is about to.
     fn founds(&self) -> bool {
-        matches!(self.kind(), StandingKind::Founding | StandingKind::Voter)
+        matches!(self.kind(), RecoveryStateKind::Founding | RecoveryStateKind::Voter)
     }
 
     /// Returns whether the member's term and log end are upper bounds on all its past votes and acks.
     fn knows(&self) -> bool {
-        matches!(self.kind(), StandingKind::Voter | StandingKind::Recovering)
+        matches!(self.kind(), RecoveryStateKind::Voter | RecoveryStateKind::Recovering)
     }
 
     /// Whether the member may lack only its last acknowledged entries.
     fn doubts(&self) -> bool {
-        self.kind() == StandingKind::Doubtful
+        self.kind() == RecoveryStateKind::Doubtful
     }
 
     /// Whether the member may lack entries that its peers believe it to have.
@@ -83,7 +83,7 @@ impl StandingReport {
 
     /// Returns whether the member's votes and log are intact.
     pub fn is_whole(&self) -> bool {
-        self.kind() == StandingKind::Voter
+        self.kind() == RecoveryStateKind::Voter
     }
 
     /// Returns whether the member's initial voter set differs from the local one.
@@ -98,15 +98,15 @@ impl StandingReport {
     }
 }
 
-/// Converts a recovery stage to its wire form.
-pub(super) fn kind(standing: Standing) -> StandingKind {
-    match standing {
-        Standing::New => StandingKind::New,
-        Standing::Founding => StandingKind::Founding,
-        Standing::Lost => StandingKind::Lost,
-        Standing::Doubtful => StandingKind::Doubtful,
-        Standing::Recovering(_) => StandingKind::Recovering,
-        Standing::Voter => StandingKind::Voter,
+/// Converts a recovery state to its wire form.
+pub(super) fn kind(state: RecoveryState) -> RecoveryStateKind {
+    match state {
+        RecoveryState::New => RecoveryStateKind::New,
+        RecoveryState::Founding => RecoveryStateKind::Founding,
+        RecoveryState::Lost => RecoveryStateKind::Lost,
+        RecoveryState::Doubtful => RecoveryStateKind::Doubtful,
+        RecoveryState::Recovering(_) => RecoveryStateKind::Recovering,
+        RecoveryState::Voter => RecoveryStateKind::Voter,
     }
 }
 
@@ -148,43 +148,46 @@ impl Electorate<'_> {
     }
 }
 
-/// Returns the next recovery stage if the peers' reports allow or require a transition. All reports must have the same
+/// Returns the next recovery state if the peers' reports allow or require a transition. All reports must have the same
 /// membership version.
 pub(super) fn next(
-    standing: Standing,
+    state: RecoveryState,
     reports: &Reports,
     electorate: Electorate<'_>,
     patience: WaitStage,
     own: LocalState,
-) -> Option<Standing> {
+) -> Option<RecoveryState> {
     let waited = patience >= WaitStage::Waited;
     let everybody = electorate.has_everybody(|id| reports.contains_key(&id));
-    let says = |is: fn(&StandingReport) -> bool| move |id: u64| reports.get(&id).is_some_and(is);
-    let knows = says(StandingReport::knows);
-    match standing {
-        Standing::New | Standing::Founding if electorate.group.version > 0 => Some(Standing::Lost),
-        Standing::New if own.founding == Founding::Forbidden => Some(Standing::Lost),
-        Standing::New if !reports.values().all(StandingReport::is_new) => Some(Standing::Lost),
-        Standing::New if own.founding == Founding::Waits => None,
+    let says = |is: fn(&StatusReport) -> bool| move |id: u64| reports.get(&id).is_some_and(is);
+    let knows = says(StatusReport::knows);
+    match state {
+        RecoveryState::New | RecoveryState::Founding if electorate.group.version > 0 => {
+            Some(RecoveryState::Lost)
+        }
+        RecoveryState::New if own.founding == Founding::Forbidden => Some(RecoveryState::Lost),
+        RecoveryState::New if !reports.values().all(StatusReport::is_new) => {
+            Some(RecoveryState::Lost)
+        }
+        RecoveryState::New if own.founding == Founding::Waits => None,
         // Continuing alone with an empty log would bootstrap the group a second time.
-        Standing::Lost if own.is_empty && electorate.has_everybody(|_| false) => None,
+        RecoveryState::Lost if own.is_empty && electorate.has_everybody(|_| false) => None,
         // A member without peers decides alone.
-        _ if electorate.has_everybody(|_| false) && standing != Standing::Voter => {
-            Some(Standing::Voter)
+        _ if electorate.has_everybody(|_| false) && state != RecoveryState::Voter => {
+            Some(RecoveryState::Voter)
         }
-        Standing::New => {
-            let founds =
-                everybody || (electorate.has_quorum(says(StandingReport::is_new)) && waited);
-            founds.then_some(Standing::Founding)
+        RecoveryState::New => {
+            let founds = everybody || (electorate.has_quorum(says(StatusReport::is_new)) && waited);
+            founds.then_some(RecoveryState::Founding)
         }
-        Standing::Founding => {
+        RecoveryState::Founding => {
             // A bootstrapping majority is enough. Still wait briefly for connected members, because one that misses the
             // bootstrap is treated as having lost its disk.
-            let nobody_is_left = reports.values().all(StandingReport::founds);
-            let founds = electorate.has_quorum(says(StandingReport::founds));
-            (founds && (nobody_is_left || waited)).then_some(Standing::Voter)
+            let nobody_is_left = reports.values().all(StatusReport::founds);
+            let founds = electorate.has_quorum(says(StatusReport::founds));
+            (founds && (nobody_is_left || waited)).then_some(RecoveryState::Voter)
         }
-        Standing::Lost => {
+        RecoveryState::Lost => {
             // The members with intact state must intersect every majority that could have elected a leader or committed
             // entries.
             let has_witness = |voters| !GroupMembers::is_majority(voters, |id| !knows(id));
@@ -200,9 +203,9 @@ pub(super) fn next(
             // can reach them.
             let mut reports = reports.clone();
             reports.retain(|id, _| !is_standby(*id));
-            enough.then(|| Standing::Recovering(beyond(past(&reports, own.term), own)))
+            enough.then(|| RecoveryState::Recovering(beyond(past(&reports, own.term), own)))
         }
-        Standing::Doubtful => {
+        RecoveryState::Doubtful => {
             let remembers = says(|report| report.knows() || report.doubts());
             let has_all = electorate.has_all_voters(|id| reports.contains_key(&id));
             let has_witness = |voters| {
@@ -219,9 +222,9 @@ pub(super) fn next(
             for report in reports.values_mut().filter(|it| has_all && it.is_behind_target) {
                 (report.last_term, report.last_index) = (report.held_term, report.held_index);
             }
-            enough.then(|| Standing::Recovering(past(&reports, own.term)))
+            enough.then(|| RecoveryState::Recovering(past(&reports, own.term)))
         }
-        Standing::Recovering(_) | Standing::Voter => None,
+        RecoveryState::Recovering(_) | RecoveryState::Voter => None,
     }
 }
 
@@ -254,16 +257,16 @@ pub(super) fn group_of(members: u64) -> GroupMembers {
 mod tests {
     use super::*;
 
-    /// Returns the next recovery stage of member 1 in a group of size `members`.
+    /// Returns the next recovery state of member 1 in a group of size `members`.
     fn next(
-        standing: Standing,
+        state: RecoveryState,
         reports: &Reports,
         members: u64,
         patience: WaitStage,
         own: LocalState,
-    ) -> Option<Standing> {
+    ) -> Option<RecoveryState> {
         super::next(
-            standing,
+            state,
             reports,
             Electorate { member: 1, group: &group_of(members) },
             patience,
@@ -271,47 +274,62 @@ mod tests {
         )
     }
 
-    fn report(kind: StandingKind, term: u64, last_term: u64, last_index: u64) -> StandingReport {
-        StandingReport { standing: kind as i32, term, last_term, last_index, ..Default::default() }
+    fn report(kind: RecoveryStateKind, term: u64, last_term: u64, last_index: u64) -> StatusReport {
+        StatusReport { state: kind as i32, term, last_term, last_index, ..Default::default() }
     }
 
-    fn reports(all: &[(u64, StandingReport)]) -> Reports {
+    fn reports(all: &[(u64, StatusReport)]) -> Reports {
         all.iter().cloned().collect()
     }
 
-    fn new() -> StandingReport {
-        report(StandingKind::New, 0, 0, 0)
+    fn new() -> StatusReport {
+        report(RecoveryStateKind::New, 0, 0, 0)
     }
 
     #[test]
     fn bootstrap_needs_all_members_or_a_majority_after_a_timeout() {
-        let next = |standing, heard: &[(u64, StandingReport)], waited: bool| {
+        let next = |state, heard: &[(u64, StatusReport)], waited: bool| {
             let patience = if waited { WaitStage::Waited } else { WaitStage::Fresh };
-            self::next(standing, &reports(heard), 3, patience, LocalState::default())
+            self::next(state, &reports(heard), 3, patience, LocalState::default())
         };
-        assert_eq!(next(Standing::New, &[], true), None);
-        assert_eq!(next(Standing::New, &[(2, new())], false), None, "the third may know more");
-        assert_eq!(next(Standing::New, &[(2, new())], true), Some(Standing::Founding));
-        assert_eq!(next(Standing::New, &[(2, new()), (3, new())], false), Some(Standing::Founding));
-        let founding = report(StandingKind::Founding, 0, 0, 0);
-        assert_eq!(next(Standing::New, &[(2, founding.clone())], true), Some(Standing::Founding));
-        assert_eq!(next(Standing::Founding, &[(2, new()), (3, new())], true), None);
+        assert_eq!(next(RecoveryState::New, &[], true), None);
+        assert_eq!(next(RecoveryState::New, &[(2, new())], false), None, "the third may know more");
+        assert_eq!(next(RecoveryState::New, &[(2, new())], true), Some(RecoveryState::Founding));
         assert_eq!(
-            next(Standing::Founding, &[(2, founding.clone())], false),
-            Some(Standing::Voter)
+            next(RecoveryState::New, &[(2, new()), (3, new())], false),
+            Some(RecoveryState::Founding)
+        );
+        let founding = report(RecoveryStateKind::Founding, 0, 0, 0);
+        assert_eq!(
+            next(RecoveryState::New, &[(2, founding.clone())], true),
+            Some(RecoveryState::Founding)
+        );
+        assert_eq!(next(RecoveryState::Founding, &[(2, new()), (3, new())], true), None);
+        assert_eq!(
+            next(RecoveryState::Founding, &[(2, founding.clone())], false),
+            Some(RecoveryState::Voter)
         );
         let third_is_behind = [(2, founding), (3, new())];
-        assert_eq!(next(Standing::Founding, &third_is_behind, false), None);
-        assert_eq!(next(Standing::Founding, &third_is_behind, true), Some(Standing::Voter));
-        let voter = report(StandingKind::Voter, 4, 4, 9);
+        assert_eq!(next(RecoveryState::Founding, &third_is_behind, false), None);
         assert_eq!(
-            next(Standing::Founding, &[(2, voter)], false),
-            Some(Standing::Voter),
+            next(RecoveryState::Founding, &third_is_behind, true),
+            Some(RecoveryState::Voter)
+        );
+        let voter = report(RecoveryStateKind::Voter, 4, 4, 9);
+        assert_eq!(
+            next(RecoveryState::Founding, &[(2, voter)], false),
+            Some(RecoveryState::Voter),
             "the others went on without it"
         );
         assert_eq!(
-            self::next(Standing::New, &Reports::new(), 1, WaitStage::Fresh, LocalState::default()),
-            Some(Standing::Voter)
+            self::next(
+                RecoveryState::New,
+                &Reports::new(),
+                1,
+                WaitStage::Fresh,
+                LocalState::default()
+            ),
+            Some(RecoveryState::Voter)
         );
     }
 
@@ -319,23 +337,25 @@ mod tests {
     fn bootstrap_is_blocked_while_the_group_may_already_exist() {
         let all_new = reports(&[(2, new()), (3, new())]);
         for (members, heard) in [(1, &Reports::new()), (3, &all_new)] {
-            let next = |standing, founding| {
+            let next = |state, founding| {
                 let own = LocalState { founding, is_empty: true, ..LocalState::default() };
-                next(standing, heard, members, WaitStage::Spent, own)
+                next(state, heard, members, WaitStage::Spent, own)
             };
-            assert_eq!(next(Standing::New, Founding::Waits), None);
-            assert_eq!(next(Standing::New, Founding::Forbidden), Some(Standing::Lost));
-            assert_eq!(next(Standing::Lost, Founding::Allowed), None, "also after a restart");
+            assert_eq!(next(RecoveryState::New, Founding::Waits), None);
+            assert_eq!(next(RecoveryState::New, Founding::Forbidden), Some(RecoveryState::Lost));
+            assert_eq!(next(RecoveryState::Lost, Founding::Allowed), None, "also after a restart");
         }
     }
 
     #[test]
     fn an_empty_member_assumes_data_loss_if_any_peer_reports_an_existing_group() {
-        for kind in [StandingKind::Voter, StandingKind::Recovering, StandingKind::Lost] {
+        for kind in
+            [RecoveryStateKind::Voter, RecoveryStateKind::Recovering, RecoveryStateKind::Lost]
+        {
             let heard = reports(&[(2, new()), (3, report(kind, 0, 0, 0))]);
             assert_eq!(
-                next(Standing::New, &heard, 3, WaitStage::Spent, LocalState::default()),
-                Some(Standing::Lost),
+                next(RecoveryState::New, &heard, 3, WaitStage::Spent, LocalState::default()),
+                Some(RecoveryState::Lost),
                 "{kind:?}"
             );
         }
@@ -343,41 +363,41 @@ mod tests {
 
     #[test]
     fn a_wiped_member_awaits_all_peers_and_recovers_up_to_the_most_up_to_date_log() {
-        let voter = |term, last_term, last| report(StandingKind::Voter, term, last_term, last);
+        let voter = |term, last_term, last| report(RecoveryStateKind::Voter, term, last_term, last);
         let one = reports(&[(2, voter(7, 7, 50))]);
         assert_eq!(
-            next(Standing::Lost, &one, 3, WaitStage::Spent, LocalState::default()),
+            next(RecoveryState::Lost, &one, 3, WaitStage::Spent, LocalState::default()),
             None,
             "the third may know more"
         );
         let both = reports(&[(2, voter(7, 7, 50)), (3, voter(9, 6, 80))]);
         let past = Past { term: 9, last_term: 7, last_index: 50 };
         assert_eq!(
-            next(Standing::Lost, &both, 3, WaitStage::Fresh, LocalState::default()),
-            Some(Standing::Recovering(past))
+            next(RecoveryState::Lost, &both, 3, WaitStage::Fresh, LocalState::default()),
+            Some(RecoveryState::Recovering(past))
         );
         let own = Past { term: 12, ..past };
         assert_eq!(
             next(
-                Standing::Lost,
+                RecoveryState::Lost,
                 &both,
                 3,
                 WaitStage::Fresh,
                 LocalState { term: 12, ..LocalState::default() }
             ),
-            Some(Standing::Recovering(own))
+            Some(RecoveryState::Recovering(own))
         );
     }
 
     #[test]
     fn a_recovering_member_bumps_its_term_if_no_peer_has_the_entries_it_lost() {
-        let voter = || report(StandingKind::Voter, 7, 7, 50);
+        let voter = || report(RecoveryStateKind::Voter, 7, 7, 50);
         let heard = reports(&[(2, voter()), (3, voter())]);
         let term_after = |term, index| {
             let own =
                 LocalState { term: 3, claimed: Claim { term, index }, ..LocalState::default() };
-            match next(Standing::Lost, &heard, 3, WaitStage::Fresh, own) {
-                Some(Standing::Recovering(past)) => past.term,
+            match next(RecoveryState::Lost, &heard, 3, WaitStage::Fresh, own) {
+                Some(RecoveryState::Recovering(past)) => past.term,
                 other => panic!("{other:?}"),
             }
         };
@@ -389,16 +409,20 @@ mod tests {
     fn a_learner_never_bootstraps_and_needs_only_a_majority_to_join() {
         let mut group = group_of(4);
         (group.version, group.voters) = (1, [1, 2, 3].into());
-        let next = |standing, member, heard: &[u64]| {
+        let next = |state, member, heard: &[u64]| {
             let heard =
-                heard.iter().map(|id| (*id, report(StandingKind::Voter, 3, 3, 3))).collect();
+                heard.iter().map(|id| (*id, report(RecoveryStateKind::Voter, 3, 3, 3))).collect();
             let electorate = Electorate { member, group: &group };
-            super::next(standing, &heard, electorate, WaitStage::Spent, LocalState::default())
+            super::next(state, &heard, electorate, WaitStage::Spent, LocalState::default())
         };
-        assert_eq!(next(Standing::New, 4, &[]), Some(Standing::Lost));
-        assert_eq!(next(Standing::Lost, 4, &[1]), None);
-        assert!(next(Standing::Lost, 4, &[1, 2]).is_some());
-        assert_eq!(next(Standing::Lost, 3, &[1, 2]), None, "the learner may be a candidate by now");
+        assert_eq!(next(RecoveryState::New, 4, &[]), Some(RecoveryState::Lost));
+        assert_eq!(next(RecoveryState::Lost, 4, &[1]), None);
+        assert!(next(RecoveryState::Lost, 4, &[1, 2]).is_some());
+        assert_eq!(
+            next(RecoveryState::Lost, 3, &[1, 2]),
+            None,
+            "the learner may be a candidate by now"
+        );
     }
 
     #[test]
@@ -407,73 +431,75 @@ mod tests {
         (group.version, group.voters, group.goal, group.standbys) =
             (1, [1, 2].into(), [1, 2].into(), [3, 4].into());
         let electorate = Electorate { member: 1, group: &group };
-        let next = |heard: &[(u64, StandingReport)]| {
+        let next = |heard: &[(u64, StatusReport)]| {
             super::next(
-                Standing::Lost,
+                RecoveryState::Lost,
                 &reports(heard),
                 electorate,
                 WaitStage::Spent,
                 LocalState::default(),
             )
         };
-        let until = |index| report(StandingKind::Voter, 3, 3, index);
+        let until = |index| report(RecoveryStateKind::Voter, 3, 3, index);
         let past = Past { term: 3, last_term: 3, last_index: 50 };
-        assert_eq!(next(&[(2, until(50)), (3, until(51))]), Some(Standing::Recovering(past)));
+        assert_eq!(next(&[(2, until(50)), (3, until(51))]), Some(RecoveryState::Recovering(past)));
         assert_eq!(next(&[(3, until(51)), (4, until(51))]), None);
     }
 
     #[test]
     fn recovery_blocks_when_a_majority_of_members_lost_their_disks() {
-        let lost = || report(StandingKind::Lost, 0, 0, 0);
-        let voter = || report(StandingKind::Voter, 3, 3, 3);
+        let lost = || report(RecoveryStateKind::Lost, 0, 0, 0);
+        let voter = || report(RecoveryStateKind::Voter, 3, 3, 3);
         let two_of_three = reports(&[(2, voter()), (3, lost())]);
         assert_eq!(
-            next(Standing::Lost, &two_of_three, 3, WaitStage::Spent, LocalState::default()),
+            next(RecoveryState::Lost, &two_of_three, 3, WaitStage::Spent, LocalState::default()),
             None
         );
         let two_of_five = reports(&[(2, voter()), (3, voter()), (4, voter()), (5, lost())]);
         assert!(
-            next(Standing::Lost, &two_of_five, 5, WaitStage::Spent, LocalState::default())
+            next(RecoveryState::Lost, &two_of_five, 5, WaitStage::Spent, LocalState::default())
                 .is_some()
         );
         let three_of_five = reports(&[(2, voter()), (3, voter()), (4, new()), (5, lost())]);
         assert_eq!(
-            next(Standing::Lost, &three_of_five, 5, WaitStage::Spent, LocalState::default()),
+            next(RecoveryState::Lost, &three_of_five, 5, WaitStage::Spent, LocalState::default()),
             None
         );
         let other_of_two = reports(&[(2, voter())]);
         assert!(
-            next(Standing::Lost, &other_of_two, 2, WaitStage::Spent, LocalState::default())
+            next(RecoveryState::Lost, &other_of_two, 2, WaitStage::Spent, LocalState::default())
                 .is_some()
         );
     }
 
     #[test]
     fn recovery_of_unsynced_writes_awaits_all_peers_or_a_majority_after_a_timeout() {
-        let voter = || report(StandingKind::Voter, 7, 7, 50);
-        let doubtful = || report(StandingKind::Doubtful, 7, 7, 40);
-        let next = |heard: &[(u64, StandingReport)], patience| {
+        let voter = || report(RecoveryStateKind::Voter, 7, 7, 50);
+        let doubtful = || report(RecoveryStateKind::Doubtful, 7, 7, 40);
+        let next = |heard: &[(u64, StatusReport)], patience| {
             self::next(
-                Standing::Doubtful,
+                RecoveryState::Doubtful,
                 &reports(heard),
                 3,
                 patience,
                 LocalState { term: 7, ..LocalState::default() },
             )
         };
-        let past =
-            |last_index| Some(Standing::Recovering(Past { term: 7, last_term: 7, last_index }));
+        let past = |last_index| {
+            Some(RecoveryState::Recovering(Past { term: 7, last_term: 7, last_index }))
+        };
         assert_eq!(next(&[(2, voter())], WaitStage::Waited), None, "the third may know more");
         assert_eq!(next(&[(2, voter()), (3, doubtful())], WaitStage::Fresh), past(50));
         assert_eq!(next(&[(2, voter())], WaitStage::Spent), past(50), "the third stays away");
         assert_eq!(next(&[], WaitStage::Spent), None, "alone it is no majority");
         let all = [(2, doubtful()), (3, doubtful())];
         assert_eq!(next(&all, WaitStage::Fresh), past(40), "the power went everywhere");
-        let lost = report(StandingKind::Lost, 0, 0, 0);
+        let lost = report(RecoveryStateKind::Lost, 0, 0, 0);
         assert_eq!(next(&[(2, lost.clone()), (3, lost)], WaitStage::Spent), None);
         let heard = reports(&[(2, new()), (3, doubtful())]);
-        let told = self::next(Standing::New, &heard, 3, WaitStage::Fresh, LocalState::default());
-        assert_eq!(told, Some(Standing::Lost), "the group is not new");
+        let told =
+            self::next(RecoveryState::New, &heard, 3, WaitStage::Fresh, LocalState::default());
+        assert_eq!(told, Some(RecoveryState::Lost), "the group is not new");
     }
 
     #[test]
@@ -481,27 +507,28 @@ mod tests {
         let mut group = group_of(3);
         group.standbys.insert(4);
         group.addresses.insert(4, String::new());
-        let ending_at = |kind: StandingKind, last_index| StandingReport {
-            standing: kind as i32,
+        let ending_at = |kind: RecoveryStateKind, last_index| StatusReport {
+            state: kind as i32,
             term: 2,
             last_term: 2,
             last_index,
-            ..StandingReport::default()
+            ..StatusReport::default()
         };
-        let behind = StandingReport {
+        let behind = StatusReport {
             is_behind_target: true,
             held_term: 2,
             held_index: 11,
-            ..ending_at(StandingKind::Recovering, 20)
+            ..ending_at(RecoveryStateKind::Recovering, 20)
         };
-        let mut reports = Reports::from([(2, behind), (3, ending_at(StandingKind::Doubtful, 10))]);
+        let mut reports =
+            Reports::from([(2, behind), (3, ending_at(RecoveryStateKind::Doubtful, 10))]);
         let electorate = Electorate { member: 1, group: &group };
-        let bound = Some(Standing::Recovering(Past { term: 2, last_term: 2, last_index: 11 }));
-        for standby in [None, Some((4, ending_at(StandingKind::Voter, 30)))] {
+        let bound = Some(RecoveryState::Recovering(Past { term: 2, last_term: 2, last_index: 11 }));
+        for standby in [None, Some((4, ending_at(RecoveryStateKind::Voter, 30)))] {
             reports.extend(standby);
             assert_eq!(
                 super::next(
-                    Standing::Doubtful,
+                    RecoveryState::Doubtful,
                     &reports,
                     electorate,
                     WaitStage::Fresh,

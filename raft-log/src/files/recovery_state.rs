@@ -1,11 +1,11 @@
-//! A member's recovery stage (standing): whether its directory still holds all its votes and acknowledged entries.
+//! A member's recovery state: whether its directory still holds all its votes and acknowledged entries.
 //!
 //! A newly created directory holds no votes or entries, but the member may have voted and acknowledged entries before.
-//! Until that is resolved, a small file records the recovery stage. The file is removed once the member is an ordinary
-//! voter.
+//! Until that is resolved, the file `standing` records the recovery state. The file is removed once the member is an
+//! ordinary voter.
 //!
 //! Invariants: in a new directory this file is made durable first, so a member without it has lost nothing. An
-//! unreadable file counts as [`Standing::Lost`], the most conservative stage.
+//! unreadable file counts as [`RecoveryState::Lost`], the most conservative state.
 
 use std::path::Path;
 
@@ -16,9 +16,9 @@ use crate::files::sealed_text;
 
 pub(crate) const TITLE: &str = "raftmq standing, format 1";
 
-/// The recovery stage of a member that may have lost votes or acknowledged entries.
+/// The recovery state of a member that may have lost votes or acknowledged entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum RecoveryState {
     /// The directory is new. Whether the member is new too is not known yet.
     New,
     /// A majority of the members is new too, so the group is bootstrapping.
@@ -51,22 +51,22 @@ impl Past {
     }
 }
 
-impl Standing {
+impl RecoveryState {
     fn word(self) -> &'static str {
         match self {
-            Standing::New => "new",
-            Standing::Founding => "founding",
-            Standing::Lost => "lost",
-            Standing::Doubtful => "doubtful",
-            Standing::Recovering(_) => "recovering",
-            Standing::Voter => "voter",
+            RecoveryState::New => "new",
+            RecoveryState::Founding => "founding",
+            RecoveryState::Lost => "lost",
+            RecoveryState::Doubtful => "doubtful",
+            RecoveryState::Recovering(_) => "recovering",
+            RecoveryState::Voter => "voter",
         }
     }
 
-    /// Encodes the stage as text, so that an operator can see why a member does not vote.
+    /// Encodes the state as text, so that an operator can see why a member does not vote.
     pub(crate) fn encode(self) -> String {
         let Past { term, last_term, last_index } = match self {
-            Standing::Recovering(past) => past,
+            RecoveryState::Recovering(past) => past,
             _ => Past::default(),
         };
         let word = self.word();
@@ -86,56 +86,60 @@ impl Standing {
         let last_index = fields.next("lastIndex")?.parse().ok()?;
         let past = Past { term, last_term, last_index };
         let all = [
-            Standing::New,
-            Standing::Founding,
-            Standing::Lost,
-            Standing::Doubtful,
-            Standing::Recovering(past),
-            Standing::Voter,
+            RecoveryState::New,
+            RecoveryState::Founding,
+            RecoveryState::Lost,
+            RecoveryState::Doubtful,
+            RecoveryState::Recovering(past),
+            RecoveryState::Voter,
         ];
-        all.into_iter().find(|standing| standing.word() == word)
+        all.into_iter().find(|recovery_state| recovery_state.word() == word)
     }
 
     pub(crate) fn load<D: Disk>(disk: &D, dir: &Path) -> Result<Self, LogError> {
-        let path = dir.join(files::STANDING);
+        let path = dir.join(files::RECOVERY_STATE);
         if !files::exists(disk, &path)? {
-            return Ok(Standing::Voter);
+            return Ok(RecoveryState::Voter);
         }
         let content = files::read_if_readable(disk, &path)?.unwrap_or_default();
-        let standing = std::str::from_utf8(&content).ok().and_then(Self::decode);
-        Ok(standing.unwrap_or_else(|| {
-            tracing::warn!(file = %path.display(), "unreadable recovery stage; assuming lost state");
-            Standing::Lost
+        let recovery_state = std::str::from_utf8(&content).ok().and_then(Self::decode);
+        Ok(recovery_state.unwrap_or_else(|| {
+            tracing::warn!(file = %path.display(), "unreadable recovery state; assuming lost state");
+            RecoveryState::Lost
         }))
     }
 
-    /// Persists the recovery stage; durable on return.
+    /// Persists the recovery state; durable on return.
     pub(crate) fn store<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), LogError> {
-        let path = dir.join(files::STANDING);
-        if self == Standing::Voter {
+        let path = dir.join(files::RECOVERY_STATE);
+        if self == RecoveryState::Voter {
             return files::remove_durably(disk, dir, &path);
         }
         files::replace_with(disk, dir, &path, &[self.encode().as_bytes()]).map(drop)
     }
 
-    /// Returns the recovery stage after the stored vote was found unreadable.
+    /// Returns the recovery state after the stored vote was found unreadable.
     pub(crate) fn without_votes(self) -> Self {
         match self {
             // The member has not voted yet.
-            Standing::New | Standing::Founding => self,
-            Standing::Lost | Standing::Doubtful | Standing::Recovering(_) | Standing::Voter => {
-                Standing::Lost
-            }
+            RecoveryState::New | RecoveryState::Founding => self,
+            RecoveryState::Lost
+            | RecoveryState::Doubtful
+            | RecoveryState::Recovering(_)
+            | RecoveryState::Voter => RecoveryState::Lost,
         }
     }
 
-    /// Returns the recovery stage after the last acknowledged entries may have been lost.
+    /// Returns the recovery state after the last acknowledged entries may have been lost.
     pub(crate) fn without_end(self) -> Self {
         match self {
-            Standing::New | Standing::Founding | Standing::Lost | Standing::Doubtful => self,
+            RecoveryState::New
+            | RecoveryState::Founding
+            | RecoveryState::Lost
+            | RecoveryState::Doubtful => self,
             // The bound learned from peers is stale, because the member has acknowledged entries since.
-            Standing::Recovering(_) => Standing::Lost,
-            Standing::Voter => Standing::Doubtful,
+            RecoveryState::Recovering(_) => RecoveryState::Lost,
+            RecoveryState::Voter => RecoveryState::Doubtful,
         }
     }
 }
@@ -148,19 +152,20 @@ mod tests {
     #[test]
     fn a_members_recovery_state_encoding_round_trips_and_detects_corruption() {
         let past = Past { term: 7, last_term: 6, last_index: u64::MAX };
-        for standing in [
-            Standing::New,
-            Standing::Founding,
-            Standing::Lost,
-            Standing::Doubtful,
-            Standing::Recovering(past),
+        for recovery_state in [
+            RecoveryState::New,
+            RecoveryState::Founding,
+            RecoveryState::Lost,
+            RecoveryState::Doubtful,
+            RecoveryState::Recovering(past),
         ] {
-            let text = standing.encode();
-            assert_eq!(Standing::decode(&text), Some(standing));
+            let text = recovery_state.encode();
+            assert_eq!(RecoveryState::decode(&text), Some(recovery_state));
             for at in 0..text.len() {
                 let mut damaged = text.clone().into_bytes();
                 damaged[at] ^= 1;
-                let read = String::from_utf8(damaged).ok().and_then(|text| Standing::decode(&text));
+                let read =
+                    String::from_utf8(damaged).ok().and_then(|text| RecoveryState::decode(&text));
                 assert_eq!(read, None, "byte {at} of {text:?}");
             }
         }
