@@ -60,8 +60,8 @@ impl SimDisk {
     }
 
     fn now<T>(&self, deed: impl FnOnce(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
-        let life = self.world().life;
-        self.world.call(life, deed)
+        let incarnation = self.world().incarnation;
+        self.world.call(incarnation, deed)
     }
 
     /// Runs `open`, retrying on resource exhaustion as the real disk does.
@@ -128,7 +128,7 @@ impl SimDisk {
             inode.lose_power(loss, &mut dice);
         }
         world.locks.clear();
-        world.life += 1;
+        world.incarnation += 1;
         world.powered_off = false;
         world.power_off_at = None;
         world.fail_sync_at = None;
@@ -172,9 +172,10 @@ impl SimDisk {
     /// Erases the whole disk and invalidates existing handles.
     pub fn wipe(&self) {
         let mut world = self.world();
-        let (life, calls, syncs) = (world.life + 1, world.calls, world.syncs);
+        let (incarnation, calls, syncs) = (world.incarnation + 1, world.calls, world.syncs);
         let (capacity, maps_end) = (world.capacity, world.maps_end);
-        *world = DiskState { life, calls, syncs, capacity, maps_end, ..DiskState::default() };
+        *world =
+            DiskState { incarnation, calls, syncs, capacity, maps_end, ..DiskState::default() };
     }
 
     /// Makes the `nth` file sync from now on fail: its bytes count as clean and are not durable.
@@ -332,13 +333,13 @@ thread_local! {
 pub struct SimLock {
     disk: SimDisk,
     path: PathBuf,
-    life: u64,
+    incarnation: u64,
 }
 
 impl Drop for SimLock {
     fn drop(&mut self) {
         let mut world = self.disk.world();
-        if world.life == self.life {
+        if world.incarnation == self.incarnation {
             world.locks.remove(&self.path);
         }
     }
@@ -353,7 +354,7 @@ impl Disk for SimDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<SimFile> {
-        let (life, inode) = self.open_with_retry(|world| {
+        let (incarnation, inode) = self.open_with_retry(|world| {
             if world.names.contains_key(path.as_os_str()) {
                 return Err(io::ErrorKind::AlreadyExists.into());
             }
@@ -361,14 +362,15 @@ impl Disk for SimDisk {
             let inode = world.next_inode;
             world.inodes.insert(inode, Inode::default());
             world.rename(DirChange::Create { path: path.to_path_buf(), inode });
-            Ok((world.life, inode))
+            Ok((world.incarnation, inode))
         })?;
-        Ok(SimFile { world: self.world.clone(), inode, life })
+        Ok(SimFile { world: self.world.clone(), inode, incarnation })
     }
 
     fn open(&self, path: &Path) -> io::Result<SimFile> {
-        let (life, inode) = self.open_with_retry(|world| Ok((world.life, world.inode(path)?)))?;
-        Ok(SimFile { world: self.world.clone(), inode, life })
+        let (incarnation, inode) =
+            self.open_with_retry(|world| Ok((world.incarnation, world.inode(path)?)))?;
+        Ok(SimFile { world: self.world.clone(), inode, incarnation })
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -418,11 +420,12 @@ impl Disk for SimDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<SimLock> {
-        let life = self.open_with_retry(|world| match world.locks.insert(path.to_path_buf()) {
-            true => Ok(world.life),
-            false => Err(io::ErrorKind::WouldBlock.into()),
-        })?;
-        Ok(SimLock { disk: self.clone(), path: path.to_path_buf(), life })
+        let incarnation =
+            self.open_with_retry(|world| match world.locks.insert(path.to_path_buf()) {
+                true => Ok(world.incarnation),
+                false => Err(io::ErrorKind::WouldBlock.into()),
+            })?;
+        Ok(SimLock { disk: self.clone(), path: path.to_path_buf(), incarnation })
     }
 
     fn offload<T: Send + 'static>(

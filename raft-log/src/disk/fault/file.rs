@@ -14,12 +14,12 @@ use crate::disk::{DiskFile, DiskMap, PAGE_BYTES};
 pub struct SimFile {
     pub(super) world: SharedDiskState,
     pub(super) inode: u64,
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
 }
 
 impl SimFile {
     fn call<T>(&self, deed: impl FnOnce(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
-        self.world.call(self.life, deed)
+        self.world.call(self.incarnation, deed)
     }
 }
 
@@ -74,7 +74,7 @@ impl DiskFile for SimFile {
             let fits = bytes <= world.file(self.inode).live.len() as u64;
             if fits { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
         })?;
-        Ok(SimMap { world: self.world.clone(), inode: self.inode, life: self.life })
+        Ok(SimMap { world: self.world.clone(), inode: self.inode, incarnation: self.incarnation })
     }
 
     fn sync_now(&self) -> io::Result<()> {
@@ -90,7 +90,7 @@ impl DiskFile for SimFile {
 pub struct SimMap {
     world: SharedDiskState,
     inode: u64,
-    life: u64,
+    incarnation: u64,
 }
 
 impl DiskMap for SimMap {
@@ -100,7 +100,7 @@ impl DiskMap for SimMap {
 
     fn with<R>(&self, range: Range<u64>, look: impl FnOnce(&[u8]) -> R) -> R {
         let mut world = self.world.lock();
-        assert_eq!(world.life, self.life, "a map does not survive its process");
+        assert_eq!(world.incarnation, self.incarnation, "a map does not survive its process");
         world.touch(self.inode, &range);
         look(&world.inodes[&self.inode].live[range.start as usize..range.end as usize])
     }

@@ -22,14 +22,14 @@ impl SharedDiskState {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs one disk call. Fails if a power loss has ended the caller's incarnation (`life`).
+    /// Runs one disk call. Fails if a power loss has ended the caller's incarnation.
     pub(super) fn call<T>(
         &self,
-        life: u64,
+        incarnation: u64,
         deed: impl FnOnce(&mut DiskState) -> io::Result<T>,
     ) -> io::Result<T> {
         let mut world = self.lock();
-        let power_goes = world.enter(life)?;
+        let power_goes = world.enter(incarnation)?;
         let done = deed(&mut world);
         if power_goes { Err(power_lost()) } else { done }
     }
@@ -88,7 +88,7 @@ pub(super) struct DiskState {
     pub(super) renamings: BTreeMap<PathBuf, Vec<DirChange>>,
     pub(super) locks: BTreeSet<PathBuf>,
     /// Incarnation number, incremented on power loss. Handles from earlier incarnations are invalid.
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) calls: u64,
     pub(super) syncs: u64,
     pub(super) power_off_at: Option<u64>,
@@ -160,8 +160,8 @@ impl DiskState {
     }
 
     /// Starts a disk call. Returns `true` if the call is to take effect and the power then fails.
-    pub(super) fn enter(&mut self, life: u64) -> io::Result<bool> {
-        if self.powered_off || life != self.life {
+    pub(super) fn enter(&mut self, incarnation: u64) -> io::Result<bool> {
+        if self.powered_off || incarnation != self.incarnation {
             return Err(power_lost());
         }
         self.calls += 1;
@@ -188,7 +188,7 @@ impl DiskState {
     }
 
     pub(super) fn file(&mut self, inode: u64) -> &mut Inode {
-        self.inodes.get_mut(&inode).expect("inodes live as long as their handles' life")
+        self.inodes.get_mut(&inode).expect("inodes live as long as their handles' incarnation")
     }
 
     /// Returns the number of allocated blocks. A removed file counts until its directory is synced.
