@@ -155,7 +155,7 @@ impl FrontEnd {
             );
             return Err(Status::new(Code::BadRequest, text));
         }
-        self.admit(call, || AccessAction::User).await?;
+        self.authorize(call, || AccessAction::User).await?;
         if self.signatures.are_required && !id.is_empty() && !self.clients.claim(id, user) {
             return Err(Status::new(
                 Code::Forbidden,
@@ -167,12 +167,12 @@ impl FrontEnd {
 
     /// Checks that the caller may join a consumer group.
     pub(super) async fn may_join(&self, call: &Call, group: &str) -> Result<(), Status> {
-        self.admit(call, || AccessAction::Group(group.to_owned())).await
+        self.authorize(call, || AccessAction::Group(group.to_owned())).await
     }
 
     /// Checks that the caller may send to a topic.
     pub(super) async fn may_send(&self, call: &Call, topic: &str) -> Result<(), Status> {
-        self.admit(call, || AccessAction::Send(topic.to_owned())).await
+        self.authorize(call, || AccessAction::Send(topic.to_owned())).await
     }
 
     /// Checks that the caller may consume a topic as a member of a group.
@@ -183,12 +183,12 @@ impl FrontEnd {
         topic: &str,
     ) -> Result<(), Status> {
         let about = || AccessAction::Consume { group: group.to_owned(), topic: topic.to_owned() };
-        self.admit(call, about).await
+        self.authorize(call, about).await
     }
 
     /// Checks that the caller may query a topic's route.
     pub(super) async fn may_query_route(&self, call: &Call, topic: &str) -> Result<(), Status> {
-        self.admit(call, || AccessAction::Route(topic.to_owned())).await
+        self.authorize(call, || AccessAction::Route(topic.to_owned())).await
     }
 
     /// Returns the client identity to attach to this call's broker requests.
@@ -203,7 +203,7 @@ impl FrontEnd {
         }
     }
 
-    async fn admit(&self, call: &Call, about: impl Fn() -> AccessAction) -> Result<(), Status> {
+    async fn authorize(&self, call: &Call, about: impl Fn() -> AccessAction) -> Result<(), Status> {
         if !self.signatures.are_required {
             return Ok(());
         }

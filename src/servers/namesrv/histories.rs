@@ -52,7 +52,7 @@ impl Histories {
     ///
     /// # Errors
     /// Returns the registered history if the registration belongs to a conflicting one.
-    pub fn admit(
+    pub fn check_registration(
         &mut self,
         now_ms: i64,
         table: &mut RouteTable,
@@ -225,7 +225,7 @@ mod tests {
         /// Registers a leader. Returns the conflicting history if the registration is rejected.
         fn lead(&mut self, address: &str, term: i64, claimed: HistoryClaim) -> Option<History> {
             let registration = registration(address, term);
-            let refusal = self.0.admit(0, &mut self.1, &registration, &claimed).err();
+            let refusal = self.0.check_registration(0, &mut self.1, &registration, &claimed).err();
             if refusal.is_none() {
                 self.1.register(0, registration);
             }

@@ -210,7 +210,12 @@ impl Service {
         let name = registration.broker_name.clone();
         let address = registration.broker_addr.clone();
         let (id, term) = (registration.broker_id, registration.raft_term);
-        match self.histories.admit(now_ms, &mut self.table, &registration, &claimed(command)?) {
+        match self.histories.check_registration(
+            now_ms,
+            &mut self.table,
+            &registration,
+            &claimed(command)?,
+        ) {
             Ok(departures) => {
                 log_departures("its history was replaced or rolled back", &departures)
             }

@@ -73,7 +73,7 @@ impl Sessions {
             }
         };
         let session = Session { user, client, opened_at: Instant::now(), used_at: Instant::now() };
-        match admit(&session.admin()).await {
+        match verify_user(&session.admin()).await {
             Ok(()) => self.keep(session),
             // Hide the broker's error text, which would reveal which users exist.
             Err(refusal) if refusal.status == StatusCode::FORBIDDEN => Err(ApiError::new(
@@ -132,7 +132,7 @@ impl Sessions {
 
 /// Verifies access: at least one broker must accept the user and none may reject it. Name servers prove nothing,
 /// because they may not require authentication.
-async fn admit(admin: &Admin) -> Result<(), ApiError> {
+async fn verify_user(admin: &Admin) -> Result<(), ApiError> {
     let brokers = admin.brokers(None).await?;
     let answers = join_all(brokers.iter().map(|broker| admin.raft_status(&broker.address))).await;
     let weight = |answer: &Result<_, ClientError>| match answer {

@@ -86,7 +86,7 @@ impl Acceptor {
         let Some((mut reader, hello)) = introduced else { return };
         drop(pending);
         let of_group = self.check_group(hello.as_ref());
-        let admitted = of_group.clone().and_then(|hello| self.admit(hello));
+        let admitted = of_group.clone().and_then(|hello| self.check_hello(hello));
         let refusal = admitted.as_ref().err().cloned();
         if let Some(reason) = &refusal {
             self.log_refusal(from, reason);
@@ -170,7 +170,7 @@ impl Acceptor {
     }
 
     /// Returns the peer that sent the handshake, or the reason why it is refused.
-    fn admit(&self, hello: &Hello) -> Result<Arc<Peer>, String> {
+    fn check_hello(&self, hello: &Hello) -> Result<Arc<Peer>, String> {
         let roster = &self.identity.roster;
         // A removed member may outlive its group, and must not change a later group of the same name.
         let told = GroupMembers::decode(hello.members.as_bytes());

@@ -362,7 +362,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if !self.fits_members(&mut message) {
             return;
         }
-        if !self.recovery.is_whole() && !self.admit(&mut message) {
+        if !self.recovery.is_whole() && !self.accept_while_recovering(&mut message) {
             return;
         }
         if kind == MessageType::MsgHeartbeat && self.misses_entries(&message) {

@@ -28,11 +28,11 @@ use crate::wire::{DiskSpace, Envelope, StatusReport};
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Returns whether the message may be passed to raft. A heartbeat from before the data loss may carry a commit
     /// index beyond this log, so that index is clamped to the last index.
-    pub(super) fn admit(&self, message: &mut Message) -> bool {
+    pub(super) fn accept_while_recovering(&self, message: &mut Message) -> bool {
         if message.get_msg_type() == MessageType::MsgHeartbeat {
             message.commit = message.commit.min(self.raft.raft.raft_log.last_index());
         }
-        self.recovery.admits(message)
+        self.recovery.accepts(message)
     }
 
     /// Resumes from the persisted recovery state. Runs before the member does anything else.

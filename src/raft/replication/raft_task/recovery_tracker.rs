@@ -148,7 +148,7 @@ impl RecoveryTracker {
 
     /// Whether raft may receive the message. While this member recovers, a vote request is accepted only from a
     /// candidate whose log holds everything that this member can have acknowledged.
-    pub(super) fn admits(&self, message: &Message) -> bool {
+    pub(super) fn accepts(&self, message: &Message) -> bool {
         if !self.claims.are_settled() {
             return false;
         }

@@ -121,7 +121,7 @@ impl Mqtt {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         connection.packet_bytes_max =
             connect.max_packet_size.map_or(usize::MAX, |it| it.get() as usize);
-        let (user, row) = match self.admit(context, id, &connect) {
+        let (user, row) = match self.check_connect(context, id, &connect) {
             Ok(admitted) => admitted,
             Err((refusal, text)) => {
                 let (reason, refusal) = (Reason::UnspecifiedError, Some(refusal));
@@ -174,7 +174,7 @@ impl Mqtt {
     }
 
     /// Validates and authenticates a CONNECT. Returns the user and the requested session.
-    fn admit(
+    fn check_connect(
         &self,
         context: &mut Context,
         id: ConnectionId,
