@@ -30,7 +30,7 @@ use super::report::{ReportData, grouped};
 use super::timeline::Timeline;
 
 /// How long to wait for the last messages.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a pop may wait for messages.
 const POP_WAIT: Duration = Duration::from_secs(15);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -116,7 +116,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, ReportData)
         let left = send.acknowledged.saturating_sub(received.lock().all);
         format!("bench: {left} messages are on their way to the listener")
     };
-    let _ = progress::during(timeout(DRAIN_TIMEOUT, arrived), coming).await;
+    let _ = progress::during(timeout(DELIVERY_TIMEOUT, arrived), coming).await;
     match listener {
         Listener::Push(consumer) => consumer.shutdown().await,
         Listener::Pop(popping) => drop(popping),

@@ -71,17 +71,17 @@ async fn round(link: &Link, settled: &mut Settled) -> Result<bool, MirrorError> 
     link.state.lock().popping =
         all.iter().find(|one| one.has_in_flight).map(|one| one.group.clone());
     let before = &std::mem::take(settled);
-    let carry = |one: Progress| async move {
+    let copy = |one: Progress| async move {
         let key = (one.group.clone(), one.queue.clone());
         let is_settled = one.at_target.is_some() && before.get(&key) == Some(&one.at_source);
-        let carried =
-            if is_settled { Ok(TranslationProgress::Wholly) } else { one.carry(link).await };
-        (key, one.at_source, carried)
+        let copied =
+            if is_settled { Ok(TranslationProgress::Wholly) } else { one.copy_offset(link).await };
+        (key, one.at_source, copied)
     };
-    let mut outcomes = stream::iter(all).map(carry).buffer_unordered(AT_ONCE);
+    let mut outcomes = stream::iter(all).map(copy).buffer_unordered(AT_ONCE);
     let mut is_whole = Ok(true);
-    while let Some((key, offset, carried)) = outcomes.next().await {
-        match carried {
+    while let Some((key, offset, copied)) = outcomes.next().await {
+        match copied {
             Ok(TranslationProgress::Wholly) => drop(settled.insert(key, offset)),
             Ok(TranslationProgress::AsFarAsCopied) => {}
             Ok(TranslationProgress::Partly) => is_whole = is_whole.and(Ok(false)),
@@ -125,7 +125,7 @@ fn progress(
 }
 
 impl Progress {
-    async fn carry(&self, link: &Link) -> Result<TranslationProgress, MirrorError> {
+    async fn copy_offset(&self, link: &Link) -> Result<TranslationProgress, MirrorError> {
         let consumed = self.at_source.min(self.state.lock().next);
         let mut offset = self.at_target.unwrap_or(0);
         let is_done = self.translate(link, consumed, &mut offset).await?;

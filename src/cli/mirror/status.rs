@@ -18,7 +18,7 @@ const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// The time between two lines while the stage stays the same.
 const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 const DELAY_LEVELS: i32 = 18;
-const LEVEL_FIGURE: &str = "scheduleMessageOffset_";
+const DELAY_OFFSET_PREFIX: &str = "scheduleMessageOffset_";
 /// The consumer group under which RocketMQ stores the progress of its transaction checks.
 const CHECKING_GROUP: &str = "CID_RMQ_SYS_TRANS";
 
@@ -153,19 +153,21 @@ async fn remaining(link: &Link) -> Result<Option<String>, ClientError> {
 
 /// Counts the pending delayed, timer and half messages.
 async fn waiting(source: &Site) -> Result<i64, ClientError> {
-    let figures = source.admin.runtime_info(&source.leader()).await?;
+    let metrics = source.admin.runtime_info(&source.leader()).await?;
     let number = |text: &str| text.parse::<i64>().unwrap_or(0);
     let waiting =
-        figures.iter().map(|(name, value)| match (name.as_str(), value.split_once(',')) {
+        metrics.iter().map(|(name, value)| match (name.as_str(), value.split_once(',')) {
             ("timerCongestNum" | "timerOffsetBehind" | "transactionsOpen", _) => number(value),
-            (_, Some((next, end))) if name.starts_with(LEVEL_FIGURE) => number(end) - number(next),
+            (_, Some((next, end))) if name.starts_with(DELAY_OFFSET_PREFIX) => {
+                number(end) - number(next)
+            }
             _ => 0,
         });
     let mut waiting = waiting.map(|count| count.max(0)).sum();
     if !source.is_raftmq {
         // RocketMQ has no statistic for transactions, or for a delay level that has not delivered yet.
         for id in (0..DELAY_LEVELS)
-            .filter(|id| !figures.contains_key(&format!("{LEVEL_FIGURE}{}", id + 1)))
+            .filter(|id| !metrics.contains_key(&format!("{DELAY_OFFSET_PREFIX}{}", id + 1)))
         {
             waiting += source.end(&Queue { topic: SCHEDULE_TOPIC.into(), id }).await?;
         }

@@ -32,10 +32,10 @@ impl ExitedBrokers {
         &mut self,
         now_ms: i64,
         broker: (String, String),
-        mut words: ExitReport,
+        mut report: ExitReport,
     ) {
-        words.reason.truncate(words.reason.floor_char_boundary(REASON_BYTES_MAX));
-        self.0.insert(broker, (now_ms, Some(words)));
+        report.reason.truncate(report.reason.floor_char_boundary(REASON_BYTES_MAX));
+        self.0.insert(broker, (now_ms, Some(report)));
         self.expire(now_ms);
     }
 
@@ -61,10 +61,10 @@ impl ExitedBrokers {
     }
 
     pub fn list(&self) -> Vec<EndedBroker> {
-        let ended = self.0.iter().map(|((broker_name, address), (_, words))| EndedBroker {
+        let ended = self.0.iter().map(|((broker_name, address), (_, report))| EndedBroker {
             broker_name: broker_name.clone(),
             address: address.clone(),
-            last_words: words.clone(),
+            last_words: report.clone(),
         });
         ended.collect()
     }
@@ -81,8 +81,8 @@ mod tests {
     #[test]
     fn the_name_server_keeps_broker_exit_reasons_up_to_an_age_and_count_limit() {
         let (mut ended, reason) = (ExitedBrokers::default(), "é".repeat(REASON_BYTES_MAX));
-        let words = ExitReport { member: 1, exit_code: 3, reason };
-        ended.record_exit_report(0, ("a".into(), "h:0".into()), words);
+        let report = ExitReport { member: 1, exit_code: 3, reason };
+        ended.record_exit_report(0, ("a".into(), "h:0".into()), report);
         ended.note_departures(1, &[departure(0)]);
         let kept = ended.list().remove(0).last_words.map(|it| (it.exit_code, it.reason.len()));
         assert_eq!(kept, Some((3, REASON_BYTES_MAX)));

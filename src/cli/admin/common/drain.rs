@@ -8,16 +8,16 @@ use tokio::time::{Duration, sleep};
 use super::AdminError;
 
 /// The longest drain that was begun; `None` without the flag.
-pub struct Drain(Option<Duration>);
+pub struct SendDrain(Option<Duration>);
 
-impl Drain {
-    pub fn new(is_wanted: bool, perm: Option<i32>) -> Result<Drain, AdminError> {
+impl SendDrain {
+    pub fn new(is_wanted: bool, perm: Option<i32>) -> Result<SendDrain, AdminError> {
         if is_wanted && perm.is_none_or(permission::is_writable) {
             return Err(AdminError::Impossible(
                 "--drain needs a permission that forbids sends, such as 4".to_owned(),
             ));
         }
-        Ok(Drain(is_wanted.then_some(Duration::ZERO)))
+        Ok(SendDrain(is_wanted.then_some(Duration::ZERO)))
     }
 
     pub async fn begin(

@@ -56,7 +56,7 @@ pub enum AdminError {
     )]
     NoListener(String),
     #[error("{0} is not a time; use now, milliseconds since 1970, or yyyy-MM-dd#HH:mm:ss:SSS")]
-    NoMoment(String),
+    InvalidTime(String),
     #[error("{0} of the brokers did not answer")]
     Incomplete(usize),
     #[error("{0} of the group's members did not answer")]

@@ -14,7 +14,7 @@ pub use place::brokers;
 
 /// Returns the current settings of a topic or group, for an update to preserve. A user may have update permission
 /// without read permission. The update then uses defaults, as mqadmin does.
-pub fn if_readable<T>(
+pub fn settings_to_keep<T>(
     read: Result<Option<T>, raftmq_client::ClientError>,
 ) -> Result<Option<T>, AdminError> {
     use raftmq_protocol::code::response::{NO_PERMISSION, TOPIC_NOT_EXIST};

@@ -32,12 +32,12 @@ fn written(timestamp_ms: i64, form: &str) -> String {
 }
 
 /// Parses `now`, epoch milliseconds or `yyyy-MM-dd#HH:mm:ss:SSS` into epoch milliseconds.
-pub fn moment(text: &str) -> Result<i64, AdminError> {
-    let moment = match text {
+pub fn parse_time_ms(text: &str) -> Result<i64, AdminError> {
+    let time_ms = match text {
         "now" => Some(clock::now_ms()),
         _ => text.parse().ok().or_else(|| parse(text)),
     };
-    moment.ok_or_else(|| AdminError::NoMoment(text.to_owned()))
+    time_ms.ok_or_else(|| AdminError::InvalidTime(text.to_owned()))
 }
 
 fn parse(text: &str) -> Option<i64> {

@@ -400,14 +400,14 @@ impl<'a> Group<'a> {
 
     fn clients(&self, findings: &mut Vec<Finding>) {
         for (member, (_, said)) in &self.said {
-            let figure =
+            let metric =
                 |key: &str| said.runtime.get(key).and_then(|text| text.parse::<u64>().ok());
-            let ago_s = figure("clientsRefusedSecondsAgo");
+            let ago_s = metric("clientsRefusedSecondsAgo");
             let Some(ago_s) = ago_s.filter(|ago_s| *ago_s < RECENT_REJECTION_S) else { continue };
             let what = what::clients_refused(
                 ago_s,
-                figure("clientsRefusedTotal").unwrap_or(1),
-                figure("openFilesLimit").unwrap_or(0),
+                metric("clientsRefusedTotal").unwrap_or(1),
+                metric("openFilesLimit").unwrap_or(0),
             );
             findings.push(warning(self.place(*member), what, advice::raise_connection_limit()));
         }

@@ -83,14 +83,14 @@ pub(super) fn vanished_groups(facts: &ClusterState) -> Vec<Finding> {
     }
     groups.retain(|name, _| !facts.brokers.values().any(|broker| broker.group == *name));
     let finding = |ended: &EndedBroker| {
-        let advice = ended.last_words.as_ref().map_or(advice::start_it(), after_last_words);
+        let advice = ended.last_words.as_ref().map_or(advice::start_it(), advice_after_exit);
         let what = what::group_gone();
         error(format!("{} ({})", ended.broker_name, ended.address), what, advice)
     };
     groups.into_values().map(finding).collect()
 }
 
-fn after_last_words(ExitReport { exit_code, reason, .. }: &ExitReport) -> Text {
+fn advice_after_exit(ExitReport { exit_code, reason, .. }: &ExitReport) -> Text {
     let cause = super::text::exit_cause(*exit_code, reason);
     advice::ended(exit_code, cause)
 }
@@ -114,13 +114,13 @@ impl Group<'_> {
 
     fn advice_for(&self, facts: &ClusterState, member: u64, cause: Option<Cause>) -> Text {
         let own = facts.ended.iter().filter(|ended| ended.broker_name == self.name);
-        let words =
+        let exit_report =
             own.filter_map(|ended| ended.last_words.as_ref()).find(|it| it.member == member);
-        match (cause, words) {
+        match (cause, exit_report) {
             (Some(Cause::NoAnswerInTime), _) => {
                 self.replacement(member).unwrap_or(advice::look_for_freeze())
             }
-            (_, Some(words)) => after_last_words(words),
+            (_, Some(exit_report)) => advice_after_exit(exit_report),
             (_, None) => self.replacement(member).unwrap_or(advice::start_it()),
         }
     }
@@ -216,7 +216,7 @@ mod tests {
         for fatal in all {
             let mut facts = healthy();
             facts.brokers.remove("h:3");
-            let words = ExitReport {
+            let exit_report = ExitReport {
                 member: 3,
                 exit_code: fatal.exit_code(),
                 reason: fatal.advice().to_owned(),
@@ -224,7 +224,7 @@ mod tests {
             facts.ended = vec![EndedBroker {
                 broker_name: "g".into(),
                 address: "h:3".into(),
-                last_words: Some(words),
+                last_words: Some(exit_report),
             }];
             let advice = one(&facts).advice;
             assert!(

@@ -56,13 +56,13 @@ impl Row {
     fn of(group: &Group<'_>) -> Row {
         let all = || group.said.values().map(|(_, said)| *said);
         // Use the first of the three rates, which covers the last ten seconds.
-        let figure = |key: &str| {
+        let metric = |key: &str| {
             let numbers = all().filter_map(move |said| {
                 said.runtime.get(key)?.split(' ').next()?.parse::<f64>().ok()
             });
             numbers.collect::<Vec<f64>>()
         };
-        let highest = |key: &str| figure(key).into_iter().reduce(f64::max);
+        let highest = |key: &str| metric(key).into_iter().reduce(f64::max);
         Row {
             name: group.name.to_owned(),
             leader: group.leaders().next().map(|member| member.to_string()),
@@ -72,8 +72,8 @@ impl Row {
             lag: group.lag(),
             disk_used_percent: highest("commitLogDiskRatio").map(|ratio| ratio * 100.0),
             clients: highest("clientsConnected").map(|clients| clients as u64),
-            in_per_second: figure("putTps").iter().sum(),
-            out_per_second: figure("getTransferredTps").iter().sum(),
+            in_per_second: metric("putTps").iter().sum(),
+            out_per_second: metric("getTransferredTps").iter().sum(),
         }
     }
 

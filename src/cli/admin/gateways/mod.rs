@@ -79,18 +79,18 @@ fn text(reports: &[(String, Report)]) -> String {
              {removed} messages were removed before their delivery"
         );
         let clients = Vec::from_iter(report.clients.iter().map(|it| {
-            let figures =
+            let numbers =
                 [it.waiting.to_string(), it.in_flight.to_string(), it.subscriptions.to_string()];
-            [[&it.name, &it.user, &it.address].map(|name| cell(name)), figures].concat()
+            [[&it.name, &it.user, &it.address].map(|name| cell(name)), numbers].concat()
         }));
         let names = [left("#Client", 32), left("#User", 12), left("#Address", 21)];
         if !clients.is_empty() {
             text += &render(&[names, counts("#Subscriptions")].concat(), &clients);
         }
         let queues = Vec::from_iter(report.queues.iter().map(|it| {
-            let figures =
+            let numbers =
                 [it.waiting.to_string(), it.in_flight.to_string(), it.consumers.to_string()];
-            [&[cell(&it.name), cell(&it.virtual_host)][..], &figures].concat()
+            [&[cell(&it.name), cell(&it.virtual_host)][..], &numbers].concat()
         }));
         if !queues.is_empty() {
             text += &render(

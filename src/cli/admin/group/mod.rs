@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::arguments::retry_policy::RetryPolicy;
 use super::arguments::{DeleteSubGroupArgs, UpdateSubGroupArgs};
-use super::common::{AdminError, brokers, if_readable, print, warn_of_labels};
+use super::common::{AdminError, brokers, print, settings_to_keep, warn_of_labels};
 use super::topic;
 
 pub(super) async fn update(
@@ -26,7 +26,7 @@ pub(super) async fn update(
     for broker in brokers(admin, &arguments.place, false).await? {
         group = config(
             arguments,
-            if_readable(admin.group_config(&broker.address, &arguments.group).await)?,
+            settings_to_keep(admin.group_config(&broker.address, &arguments.group).await)?,
         )?;
         admin.update_group(&broker.address, &group).await?;
         stored.push(broker.address);

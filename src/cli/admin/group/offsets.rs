@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::arguments::{CloneOffsetArgs, ResetOffsetArgs, SkipArgs};
 use crate::common::table::{Column, left, render};
-use crate::common::time::moment;
+use crate::common::time::parse_time_ms;
 use crate::common::{AdminError, print};
 
 const OFFSETS: [Column; 3] = [left("#brokerName", 40), left("#queueId", 40), left("#offset", 40)];
@@ -19,7 +19,7 @@ const OFFSETS: [Column; 3] = [left("#brokerName", 40), left("#queueId", 40), lef
 const TO_THE_END: i64 = -1;
 
 pub async fn reset(admin: &Admin, arguments: &ResetOffsetArgs) -> Result<(), AdminError> {
-    let timestamp_ms = moment(&arguments.timestamp)?;
+    let timestamp_ms = parse_time_ms(&arguments.timestamp)?;
     let to = ResetOffsets {
         group: &arguments.group,
         topic: &arguments.topic,

@@ -258,16 +258,16 @@ fn details(info: &ConsumerRunningInfo) -> String {
 }
 
 fn rates((topic, status): (&String, &ConsumeStatus)) -> Vec<String> {
-    let figures = [
+    let values = [
         status.pull_rt,
         status.pull_tps,
         status.consume_rt,
         status.consume_ok_tps,
         status.consume_failed_tps,
     ];
-    let figures = figures.map(|figure| format!("{figure:.2}"));
+    let values = values.map(|value| format!("{value:.2}"));
     let failed = status.consume_failed_messages.to_string();
-    [topic.clone()].into_iter().chain(figures).chain([failed]).collect()
+    [topic.clone()].into_iter().chain(values).chain([failed]).collect()
 }
 
 /// Formats the queue state like Java's `toString`.

@@ -11,7 +11,7 @@ use super::contents::{line, name_of};
 use super::dead_letters;
 use crate::arguments::charset::Charset;
 use crate::arguments::{ConsumeMessageArgs, OutputFormat};
-use crate::common::time::moment;
+use crate::common::time::parse_time_ms;
 use crate::common::{AdminError, print};
 use crate::message;
 
@@ -94,10 +94,10 @@ pub(super) async fn span(
 ) -> Result<(i64, i64), AdminError> {
     let (mut first, mut end) = admin.offsets_of(queue).await?;
     if let Some(time) = &arguments.begin {
-        first = admin.offset_at(queue, moment(time)?).await?;
+        first = admin.offset_at(queue, parse_time_ms(time)?).await?;
     }
     if let Some(time) = &arguments.end {
-        end = admin.offset_at(queue, moment(time)?).await?;
+        end = admin.offset_at(queue, parse_time_ms(time)?).await?;
     }
     Ok((first.max(arguments.offset.unwrap_or(0)), end))
 }

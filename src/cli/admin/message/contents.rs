@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::arguments::charset::Charset;
 use crate::arguments::{OutputFormat, PrintMsgArgs, PrintMsgByQueueArgs, ReadArgs};
-use crate::common::time::moment;
+use crate::common::time::parse_time_ms;
 use crate::common::{AdminError, print};
 use crate::message;
 
@@ -107,10 +107,10 @@ impl Span<'_> {
     ) -> Result<Span<'r>, AdminError> {
         let (mut offset, mut end) = admin.offsets_of(queue).await?;
         if let Some(time) = &read.begin {
-            offset = admin.offset_at(queue, moment(time)?).await?;
+            offset = admin.offset_at(queue, parse_time_ms(time)?).await?;
         }
         if let Some(time) = &read.end {
-            end = admin.offset_at(queue, moment(time)?).await?;
+            end = admin.offset_at(queue, parse_time_ms(time)?).await?;
         }
         Ok(Span { admin, queue, tags: &read.tags, offset, end })
     }

@@ -30,8 +30,8 @@ pub async fn run(admin: &Admin, arguments: &SearchMsgArgs) -> Result<(), AdminEr
     let SearchMsgArgs { common, topic, text, sql, begin, end, messages_max } = arguments;
     let search = Search::new(admin, text.as_deref(), sql.as_deref());
     let mut search = search.map_err(|error| AdminError::Impossible(error.to_string()))?;
-    let moment = |time: &Option<String>| time.as_deref().map(time::moment).transpose();
-    let spans = Span::all(admin, topic, (moment(begin)?, moment(end)?)).await?;
+    let parse = |time: &Option<String>| time.as_deref().map(time::parse_time_ms).transpose();
+    let spans = Span::all(admin, topic, (parse(begin)?, parse(end)?)).await?;
     let total: i64 = spans.iter().map(Span::count).sum();
     let (seen, found) = (AtomicI64::new(0), AtomicU64::new(0));
     let is_enough = || messages_max.is_some_and(|max| found.load(Relaxed) >= max);

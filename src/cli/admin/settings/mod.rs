@@ -13,7 +13,7 @@ use raftmq_protocol::route::MASTER_ID;
 use serde_json::json;
 
 use super::arguments::{BrokerNameArgs, BrokersArgs, UpdateBrokerConfigArgs};
-use super::common::drain::Drain;
+use super::common::drain::SendDrain;
 use super::common::{AdminError, brokers, print};
 
 pub(super) type Table = BTreeMap<String, String>;
@@ -84,7 +84,7 @@ pub(super) async fn update(
 ) -> Result<(), AdminError> {
     let mut changed = Vec::new();
     let perm = arguments.value.parse().ok().filter(|_| arguments.key == "brokerPermission");
-    let mut drain = Drain::new(arguments.drain, perm)?;
+    let mut drain = SendDrain::new(arguments.drain, perm)?;
     for broker in brokers(admin, &arguments.place, arguments.all).await? {
         drain.begin(admin, &broker.address, None).await?;
         admin.update_broker_config(&broker.address, &arguments.key, &arguments.value).await?;

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::settings::one_line;
 use crate::arguments::TopicPermissionArgs;
-use crate::common::drain::Drain;
+use crate::common::drain::SendDrain;
 use crate::common::{AdminError, brokers, print};
 
 /// A topic's old permission and new configuration on one broker.
@@ -20,7 +20,7 @@ struct Change {
 
 pub async fn update(admin: &Admin, arguments: &TopicPermissionArgs) -> Result<(), AdminError> {
     let mut changes = Vec::new();
-    let mut drain = Drain::new(arguments.drain, Some(arguments.permission))?;
+    let mut drain = SendDrain::new(arguments.drain, Some(arguments.permission))?;
     for broker in brokers(admin, &arguments.place, false).await? {
         let mut topic = admin.topic_config(&broker.address, &arguments.topic).await?;
         let before = std::mem::replace(&mut topic.perm, arguments.permission);

@@ -10,7 +10,7 @@ use raftmq_protocol::topic::{TopicConfig, unit};
 use serde_json::json;
 
 use crate::arguments::{OutputFormat, UpdateTopicArgs};
-use crate::common::{AdminError, if_readable, print, warn_of_labels};
+use crate::common::{AdminError, print, settings_to_keep, warn_of_labels};
 
 pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), AdminError> {
     let mut topic = wanted(arguments, None);
@@ -55,7 +55,7 @@ async fn update_at(
     address: &str,
     arguments: &UpdateTopicArgs,
 ) -> Result<TopicConfig, AdminError> {
-    let known = if_readable(admin.topic_config(address, &arguments.topic).await.map(Some))?;
+    let known = settings_to_keep(admin.topic_config(address, &arguments.topic).await.map(Some))?;
     let topic = wanted(arguments, known.as_ref());
     admin.update_topic(address, &topic, arguments.attributes_text().as_deref()).await?;
     Ok(topic)

@@ -19,9 +19,9 @@ use super::{Failure, check};
 /// A stock client keeps a dead address for 30 s, and then commits within 5 s.
 const RECOVERY: Duration = Duration::from_secs(45);
 /// The longest wait for a backlog that keeps shrinking.
-const DRAIN_MAX: Duration = Duration::from_secs(600);
+const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(600);
 /// The wait without progress once sends are refused. A consumer that sends cannot finish then.
-const LAST_DRAIN: Duration = Duration::from_secs(15);
+const LAST_BACKLOG_WAIT: Duration = Duration::from_secs(15);
 const POLL_PERIOD: Duration = Duration::from_millis(500);
 /// A topic with this many sends has a sender of its own, which can stop while others go on.
 const STEADY_SENDS_MIN: u64 = 10;
@@ -114,7 +114,7 @@ impl Run<'_> {
 
     async fn judge_traffic(&mut self) -> Result<(), Failure> {
         let (began, lease) = (self.now(), self.traffic.lock().lease);
-        let behind = self.drain(RECOVERY + lease, false).await?;
+        let behind = self.await_backlog(RECOVERY + lease, false).await?;
         let mut found = Vec::from_iter(self.last_send_before_silence().map(|last| {
             let what = format!(
                 "the application has sent nothing to {} since {:.1} s",
@@ -178,7 +178,7 @@ impl Run<'_> {
             self.traffic.lock().closed_at = Some(self.now());
             self.traffic.lock().begin_fault("refuse-send before the shutdown");
             self.beside(sleep(POLL_PERIOD)).await?;
-            self.drain(LAST_DRAIN, true).await?;
+            self.await_backlog(LAST_BACKLOG_WAIT, true).await?;
         }
         Ok(())
     }
@@ -193,7 +193,7 @@ impl Run<'_> {
 
     /// Waits until the consumers have committed what is stored now, or with `to_zero` all. Returns those that have made
     /// no progress for `patience`.
-    async fn drain(
+    async fn await_backlog(
         &mut self,
         patience: Duration,
         to_zero: bool,
@@ -211,7 +211,7 @@ impl Run<'_> {
                 }
                 (least, moved_at) = (left, self.now());
             }
-            let is_over = self.now() > (moved_at + patience).min(began + DRAIN_MAX);
+            let is_over = self.now() > (moved_at + patience).min(began + BACKLOG_WAIT_MAX);
             if left == 0 || is_over || self.application.is_none() && behind.is_ok() {
                 return behind;
             }

@@ -151,8 +151,8 @@ impl Traffic {
         self.armed.iter().position(waits)
     }
 
-    /// Lets a fault hit, if it was armed by `since`.
-    pub(super) fn hit(
+    /// Triggers the fault and returns it, if it was armed by `since`.
+    pub(super) fn trigger_fault(
         &mut self,
         action: Action,
         protocol: Protocol,
@@ -285,9 +285,9 @@ impl Traffic {
         };
         // A repeated message may be processed already, so that a kill would show nothing.
         let newest = deliveries.iter().filter(|it| !it.is_repeated).map(|it| it.at).max();
-        let hit = self
-            .kill
-            .or_else(|| faults.iter().find_map(|fault| self.hit(*fault, protocol, newest?)));
+        let hit = self.kill.or_else(|| {
+            faults.iter().find_map(|fault| self.trigger_fault(*fault, protocol, newest?))
+        });
         if self.kill.is_none() && hit.is_some_and(|it| it.action.kills_application()) {
             // SIGKILL follows later: a closed connection could overtake the commit.
             let _ = self.process_group.map(|group| kill_process_group(group, Signal::STOP));
@@ -363,7 +363,7 @@ impl PendingSend {
             traffic.unacknowledged.entry(message.fingerprint).or_default();
         }
         traffic.refusal =
-            traffic.hit(Action::RefuseSend, protocol, Duration::MAX).or(traffic.refusal);
+            traffic.trigger_fault(Action::RefuseSend, protocol, Duration::MAX).or(traffic.refusal);
         let refuses = |it: Armed| {
             traffic.now() <= it.at + it.lasts && it.protocol.is_none_or(|it| it == protocol)
         };
@@ -381,8 +381,12 @@ impl PendingSend {
 
     /// Takes the broker's answer, and returns whether the application gets it.
     pub(super) fn answer(mut self, is_stored: bool) -> bool {
-        let drops =
-            || self.traffic.lock().hit(Action::DropAnswer, self.protocol, Duration::MAX).is_some();
+        let drops = || {
+            self.traffic
+                .lock()
+                .trigger_fault(Action::DropAnswer, self.protocol, Duration::MAX)
+                .is_some()
+        };
         self.outcome = match is_stored {
             true if drops() => Event::AnswerDropped,
             true => Event::Acknowledged,

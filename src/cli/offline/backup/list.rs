@@ -22,7 +22,7 @@ pub(super) async fn list(archive: &Archive, format: Format) -> Result<(), Error>
     for (run, flaw) in runs.unreadable {
         match flaw.object() {
             Some(_) => return Err(flaw.into()),
-            None => super::verify::remark(&run, flaw),
+            None => super::verify::report(&run, flaw),
         }
     }
     Ok(())

@@ -14,11 +14,11 @@ use super::{Error, MIB};
 
 pub(super) async fn verify(planner: &Planner<'_>) -> Result<(), Error> {
     let runs = &planner.runs;
-    runs.unreadable.iter().for_each(|(run, flaw)| remark(run, flaw));
+    runs.unreadable.iter().for_each(|(run, flaw)| report(run, flaw));
     // A replaced run may have moved to a cold storage class. A run that needs it fails by itself.
     let mut failed = runs.unreadable.iter().filter(|(_, flaw)| flaw.object().is_some()).count();
     for head in &runs.heads {
-        let found = read(planner, head).await.inspect_err(|error| remark(&head.run, error));
+        let found = read(planner, head).await.inspect_err(|error| report(&head.run, error));
         let is_needed = runs.heads.iter().any(|it| {
             it.run.name() != head.run.name()
                 && it.manifest.tiers.iter().any(|tier| tier == head.run.name())
@@ -72,14 +72,14 @@ async fn read(planner: &Planner<'_>, head: &Head) -> Result<Verified, RestoreErr
         .iter()
         .map(|(_, flaw)| flaw)
         .chain(&found.flawed_points)
-        .for_each(|flaw| remark(run, flaw));
+        .for_each(|flaw| report(run, flaw));
     let mut named_below = 0;
     for (block, _) in &found.flawed_blocks {
         if *block >= named_below {
             named_below = print_lost_messages(planner, head, *block).await;
         }
     }
-    found.refusal.iter().for_each(|refusal| remark(run, refusal));
+    found.refusal.iter().for_each(|refusal| report(run, refusal));
     Ok(found)
 }
 
@@ -89,11 +89,11 @@ async fn print_lost_messages(planner: &Planner<'_>, head: &Head, block: u64) -> 
         Ok(loss) => {
             loss.messages
                 .iter()
-                .for_each(|it| remark(&head.run, format!("unreadable: {}", lost_text(it))));
+                .for_each(|it| report(&head.run, format!("unreadable: {}", lost_text(it))));
             loss.end
         }
         Err(error) => {
-            remark(&head.run, format!("the messages at {block} cannot be listed: {error}"));
+            report(&head.run, format!("the messages at {block} cannot be listed: {error}"));
             (block + 1).next_multiple_of(head.manifest.segment_bytes)
         }
     }
@@ -103,7 +103,7 @@ async fn print_lost_messages(planner: &Planner<'_>, head: &Head, block: u64) -> 
 /// restore must replay.
 pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result<(), Error> {
     let unreadable = &planner.runs.unreadable;
-    unreadable.iter().for_each(|(run, flaw)| remark(run, flaw));
+    unreadable.iter().for_each(|(run, flaw)| report(run, flaw));
     let (mut lost, mut lost_runs, mut needed) = (Vec::new(), BTreeMap::new(), 0);
     for head in &planner.runs.heads {
         let found = read(planner, head).await?;
@@ -119,7 +119,7 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
                     .messages_before(head)
                     .await?
                     .iter()
-                    .for_each(|it| remark(&run, format!("unreadable: {it}")));
+                    .for_each(|it| report(&run, format!("unreadable: {it}")));
                 lost_runs.insert(name, run);
             }
         }
@@ -166,6 +166,6 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
     }
 }
 
-pub(super) fn remark(run: &Run, what: impl Display) {
+pub(super) fn report(run: &Run, what: impl Display) {
     output::remark(format_args!("raftmq: {}: {}", run.name(), output::escaped(&what.to_string())));
 }

@@ -230,7 +230,7 @@ impl Remoting {
                 }
                 let first = *self.first_offsets.entry((group, queue)).or_insert(offset);
                 (first < offset)
-                    .then(|| traffic.hit(Action::Redeliver, PROTOCOL, Duration::MAX))??;
+                    .then(|| traffic.trigger_fault(Action::Redeliver, PROTOCOL, Duration::MAX))??;
                 let mut rewound = BytesMut::new();
                 frame::encode(
                     &command.with_ext("nextBeginOffset", first.max(offset - REWIND)),
