@@ -87,7 +87,7 @@ impl Deliveries {
         Ok(Deliveries { next, returned: open.clone(), open, ..Deliveries::default() })
     }
 
-    /// Completes a decoded checkpoint with its redelivery counts and its journal. Returns the figures of the last
+    /// Completes a decoded checkpoint with its redelivery counts and its journal. Returns the counters of the last
     /// [`Deliveries::save_changes`] since the checkpoint.
     ///
     /// # Errors
@@ -108,13 +108,13 @@ impl Deliveries {
             changes.settled.iter().for_each(|offset| self.settle(*offset));
         }
         self.touched = Vec::new();
-        Ok(steps.pop().map(|changes| changes.figures))
+        Ok(steps.pop().map(|changes| changes.counters))
     }
 
-    /// Journals the changes since the last call, with the owner's own `figures`. Returns false if the owner must write
+    /// Journals the changes since the last call, with the owner's own `counters`. Returns false if the owner must write
     /// a checkpoint instead, from [`Deliveries::encode`] and [`Deliveries::counts`].
     #[must_use]
-    pub fn save_changes(&mut self, context: &mut Context, id: u64, figures: Vec<u8>) -> bool {
+    pub fn save_changes(&mut self, context: &mut Context, id: u64, counters: Vec<u8>) -> bool {
         let (touched, first) =
             (std::mem::take(&mut self.touched), self.open.first().copied().unwrap_or(self.next));
         // Retention goes by the checkpoint, so that must not fall far behind.
@@ -132,7 +132,7 @@ impl Deliveries {
         self.journal.append(
             context,
             id,
-            &Changes { next: self.next, delivered, settled, figures },
+            &Changes { next: self.next, delivered, settled, counters },
             cost,
         );
         true

@@ -25,9 +25,9 @@ pub(crate) struct Changes {
     pub delivered: BTreeMap<i64, u32>,
     #[prost(int64, repeated, tag = "3")]
     pub settled: Vec<i64>,
-    /// The owner's own figures after these changes.
+    /// The owner's own counters after these changes.
     #[prost(bytes = "vec", tag = "4")]
-    pub figures: Vec<u8>,
+    pub counters: Vec<u8>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
