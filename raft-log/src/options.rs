@@ -8,6 +8,7 @@ use crate::types::Position;
 pub const SEGMENT_BYTES_MIN: u64 = 64 * 1024;
 /// Largest segment: offsets inside a segment fit 32 bits.
 pub const SEGMENT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
+const _: () = assert!(SEGMENT_BYTES_MAX <= u32::MAX as u64, "an offset or a length has 32 bits");
 
 /// Settings of a log. Everything but `voters`, `prepare_ahead_bytes`, `tail_bytes_max`, `boot` and `doubted`
 /// is fixed at creation and checked at every later start.

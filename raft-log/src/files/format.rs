@@ -16,6 +16,11 @@ pub(crate) struct Format {
 }
 
 impl Format {
+    /// Returns the length of a header: its checked bytes and their checksum.
+    pub(crate) const fn header_bytes(&self) -> usize {
+        self.checked_bytes + size_of::<u32>()
+    }
+
     /// Writes magic, version and checksum into a header whose other fields are filled in.
     pub(crate) fn seal(&self, header: &mut [u8]) {
         header[0..4].copy_from_slice(&self.magic.to_be_bytes());
@@ -36,7 +41,7 @@ impl Format {
 
     /// The version of a header whose magic and checksum match.
     fn version_of(&self, bytes: &[u8]) -> Option<u16> {
-        let header = bytes.get(..self.checked_bytes + 4)?;
+        let header = bytes.get(..self.header_bytes())?;
         let whole = be32(header, 0) == self.magic
             && be32(header, self.checked_bytes) == crc32fast::hash(&header[..self.checked_bytes]);
         whole.then(|| u16::from_be_bytes([header[4], header[5]]))

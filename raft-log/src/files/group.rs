@@ -18,6 +18,7 @@ use crate::files::segment::Segment;
 /// Size of the write buffer. Smaller in simulations, whose batches are small.
 const BUFFER_BYTES: usize = if cfg!(madsim) { 16 << 10 } else { 1 << 20 };
 const PAGE: usize = PAGE_BYTES as usize;
+const _: () = assert!(BUFFER_BYTES.is_multiple_of(PAGE), "a full buffer is whole pages");
 static ZEROS: [u8; PAGE] = [0; PAGE];
 
 /// A pending write: one entry, or the padding header that marks the rest of a segment as unused.

@@ -20,9 +20,12 @@ const MAGIC: u32 = 0x524d_5148; // "RMQH"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 44 };
 const SLOT_BYTES: usize = 48;
+const _: () = assert!(SLOT_BYTES == FORMAT.header_bytes());
 /// The slots lie in different blocks, so that no write touches both.
 pub(crate) const SLOT_OFFSETS: [u64; 2] = [0, 4096];
 const FILE_BYTES: u64 = 8192;
+const _: () = assert!(SLOT_OFFSETS[0] + PAGE_BYTES <= SLOT_OFFSETS[1], "a page for each slot");
+const _: () = assert!(SLOT_OFFSETS[1] + PAGE_BYTES == FILE_BYTES);
 
 /// Raft's term, vote and commit index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

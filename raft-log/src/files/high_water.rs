@@ -17,6 +17,7 @@ const MAGIC: u32 = 0x524d_5155; // "RMQU"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 24 };
 const MARK_BYTES: usize = 28;
+const _: () = assert!(MARK_BYTES == FORMAT.header_bytes());
 /// Offset of the mark in the trailer, in a different sector from the sync markers.
 pub(crate) const OFFSET: u64 = 1024;
 /// Maximum advance of the mark at a time. Each advance costs an fsync, and recovery clears up to one step.

@@ -32,6 +32,13 @@ const RANK_BITS: [u32; 3] = [10, 44, 8];
 /// Maximum length of the predecessor list. Members of older histories are rejected, but not fenced.
 const PREDECESSORS_MAX: usize = 32;
 
+const _: () = {
+    let [generation, index, member] = RANK_BITS;
+    assert!(1 << (generation + index + member) == RANK_MIN, "the parts fill the bits of a rank");
+    assert!(2 * RANK_MIN <= REHEARSAL, "no rank equals a sentinel");
+    assert!(RANKED_VALUES + 2 < PREDECESSORS_MAX, "an id fits beside the rank and both sentinels");
+};
+
 /// How a history began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]

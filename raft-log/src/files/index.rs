@@ -21,6 +21,7 @@ const MAGIC: u32 = 0x524d_5149; // "RMQI"
 const VERSION: u16 = 1;
 const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 60 };
 pub(crate) const HEADER_BYTES: usize = 64;
+const _: () = assert!(HEADER_BYTES == FORMAT.header_bytes());
 pub(crate) const RECORD_BYTES: usize = 24;
 /// Records encoded at a time when the file is written.
 const RECORDS_PER_WRITE: usize = 16 * 1024;

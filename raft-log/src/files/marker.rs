@@ -19,6 +19,7 @@ const MAGIC: u32 = 0x524d_514e; // "RMQN"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 16 };
 const MARKER_BYTES: usize = 20;
+const _: () = assert!(MARKER_BYTES == FORMAT.header_bytes());
 
 pub(crate) fn encode_marker(position: u64) -> [u8; MARKER_BYTES] {
     let mut out = [0; MARKER_BYTES];

@@ -26,6 +26,7 @@ const MAGIC: u32 = 0x524d_5157; // "RMQW"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 36 };
 const SYNC_MARKER_BYTES: usize = 40;
+const _: () = assert!(SYNC_MARKER_BYTES == FORMAT.header_bytes());
 /// Size of the trailer block after a segment's entries.
 pub(crate) const TRAILER_BYTES: u64 = 4096;
 /// Offsets of the two sync marker slots in the trailer. They are in different sectors, so one survives a torn write.
@@ -33,6 +34,14 @@ pub(crate) const SYNC_MARKER_OFFSETS: [u64; 2] = [0, 2048];
 /// Chunk size for copying and clearing. Each chunk takes a fraction of a millisecond, which bounds the delay for an
 /// fsync of the tail.
 const STEP_BYTES: u64 = 256 * 1024;
+const _: () = {
+    const SECTOR_BYTES: u64 = 512;
+    let [first, second] = SYNC_MARKER_OFFSETS;
+    assert!(first + SECTOR_BYTES <= high_water::OFFSET, "the mark has a sector of its own");
+    assert!(high_water::OFFSET + SECTOR_BYTES <= second, "the mark has a sector of its own");
+    assert!(second + SECTOR_BYTES <= TRAILER_BYTES, "both slots lie in the trailer");
+    assert!(TRAILER_BYTES.is_multiple_of(PAGE_BYTES) && STEP_BYTES.is_multiple_of(PAGE_BYTES));
+};
 
 /// A sync marker (witness): a record of how far the log was durable at some earlier time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, PartialOrd, Ord)]

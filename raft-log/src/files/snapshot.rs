@@ -23,6 +23,7 @@ const MAGIC: u32 = 0x524d_5153; // "RMQS"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 60 };
 const HEADER_BYTES: usize = 64;
+const _: () = assert!(HEADER_BYTES == FORMAT.header_bytes());
 
 /// A snapshot in memory.
 #[derive(Debug, Clone, PartialEq)]
