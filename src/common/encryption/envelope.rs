@@ -9,6 +9,7 @@ use crate::keys::{KeyError, KeyId};
 pub const ENVELOPE_BYTES: usize = 56;
 /// Length of the envelope prefix that the tag authenticates. The tag follows it.
 const AUTHENTICATED_BYTES: usize = 40;
+const _: () = assert!(AUTHENTICATED_BYTES + size_of::<Tag>() == ENVELOPE_BYTES);
 /// The envelope's magic number. Read as a plain payload, it requires feature level 10 and declares more commands than
 /// an entry may have. So older releases stop at it, and no plain payload starts with it.
 const MAGIC: [u8; 4] = [0xaf, 0xff, 0xff, 0xff];

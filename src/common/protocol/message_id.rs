@@ -15,6 +15,8 @@ use super::record::canonical_host;
 const HEX: &[u8; 16] = b"0123456789ABCDEF";
 const V4_TEXT_BYTES: usize = 32;
 const V6_TEXT_BYTES: usize = 56;
+// Two digits for each byte of the address, the port and the offset.
+const _: () = assert!(V4_TEXT_BYTES == 2 * (4 + 4 + 8) && V6_TEXT_BYTES == 2 * (16 + 4 + 8));
 
 /// Why a text is not an offset message id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -35,6 +35,7 @@ const REPLY_SUFFIX: &str = "_REPLY_TOPIC";
 
 /// Longest topic name: the record stores its length in a signed byte.
 pub const TOPIC_BYTES_MAX: usize = 127;
+const _: () = assert!(TOPIC_BYTES_MAX <= i8::MAX as usize);
 /// Longest group name that clients allow.
 pub const GROUP_BYTES_MAX: usize = 255;
 /// Digits of the hash in a shortened name: 128 bits, so that no two groups share a topic.

@@ -3,13 +3,18 @@
 //! Invariant: for any record that [`RecordView`] can parse, the outline has the same values. It parses as little as
 //! possible, because a filter skips far more records than it selects.
 
-use super::record::{MAGIC_V2, RecordView, V6_EXTRA_BYTES, place_of};
+use super::record::{
+    FIXED_BYTES, MAGIC_V2, PHYSICAL_OFFSET_AT, RecordView, V6_EXTRA_BYTES, place_of,
+};
 use super::sysflag;
 
 /// Byte offset of the system flags in a record.
 const SYS_FLAG_AT: usize = 36;
 /// Byte offset of the body's length in a record with two IPv4 addresses.
 const BODY_LENGTH_AT: usize = 84;
+const _: () = assert!(SYS_FLAG_AT == PHYSICAL_OFFSET_AT + size_of::<i64>());
+// The lengths of the body, the topic and the properties are the last fixed fields.
+const _: () = assert!(BODY_LENGTH_AT + 4 + 1 + 2 == FIXED_BYTES);
 
 /// The fields of a record that filters need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

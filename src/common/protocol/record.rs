@@ -22,7 +22,7 @@ pub const QUEUE_OFFSET_AT: usize = 20;
 /// Byte offset of the physical offset in a record.
 pub const PHYSICAL_OFFSET_AT: usize = 28;
 /// Bytes of a record without body, topic, properties and the additional bytes of IPv6 addresses.
-const FIXED_BYTES: usize = 91;
+pub(super) const FIXED_BYTES: usize = 91;
 /// Additional bytes of an IPv6 address, compared with an IPv4 one.
 pub(super) const V6_EXTRA_BYTES: usize = 12;
 

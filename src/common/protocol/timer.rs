@@ -16,6 +16,8 @@ pub const QUEUES: i32 = 1 << QUEUE_BITS;
 const SLOT_BITS: u32 = 22;
 const QUEUE_BITS: u32 = 8;
 const LAP_BITS: u32 = 32 - SLOT_BITS;
+const _: () = assert!(SLOT_BITS + QUEUE_BITS + LAP_BITS < i64::BITS - 1, "the period fits a time");
+const _: () = assert!(QUEUE_BITS < i32::BITS - 1, "the number of queues fits a queue id");
 /// Period after which the encoding of a due time as queue and tag wraps around: about 35 years.
 const PERIOD_MS: i64 = 1 << (SLOT_BITS + QUEUE_BITS + LAP_BITS);
 

@@ -11,6 +11,8 @@ use crate::ArchiveError;
 const MAGIC: [u8; 4] = *b"RMQA";
 const VERSION: u16 = 1;
 const HEADER_BYTES: usize = 16;
+// The magic number, the version, two zeros, and the metadata's length and checksum.
+const _: () = assert!(HEADER_BYTES == MAGIC.len() + size_of_val(&VERSION) + 2 + 4 + 4);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

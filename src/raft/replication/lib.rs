@@ -96,6 +96,8 @@ const ENTRY_BYTES_ACCEPTED: usize = 130 << 20;
 /// A frame may be this much larger than the largest entry: it also holds headers, or several small
 /// entries.
 const FRAME_SLACK_BYTES: usize = 2 << 20;
+// A frame's length has 32 bits.
+const _: () = assert!(ENTRY_BYTES_ACCEPTED + FRAME_SLACK_BYTES <= u32::MAX as usize);
 
 /// One member of a group.
 pub struct Replica;

@@ -11,6 +11,8 @@ pub const FRAME_BYTES_MAX: usize = 16 << 20;
 pub const HEADER_ROOM_BYTES: usize = 1 << 20;
 /// Maximum frame size that our own clients read: a response with a message of the largest possible `maxMessageSize`.
 pub const ANSWER_BYTES_MAX: usize = (128 << 20) + HEADER_ROOM_BYTES;
+// A frame's length is a signed 32-bit number.
+const _: () = assert!(FRAME_BYTES_MAX <= ANSWER_BYTES_MAX && ANSWER_BYTES_MAX <= i32::MAX as usize);
 /// Deepest nesting of values in a JSON header, under known and unknown keys.
 pub const HEADER_DEPTH_MAX: usize = 16;
 /// Maximal number of ext fields in a header. Official clients send fewer than thirty.

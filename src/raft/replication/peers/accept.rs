@@ -39,6 +39,7 @@ pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 const ALIVE: Duration = Duration::from_millis(1500);
 /// Largest snapshot accepted.
 const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
+const _: () = assert!(SNAPSHOT_BYTES_MAX <= u32::MAX as usize, "a frame's length has 32 bits");
 /// Pause after the operating system refuses to accept, usually because no file descriptor is free.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
