@@ -69,6 +69,7 @@ impl HighWater {
         }
         let step_bytes = (segment_bytes / STEPS_MIN).min(STEP_BYTES_MAX);
         let mark = (end + step_bytes).next_multiple_of(crate::PAGE_BYTES).min(segment_bytes);
+        debug_assert!(end <= mark, "no entry is written beyond the mark");
         store(mark)?;
         self.durable.store(mark, Ordering::Release);
         Ok(())

@@ -241,6 +241,11 @@ impl<D: Disk> SealedIndex<D> {
         header: IndexHeader,
         records: &[IndexRecord],
     ) -> Result<Self, LogError> {
+        debug_assert_eq!(header.count, records.len() as u64, "the header counts the records");
+        debug_assert!(
+            records.is_sorted_by_key(|it| it.offset),
+            "lookups search the records by offset"
+        );
         let path = files::index_path(dir, header.segment);
         let mut buffer = Vec::new();
         let file = files::replace(disk, dir, &path, |file| {

@@ -86,6 +86,7 @@ impl Prepared {
     ) -> Result<(), E> {
         let range = {
             let mut marks = self.marks();
+            debug_assert!(marks.filled_to <= marks.allocated_to, "what is filled is allocated");
             let range = marks.end_of(preparation)..to;
             if range.is_empty() {
                 return Ok(());

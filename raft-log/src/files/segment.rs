@@ -279,6 +279,10 @@ impl<D: Disk> Segment<D> {
     pub(crate) fn write(&self, pages: &[u8], offset: u64, durable: bool) -> Result<(), LogError> {
         let end = offset + pages.len() as u64;
         assert!(end <= self.bytes, "an entry never straddles a segment");
+        debug_assert!(
+            offset.is_multiple_of(PAGE_BYTES) && end.is_multiple_of(PAGE_BYTES),
+            "direct I/O writes whole pages"
+        );
         self.prepared.claim(offset..end);
         if let Some(high_water) = &self.high_water {
             high_water.raise_to(end, self.bytes, |mark| self.store_high_water(mark))?;

@@ -141,6 +141,11 @@ impl ChecksumCache {
         self.memory_bytes += entry.memory_bytes();
         self.by_position.insert(position, Arc::clone(entry));
         self.oldest_first.push_back(position);
+        debug_assert_eq!(
+            self.oldest_first.len(),
+            self.by_position.len(),
+            "each entry can be evicted"
+        );
     }
 
     /// Invalidates cached checksums from `position` on. Call while the table is locked for the truncation.

@@ -111,6 +111,15 @@ impl<D: Disk> Table<D> {
     pub(crate) fn assert_invariants(&self) {
         let (first, last) = (&self.segments[0], &self.segments[self.segments.len() - 1]);
         assert_eq!(first.base_index, self.start.index.0 + 1, "the log begins behind its snapshot");
+        debug_assert_eq!(
+            first.segment.start,
+            self.first_position(),
+            "the log begins with a segment"
+        );
+        debug_assert!(
+            self.segments.iter().all(|held| held.segment.bytes == self.segment_bytes),
+            "segments are of equal size"
+        );
         for (before, held) in self.segments.iter().zip(&self.segments[1..]) {
             assert_eq!(before.segment.end(), held.segment.start, "segments are contiguous");
             assert_eq!(

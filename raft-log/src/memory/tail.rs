@@ -213,6 +213,11 @@ impl Tail {
         while self.entries.back().is_some_and(|last| last.position >= position) {
             self.memory_bytes -= self.entries.pop_back().map_or(0, |last| last.memory_bytes());
         }
+        debug_assert_eq!(
+            self.entries.is_empty(),
+            self.memory_bytes == 0,
+            "only entries are counted"
+        );
     }
 
     pub(crate) fn clear(&mut self) {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use raft::eraftpb::Entry;
 
 use crate::disk::Disk;
-use crate::entry::{EntryHeader, HEADER, place, stored_bytes};
+use crate::entry::{ENTRY_ALIGNMENT, EntryHeader, HEADER, place, stored_bytes};
 use crate::error::LogError;
 use crate::files::group::PendingWrite;
 use crate::files::index::{IndexRecord, SegmentIndex};
@@ -39,6 +39,7 @@ impl<D: Disk> Run<D> {
         let (header, crc) = fields.encode();
         let offset = position - segment.start;
         assert!(position + fields.stored_bytes() <= segment.end(), "an entry lies in one segment");
+        debug_assert!(position.is_multiple_of(ENTRY_ALIGNMENT), "entries are aligned");
         self.pieces.push(PendingWrite {
             segment: segment.clone(),
             offset,
@@ -166,6 +167,7 @@ impl<D: Disk> Log<D> {
                 // Publish the entries so far, even if the next segment could not be created.
                 self.publish(std::mem::replace(&mut run, Run::new()), end);
                 self.active = next?;
+                debug_assert_eq!(position, self.active.start, "an entry begins the next segment");
             }
             end.position = Position(position);
             let chain_crc = run.push(entry, &self.active, end);

@@ -150,6 +150,7 @@ impl<D: Disk> Shared<D> {
                 let table = self.table();
                 table.segments[table.segments.len() - 1].segment.clone()
             };
+            debug_assert!(persist.durable.position <= last.end(), "what is durable is in the log");
             last.write_sync_marker(persist.durable)?;
             persist.witnessed = persist.durable;
             persist.writer.mark_unsynced(&last);
