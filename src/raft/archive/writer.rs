@@ -212,6 +212,10 @@ impl Writer {
     /// When an object store request fails.
     pub async fn write(&mut self, present: &GroupMetadata) -> Result<(), ArchiveError> {
         self.write_blocks(present).await?;
+        debug_assert!(
+            !self.has_blocks(),
+            "the tail is written after the objects that it references"
+        );
         // A new writer replaces the tail that it found, which may be damaged.
         let least = self.written.end.index + u64::from(!self.pieces.is_empty());
         if self.pushed.end.index < least || self.open.is_empty() {

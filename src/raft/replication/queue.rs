@@ -114,6 +114,11 @@ impl<P> ProposalQueue<P> {
             inner.waiting.len() + inner.taken <= self.bounds.proposals_max,
             "one bound covers the waiting and the taken proposals"
         );
+        debug_assert!(
+            inner.waiting.len() + inner.taken == 1
+                || inner.waiting_bytes + inner.taken_bytes <= self.bounds.bytes_max,
+            "only a single proposal exceeds the bound on bytes"
+        );
         let moved_bytes = std::mem::take(&mut inner.waiting_bytes);
         inner.wake_count = 0;
         inner.taken += inner.waiting.len();

@@ -38,7 +38,12 @@ pub(super) fn align<D: Disk, M: Machine>(
         hard_state.commit = commit;
         log.set_hard_state(hard_state);
     }
-    Ok(Aligned { applied: LogIndex(applied), term: Term(log.term(applied)?) })
+    let term = Term(log.term(applied)?);
+    debug_assert!(
+        (applied..=last).contains(&commit),
+        "the log has all that is applied or committed"
+    );
+    Ok(Aligned { applied: LogIndex(applied), term })
 }
 
 /// Resets the state machine to the log's start, so that replay rebuilds all derived state. Uses the snapshot at that

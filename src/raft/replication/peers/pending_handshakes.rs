@@ -32,6 +32,7 @@ impl PendingHandshakes {
         }
         let newest = Arc::new(Notify::new());
         self.0.push_back(Arc::downgrade(&newest));
+        debug_assert!(self.0.len() <= PENDING_HANDSHAKES_MAX, "the oldest connection made room");
         PendingHandshake(newest)
     }
 }

@@ -151,6 +151,10 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 
     /// Sequences one entry and proposes it.
     fn propose_entry(&mut self, leading: Leading) {
+        debug_assert!(
+            self.raft.raft.state == StateRole::Leader && self.raft.raft.term == leading.term,
+            "the sequencer makes entries only in its own term"
+        );
         let target = self.options.entry_bytes_target;
         #[cfg(madsim)]
         let target = raftmq_base::hooks::buggify::entry_bytes(target);

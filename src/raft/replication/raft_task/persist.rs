@@ -134,6 +134,7 @@ impl Persist {
     /// completes.
     pub fn begin(&mut self, sync: Sync, kind: Durability, term: u64) {
         assert!(self.syncing.is_none(), "one sync at a time");
+        debug_assert!(kind != Durability::Nothing, "a sync writes or syncs something");
         let covered = self.waiting.back().map_or(0, |last| last.number);
         self.syncing = Some((sync, covered, term));
         if kind == Durability::Durable {

@@ -85,6 +85,10 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let entries = ready.take_entries();
         if !entries.is_empty() {
             self.append(&entries).await?;
+            debug_assert!(
+                entries.iter().all(|entry| entry.index <= self.raft.store().last_index().0),
+                "entries are readable before raft advances"
+            );
             self.persist.mark_dirty();
             need = match self.flush_mode() {
                 FlushMode::Sync => Durability::Durable,
