@@ -222,6 +222,7 @@ impl Deliveries {
     pub fn take(&mut self, offset: i64) -> bool {
         assert_eq!(offset, self.head(), "messages are delivered in their order");
         let is_again = self.returned.remove(&offset);
+        debug_assert!(!is_again || self.open.contains(&offset), "a requeued message is unacked");
         if !is_again {
             self.open.insert(offset);
             self.touched.push(offset);
