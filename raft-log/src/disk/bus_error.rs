@@ -6,7 +6,7 @@
 //! effect.
 //!
 //! Data that is read through memory maps:
-//! - messages served to consumers from files, as zero-copy slices for sockets ([`crate::LogReader::read`]);
+//! - messages for consumers, which are copied from the map and then verified ([`crate::LogReader::read`]);
 //! - the records of index files;
 //! - the broker's extent files.
 //!

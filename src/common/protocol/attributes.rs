@@ -187,7 +187,7 @@ mod tests {
         for label in ["team=x", "debug=true", "tier=normal", "cost.center=7"] {
             assert!(is_label(label), "{label}");
         }
-        for slip in [
+        for typo in [
             "dedupe=true",
             "deduplicate=true",
             "reserveTime=1",
@@ -195,7 +195,7 @@ mod tests {
             "type=FIFO",
             "dedup=1",
         ] {
-            assert!(!is_label(slip), "{slip}");
+            assert!(!is_label(typo), "{typo}");
         }
     }
 

@@ -81,7 +81,8 @@ pub struct ReplicaStatus {
     pub term: Term,
     /// The leader known to the member; may be the member itself.
     pub leader: Option<u64>,
-    /// The member leads and has applied everything up to the first entry of its own term.
+    /// The member leads and has applied everything up to the first entry of its own term. A broker serves clients
+    /// only once its state is confirmed too, so its own copy of this status sets the field later.
     pub serving: bool,
     /// Highest committed index.
     pub commit: LogIndex,

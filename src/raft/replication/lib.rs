@@ -5,7 +5,8 @@
 //! [`ReplicaHandle::propose`], batched into entries by the application's [`Sequencer`] on the leader, and applied by
 //! its [`Machine`] on every member once committed.
 //!
-//! Invariant: in a broker, only this crate uses types of the `raft` crate.
+//! Only this crate runs a Raft node. `raft_log` is that node's storage, and the offline tools that write or inspect a
+//! log use raft's types of entries. The broker and the state machine use no type of the `raft` crate.
 //!
 //! This crate is internal to raftmq: any release may change it.
 //!

@@ -112,7 +112,8 @@ pub async fn mend_log<D: Disk>(
     let (_status, status) = watch::channel(ReplicaStatus { commit, ..ReplicaStatus::default() });
     let source = LiveLog { reader: reader.clone(), status };
     let repairer = Repairer { identity: stage.identity.clone(), reader, progress: None };
-    let hopeless = stage.serving(&listener, Arc::new(source), repairer.mend(true)).await??;
+    let hopeless =
+        stage.serve_repairs_during(&listener, Arc::new(source), repairer.mend(true)).await??;
     options.listen = Listen::Bound(listener);
     match hopeless {
         None => Ok(MendedLog::Whole),
@@ -154,7 +155,7 @@ impl<D: Disk> StartupRepair<D> {
     }
 
     /// Awaits a repair while serving the peers' repair requests from `source` and tracking membership changes.
-    async fn serving<T>(
+    async fn serve_repairs_during<T>(
         &self,
         listener: &TcpListener,
         source: Arc<dyn EntrySource>,
@@ -207,7 +208,7 @@ impl<D: Disk> StartupRepair<D> {
             "the log is damaged; this member rejoins once it has fetched the missing entries from peers"
         );
         let source = Arc::new(Arc::clone(&log));
-        let help = self.serving(listener, source, self.ask(&log, &damage)).await??;
+        let help = self.serve_repairs_during(listener, source, self.ask(&log, &damage)).await??;
         let (peer, patch) = match help {
             RepairPlan::Entries(peer, patch) => (peer, patch),
             RepairPlan::Start(snapshot) => return Ok(log.begin_at(&snapshot)?),
@@ -236,7 +237,8 @@ impl<D: Disk> StartupRepair<D> {
             group = %self.identity.group, reason = %log.error(),
             "this member rejoins once it has fetched the snapshot from a peer"
         );
-        self.serving(listener, Arc::new(Arc::clone(&log)), self.ask_for_head(&log)).await?
+        self.serve_repairs_during(listener, Arc::new(Arc::clone(&log)), self.ask_for_head(&log))
+            .await?
     }
 
     /// Asks one peer after the other for the snapshot, until one gives it or all have said that
