@@ -3,8 +3,8 @@
 //! All requests use the remoting protocol and go to the leader. If the leader runs in the same process, they bypass the
 //! socket ([`Gateway::take_shortcut`]).
 //!
-//! Invariant: an election delays a request but does not fail it, as long as the caller's deadline allows. Retries may
-//! deliver a request twice, so requests must be idempotent.
+//! An election delays a request but does not fail it, as long as the caller's deadline allows. Retries may deliver a
+//! request twice, so requests must be idempotent.
 
 use std::collections::HashMap;
 use std::sync::Arc;

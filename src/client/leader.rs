@@ -1,7 +1,7 @@
 //! Requests that only a broker group's leader can serve, with retries across failovers.
 //!
-//! Invariant: an election delays a request but does not fail it, as long as its timeout allows. Retries may deliver a
-//! request twice, so requests must be idempotent.
+//! An election delays a request but does not fail it, as long as its timeout allows. Retries may deliver a request
+//! twice, so requests must be idempotent.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Chooses the queue for the next message.
 //!
-//! Invariant: while all brokers are healthy, the queues of a topic are used in turn. A broker that just failed is
-//! avoided as long as another one has a queue.
+//! While all brokers are healthy, the queues of a topic are used in turn. A broker that just failed is avoided as long
+//! as another one has a queue.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,8 +1,8 @@
 //! Bounds how long an admin command waits for unresponsive servers.
 //!
-//! Invariant: a server that timed out is not contacted again. The total time spent in timeouts is at most the budget,
-//! plus a short minimum timeout for each further unresponsive server. A command on a cluster with paused members
-//! therefore takes a few seconds, however many requests would go to them.
+//! A server that timed out is not contacted again. The total time spent in timeouts is at most the budget, plus a short
+//! minimum timeout for each further unresponsive server. A command on a cluster with paused members therefore takes a
+//! few seconds, however many requests would go to them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

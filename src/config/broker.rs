@@ -1,7 +1,6 @@
 //! The broker's configuration, with one row for each key that the code reads.
 //!
-//! Invariant: keys that RocketMQ has too keep its name, unit and default. Where a default differs, its description
-//! says so.
+//! Keys that RocketMQ has too keep its name, unit and default. Where a default differs, its description says so.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,7 +1,7 @@
 //! The values that a configuration takes from the machine.
 //!
-//! Invariant: only this file of `config` reads the process and the machine. So tests and the simulation read the
-//! same text in the same way everywhere.
+//! Only this file of `config` reads the process and the machine. So tests and the simulation read the same text in the
+//! same way everywhere.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::PathBuf;

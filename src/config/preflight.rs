@@ -1,7 +1,7 @@
 //! The check before other members take over a group's messages: in a recovery, a restore, a switch of sites, or as an
 //! added group.
 //!
-//! Invariant: only evidence of a loss refuses a command. Everything else, silence included, is a warning.
+//! Only evidence of a loss refuses a command. Everything else, silence included, is a warning.
 
 use std::fmt;
 

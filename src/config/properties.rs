@@ -1,9 +1,9 @@
 //! Parses Java properties, the format of RocketMQ's configuration files.
 //!
-//! Invariant: the result is what a Java program reads from the same file. Comments begin with `#` or `!`. Key and
-//! value are separated by `=`, `:` or white space. A backslash at the end of a line continues it. `\uXXXX` is an
-//! escape. Of a repeated key the last value counts; the repetition is reported, because its author usually looks at
-//! the earlier line.
+//! The result is what a Java program reads from the same file. Comments begin with `#` or `!`. Key and value are
+//! separated by `=`, `:` or white space. A backslash at the end of a line continues it. `\uXXXX` is an escape. Of a
+//! repeated key the last value counts; the repetition is reported, because its author usually looks at the earlier
+//! line.
 
 use std::collections::BTreeMap;
 

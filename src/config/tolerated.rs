@@ -1,7 +1,7 @@
 //! Invalid values that RocketMQ tolerates. raftmq coerces them in the same way.
 //!
-//! Invariant: each coerced value is reported to the operator, with its replacement. Coercion applies only to files: an
-//! invalid change at run time is rejected.
+//! Each coerced value is reported to the operator, with its replacement. Coercion applies only to files: an invalid
+//! change at run time is rejected.
 
 use super::table::Allowed;
 use super::{KeySpec, Properties, Warning};

@@ -1,6 +1,6 @@
 //! Retries on exhaustion of OS resources: open files, memory maps, threads and memory.
 //!
-//! Invariant: hitting an OS limit counts as overload, not as a disk failure. The call is retried until it completes.
+//! Hitting an OS limit counts as overload, not as a disk failure. The call is retried until it completes.
 
 use std::io;
 use std::thread;

@@ -4,8 +4,8 @@
 //! (see `disk::bus_error`). The next process checks these pages before serving reads. In a log, an unreadable page is
 //! treated like any other corruption.
 //!
-//! Invariants: a note is only a hint. Each listed page is read before any action is taken, and malformed lines are
-//! skipped. The note is durably removed once no listed page is corrupt.
+//! A note is only a hint. Each listed page is read before any action is taken, and malformed lines are skipped. The
+//! note is durably removed once no listed page is corrupt.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! Snapshots of the state machine at segment boundaries.
 //!
-//! Invariants: a snapshot replaces the log before its boundary, so it stores what the next entry must match: index,
-//! term, position and chain checksum. The file is sent to peers unchanged, and is written atomically.
+//! A snapshot replaces the log before its boundary, so it stores what the next entry must match: index, term, position
+//! and chain checksum. The file is sent to peers unchanged, and is written atomically.
 
 use std::future::Future;
 use std::path::PathBuf;

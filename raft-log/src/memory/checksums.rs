@@ -3,8 +3,8 @@
 //! The payload's running checksum is cached after each block. A range of blocks is intact if continuing the checksum
 //! from the value before the range yields the value after it.
 //!
-//! Invariants: the cached values come from the same pass that verified the entry. They are expected checksums, not
-//! proof that the bytes are still intact. Evicting them changes no result.
+//! The cached values come from the same pass that verified the entry. They are expected checksums, not proof that the
+//! bytes are still intact. Evicting them changes no result.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;

@@ -4,7 +4,7 @@
 //! time, depending on the device, and would delay the writer's fsyncs. So maps are advised as random access, and
 //! sequential readers prefetch in small steps.
 //!
-//! Invariant: this is only advice. What was not fetched ahead is fetched page by page when it is read.
+//! This is only advice. What was not fetched ahead is fetched page by page when it is read.
 
 use crate::disk::{Disk, DiskMap};
 use crate::memory::Shared;

@@ -3,8 +3,6 @@
 //! The index of an open log is known to be intact. It holds every entry's header checksum, which covers every byte of
 //! the entry, so the Raft index alone identifies a corrupt entry. An unreadable page corrupts every entry that overlaps
 //! it.
-//!
-//! Invariant: nobody reads an entry that is known to be damaged.
 
 mod fork;
 pub(crate) mod mend;

@@ -1,6 +1,6 @@
 //! The metadata files of a stopped log: identity, members, history, recovery state, hard state and install marker.
 //!
-//! Invariant: an invalid file is reported as a flaw, but a file in a newer format is an error.
+//! An invalid file is reported as a flaw, but a file in a newer format is an error.
 
 use std::path::Path;
 

@@ -3,8 +3,8 @@
 //! Writing to zero-filled blocks is faster than writing to new ones. Under load, senders would wait for both the fill
 //! and the write, so the filling is done before load arrives.
 //!
-//! Invariant: filling proceeds in separately requested chunks. Appends wait for none of them, and the disk is free most
-//! of the time.
+//! Filling proceeds in separately requested chunks. Appends wait for none of them, and the disk is free most of the
+//! time.
 
 use std::sync::atomic::Ordering;
 

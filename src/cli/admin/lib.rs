@@ -1,7 +1,7 @@
 //! `raftmq admin`: the everyday commands of RocketMQ's admin tool, with its flags and its columns.
 //!
-//! Invariant: a command that fails even partly exits with 1 and explains why on standard error. Standard output holds
-//! only the result.
+//! A command that fails even partly exits with 1 and explains why on standard error. Standard output holds only the
+//! result.
 //!
 //! Each folder holds the commands for one subject, with the basic ones in its `mod.rs`. `message` depends on `group`,
 //! which depends on `topic`, never the reverse. `arguments` and `common` depend on none of them.

@@ -4,8 +4,8 @@
 //! one task that both writes and reads. Request frames are encoded once and then patched. Of a response it reads only
 //! code and opaque.
 //!
-//! Invariant: a figure counts only successful responses within the measured time. Refused and lost requests are
-//! reported separately and never dropped silently.
+//! A figure counts only successful responses within the measured time. Refused and lost requests are reported
+//! separately and never dropped silently.
 //!
 //! This crate is internal to raftmq: any release may change it.
 

@@ -3,7 +3,7 @@
 //! A connection has as many pops in flight as it would have pulls: one for each of its queues. An acknowledgement does
 //! not hold up the next pop.
 //!
-//! Invariant: a message counts when its acknowledgement is answered.
+//! A message counts when its acknowledgement is answered.
 
 use std::collections::{BTreeMap, HashMap};
 

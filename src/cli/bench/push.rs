@@ -1,8 +1,8 @@
 //! Measures the time from a send to the listener. Messages are sent at a steady rate and received by a push consumer
 //! in the same process.
 //!
-//! Invariant: all times come from one clock. A message carries the time at which its send began, so its latency is
-//! the difference of two readings in this process and does not depend on the brokers' clocks.
+//! All times come from one clock. A message carries the time at which its send began, so its latency is the difference
+//! of two readings in this process and does not depend on the brokers' clocks.
 
 use std::process::ExitCode;
 use std::sync::Arc;

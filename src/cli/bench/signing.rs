@@ -1,6 +1,6 @@
 //! Signs benchmark requests for brokers that require authentication.
 //!
-//! Invariant: signing a send hashes only the part that varies between sends, and the body.
+//! Signing a send hashes only the part that varies between sends, and the body.
 
 use std::sync::OnceLock;
 

@@ -1,7 +1,7 @@
 //! Detects stalls (silences) of a broker group, and whether another member responds afterwards.
 //!
-//! Invariant: silence is time in which a send waited for a successful response and none arrived. A connection without
-//! requests in flight is never silent.
+//! Silence is time in which a send waited for a successful response and none arrived. A connection without requests in
+//! flight is never silent.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Shows the progress of a command that takes long.
 //!
-//! Invariant: progress goes to standard error only. On a terminal, one line is overwritten and removed at the end.
-//! Elsewhere a plain line appears every few seconds, and a quick command prints none.
+//! Progress goes to standard error only. On a terminal, one line is overwritten and removed at the end. Elsewhere a
+//! plain line appears every few seconds, and a quick command prints none.
 
 use std::io::{IsTerminal as _, Write};
 use std::time::Duration;

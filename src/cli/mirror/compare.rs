@@ -1,6 +1,6 @@
 //! Reads both sides and compares each message with its copy.
 //!
-//! Invariant: the result rests only on what the brokers hand out to consumers, not on the mirror's progress.
+//! The result rests only on what the brokers hand out to consumers, not on the mirror's progress.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;

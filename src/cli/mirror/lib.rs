@@ -4,7 +4,7 @@
 //! creates topics and groups (`catalog`), one for the offsets of groups (`offsets`), and one that reports (`status`).
 //! Each copy names its origin in a property (`mark`).
 //!
-//! Invariant: the mirror has no persistent state of its own. The target stores each queue's progress.
+//! The mirror has no persistent state of its own. The target stores each queue's progress.
 //!
 //! This crate is internal to raftmq: any release may change it.
 

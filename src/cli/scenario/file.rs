@@ -1,6 +1,6 @@
 //! Reads a scenario from TOML.
 //!
-//! Invariant: every error about a file's content includes the line number.
+//! Every error about a file's content includes the line number.
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};

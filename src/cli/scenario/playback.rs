@@ -2,7 +2,7 @@
 //!
 //! Machines are numbered from zero, and the name server and the application come after the members.
 //!
-//! Invariant: faults may overlap. A machine is healthy again only when all its faults have ended.
+//! Faults may overlap. A machine is healthy again only when all its faults have ended.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Computes which queues of a topic belong to this member of a group.
 //!
-//! Invariant: the result is that of every other RocketMQ client's default strategy, queue by queue. Members of one
-//! group may run different clients, and each member computes its share alone.
+//! The result is that of every other RocketMQ client's default strategy, queue by queue. Members of one group may run
+//! different clients, and each member computes its share alone.
 
 use raftmq_protocol::queue::MessageQueue;
 

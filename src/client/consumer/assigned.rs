@@ -1,7 +1,7 @@
 //! Queues that the application assigned to the consumer manually.
 //!
-//! Invariant: if the application pauses or seeks a queue before its first pull, that takes effect with the first
-//! pull, however long it takes to find the queue's broker.
+//! If the application pauses or seeks a queue before its first pull, that takes effect with the first pull, however
+//! long it takes to find the queue's broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,8 +3,8 @@
 //!
 //! The file has the format and path of the Java client's: `DIRECTORY/INSTANCE/GROUP/offsets.json`.
 //!
-//! Invariant: the file is replaced as a whole, and the previous version is kept as a backup. An unreadable file is
-//! skipped, so that it never prevents a consumer from starting.
+//! The file is replaced as a whole, and the previous version is kept as a backup. An unreadable file is skipped, so
+//! that it never prevents a consumer from starting.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -1,7 +1,6 @@
 //! A user account: its secret, user type and ACL rules.
 //!
-//! Invariant: accounts are stored in the format that admin tools read, so one codec serves the log, snapshots and
-//! requests.
+//! Accounts are stored in the format that admin tools read, so one codec serves the log, snapshots and requests.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,6 @@
 //! Admin operations on users and their ACL rules, with RocketMQ's semantics.
 //!
-//! Invariant: each function is pure. It returns the complete new account or a validation error.
+//! Each function is pure. It returns the complete new account or a validation error.
 
 use raftmq_protocol::body::{AclInfo, UserInfo};
 use raftmq_protocol::credentials::Secret;

@@ -1,7 +1,7 @@
 //! Access control: accounts, ACL rules, and the authorization of each request.
 //!
-//! Invariant: this module does no I/O and reads no clock. Accounts are part of a group's replicated state, so every
-//! member makes the same decision.
+//! This module does no I/O and reads no clock. Accounts are part of a group's replicated state, so every member makes
+//! the same decision.
 //!
 //! | module | what it does |
 //! |---|---|

@@ -1,7 +1,7 @@
 //! The permissions that a request needs, by its row in [`raftmq_protocol::requests`].
 //!
-//! Invariant: an unknown request needs the permission to update the cluster. A row covers the resources that a request
-//! names. Individual messages are authorized when they are found ([`super::principal`]).
+//! An unknown request needs the permission to update the cluster. A row covers the resources that a request names.
+//! Individual messages are authorized when they are found ([`super::principal`]).
 
 use std::borrow::Cow;
 

@@ -1,6 +1,6 @@
 //! Rules: which actions on which resources are allowed or denied, and from where.
 //!
-//! Invariant: names and texts are RocketMQ's. The most specific matching rule wins; on a tie, deny wins.
+//! Names and texts are RocketMQ's. The most specific matching rule wins; on a tie, deny wins.
 
 use std::cmp::Reverse;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Names of a group's members.
 //!
-//! Invariant: operators see names such as `n0`, as in `dLegerSelfId`. The code uses raft ids, which start at 1 because
-//! raft reserves 0.
+//! Operators see names such as `n0`, as in `dLegerSelfId`. The code uses raft ids, which start at 1 because raft
+//! reserves 0.
 
 use std::fmt::{Display, Formatter, Result};
 

@@ -1,8 +1,8 @@
 //! Reads text files in the encodings that people use: UTF-8 with or without a byte order mark, UTF-16 with one, and
 //! GBK.
 //!
-//! Invariant: every text that a Java program would read is accepted. Bytes in none of these encodings are read as
-//! Latin-1, as Java does. So is text that is valid GBK only by chance.
+//! Every text that a Java program would read is accepted. Bytes in none of these encodings are read as Latin-1, as Java
+//! does. So is text that is valid GBK only by chance.
 
 use std::borrow::Cow;
 use std::io;

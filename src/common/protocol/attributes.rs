@@ -1,6 +1,6 @@
 //! Topic and consumer group attributes, and the values that raftmq supports.
 //!
-//! Invariant: a value that passes the check does what RocketMQ's documentation says.
+//! A value that passes the check does what RocketMQ's documentation says.
 
 use super::topic::MESSAGE_TYPE;
 use super::topic_policy::{QUEUE_TYPE, TopicType};

@@ -1,7 +1,7 @@
 //! The body of a batch send: its messages follow each other, without a count.
 //!
-//! Invariant: an element's body and properties are slices of the request's body. They are copied
-//! only into a record. A body with a malformed element is refused as a whole.
+//! An element's body and properties are slices of the request's body. They are copied only into a record. A body with a
+//! malformed element is refused as a whole.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

@@ -1,8 +1,7 @@
 //! Request and response codes, and their names for the log.
 //!
-//! Invariant: the numbers are RocketMQ's. raftmq's own codes begin at 9001. They are below 32767,
-//! so that clients that read the code as 16 bits can decode them, and outside of every range that
-//! RocketMQ uses.
+//! The numbers are RocketMQ's. raftmq's own codes begin at 9001. They are below 32767, so that clients that read the
+//! code as 16 bits can decode them, and outside of every range that RocketMQ uses.
 
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $number:literal,)*) => {

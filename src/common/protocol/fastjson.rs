@@ -4,8 +4,8 @@
 //! (`{{"brokerName":"b","queueId":0,"topic":"t"}:1}`). For maps keyed by queue, Java tools accept only objects as keys,
 //! so that form is written by hand. For reading, [`normalize`] turns both forms into strict JSON.
 //!
-//! Invariant: output is strict, compact JSON wherever Java accepts that. It must be compact because the Go client
-//! splits broker addresses at commas without trimming. [`normalize`] preserves the meaning of strict input.
+//! Output is strict, compact JSON wherever Java accepts that. It must be compact because the Go client splits broker
+//! addresses at commas without trimming. [`normalize`] preserves the meaning of strict input.
 
 use bytes::Bytes;
 use serde::Serialize;

@@ -1,6 +1,6 @@
 //! A consumer group's configuration.
 //!
-//! Invariant: the JSON has exactly RocketMQ's keys and defaults, in the order fastjson writes them.
+//! The JSON has exactly RocketMQ's keys and defaults, in the order fastjson writes them.
 
 use std::collections::BTreeMap;
 

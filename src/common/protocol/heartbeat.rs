@@ -1,7 +1,7 @@
 //! A client's heartbeat to every broker, each 30 seconds: its id, its producer groups and its subscriptions.
 //!
-//! Invariant: the forms of all official clients are read: enums as names (Java, Go) or ordinals (C++), versions and
-//! codes as numbers or text (Go, C++), and missing sets (C++).
+//! The forms of all official clients are read: enums as names (Java, Go) or ordinals (C++), versions and codes as
+//! numbers or text (Go, C++), and missing sets (C++).
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Limits on JSON request bodies. They are checked before decoding, because the two bytes of `{}` can decode to a
 //! struct of hundreds of bytes.
 //!
-//! Invariant: the check takes one pass and no memory. It accepts malformed JSON, which decoding then refuses.
+//! The check takes one pass and no memory. It accepts malformed JSON, which decoding then refuses.
 
 /// Maximum number of objects and arrays. The settings of ten thousand groups need half as many.
 pub const CONTAINERS_MAX: usize = 65_536;

@@ -1,7 +1,6 @@
 //! Deserializers for the varying forms in which clients of other languages write bodies.
 //!
-//! Invariant: a number may be text, an enum its ordinal, and a collection null. All forms give the
-//! same value.
+//! A number may be text, an enum its ordinal, and a collection null. All forms give the same value.
 
 use std::fmt;
 

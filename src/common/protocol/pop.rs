@@ -1,6 +1,6 @@
 //! POP's string formats: receipt handles, and the offset fields of a POP response.
 //!
-//! Invariant: the formats match RocketMQ's, because clients assemble receipt handles themselves.
+//! The formats match RocketMQ's, because clients assemble receipt handles themselves.
 
 use std::fmt;
 use std::fmt::Write as _;

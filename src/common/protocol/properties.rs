@@ -1,8 +1,7 @@
 //! A message's property string: `key \u0001 value \u0002 key \u0001 value \u0002 …`.
 //!
-//! Invariant: reading follows Java's reader. The last separator may be missing, a part without a
-//! key or value is skipped, and of two entries with the same key the last one counts. Writing never
-//! produces an entry that such a reader would skip.
+//! Reading follows Java's reader. The last separator may be missing, a part without a key or value is skipped, and of
+//! two entries with the same key the last one counts. Writing never produces an entry that such a reader would skip.
 
 use bytes::{BufMut, BytesMut};
 

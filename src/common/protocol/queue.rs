@@ -1,7 +1,7 @@
 //! The identity of a queue: topic, broker name and number. Also maps keyed by it.
 //!
-//! Invariant: as a map key, a queue is written as a plain JSON object, with its fields in
-//! alphabetical order. Java reads no other form.
+//! As a map key, a queue is written as a plain JSON object, with its fields in alphabetical order. Java reads no other
+//! form.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The handle by which a producer recalls a timed message.
 //!
-//! Invariant: the handle has RocketMQ's format, because clients read the broker name from it.
+//! The handle has RocketMQ's format, because clients read the broker name from it.
 
 use base64::Engine as _;
 use base64::alphabet::URL_SAFE;

@@ -1,8 +1,8 @@
 //! The stored form of a message, in which consumers also receive it.
 //!
-//! Invariant: only version 1 is written, with a one-byte topic length. Older Java clients stop at
-//! version 2, and Go and C++ clients do not check the version. An IPv4 address that arrived as an
-//! IPv6 one is stored as IPv4, because C++ clients read eight bytes whatever the flags say.
+//! Only version 1 is written, with a one-byte topic length. Older Java clients stop at version 2, and Go and C++
+//! clients do not check the version. An IPv4 address that arrived as an IPv6 one is stored as IPv4, because C++ clients
+//! read eight bytes whatever the flags say.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -1,7 +1,7 @@
 //! The route of a topic, as the name server sends it and clients cache it.
 //!
-//! Invariant: the JSON is compact, has quoted integer keys and always includes `brokerAddrs`, because Go clients parse
-//! it by string splitting. Keys are accepted with or without quotes, because Java name servers omit them.
+//! The JSON is compact, has quoted integer keys and always includes `brokerAddrs`, because Go clients parse it by
+//! string splitting. Keys are accepted with or without quotes, because Java name servers omit them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

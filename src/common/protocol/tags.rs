@@ -1,7 +1,7 @@
 //! The hash by which the broker filters messages on their tag.
 //!
-//! Invariant: the hash equals Java's `String.hashCode` of the whole `TAGS` property, because
-//! clients compute the same number for their subscriptions and compare it.
+//! The hash equals Java's `String.hashCode` of the whole `TAGS` property, because clients compute the same number for
+//! their subscriptions and compare it.
 
 /// Returns the tag hash stored in a queue index entry: zero without a tag, otherwise Java's string hash, sign-extended.
 pub fn tags_code(tags: &str) -> i64 {

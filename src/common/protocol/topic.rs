@@ -1,6 +1,6 @@
 //! A topic's configuration and its permission bits.
 //!
-//! Invariant: the JSON has exactly RocketMQ's keys, in the order fastjson writes them.
+//! The JSON has exactly RocketMQ's keys, in the order fastjson writes them.
 
 use std::collections::BTreeMap;
 

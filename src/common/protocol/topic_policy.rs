@@ -1,6 +1,6 @@
 //! What a topic's attributes ask for.
 //!
-//! Invariant: no other code interprets their text. Whoever admits to, copies, moves or imports a topic destructures
+//! No other code interprets their text. Whoever admits to, copies, moves or imports a topic destructures
 //! [`TopicPolicy`] without `..`, so a new attribute does not compile until each of them has decided on it.
 
 use crate::attributes::DEDUP_ATTRIBUTE;

@@ -1,7 +1,7 @@
 //! The broker configuration as frozen in the public API. Callers list every field, so adding one would be a breaking
 //! change.
 //!
-//! Invariant: these definitions never change, and the broker itself does not use them.
+//! These definitions never change, and the broker itself does not use them.
 
 mod configuration;
 mod remark;

@@ -1,6 +1,4 @@
 //! Exposes a member's internals to the simulation: each entry as it is applied, and the sizes of its queues.
-//!
-//! Invariant: observing changes nothing.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Backward-compatible public API for starting a member, and for memberships without standbys.
 //!
-//! Invariant: these types and signatures never change, and raftmq itself does not use them.
+//! These types and signatures never change, and raftmq itself does not use them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Forwards raft's log lines from slog to tracing, under the target `raft`.
 //!
-//! Invariant: a line whose level is switched off is not formatted.
+//! A line whose level is switched off is not formatted.
 
 use std::fmt::{self, Write as _};
 

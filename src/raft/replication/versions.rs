@@ -3,7 +3,7 @@
 //! During an upgrade the members of one group may run different versions of this program. Each member sends the range
 //! of protocol versions that it speaks in its handshake, and both use the highest version that they share.
 //!
-//! Invariant: both ends of a connection choose the same version, because they know both ranges.
+//! Both ends of a connection choose the same version, because they know both ranges.
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
 //! Parses the headers of a gRPC call: the caller's identity, address and deadline.
 //!
-//! Invariant: parsing headers never fails a call. Clients differ in which headers they send, and some send none.
+//! Parsing headers never fails a call. Clients differ in which headers they send, and some send none.
 
 use std::net::SocketAddr;
 

@@ -1,7 +1,7 @@
 //! Converts stored records to gRPC messages.
 //!
-//! Invariant: clients in every language can read the result. Bodies are sent decompressed, because no compression
-//! format is supported by all clients.
+//! Clients in every language can read the result. Bodies are sent decompressed, because no compression format is
+//! supported by all clients.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;

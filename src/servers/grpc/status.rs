@@ -1,6 +1,6 @@
 //! Maps broker errors to the status codes of the gRPC protocol.
 //!
-//! Invariant: a retriable error maps to a code that clients retry on.
+//! A retriable error maps to a code that clients retry on.
 
 use raftmq_client::ClientError;
 use raftmq_protocol::code::response;

@@ -4,8 +4,8 @@
 //! In RocketMQ, a controller elects the leaders. Here each group elects its own, so any name server can answer for all
 //! groups: it passes the request to the leaders that it knows.
 //!
-//! Invariant: a response reflects what the groups' leaders currently report. The name server caches nothing and decides
-//! nothing: the group decides whether leadership moves.
+//! A response reflects what the groups' leaders currently report. The name server caches nothing and decides nothing:
+//! the group decides whether leadership moves.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

@@ -1,6 +1,4 @@
 //! Simulation hook that records every leader registration that a name server accepts.
-//!
-//! Invariant: recording does not affect the name server's behaviour.
 
 use std::cell::{Cell, RefCell};
 

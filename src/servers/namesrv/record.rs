@@ -1,7 +1,7 @@
 //! Forwards admin changes to a broker's audit log. A name server has no audit log of its own.
 //!
-//! Invariant: a change never waits for its audit record. Every change is also written to this process's log, even if no
-//! broker records it.
+//! A change never waits for its audit record. Every change is also written to this process's log, even if no broker
+//! records it.
 
 use std::time::Duration;
 

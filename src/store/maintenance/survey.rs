@@ -1,6 +1,6 @@
 //! Asks the name servers, and the members that they list, what is left of a broker group.
 //!
-//! Invariant: silence is no error, because in a disaster nobody may answer.
+//! Silence is no error, because in a disaster nobody may answer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

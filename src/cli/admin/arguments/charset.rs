@@ -1,6 +1,6 @@
 //! Decodes message bodies for display, in the charset that the operator specifies.
 //!
-//! Invariant: invalid bytes are shown as replacement characters, never dropped.
+//! Invalid bytes are shown as replacement characters, never dropped.
 
 use std::borrow::Cow;
 use std::str::FromStr;

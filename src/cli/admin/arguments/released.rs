@@ -1,6 +1,6 @@
 //! The `raftmq admin` commands as published in the Rust API. Callers match exhaustively, so the enum cannot grow.
 //!
-//! Invariant: these types never change, and the binary itself does not use them.
+//! These types never change, and the binary itself does not use them.
 
 use std::process::ExitCode;
 

@@ -1,6 +1,6 @@
 //! The retry policy argument of `updateSubGroup`: the backoff before each redelivery of a failed message.
 //!
-//! Invariant: omitted fields get RocketMQ's defaults, so the same input stores the same policy.
+//! Omitted fields get RocketMQ's defaults, so the same input stores the same policy.
 
 use std::fmt;
 use std::str::FromStr;

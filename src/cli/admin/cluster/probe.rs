@@ -1,7 +1,6 @@
 //! `checkMsgSendRT`, `clusterRT` and `sendMsgStatus`: how long sends take.
 //!
-//! Invariant: rows are printed as they are measured; the first send, which also connects, is not in the
-//! average.
+//! Rows are printed as they are measured; the first send, which also connects, is not in the average.
 
 use std::time::Duration;
 

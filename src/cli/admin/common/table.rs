@@ -1,7 +1,7 @@
 //! Columns as mqadmin prints them: each padded to its width, blanks between.
 //!
-//! Invariant: a value wider than its column shifts the rest to the right and is never truncated, because scripts split
-//! these lines on spaces.
+//! A value wider than its column shifts the rest to the right and is never truncated, because scripts split these lines
+//! on spaces.
 
 #[derive(Debug, Clone, Copy)]
 pub struct Column {

@@ -1,6 +1,6 @@
 //! Reads brokers, topics and consumer groups for the page.
 //!
-//! Invariant: these queries are read-only. Unresponsive brokers are reported, so partial results never look complete.
+//! These queries are read-only. Unresponsive brokers are reported, so partial results never look complete.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

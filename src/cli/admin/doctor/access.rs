@@ -1,6 +1,6 @@
 //! Security findings: unauthenticated ports, expiring certificates and unused accounts.
 //!
-//! Invariant: timestamps are compared with the clock of the member that reported them.
+//! Timestamps are compared with the clock of the member that reported them.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

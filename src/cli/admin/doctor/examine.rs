@@ -1,6 +1,6 @@
 //! Turns the collected cluster state into findings, each with a diagnosis and advice.
 //!
-//! Invariant: this module sends no requests. Findings depend only on the collected state.
+//! This module sends no requests. Findings depend only on the collected state.
 
 use std::collections::{BTreeMap, BTreeSet};
 

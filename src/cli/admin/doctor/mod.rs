@@ -1,8 +1,8 @@
 //! `doctor`: diagnoses a whole cluster and suggests fixes.
 //!
-//! Invariant: all servers are queried before anything is evaluated, so one unresponsive broker hides no other problem.
-//! The exit code is 0 if the cluster is healthy, 1 if it works but needs attention, and 2 if something is broken.
-//! Informational findings do not affect the exit code.
+//! All servers are queried before anything is evaluated, so one unresponsive broker hides no other problem. The exit
+//! code is 0 if the cluster is healthy, 1 if it works but needs attention, and 2 if something is broken. Informational
+//! findings do not affect the exit code.
 
 mod access;
 mod address;

@@ -1,7 +1,7 @@
 //! `status`: cluster health on one screen.
 //!
-//! Invariant: reports the same findings as `doctor`, except those that require scanning every topic. The output fits 80
-//! columns and the height of a small terminal.
+//! Reports the same findings as `doctor`, except those that require scanning every topic. The output fits 80 columns
+//! and the height of a small terminal.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;

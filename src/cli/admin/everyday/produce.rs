@@ -1,6 +1,6 @@
 //! `raftmq produce`: sends the lines of standard input.
 //!
-//! Invariant: lines are sent one after the other, so an error can say exactly which ones are stored.
+//! Lines are sent one after the other, so an error can say exactly which ones are stored.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;

@@ -1,6 +1,6 @@
 //! `importDefinitions`: declares the exchanges, queues and bindings of RabbitMQ's `definitions.json`.
 //!
-//! Invariant: every skipped definition is reported. The command fails if skipping it could change message routing.
+//! Every skipped definition is reported. The command fails if skipping it could change message routing.
 
 use std::io;
 

@@ -1,6 +1,6 @@
 //! `consumerStatus`: the runtime status that a group's consumers report.
 //!
-//! Invariant: an unresponsive consumer is reported on standard error, and the command fails.
+//! An unresponsive consumer is reported on standard error, and the command fails.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,6 +1,6 @@
 //! `consumeMessage`: reads messages from a topic or queue without joining a consumer group.
 //!
-//! Invariant: reads at most the requested number of messages and commits no offset.
+//! Reads at most the requested number of messages and commits no offset.
 
 use raftmq_base::output;
 use raftmq_client::{Admin, STRETCH_MESSAGES, StretchStatus};

@@ -1,6 +1,6 @@
 //! `printMsg` and `printMsgByQueue`: the messages of a topic, or of one of its queues.
 //!
-//! Invariant: table output is streamed, so memory use does not depend on the queue's length.
+//! Table output is streamed, so memory use does not depend on the queue's length.
 
 use std::collections::BTreeMap;
 

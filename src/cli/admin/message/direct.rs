@@ -1,6 +1,6 @@
 //! Delivers a message directly to one consumer, even if it was already consumed.
 //!
-//! Invariant: only push consumers are targeted, because delivery needs a listener.
+//! Only push consumers are targeted, because delivery needs a listener.
 
 use raftmq_client::{Admin, ClientError, ReceivedMessage};
 use raftmq_protocol::body::ConsumedDirectly;

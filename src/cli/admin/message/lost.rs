@@ -1,7 +1,7 @@
 //! `resendLost`: sends the messages of `raftmq inspect --lost-after` again, in their order and with their ids.
 //!
-//! Invariants: what the broker wrote by itself is not sent, because the successor repeats it. Nothing is sent unless
-//! the whole file can be read.
+//! What the broker wrote by itself is not sent, because the successor repeats it. Nothing is sent unless the whole file
+//! can be read.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! `searchMsg`: searches a topic by body text or by an SQL92 expression on properties.
 //!
-//! Invariant: matches are printed immediately, so memory does not grow and an interruption loses no results.
+//! Matches are printed immediately, so memory does not grow and an interruption loses no results.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 

@@ -1,6 +1,6 @@
 //! Message traces, which producers and consumers record in the trace topic.
 //!
-//! Invariant: an unparsable record is skipped without affecting the message's other records.
+//! An unparsable record is skipped without affecting the message's other records.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

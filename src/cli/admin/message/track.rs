@@ -1,6 +1,6 @@
 //! Determines whether each consumer group of a topic has consumed a given message.
 //!
-//! Invariant: a group that cannot be queried is listed with the reason, never omitted.
+//! A group that cannot be queried is listed with the reason, never omitted.
 
 use raftmq_client::{Admin, ClientError, ReceivedMessage};
 use raftmq_protocol::body::ConsumerConnection;

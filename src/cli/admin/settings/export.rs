@@ -1,6 +1,6 @@
 //! `exportMetadata` and `exportConfigs`: write a cluster's metadata and settings to files.
 //!
-//! Invariant: file names and keys match mqadmin's, so existing tools can read the files.
+//! File names and keys match mqadmin's, so existing tools can read the files.
 
 use std::collections::BTreeMap;
 use std::path::Path;

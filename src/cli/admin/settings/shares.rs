@@ -1,7 +1,7 @@
 //! Distributes the cluster-wide topic and retry queue counts of an export across broker groups.
 //!
-//! Invariant: an import creates the exported number of queues in total, not per broker group. Repeated export and
-//! import therefore preserves the counts.
+//! An import creates the exported number of queues in total, not per broker group. Repeated export and import therefore
+//! preserves the counts.
 
 use std::collections::BTreeMap;
 

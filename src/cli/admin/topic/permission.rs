@@ -1,6 +1,6 @@
 //! `updateTopicPerm`: sets a topic's read and write permissions.
 //!
-//! Invariant: nothing else of the topic's settings changes.
+//! Nothing else of the topic's settings changes.
 
 use raftmq_client::Admin;
 use raftmq_protocol::topic::TopicConfig;

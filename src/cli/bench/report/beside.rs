@@ -1,7 +1,7 @@
 //! Figures of other systems, which were measured separately and are shown next to those of a run.
 //!
-//! Invariant: the figures are shown unchanged, with the time and machine of their measurement. They are never
-//! combined with figures of this run.
+//! The figures are shown unchanged, with the time and machine of their measurement. They are never combined with
+//! figures of this run.
 
 use std::path::Path;
 

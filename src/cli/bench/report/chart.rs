@@ -1,6 +1,6 @@
 //! Charts over time: throughput, latencies and failed sends. Events are marked in all three.
 //!
-//! Invariant: all charts of a picture share one time axis, so points below each other belong to the same time.
+//! All charts of a picture share one time axis, so points below each other belong to the same time.
 
 use super::axis::{Axis, number};
 use super::svg::{Anchor, Svg};

@@ -1,6 +1,6 @@
 //! Renders all charts, stacked vertically, as one SVG image for embedding in the page or for a standalone file.
 //!
-//! Invariant: the standalone image has the same charts as the embedded one, plus its own style and captions.
+//! The standalone image has the same charts as the embedded one, plus its own style and captions.
 
 use super::chart::{LEFT, RIGHT, over_time};
 use super::style::STYLE;

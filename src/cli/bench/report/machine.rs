@@ -1,6 +1,6 @@
 //! The machine and the time of a run: figures mean nothing without their machine.
 //!
-//! Invariant: a value that the system does not provide is left out and never guessed.
+//! A value that the system does not provide is left out and never guessed.
 
 use jiff::Timestamp;
 use raftmq_base::clock;

@@ -1,7 +1,7 @@
 //! The page: the picture, and every number of it as text.
 //!
-//! Invariant: the page is one file without scripts and without external resources. Its tables contain everything
-//! that the picture shows.
+//! The page is one file without scripts and without external resources. Its tables contain everything that the picture
+//! shows.
 
 use std::fmt::Write as _;
 

@@ -1,6 +1,6 @@
 //! Compares systems, with one group of bars per metric.
 //!
-//! Invariant: bars are comparable only within one metric. Each bar is labelled with its value.
+//! Bars are comparable only within one metric. Each bar is labelled with its value.
 
 use super::ReportData;
 use super::axis::{Axis, number};

@@ -1,6 +1,6 @@
 //! Runs the user's application, or the user's check.
 //!
-//! Invariant: it runs in its own process group, which is terminated as a whole.
+//! It runs in its own process group, which is terminated as a whole.
 
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt as _;

@@ -1,6 +1,6 @@
 //! Runs the user's `--check`, and explains the messages that it names from the journal.
 //!
-//! Invariant: the exit code of the check decides. Its output only explains a failure.
+//! The exit code of the check decides. Its output only explains a failure.
 
 use std::collections::BTreeMap;
 use std::io;

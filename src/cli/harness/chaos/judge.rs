@@ -1,6 +1,6 @@
 //! The end of a run for the application: its last faults, its time to catch up, its shutdown, and its check.
 //!
-//! Invariant: the application is blamed for silence only after the time that a stock client needs to recover.
+//! The application is blamed for silence only after the time that a stock client needs to recover.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Files and ports of a quickstart.
 //!
-//! Invariant: files and Raft ports follow from folder and base port, so a second start finds the data of the first.
+//! Files and Raft ports follow from folder and base port, so a second start finds the data of the first.
 
 use std::fmt::Write as _;
 use std::fs;

@@ -1,6 +1,6 @@
 //! Lists the messages of one topic in the order of the log.
 //!
-//! Invariant: a body is printed exactly, after it was decompressed as a client would.
+//! A body is printed exactly, after it was decompressed as a client would.
 
 use base64::Engine as _;
 use bytes::Bytes;

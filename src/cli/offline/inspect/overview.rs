@@ -1,6 +1,6 @@
 //! Shows a log directory's member identity, index range and any corruption.
 //!
-//! Invariant: the summary states how much was read. Only `--check` declares a store undamaged.
+//! The summary states how much was read. Only `--check` declares a store undamaged.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,6 +1,6 @@
 //! CSS for HTML reports and SVG charts.
 //!
-//! Invariant: things with different colours also differ in line, shape or text.
+//! Things with different colours also differ in line, shape or text.
 
 /// CSS shared by HTML reports and standalone SVG charts. It follows the reader's light or dark theme.
 pub const STYLE: &str = "\

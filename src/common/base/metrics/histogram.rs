@@ -1,7 +1,7 @@
 //! Histograms with fixed bounds, like those of Prometheus.
 //!
-//! Invariant: observing a value costs two or three relaxed atomic additions. A bucket counts the values up to its
-//! bound that are above the previous bound.
+//! Observing a value costs two or three relaxed atomic additions. A bucket counts the values up to its bound that are
+//! above the previous bound.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -3,8 +3,8 @@
 //! A sample is taken every ten seconds. A rate is the difference between now and the oldest sample of the span, so
 //! it is exact and does not drift.
 //!
-//! Invariant: the number of samples is bounded. The caller passes the time. After a jump of the clock, a span is
-//! wrong only until all its samples are from after the jump.
+//! The number of samples is bounded. The caller passes the time. After a jump of the clock, a span is wrong only until
+//! all its samples are from after the jump.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

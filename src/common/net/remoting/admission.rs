@@ -1,7 +1,6 @@
 //! Rejects new clients when the server is out of connection slots or file descriptors, and logs a warning.
 //!
-//! Invariant: a rejected client gets a TCP reset immediately, so that it tries another broker. The warning is
-//! rate-limited.
+//! A rejected client gets a TCP reset immediately, so that it tries another broker. The warning is rate-limited.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,7 +1,7 @@
 //! A request or response: the content of a frame's header, and its body.
 //!
-//! Invariant: a decoded command refers to its read buffer. [`RemotingCommand::detached`] makes a copy that does not
-//! keep the buffer in memory.
+//! A decoded command refers to its read buffer. [`RemotingCommand::detached`] makes a copy that does not keep the
+//! buffer in memory.
 
 use bytes::Bytes;
 

@@ -2,8 +2,8 @@
 //!
 //! Uses `extend_from_slice`, which is inlined. `put_slice` would cost a call for each of the many short fragments.
 //!
-//! Invariant: the values of ext fields are always JSON strings, and `extFields` is always present. Go rejects anything
-//! else, C++ ignores it, and Java reads the map without a check.
+//! The values of ext fields are always JSON strings, and `extFields` is always present. Go rejects anything else, C++
+//! ignores it, and Java reads the map without a check.
 
 use bytes::{BufMut, BytesMut};
 

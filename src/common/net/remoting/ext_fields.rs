@@ -1,7 +1,6 @@
 //! The named fields of a header.
 //!
-//! Invariant: fields read from a header are ranges in it, not copies. Of two fields with the same name the last one
-//! counts.
+//! Fields read from a header are ranges in it, not copies. Of two fields with the same name the last one counts.
 
 use std::fmt::{self, Display, Write as _};
 use std::ops::Range;

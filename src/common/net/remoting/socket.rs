@@ -1,7 +1,7 @@
 //! Opens sockets with the options that a broker needs.
 //!
-//! Invariant: Nagle's algorithm is off on every connection. The address of a listening socket can
-//! be used again at once after a restart.
+//! Nagle's algorithm is off on every connection. The address of a listening socket can be used again at once after a
+//! restart.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
 //! Loads certificates and keys from PEM files, or generates self-signed ones.
 //!
-//! Invariant: an error names the file.
+//! An error names the file.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! A TLS configuration that is reloaded when its files change.
 //!
-//! Invariant: if the changed files are unusable, the previous configuration stays active and the reason is logged. New
-//! handshakes use the current configuration; existing connections are unaffected.
+//! If the changed files are unusable, the previous configuration stays active and the reason is logged. New handshakes
+//! use the current configuration; existing connections are unaffected.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

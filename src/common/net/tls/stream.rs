@@ -1,6 +1,6 @@
 //! A connection with or without TLS.
 //!
-//! Invariant: a connection in plain text costs nothing more than its socket.
+//! A connection in plain text costs nothing more than its socket.
 
 use std::io;
 use std::io::IoSlice;

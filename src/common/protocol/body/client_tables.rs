@@ -1,7 +1,6 @@
 //! Response bodies that describe connected clients and configured consumer groups.
 //!
-//! Invariant: empty collections are written too, because Java's getters iterate them without a
-//! check.
+//! Empty collections are written too, because Java's getters iterate them without a check.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! A consumer group's progress in a topic: the responses to requests 221, 223, 303 and 345.
 //!
-//! Invariant: an empty table is written too, because Java's tools read it without a check.
+//! An empty table is written too, because Java's tools read it without a check.
 
 use std::collections::BTreeMap;
 

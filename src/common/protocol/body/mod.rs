@@ -1,7 +1,7 @@
 //! JSON request and response bodies.
 //!
-//! Invariant: each body has exactly RocketMQ's keys. Maps keyed by queue are written in fastjson's
-//! dialect, everything else as strict JSON. Both are read.
+//! Each body has exactly RocketMQ's keys. Maps keyed by queue are written in fastjson's dialect, everything else as
+//! strict JSON. Both are read.
 
 mod access;
 mod assignment;

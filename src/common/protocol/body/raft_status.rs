@@ -1,6 +1,6 @@
 //! Response to the raftmq-specific request `RAFT_STATUS`: a member's view of its group.
 //!
-//! Invariant: the answer describes the member that sends it. The request is never forwarded.
+//! The answer describes the member that sends it. The request is never forwarded.
 
 use serde::{Deserialize, Serialize};
 

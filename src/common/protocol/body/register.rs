@@ -1,8 +1,7 @@
 //! A broker's registration at the name server: its topics, and the version of their table.
 //!
-//! Invariant: a compressed registration is decompressed into a bounded buffer. Registrations of
-//! every broker from version 3.0.11 on are read, whether or not the request's flag says that the
-//! body is compressed.
+//! A compressed registration is decompressed into a bounded buffer. Registrations of every broker from version 3.0.11
+//! on are read, whether or not the request's flag says that the body is compressed.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, ErrorKind, Read, Take, Write as _};

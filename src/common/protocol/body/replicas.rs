@@ -1,6 +1,6 @@
 //! Bodies of a controller's responses to admin requests 1002 (elect master) and 1006 (sync state).
 //!
-//! Invariant: the keys are those that RocketMQ's tools read.
+//! The keys are those that RocketMQ's tools read.
 
 use std::collections::BTreeMap;
 

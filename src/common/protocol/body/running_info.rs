@@ -1,6 +1,6 @@
 //! A consumer's status report: the response to `GET_CONSUMER_RUNNING_INFO` (307), which the broker relays.
 //!
-//! Invariant: fields that clients of other languages leave out are empty or zero. Additional fields are ignored.
+//! Fields that clients of other languages leave out are empty or zero. Additional fields are ignored.
 
 use std::collections::BTreeMap;
 

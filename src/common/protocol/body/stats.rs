@@ -1,7 +1,7 @@
 //! Offsets and rates of queues: the bodies whose maps are keyed by queue.
 //!
-//! Invariant: these maps are written with plain objects as keys, because Java's tools read nothing
-//! else. [`crate::fastjson::normalize`] makes the same text readable here.
+//! These maps are written with plain objects as keys, because Java's tools read nothing else.
+//! [`crate::fastjson::normalize`] makes the same text readable here.
 
 use std::collections::BTreeMap;
 

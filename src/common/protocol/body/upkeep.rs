@@ -1,7 +1,7 @@
 //! Admin bodies for replication status and queue index entries: responses to requests 321, 907 and 1007, and the body
 //! of request 401.
 //!
-//! Invariant: the keys are those that RocketMQ's tools read.
+//! The keys are those that RocketMQ's tools read.
 
 use serde::{Deserialize, Serialize};
 

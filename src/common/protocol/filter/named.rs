@@ -3,7 +3,7 @@
 //! A property is looked up lazily, only when the expression needs its value. Most messages do not match, and the first
 //! comparison often already rules them out.
 //!
-//! Invariant: a name's value is the last one that [`properties::iter`](crate::properties::iter) yields for it.
+//! A name's value is the last one that [`properties::iter`](crate::properties::iter) yields for it.
 
 use std::cell::Cell;
 

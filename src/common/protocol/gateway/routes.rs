@@ -1,7 +1,6 @@
 //! Finds the patterns that match a name: MQTT's filters, or the binding keys of AMQP's topic exchanges.
 //!
-//! Invariant: a search takes time in proportion to the name's levels and the nodes that can match, however many `#` a
-//! pattern has.
+//! A search takes time in proportion to the name's levels and the nodes that can match, however many `#` a pattern has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

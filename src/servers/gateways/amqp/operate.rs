@@ -1,6 +1,6 @@
 //! Admin operations: purge queues, delete queues, and import definitions.
 //!
-//! Invariant: an imported definition is validated like a client's declaration, except that permissions are not checked.
+//! An imported definition is validated like a client's declaration, except that permissions are not checked.
 
 use std::collections::BTreeMap;
 

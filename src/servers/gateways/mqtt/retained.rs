@@ -1,6 +1,6 @@
 //! The retained messages, sorted by topic.
 //!
-//! Invariant: a search seeks past topic ranges that its filter cannot match, and does bounded work per call.
+//! A search seeks past topic ranges that its filter cannot match, and does bounded work per call.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -1,7 +1,7 @@
 //! Receipt handles: the strings that consumers use to refer to received messages.
 //!
-//! Invariant: a handle starts in RocketMQ's format. It is followed by the message's log position, so that
-//! dead-lettering needs no lookup, and by its lite topic if it has one.
+//! A handle starts in RocketMQ's format. It is followed by the message's log position, so that dead-lettering needs no
+//! lookup, and by its lite topic if it has one.
 
 use std::collections::HashMap;
 use std::fmt;

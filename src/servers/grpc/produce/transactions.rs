@@ -3,8 +3,8 @@
 //! gRPC producers have no producer group, so the topic name is used instead. A broker sends a check to any front end
 //! that has a producer of the topic, and the front end forwards it to that producer.
 //!
-//! Invariant: a transaction id encodes the location of its half message, so any front end can end the transaction
-//! without keeping state.
+//! A transaction id encodes the location of its half message, so any front end can end the transaction without keeping
+//! state.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -1,6 +1,4 @@
 //! Requests and responses.
-//!
-//! Invariant: field and enum numbers never change; see [`super`].
 
 use super::message::{
     Duration, Endpoints, FilterExpression, Message, MessageQueue, Resource, Status, Timestamp,

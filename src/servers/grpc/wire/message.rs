@@ -1,6 +1,4 @@
 //! Messages, queues and the parts that many calls share.
-//!
-//! Invariant: field and enum numbers never change; see [`super`].
 
 use std::collections::HashMap;
 

@@ -1,6 +1,4 @@
 //! Messages of the telemetry stream: settings in both directions, and commands from the server.
-//!
-//! Invariant: field and enum numbers never change; see [`super`].
 
 use super::message::{Duration, Endpoints, FilterExpression, Message, Resource, Status};
 

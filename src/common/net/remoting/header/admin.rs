@@ -1,6 +1,6 @@
 //! Administration of a broker: topics, groups, inspection, leadership.
 //!
-//! Invariant: field names and defaults are those of the official tools.
+//! Field names and defaults are those of the official tools.
 
 use super::request_header;
 

@@ -1,7 +1,6 @@
 //! Request headers for pulls, consumer offsets and consumer group membership.
 //!
-//! Invariant: a pull response always has all four header fields, because clients commit the offsets that they read from
-//! it.
+//! A pull response always has all four header fields, because clients commit the offsets that they read from it.
 
 use super::{EncodeHeader, FieldSink, request_header};
 use crate::remoting::encode::{ExtValue, ExtWriter};

@@ -1,7 +1,7 @@
 //! Typed request headers.
 //!
-//! Invariant: a required field that is missing, and a field that does not parse, give an error that
-//! names the field. An optional field has RocketMQ's default. Unknown fields are ignored.
+//! A required field that is missing, and a field that does not parse, give an error that names the field. An optional
+//! field has RocketMQ's default. Unknown fields are ignored.
 
 mod admin;
 mod consume;

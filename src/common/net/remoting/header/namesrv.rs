@@ -1,6 +1,6 @@
 //! Requests to the NameServer.
 //!
-//! Invariant: a registration that carries no term is that of a broker without Raft and is not fenced.
+//! A registration that carries no term is that of a broker without Raft and is not fenced.
 
 use super::request_header;
 

@@ -1,9 +1,8 @@
 //! Headers for sending a message and for sending one back for retry. The send header has full or one-letter field
 //! names.
 //!
-//! Invariant: the request code determines the field names: full names for 10 and 324, single letters for all others.
-//! Only the `batch` field, never the code, determines whether the body is a batch: the C++ client sends batches with
-//! code 310.
+//! The request code determines the field names: full names for 10 and 324, single letters for all others. Only the
+//! `batch` field, never the code, determines whether the body is a batch: the C++ client sends batches with code 310.
 
 use raftmq_protocol::code::request;
 
