@@ -18,25 +18,25 @@ use raftmq_state_machine::{GroupView, Write};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::answer::Failure;
-use super::auth::AccessControl;
-use super::clients::Clients;
-use super::consistency::agreement::Agreement;
-use super::consume::Consuming;
-use super::disk::LogDisk;
-use super::drain::Drain;
-use super::failover::Failover;
-use super::gateways::Gateways;
-use super::group_address::GroupAddress;
-use super::group_settings::LiveSettings;
-use super::produce::Producing;
-use super::progress::Progress;
-use super::registration::registrar::Registrar;
-use super::retention::kept_topics::KeptTopics;
-use super::static_topics::GroupAddresses;
-use super::stats::counters::BrokerStats;
-use super::storage::Storage;
-use super::storage::restored::is_rehearsal;
+use crate::access::auth::AccessControl;
+use crate::clients::Clients;
+use crate::clients::drain::Drain;
+use crate::consume::Consuming;
+use crate::duties::consistency::agreement::Agreement;
+use crate::duties::retention::kept_topics::KeptTopics;
+use crate::duties::storage::Storage;
+use crate::gateways::Gateways;
+use crate::group_address::GroupAddress;
+use crate::member::counters::BrokerStats;
+use crate::member::disk::LogDisk;
+use crate::member::progress::Progress;
+use crate::member::registrar::Registrar;
+use crate::member::settings::LiveSettings;
+use crate::policy::restored::is_rehearsal;
+use crate::produce::Producing;
+use crate::request::answer::Failure;
+use crate::server::failover::Failover;
+use crate::static_topics::GroupAddresses;
 
 /// The addresses and the start time of a broker.
 pub struct Identity {

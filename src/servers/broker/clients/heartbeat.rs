@@ -26,13 +26,12 @@ use raftmq_state_machine::state::Command;
 
 use super::manager::{GroupDescription, Member, Subscription};
 use super::{Clients, ids, kept_subscriptions};
-use crate::answer::{Failure, Outcome, refuse, success, success_json, success_with};
 use crate::consume::queue_locks;
 use crate::core::Core;
-use crate::fields::{body, named};
-use crate::forward::FORWARD_TIMEOUT;
-use crate::long_names;
-use crate::long_names::whole_topic;
+use crate::member::forward::FORWARD_TIMEOUT;
+use crate::request::answer::{Failure, Outcome, refuse, success, success_json, success_with};
+use crate::request::fields::{body, named};
+use crate::request::long_names::{self, whole_topic};
 
 /// Maximum number of a heartbeat's commands that are proposed together, and so share a log entry.
 const COMMANDS_AT_ONCE: usize = 64;

@@ -17,10 +17,10 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody;
 use tokio::time::{Duration, timeout};
 
-use crate::answer::{Failure, Outcome, success_with};
 use crate::core::Core;
-use crate::fields::header;
-use crate::forward::{FORWARD_TIMEOUT, HOP, is_forwarded};
+use crate::member::forward::{FORWARD_TIMEOUT, HOP, is_forwarded};
+use crate::request::answer::{Failure, Outcome, success_with};
+use crate::request::fields::header;
 
 /// Within this time every running client sends a heartbeat. By default clients send one every thirty seconds.
 const ALL_HEARD_AFTER: Duration = Duration::from_secs(45);

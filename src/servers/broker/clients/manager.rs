@@ -22,8 +22,8 @@ use raftmq_protocol::heartbeat::{
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
 
+use super::filter::{Filter, NoFilter};
 use super::notify_pass::NotifyPass;
-use crate::consume::filter::{Filter, NoFilter};
 
 /// A client without a heartbeat for this long counts as dead.
 pub const CLIENT_EXPIRY: Duration = Duration::from_secs(120);

@@ -1,6 +1,7 @@
 //! Tracks the clients connected to this member, and sends them rebalance notifications.
 
-pub mod asked;
+pub mod drain;
+pub mod filter;
 pub mod front_ends;
 pub mod heartbeat;
 pub mod ids;

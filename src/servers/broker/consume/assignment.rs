@@ -16,11 +16,11 @@ use raftmq_protocol::route::TopicRouteData;
 use raftmq_state_machine::state::{Kind, SetRequestMode, level};
 use tokio::time::Duration;
 
-use crate::answer::{Failure, Outcome, success};
 use crate::clients::ids;
 use crate::core::Core;
-use crate::registration::registrar::Registrar;
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::member::registrar::Registrar;
+use crate::request::answer::{Failure, Outcome, success};
 
 const PULL: &str = "PULL";
 const POP: &str = "POP";

@@ -17,13 +17,12 @@ use self::pop::Popping;
 use self::pop::lite::subscriptions::LiteSubscriptions;
 use self::pop::waiting::WaitingPops;
 use self::reset_notices::ResetNotices;
-use crate::aliases::RecentResets;
+use crate::operate::aliases::RecentResets;
 
 pub mod assignment;
 pub mod backlog;
 pub mod catch_up;
 pub mod commits;
-pub mod filter;
 pub mod flush;
 pub mod long_polling;
 pub mod offsets;

@@ -23,11 +23,11 @@ use tokio::time::{Duration, Instant, timeout};
 
 use super::commits::{CommitReply, OffsetKey};
 use super::{COMMITS_BACK_MAX, Consuming};
-use crate::answer::{Failure, Outcome, refuse, success};
 use crate::core::Core;
-use crate::fields::header;
-use crate::forward::{hand_over, is_forwarded, no_leader};
-use crate::long_names::whole_topic;
+use crate::member::forward::{hand_over, is_forwarded, no_leader};
+use crate::request::answer::{Failure, Outcome, refuse, success};
+use crate::request::fields::header;
+use crate::request::long_names::whole_topic;
 
 /// How many times a late commit waits for other commits of its queue before it is refused.
 const LATE_TRIES: usize = 3;

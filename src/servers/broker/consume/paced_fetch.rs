@@ -7,7 +7,7 @@ use raftmq_state_machine::{FetchLimits, FetchResult};
 use tokio::time::Instant;
 
 use super::catch_up::Reader;
-use super::filter::Filter;
+use crate::clients::filter::Filter;
 use crate::core::Core;
 
 /// Fetches a queue's messages. If the disk read is throttled, starts read-ahead and returns the time to retry at.

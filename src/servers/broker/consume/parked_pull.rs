@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::catch_up::Reader;
 use super::commits::OffsetKey;
-use super::filter::Filter;
+use crate::clients::filter::Filter;
 
 /// A pull that has passed all checks and is not answered yet.
 pub struct Pull {

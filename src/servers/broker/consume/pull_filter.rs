@@ -13,12 +13,12 @@ use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, EXPRESSION_TAG, SUBSCRIBE_ALL
 use raftmq_protocol::names;
 use raftmq_state_machine::GroupView;
 
-use super::filter::{Filter, check_allowed};
 use super::retry_owner;
-use crate::answer::Failure;
+use crate::clients::filter::{Filter, check_allowed};
 use crate::clients::kept_subscriptions::{has_reliable_filter_type, kept};
 use crate::clients::manager::SubscriptionLookup;
 use crate::core::Core;
+use crate::request::answer::Failure;
 
 const FLAG_SUBSCRIPTION: i32 = 4;
 /// The `forbiddenType` of a group that may not broadcast.

@@ -22,10 +22,10 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, LOCK_BELIEF_MS, QueueLock, QueueName};
 use tokio::time::{Duration, sleep};
 
-use crate::answer::Failure;
 use crate::clients::manager::Departure;
 use crate::clients::{Clients, ids};
 use crate::core::Core;
+use crate::request::answer::Failure;
 
 /// Maximum number of queues in one request. Clients send the queues of one broker, at most ten thousand.
 const QUEUES_MAX: usize = 1 << 14;

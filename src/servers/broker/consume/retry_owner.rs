@@ -14,7 +14,7 @@ use raftmq_protocol::names;
 use raftmq_protocol::properties::{self, ORIGIN_GROUP, PROPERTIES_BYTES_MAX, RETRY_TOPIC};
 use raftmq_protocol::record::RecordView;
 
-use super::filter::Filter;
+use crate::clients::filter::Filter;
 
 /// Records the owning group in a retry message's properties, if other groups may share the retry topic.
 pub fn mark(properties: &mut Bytes, retry_topic: &str, group: &str) {

@@ -4,8 +4,7 @@
 //! Invariant: output reaches clients only after its step is applied. A state machine whose step failed is discarded,
 //! and the next one is loaded only after every earlier step is resolved.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -28,11 +27,11 @@ use tokio::time::{Duration, Instant, MissedTickBehavior, interval, sleep, sleep_
 use super::Shared;
 use super::host::BrokerHost;
 use super::link::{Event, Pipe};
-use crate::auth::AccessControl;
+use crate::access::auth::AccessControl;
 use crate::core::{Core, Identity};
+use crate::duties::role::feature_level;
+use crate::policy::admission::WritePermit;
 use crate::produce::Producing;
-use crate::produce::admission::WritePermit;
-use crate::role::feature_level;
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
 /// Backoff before retrying a step that found the proposal queue full.

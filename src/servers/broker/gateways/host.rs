@@ -17,10 +17,10 @@ use raftmq_state_machine::state::level;
 use raftmq_state_machine::{FetchLimits, FetchStatus};
 use tokio::time::Instant;
 
-use crate::answer::Failure;
 use crate::core::Core;
-use crate::produce::admission::{Origin, Sent};
+use crate::policy::admission::{Origin, Sent};
 use crate::produce::send::check_body;
+use crate::request::answer::Failure;
 
 /// Approximate size limit of one read. At least one message is always returned.
 const READ_BYTES: usize = 256 << 10;

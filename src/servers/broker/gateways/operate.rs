@@ -3,9 +3,9 @@
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::gateway::operation::{BODY_BYTES_MAX, Done, Operation};
 
-use crate::answer::{Failure, Outcome, success_with};
-use crate::audit;
+use crate::access::audit;
 use crate::core::Core;
+use crate::request::answer::{Failure, Outcome, success_with};
 
 /// Runs an admin operation on a gateway, and responds once its last step is applied.
 pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {

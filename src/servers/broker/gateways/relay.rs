@@ -19,8 +19,8 @@ use raftmq_protocol::gateway::Gateway;
 use tokio::time::{Duration, sleep, timeout};
 
 use super::link::{CHUNK_BYTES, Link};
-use crate::answer::{Failure, Outcome, respond, success, success_with};
 use crate::core::Core;
+use crate::request::answer::{Failure, Outcome, respond, success, success_with};
 
 /// How long a relay read long-polls at the leader.
 const HOLD: Duration = Duration::from_secs(30);

@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 use raftmq_net::remoting::RemotingCommand;
 use tokio::sync::{Notify, watch};
 
-use crate::answer::{Failure, success, success_with};
 use crate::core::Core;
+use crate::request::answer::{Failure, success, success_with};
 
 /// Key of an internal replicated setting: the address that all voters' files have told the leader to hold. It is in the
 /// log because a new leader cannot ask its dead predecessor.

@@ -15,11 +15,11 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::audit::AuditRecord;
 use raftmq_state_machine::state::{Command, level};
 
-use crate::answer::{Failure, Outcome, success, success_json, success_with};
-use crate::auth::{Sender, sender};
+use crate::access::auth::{Sender, sender};
 use crate::core::Core;
-use crate::fields::{body, named};
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::request::fields::{body, named};
 
 /// Maximum attempts of an account change that conflicts with concurrent changes.
 const TRIES: usize = 5;

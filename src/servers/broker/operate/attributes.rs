@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use raftmq_protocol::attributes::{AttributeError, Attributes as Known};
 
-use crate::answer::Failure;
+use crate::request::answer::Failure;
 
 /// Attributes by key.
 pub type Attributes = BTreeMap<String, String>;

@@ -20,15 +20,15 @@ use raftmq_state_machine::state::LEVEL;
 use raftmq_state_machine::{GroupView, Write};
 
 use super::retirement::is_retired;
-use crate::answer::{Failure, Outcome, success, success_with};
 use crate::core::Core;
+use crate::duties::registration::{history, name_server_list};
+use crate::duties::role::candidate;
 use crate::group_address;
-use crate::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
-use crate::permissions::closed_topics;
+use crate::member::counters::{BrokerStats, MidnightTotals, shown_rates};
+use crate::member::settings::{FILE_SETTINGS, LACKS_ARCHIVE};
+use crate::policy::permissions::closed_topics;
 use crate::produce::delayed::queue_of_level;
-use crate::registration::{history, name_server_list};
-use crate::role::candidate;
-use crate::stats::counters::{BrokerStats, MidnightTotals, shown_rates};
+use crate::request::answer::{Failure, Outcome, success, success_with};
 use crate::stats::store;
 
 /// The version of the broker that tools show: the RocketMQ release whose protocol it speaks.
@@ -193,7 +193,7 @@ fn transfer_obstacle(status: &ReplicaStatus, target: Option<u64>) -> Option<Stri
 pub async fn runtime_info(core: &Core) -> Outcome {
     let certificates = certificate_expiries(&core.config).await;
     let mut table = super::replication::members_info(core);
-    table.extend(crate::storage::report::runtime_info(core));
+    table.extend(crate::duties::storage::report::runtime_info(core));
     table.extend(group_address::runtime_info(core));
     let mut put = |key: &str, value: String| {
         table.insert(key.to_owned(), value);

@@ -19,13 +19,13 @@ use raftmq_state_machine::state::{Command, level};
 
 use super::attributes;
 use super::topic::{self, LIST_MAX, message_queue};
-use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::clients::manager::SubscriptionLookup;
 use crate::consume::backlog::{self, Progress};
 use crate::consume::offsets::store_time_ms;
 use crate::core::Core;
-use crate::fields::named;
-use crate::long_names::whole_topic;
+use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::request::fields::named;
+use crate::request::long_names::whole_topic;
 use crate::stats::named::get_tps;
 
 /// Creates a group or changes its settings.

@@ -10,9 +10,9 @@ use raftmq_net::remoting::header::{QueryMessageHeader, ViewMessageHeader};
 use raftmq_protocol::code::response;
 use raftmq_state_machine::{GroupView, KeyQuery};
 
-use crate::answer::{Failure, Outcome, success, success_with};
 use crate::core::Core;
-use crate::fields::named;
+use crate::request::answer::{Failure, Outcome, success, success_with};
+use crate::request::fields::named;
 
 /// Maximum number of messages with the same unique key. Clients use the last of them.
 const UNIQUE_KEY_MESSAGES_MAX: usize = 32;

@@ -1,8 +1,10 @@
 //! Requests of operators and their tools, one file for each subject.
 
 pub mod access;
+pub mod aliases;
 mod attributes;
 pub mod broker;
+pub mod client;
 pub mod group;
 pub mod message;
 pub mod offset;

@@ -13,13 +13,13 @@ use raftmq_state_machine::{Boundary, GroupView};
 use tokio::time::Instant;
 
 use super::topic::message_queue;
-use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::consume::commits::OffsetKey;
 use crate::consume::offsets::check_queue;
 use crate::consume::reset_notices::Reset;
 use crate::core::Core;
-use crate::fields::{header, named};
-use crate::long_names::whole_topic;
+use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::request::fields::{header, named};
+use crate::request::long_names::whole_topic;
 use crate::static_topics;
 
 /// The timestamp that stands for the end of a queue.

@@ -14,8 +14,8 @@ use raftmq_protocol::fastjson::JsonBody;
 use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus, Role};
 use raftmq_state_machine::GroupView;
 
-use crate::answer::{Outcome, success_with};
 use crate::core::Core;
+use crate::request::answer::{Outcome, success_with};
 
 /// Maximum number of terms in a response; the newest are listed.
 const TERMS_MAX: usize = 64;
@@ -194,7 +194,7 @@ fn first_of_term(
     first: u64,
     last: u64,
     term: u64,
-) -> Result<u64, crate::answer::Failure> {
+) -> Result<u64, crate::request::answer::Failure> {
     let (mut low, mut high) = (first, last);
     while low < high {
         let middle = low + (high - low) / 2;

@@ -15,10 +15,10 @@ use raftmq_protocol::remains::Remains;
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Kind, SetRetired, level};
 
-use crate::answer::{Failure, Outcome, success, success_json};
 use crate::core::Core;
-use crate::retention::inventory::LiveDataKind;
-use crate::role::feature_level;
+use crate::duties::retention::inventory::LiveDataKind;
+use crate::duties::role::feature_level;
+use crate::request::answer::{Failure, Outcome, success, success_json};
 
 /// A send that has passed its checks is stored or refused within this time.
 const SEND_LIMIT_MS: i64 = 3_000;

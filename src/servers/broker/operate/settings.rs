@@ -11,13 +11,13 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_state_machine::state::{StoredSetting, StoredSettings, level};
 use tokio::time::Instant;
 
-use crate::answer::{Failure, Outcome, success};
-use crate::audit;
+use crate::access::audit;
 use crate::core::Core;
-use crate::forward::lead_or_forward;
-use crate::group_settings::effective;
-use crate::registration::name_server_list;
-use crate::role::feature_level;
+use crate::duties::registration::name_server_list;
+use crate::duties::role::feature_level;
+use crate::member::forward::lead_or_forward;
+use crate::member::settings::effective;
+use crate::request::answer::{Failure, Outcome, success};
 
 /// The largest body of a change, in bytes.
 const CHANGE_BYTES_MAX: usize = 64 << 10;

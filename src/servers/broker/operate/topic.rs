@@ -27,13 +27,13 @@ use serde_json::json;
 use tokio::sync::MutexGuard;
 
 use super::attributes::{self, Attributes};
-use crate::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::consume::backlog;
 use crate::consume::offsets::store_time_ms;
 use crate::core::Core;
-use crate::long_names::whole_topic;
-use crate::retention::log_keeps_ms;
-use crate::role::feature_level;
+use crate::duties::retention::log_keeps_ms;
+use crate::duties::role::feature_level;
+use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::request::long_names::whole_topic;
 use crate::stats::named::put_tps;
 
 /// Maximum number of queues of a topic. Each queue costs memory on every member.

@@ -7,12 +7,12 @@ use raftmq_net::remoting::header::QueryConsumeQueueHeader;
 use raftmq_protocol::body::{ConsumeQueueData, QueryConsumeQueueBody};
 use raftmq_protocol::fastjson::JsonBody;
 
-use crate::answer::{Failure, Outcome, success, success_with};
+use crate::clients::filter::Filter;
 use crate::clients::manager::SubscriptionLookup;
-use crate::consume::filter::Filter;
 use crate::consume::offsets::check_queue;
 use crate::core::Core;
-use crate::disk::LogDisk;
+use crate::member::disk::LogDisk;
+use crate::request::answer::{Failure, Outcome, success, success_with};
 
 /// Maximum number of queue index entries in one response.
 const UNITS_MAX: i64 = 10_000;

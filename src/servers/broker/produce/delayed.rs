@@ -1,6 +1,6 @@
 //! Delayed messages: they are stored in the queue of their delay level, with their destination in their properties.
 //!
-//! Invariant: a waiting message contains everything for its delivery, and [`crate::delivery::schedule`] uses
+//! Invariant: a waiting message contains everything for its delivery, and [`crate::duties::delivery::schedule`] uses
 //! nothing else. So any later leader can deliver it.
 
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use raftmq_state_machine::state::schedule_topic;
 use raftmq_state_machine::{Guard, NewMessage, Records, Write};
 
 use super::Producing;
-use crate::answer::Failure;
 use crate::core::Core;
+use crate::request::answer::Failure;
 
 /// A topic and queue: a message's destination, or the system queue that holds it until delivery.
 pub struct TopicQueue {

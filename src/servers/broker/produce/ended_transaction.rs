@@ -12,7 +12,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::sysflag::TRANSACTION_COMMIT;
 use raftmq_state_machine::{GroupView, KeyQuery};
 
-use crate::answer::Failure;
+use crate::request::answer::Failure;
 
 /// Maximum number of messages with the same unique key that are compared, newest first.
 const COPIES_MAX: usize = 32;

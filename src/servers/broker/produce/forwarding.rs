@@ -16,9 +16,9 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::send;
-use crate::answer::{refuse, respond};
 use crate::core::Core;
-use crate::forward::{self, FORWARD_TIMEOUT, POLL_PERIOD, is_forwarded, no_leader};
+use crate::member::forward::{self, FORWARD_TIMEOUT, POLL_PERIOD, is_forwarded, no_leader};
+use crate::request::answer::{refuse, respond};
 use crate::static_topics;
 
 /// The sends that wait for a leader.

@@ -7,10 +7,9 @@ use raftmq_protocol::gateway::{Gateway, ROUTE_ROWS, Target};
 use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH};
 use raftmq_state_machine::{GroupView, NewMessage};
 
-use crate::answer::Failure;
 use crate::core::Core;
-use crate::gateways;
-use crate::gateways::Gateways;
+use crate::gateways::{self, Gateways};
+use crate::request::answer::Failure;
 
 /// Checks those of the messages sent to `topic` that carry an MQTT topic.
 pub fn check(

@@ -6,7 +6,7 @@ use raftmq_protocol::properties::UNIQ_KEY;
 use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::{GroupView, KeyQuery};
 
-use crate::answer::Failure;
+use crate::request::answer::Failure;
 
 /// Maximum number of messages with one id that are compared.
 pub const SAME_ID_MAX: usize = 64;

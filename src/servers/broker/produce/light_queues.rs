@@ -8,9 +8,9 @@ use raftmq_protocol::{gateway, light_queue, lite_topic};
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{LightQueues, State, level};
 
-use crate::answer::Failure;
 use crate::core::Core;
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::request::answer::Failure;
 
 /// Routes a message to its lite topic's light queue, and validates the light queues that it names. Like RocketMQ, a
 /// broker without light queues treats the property as a user property.

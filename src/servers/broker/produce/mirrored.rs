@@ -14,13 +14,13 @@ use raftmq_state_machine::state::level;
 use raftmq_state_machine::{GroupView, Guard, NewMessage, Records, TopicRef, Write, WriteError};
 use smallvec::SmallVec;
 
-use super::admission::{Origin, Sent};
 use super::light_queues;
 use super::send::check_body;
-use crate::answer::{Failure, Outcome, success};
 use crate::consume::offsets::check_queue;
 use crate::core::Core;
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::policy::admission::{Origin, Sent};
+use crate::request::answer::{Failure, Outcome, success};
 
 /// Maximum source offset. A queue that starts there still cannot overflow its offsets.
 const OFFSET_MAX: i64 = 1 << 60;

@@ -1,6 +1,5 @@
 //! Stores messages that producers send or that consumers send back.
 
-pub mod admission;
 pub mod delayed;
 pub mod ended_transaction;
 pub mod forwarding;
@@ -15,7 +14,6 @@ pub mod reply;
 pub mod send;
 pub mod send_back;
 pub mod timers;
-pub mod topic_rules;
 pub mod transactions;
 
 use std::net::SocketAddr;
@@ -25,7 +23,7 @@ use std::sync::atomic::AtomicU32;
 use raftmq_protocol::message_id::UniqueIdGenerator;
 use tokio::time::Instant;
 
-use super::delivery::pacing::ClientWrites;
+use crate::member::pacing::ClientWrites;
 
 /// Shared state used only for storing messages.
 pub struct Producing {

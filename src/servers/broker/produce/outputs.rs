@@ -28,10 +28,10 @@ use raftmq_state_machine::state::{InputState, Pipeline, level};
 use raftmq_state_machine::{GroupView, Input, KeyQuery, NewMessage, deduplicates};
 
 use super::held_message::{self, SAME_ID_MAX};
-use crate::answer::Failure;
 use crate::core::Core;
-use crate::long_names::whole_topic;
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::request::answer::Failure;
+use crate::request::long_names::whole_topic;
 
 fn refused(why: impl Display) -> Failure {
     Failure::new(response::MESSAGE_ILLEGAL, format!("{OUTPUT_OF}: {why}"))

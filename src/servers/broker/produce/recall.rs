@@ -16,9 +16,9 @@ use raftmq_protocol::topic::permission;
 use raftmq_state_machine::state::TimerPlace;
 use raftmq_state_machine::{Advance, GroupView, Guard, KeyQuery, Write, WriteError};
 
-use crate::answer::Failure;
 use crate::core::Core;
-use crate::permissions::Permissions;
+use crate::policy::permissions::Permissions;
+use crate::request::answer::Failure;
 
 /// Maximum number of duplicates of a message that one recall finds. Producer retries create duplicates.
 const COPIES_MAX: usize = 64;

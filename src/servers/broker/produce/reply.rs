@@ -21,11 +21,11 @@ use raftmq_protocol::route::ClusterInfo;
 use tokio::time::{Duration, Instant, timeout};
 
 use super::OtherGroups;
-use crate::answer::{Failure, Outcome, success};
 use crate::clients::Clients;
 use crate::core::Core;
-use crate::forward::{self, is_forwarded};
-use crate::registration::registrar::Registrar;
+use crate::member::forward::{self, is_forwarded};
+use crate::member::registrar::Registrar;
+use crate::request::answer::{Failure, Outcome, success};
 
 /// Timeout for the requesting client to take a reply. The replying client gives up after three seconds.
 const REQUESTER_LIMIT: Duration = Duration::from_secs(2);

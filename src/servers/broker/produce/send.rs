@@ -30,28 +30,24 @@ use raftmq_state_machine::{
 use smallvec::{SmallVec, smallvec};
 use tokio::time::Instant;
 
-use super::admission::{Origin, Sent, WritePermit};
 use super::delayed::{self, TopicQueue};
-use super::gateway_messages;
-use super::light_queues;
-use super::outputs;
-use super::priority;
-use super::recall;
-use super::reply;
-use super::timers;
-use super::topic_rules::{self, LogicalQueue};
-use super::transactions;
-use super::{Producing, forwarding};
-use crate::answer::{Failure, Outcome, refuse, success};
-use crate::auth::{self, Admitted};
+use super::{
+    Producing, forwarding, gateway_messages, light_queues, outputs, priority, recall, reply,
+    timers, transactions,
+};
+use crate::access::auth::{self, Admitted};
 use crate::consume::offsets::check_queue;
 use crate::consume::retry_owner;
 use crate::core::Core;
-use crate::delivery::time_rewind;
-use crate::forward::{self, hand_over};
-use crate::long_names::group_of_topic;
-use crate::role::feature_level;
-use crate::{repair_wait, static_topics};
+use crate::duties::delivery::time_rewind;
+use crate::duties::role::feature_level;
+use crate::member::forward::{self, hand_over};
+use crate::member::repair_wait;
+use crate::policy::admission::{Origin, Sent, WritePermit};
+use crate::policy::topic_rules::{self, LogicalQueue};
+use crate::request::answer::{Failure, Outcome, refuse, success};
+use crate::request::long_names::group_of_topic;
+use crate::static_topics;
 
 /// Maximum number of messages in one batch.
 const BATCH_MESSAGES_MAX: usize = 65_536;

@@ -26,12 +26,12 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_state_machine::NewMessage;
 
-use super::admission::{Origin, Sent, WritePermit};
 use super::delayed::{self, TopicQueue};
 use super::held_message;
-use crate::answer::Failure;
 use crate::consume::retry_owner;
 use crate::core::Core;
+use crate::policy::admission::{Origin, Sent, WritePermit};
+use crate::request::answer::Failure;
 
 /// The delay level before the first repeated attempt. Each later attempt has the next level.
 const FIRST_LEVEL: i32 = 3;

@@ -1,7 +1,7 @@
 //! Timers: messages with a delivery time of their own wait in the timer topic, with their destination in their
 //! properties.
 //!
-//! Invariant: a waiting message contains everything for its delivery, and [`crate::delivery::timers`] uses nothing
+//! Invariant: a waiting message contains everything for its delivery, and [`crate::duties::delivery::timers`] uses nothing
 //! else. So any later leader can deliver it.
 
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use raftmq_state_machine::state::level;
 use raftmq_state_machine::{GroupView, NewMessage};
 
 use super::delayed::TopicQueue;
-use crate::answer::Failure;
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::request::answer::Failure;
 
 /// The time at which a message wants to be delivered; none if it has no such property. A message that was a timer
 /// before, and whose properties were sent again, is an ordinary one.

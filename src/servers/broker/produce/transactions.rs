@@ -29,17 +29,16 @@ use raftmq_state_machine::{
 };
 use tokio::time::{Duration, sleep};
 
-use super::admission::{Origin, WritePermit};
 use super::delayed::{self, TopicQueue};
 use super::send::dedup_keys;
 use super::timers;
-use crate::answer::Failure;
 use crate::core::Core;
-use crate::delivery::due;
-use crate::delivery::time_rewind;
-use crate::long_names::whole_topic;
+use crate::duties::delivery::{due, time_rewind};
+use crate::duties::role::feature_level;
 use crate::operate::message;
-use crate::role::feature_level;
+use crate::policy::admission::{Origin, WritePermit};
+use crate::request::answer::Failure;
+use crate::request::long_names::whole_topic;
 
 /// Maximum number of open transactions, not counting those that are being sent. They take about 150 MB of memory.
 const OPEN_MAX: usize = 1_000_000;

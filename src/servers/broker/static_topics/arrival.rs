@@ -15,8 +15,8 @@ use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::state::EnabledRules;
 
 use super::other_groups;
-use crate::answer::Failure;
 use crate::core::Core;
+use crate::request::answer::Failure;
 
 /// A group from which a queue moves here.
 pub(super) struct Origin {

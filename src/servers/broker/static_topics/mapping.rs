@@ -14,10 +14,10 @@ use raftmq_state_machine::state::{Command, EnabledRules, level};
 
 use super::moved::Queue;
 use super::{Logical, arrival};
-use crate::answer::{Failure, Outcome, success};
 use crate::core::Core;
+use crate::duties::role::feature_level;
 use crate::operate::topic;
-use crate::role::feature_level;
+use crate::request::answer::{Failure, Outcome, success};
 
 fn mapping_of(view: &GroupView, topic: &str) -> Option<Mapping> {
     view.rules(topic)?.mapping.clone()

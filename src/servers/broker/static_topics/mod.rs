@@ -19,13 +19,14 @@ use raftmq_protocol::static_topic::{IS_LOGICAL, Item};
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::TopicRules;
 
+use crate::core::Core;
+use crate::member::forward::{self, no_leader};
+use crate::policy::topic_rules::LogicalQueue;
+use crate::request::answer::{Failure, Outcome, respond};
+
 pub use self::mapping::{shorten_lists, update};
 pub use self::other_groups::GroupAddresses;
 pub use self::reset::{follows_a_move, reset_former_queues};
-use super::answer::{Failure, Outcome, respond};
-use super::core::Core;
-use super::forward::{self, no_leader};
-use super::produce::topic_rules::LogicalQueue;
 
 /// The first client version that uses logical queues: RocketMQ 5.0.0.
 const LOGICAL_FROM_VERSION: i32 = 413;

@@ -10,8 +10,8 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::Item;
 
 use super::{Logical, name_item, other_groups};
-use crate::answer::{Failure, Outcome, success};
 use crate::core::Core;
+use crate::request::answer::{Failure, Outcome, success};
 
 const FLAG_COMMIT_OFFSET: i32 = 1;
 const FLAG_SUSPEND: i32 = 2;

@@ -7,9 +7,9 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant};
 
-use crate::answer::{Failure, Outcome};
 use crate::consume::assignment::route_of;
 use crate::core::Core;
+use crate::request::answer::{Failure, Outcome};
 
 /// For how long an address is used without asking a name server again.
 const FRESH: Duration = Duration::from_secs(1);

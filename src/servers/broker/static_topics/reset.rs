@@ -10,9 +10,9 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::static_topic::{Item, Mapping};
 
 use super::other_groups;
-use crate::answer::Failure;
 use crate::core::Core;
-use crate::forward;
+use crate::member::forward;
+use crate::request::answer::Failure;
 
 /// Returns whether a logical queue has moved to this physical queue of the group.
 pub fn follows_a_move(mapping: &Mapping, queue_id: i32) -> bool {

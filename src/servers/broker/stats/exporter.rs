@@ -19,8 +19,8 @@ use tokio::task::JoinHandle;
 use super::metrics;
 use crate::core::Core;
 use crate::error::BrokerError;
-use crate::failover::stays_ready_during_election;
 use crate::monitoring::{self, Answer, Site};
+use crate::server::failover::stays_ready_during_election;
 
 const UNAVAILABLE: &str = "503 Service Unavailable";
 

@@ -1,6 +1,5 @@
 //! The broker's counters, and their output formats for tools and Prometheus.
 
-pub mod counters;
 // The exporter serves monitoring systems, which a simulation does not have.
 #[cfg(not(madsim))]
 pub mod exporter;
@@ -11,4 +10,3 @@ pub mod sample;
 pub mod store;
 mod stored;
 mod tables;
-mod timeline;

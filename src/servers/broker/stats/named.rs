@@ -14,8 +14,8 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::traffic::Traffic;
 
 use super::tables;
-use crate::answer::{Failure, Outcome, success_json};
 use crate::core::Core;
+use crate::request::answer::{Failure, Outcome, success_json};
 
 /// Selects the counter (messages or bytes) that a statistic's name refers to.
 type Figure = fn(Totals) -> u64;

@@ -9,9 +9,9 @@ use raftmq_protocol::code::request;
 use raftmq_protocol::requests::Query;
 use raftmq_state_machine::GroupView;
 
-use super::timeline::{POINTS_PER_LAGS, Reading};
 use crate::consume::backlog::{self, Progress};
 use crate::core::Core;
+use crate::member::timeline::{POINTS_PER_LAGS, Reading};
 
 /// Adds a sample to the metric history; called every `SAMPLE_PERIOD_MS`.
 pub fn sample_timeline(core: &Core, now_ms: i64) {

@@ -8,8 +8,8 @@ use raftmq_state_machine::{FetchLimits, FetchStatus, GroupView};
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 
-use crate::answer::Failure;
-use crate::long_names::whole_topic;
+use crate::request::answer::Failure;
+use crate::request::long_names::whole_topic;
 
 /// Time budget of one request. Once it is spent, the response ends after the current topic.
 const CHECK_LIMIT: Duration = Duration::from_millis(50);

@@ -15,15 +15,15 @@ use serde::Serialize;
 use super::named::{get_tps, put_tps};
 use super::sample::lag_of;
 use super::stored;
-use crate::answer::{Outcome, success_json};
 use crate::clients::Clients;
 use crate::clients::heartbeat::client_connection;
 use crate::consume::stuck;
 use crate::core::Core;
-use crate::long_names::whole_topic;
+use crate::duties::retention::inventory::LiveDataKind;
+use crate::duties::retention::kept_topics::KeptTopics;
 use crate::operate::topic::is_system_topic;
-use crate::retention::inventory::LiveDataKind;
-use crate::retention::kept_topics::KeptTopics;
+use crate::request::answer::{Outcome, success_json};
+use crate::request::long_names::whole_topic;
 
 /// Maximum number of stuck queues that are listed.
 const STUCK_MAX: usize = 100;

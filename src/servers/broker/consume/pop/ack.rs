@@ -13,8 +13,8 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{AckedBatch, Command, POP_MESSAGES_MAX, State};
 
 use super::target::check_level;
-use crate::answer::{Failure, Outcome, success};
 use crate::core::Core;
+use crate::request::answer::{Failure, Outcome, success};
 
 /// Maximum number of POP batches that one request may ack.
 const BATCHES_MAX: usize = 10_000;

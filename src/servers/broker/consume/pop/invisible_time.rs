@@ -12,8 +12,8 @@ use raftmq_state_machine::state::{BatchId, ChangeInvisibleTime, Kind};
 
 use super::ack::{NamedMessage, follow_renewals};
 use super::target::check_level;
-use crate::answer::Failure;
 use crate::core::Core;
+use crate::request::answer::Failure;
 
 /// The fields that change in a message's new receipt handle.
 pub struct Changed {

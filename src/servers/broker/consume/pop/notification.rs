@@ -12,8 +12,8 @@ use tokio::time::{Instant, timeout};
 use super::receive::own_copies;
 use super::target::{Target, message_count};
 use super::waiting::{Interest, hold};
-use crate::answer::Failure;
 use crate::core::Core;
+use crate::request::answer::Failure;
 
 /// Whether there are messages for a group.
 pub struct Notice {

@@ -26,14 +26,14 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::claims::Claim;
 use super::target::{Target, message_count};
 use super::waiting::hold;
-use crate::answer::Failure;
+use crate::clients::filter::{Filter, check_allowed};
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
-use crate::consume::filter::{Filter, check_allowed};
 use crate::consume::offsets::initial_offset;
 use crate::consume::{paced_fetch, retry_owner};
 use crate::core::Core;
-use crate::disk::LogDisk;
+use crate::member::disk::LogDisk;
+use crate::request::answer::Failure;
 
 /// The `initMode` of a group that starts at the latest offset.
 pub(super) const INIT_AT_END: i32 = 1;

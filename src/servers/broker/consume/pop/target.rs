@@ -10,11 +10,11 @@ use raftmq_state_machine::state::{POP_MESSAGES_MAX, PoppedInOrder, level};
 use tokio::time::{Duration, Instant};
 
 use super::waiting::Interest;
-use crate::answer::Failure;
 use crate::consume::offsets::check_queue;
 use crate::core::Core;
-use crate::permissions::{ClosedBy, Permissions};
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::policy::permissions::{ClosedBy, Permissions};
+use crate::request::answer::Failure;
 
 /// One POP in this many scans the retry topic first.
 const RETRY_FIRST_EVERY: u32 = 5;

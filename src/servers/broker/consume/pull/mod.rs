@@ -23,19 +23,20 @@ use raftmq_state_machine::{FetchLimits, GroupView};
 use tokio::time::{Duration, Instant};
 
 use self::serve::Step;
-pub use self::serve::answer_woken;
 use super::catch_up::Reader;
 use super::commits::OffsetKey;
-use super::filter::Filter;
 use super::offsets::{self, check_queue};
 use super::parked_pull::Pull;
 use super::pull_filter;
-use crate::answer::{Failure, refuse, respond};
+use crate::clients::filter::Filter;
 use crate::core::Core;
-use crate::forward::{forward_pull, is_forwarded, no_leader};
 use crate::group_address::check_staying;
-use crate::permissions::{ClosedBy, Permissions};
+use crate::member::forward::{forward_pull, is_forwarded, no_leader};
+use crate::policy::permissions::{ClosedBy, Permissions};
+use crate::request::answer::{Failure, refuse, respond};
 use crate::static_topics;
+
+pub use self::serve::answer_woken;
 
 /// The longest time for which a pull is held, whatever its client asks. The client's own time limit is thirty
 /// seconds.

@@ -14,17 +14,18 @@ use raftmq_protocol::record;
 use raftmq_state_machine::{FetchLimits, FetchResult, FetchStatus, GroupView};
 use tokio::time::{Instant, sleep_until};
 
-use crate::answer::{Failure, refuse};
+use crate::clients::filter::Filter;
 use crate::consume::catch_up::Reader;
-use crate::consume::filter::Filter;
 use crate::consume::long_polling::{Parked, Reason, Woken};
 use crate::consume::parked_pull::Pull;
 use crate::consume::{offsets, paced_fetch};
 use crate::core::Core;
-use crate::failover::sheds_clients;
 use crate::group_address::check_staying;
-use crate::storage::restored::offset_after_restore;
-use crate::{long_names, repair_wait};
+use crate::member::repair_wait;
+use crate::policy::restored::offset_after_restore;
+use crate::request::answer::{Failure, refuse};
+use crate::request::long_names;
+use crate::server::failover::sheds_clients;
 
 /// Maximum number of messages whose properties one pull scans. A new request costs as much as scanning a few hundred,
 /// so this exceeds the limit for tag filters.

@@ -4,7 +4,7 @@ use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
 use raftmq_base::metrics::text::{Labels, Page};
 
 use crate::core::Core;
-use crate::storage::report::{behind, tiered_bytes, unseen_seconds};
+use crate::duties::storage::report::{behind, tiered_bytes, unseen_seconds};
 
 pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
     let archive = core.storage.archive.as_ref();

@@ -16,16 +16,16 @@ use raftmq_state_machine::state::level;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::subscribe;
-use crate::answer::Failure;
+use crate::clients::filter::Filter;
 use crate::consume::Consuming;
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
-use crate::consume::filter::Filter;
 use crate::consume::pop::receive::{CheckedPop, INIT_AT_END, Next, Popped, take_from};
 use crate::consume::pop::target::{Target, message_count};
 use crate::consume::pop::waiting::hold;
 use crate::core::Core;
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::request::answer::Failure;
 
 /// Maximum number of queues scanned per hold of the state lock, so that applying entries is not blocked.
 const SCANNED_AT_ONCE: usize = 256;

@@ -14,10 +14,10 @@ use raftmq_state_machine::state::{Command, CommittedOffset, level};
 use raftmq_state_machine::{Boundary, GroupView};
 
 use super::subscriptions::{Evicted, Full, SubscriberRef};
-use crate::answer::Failure;
 use crate::clients::manager::ClientChannel;
 use crate::core::Core;
-use crate::role::feature_level;
+use crate::duties::role::feature_level;
+use crate::request::answer::Failure;
 
 /// Updates subscriptions. Every member records them, and the leader also sets the requested start offsets.
 pub async fn change(

@@ -1,0 +1,225 @@
+//! Prevents a member from authorizing requests against stale accounts.
+//!
+//! A member that is partitioned, lagging, removed or not yet added does not learn that a user was deleted. Each member
+//! therefore periodically confirms that it has applied everything its group has committed. Without a recent
+//! confirmation, it delegates each access check to the leader.
+//!
+//! Invariant: an account change takes effect on every member within [`TRUSTED_FOR`]. The only exception is for
+//! membership and status requests while no leader is reachable, which is when operators need them.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use parking_lot::Mutex;
+use raftmq_access::{Account, Caller};
+use raftmq_net::access_question::{self, Questions};
+use raftmq_net::remoting::frame::{self, FrameLimits};
+use raftmq_net::remoting::{RemotingCommand, signature};
+use raftmq_protocol::code::response;
+use raftmq_protocol::credentials::Secret;
+use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::requests::Purpose;
+use tokio::time::{Duration, Instant, sleep, timeout};
+
+use super::auth::{self, Admitted, Refused};
+use crate::core::Core;
+use crate::member::follower_read;
+use crate::member::forward::lead_or_forward;
+use crate::request::answer::{Failure, Outcome, success, success_with};
+
+/// How long a member trusts its accounts after confirming that they are current. Longer than an election.
+const TRUSTED_FOR: Duration = Duration::from_secs(15);
+/// Interval between checks that the accounts are current, and the timeout for one.
+const CONFIRM_PERIOD: Duration = Duration::from_secs(2);
+/// Backoff after a failed check that the accounts are current.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// `CHECK_ACCESS` response field: another server sent the checked request on behalf of the user in the response.
+const IS_VOUCHED_FOR: &str = "isVouchedFor";
+
+/// How current a member's accounts are.
+#[derive(Default)]
+pub struct CurrentAccounts {
+    /// The accounts have all changes that were acknowledged before this time.
+    confirmed_at: Mutex<Option<Instant>>,
+    questions: Questions,
+}
+
+impl Core {
+    /// Returns whether this member's accounts are fresh enough for access checks.
+    pub fn has_current_accounts(&self) -> bool {
+        let confirmed_at = *self.access.current_accounts.confirmed_at.lock();
+        confirmed_at.is_some_and(|at| at.elapsed() < TRUSTED_FOR)
+            && (self.serving() || self.is_member())
+    }
+}
+
+/// Periodically confirms that this member's accounts are current.
+pub async fn confirm(core: Arc<Core>) {
+    loop {
+        let asked_at = Instant::now();
+        if !core.is_member() {
+            *core.access.current_accounts.confirmed_at.lock() = None;
+        } else if let Ok(Some(())) = timeout(CONFIRM_PERIOD, follower_read::catch_up(&core)).await {
+            *core.access.current_accounts.confirmed_at.lock() = Some(asked_at);
+            sleep(CONFIRM_PERIOD).await;
+            continue;
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Returns whether this member can authorize a request without the leader.
+pub fn can_authorize_locally(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
+    let is_of_cluster = || {
+        auth::vouched_for(command, peer).is_none()
+            && core.access.authorizer.own_signer(command).is_some()
+    };
+    !core.access.authorizer.needs_signature(command.code)
+        || core.has_current_accounts()
+        || !signature::is_signed(command)
+        || is_of_cluster()
+        || (Purpose::of(command.code) == Purpose::Status && knows_no_leader(core))
+}
+
+/// Asks the leader to authenticate and authorize a request from `peer`.
+pub async fn authorize_at_leader(
+    core: &Core,
+    command: &RemotingCommand,
+    peer: IpAddr,
+) -> Result<Admitted, Failure> {
+    let _room =
+        core.access.current_accounts.questions.take(command).map_err(Failure::unavailable)?;
+    let answer = match answer(core, &access_question::about(command, peer)).await {
+        Ok(answer) => answer,
+        Err(failure) => RemotingCommand::error(failure.code, failure.remark),
+    };
+    let remark = answer.remark.as_deref().unwrap_or_default();
+    match answer.code {
+        response::SUCCESS => Ok(admitted_by(core, &answer, command, peer)),
+        response::NO_PERMISSION | response::INVALID_PARAMETER => {
+            Err(Failure::new(answer.code, remark))
+        }
+        _ if Purpose::of(command.code) == Purpose::Status => {
+            Ok(auth::authorize(core, command, peer)?)
+        }
+        _ => Err(stale_accounts_error(remark)),
+    }
+}
+
+fn stale_accounts_error(reason: &str) -> Failure {
+    let remark =
+        format!("this member's accounts may be old, and it could not ask its leader: {reason}");
+    Failure { not_leader: true, ..Failure::unavailable(remark) }
+}
+
+fn knows_no_leader(core: &Core) -> bool {
+    core.is_member() && core.status.borrow().leader.is_none()
+}
+
+/// Returns the user of a request that the leader has authorized.
+fn admitted_by(
+    core: &Core,
+    answer: &RemotingCommand,
+    command: &RemotingCommand,
+    peer: IpAddr,
+) -> Admitted {
+    let fields = &answer.ext_fields;
+    let told = || {
+        let account = Arc::new(Account::decode(&answer.body).ok()?);
+        Some(Admitted {
+            caller: Caller::user(fields.get(USER)?, &account),
+            from: fields.get(USER_ADDRESS)?.parse().ok()?,
+            is_vouched_for: fields.get(IS_VOUCHED_FOR) == Some("true"),
+        })
+    };
+    told().unwrap_or_else(|| {
+        // A leader built from commit 53e8eb0 neither returns the user nor confirms followers' accounts. A member then
+        // falls back on its own accounts. Otherwise the user gets no permissions beyond those the leader has checked.
+        let own = auth::authorize(core, command, peer).ok().filter(|_| core.is_member());
+        own.unwrap_or_else(|| {
+            let vouched = auth::vouched_for(command, peer)
+                .filter(|_| core.access.authorizer.own_signer(command).is_some());
+            let signer = command.ext_fields.get(signature::ACCESS_KEY).unwrap_or_default();
+            let (user, from) = vouched.unwrap_or((signer, peer));
+            let caller = Caller::user(user, &Arc::new(Account::new(Secret::default(), false)));
+            Admitted { caller, from, is_vouched_for: vouched.is_some() }
+        })
+    })
+}
+
+/// Authorizes a request for another server, against up-to-date accounts (9005).
+pub async fn answer(core: &Core, question: &RemotingCommand) -> Outcome {
+    if !core.access.authorizer.authenticates() {
+        return Ok(check(core, question)?.with_ext(IS_OPEN, true));
+    }
+    let is_for_operators =
+        || checked(question).is_ok_and(|it| Purpose::of(it.code) == Purpose::Status);
+    if core.has_current_accounts() || (knows_no_leader(core) && is_for_operators()) {
+        return check(core, question);
+    }
+    let after_barrier = || async {
+        core.read_barrier().await?;
+        check(core, question)
+    };
+    lead_or_forward(core, question, core.identity.address, Instant::now(), after_barrier).await
+}
+
+/// Runs the access check. The body is the request as the other server received it. A gRPC client signs a text instead;
+/// the body is then the remoting request that needs the same permissions.
+fn check(core: &Core, question: &RemotingCommand) -> Outcome {
+    let fields = &question.ext_fields;
+    let from: IpAddr = fields.require("address")?.parse().map_err(|_| unreadable("address"))?;
+    let checked = checked(question)?;
+    let judged = match fields.get("signedText") {
+        None => auth::authorize(core, &checked, from),
+        Some(text) => {
+            let user = fields.get("user").filter(|user| !user.is_empty());
+            authorize_grpc_call(core, user, (text, fields.require("signature")?), &checked, from)
+        }
+    };
+    match judged {
+        Ok(Admitted { caller, from, is_vouched_for }) => {
+            Ok(match (caller.describe(), &caller.name) {
+                (Some(account), Some(user)) => success_with(account)
+                    .with_ext(USER, &**user)
+                    .with_ext(USER_ADDRESS, from.to_string())
+                    .with_ext(IS_VOUCHED_FOR, is_vouched_for),
+                _ => success(),
+            })
+        }
+        Err(Refused::Denied(denied)) => {
+            let refusal = RemotingCommand::error(response::NO_PERMISSION, denied.remark);
+            Ok(refusal.with_ext("isUnknown", denied.is_unknown))
+        }
+        Err(over_limit) => Err(over_limit.into()),
+    }
+}
+
+fn checked(question: &RemotingCommand) -> Result<RemotingCommand, Failure> {
+    let limits = FrameLimits { frame_bytes_max: question.body.len() };
+    let checked = frame::decode(&mut BytesMut::from(&question.body[..]), &limits).ok().flatten();
+    checked.ok_or_else(|| unreadable("frame"))
+}
+
+fn unreadable(what: &str) -> Failure {
+    Failure::invalid(format!("the {what} of the checked request cannot be read"))
+}
+
+fn authorize_grpc_call(
+    core: &Core,
+    user: Option<&str>,
+    (text, signature): (&str, &str),
+    checked: &RemotingCommand,
+    from: IpAddr,
+) -> Result<Admitted, Refused> {
+    let signed = |account: &Account| {
+        signature::is_text_signed_with(text.as_bytes(), signature, &account.secret)
+    };
+    let refuse = |denied| core.note_refusal(from, checked.code, denied);
+    let caller = core.access.authorizer.identify(&core.accounts(), user, signed).map_err(refuse)?;
+    raftmq_net::request_limits::check(checked)?;
+    core.access.authorizer.check_request(&caller, checked, from).map_err(refuse)?;
+    core.access.seen_users.note(&caller);
+    Ok(Admitted::signed_by(caller, from))
+}

@@ -1,9 +1,0 @@
-//! The leader's tasks for messages that become due: delay levels, timers, POP redeliveries and transaction check-backs.
-
-pub mod due;
-pub mod pacing;
-pub mod revival;
-pub mod schedule;
-pub mod time_rewind;
-pub mod timers;
-pub mod transactions;

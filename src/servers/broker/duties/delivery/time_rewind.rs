@@ -1,0 +1,60 @@
+//! The leader sets the log's time back when clocks that had jumped ahead are corrected.
+//!
+//! Invariant: a rewind only undoes a jump that the log shows. Clocks that fall behind a log without one may be the
+//! wrong ones, and following them would make stored messages seem older than they are.
+
+use raft_log::Position;
+use raftmq_state_machine::state::{Command, RewindTime, level};
+use raftmq_state_machine::{Guard, Write};
+
+use super::timer_rewrite;
+use crate::core::Core;
+use crate::request::answer::Failure;
+
+/// A smaller lead of the log's time over the clocks is slewed away.
+const LEAD_MS_MIN: i64 = 10_000;
+
+/// Returns the time to which the log should be set back now.
+pub fn due_ms(core: &Core) -> Option<i64> {
+    mistake!(KeepsTimeAhead => return None);
+    let to_ms = core.replica.confirmed_clock_ms()?;
+    let is_due = core.replica.now_ms() - to_ms >= LEAD_MS_MIN
+        && core.view.level() >= level::TIME_REWINDS
+        && core.view.with_state(|state| state.has_jumped_over(to_ms));
+    is_due.then_some(to_ms)
+}
+
+/// Refuses a timer just before a rewind, because its entry would postpone it to the log's wrong time.
+pub fn admit_timer(core: &Core, at_ms: i64) -> Result<(), Failure> {
+    match at_ms <= core.replica.now_ms() && due_ms(core).is_some() {
+        true => Err(Failure::unavailable("the group's time is being corrected; send it again")),
+        false => Ok(()),
+    }
+}
+
+/// Sets the log's time back. The caller holds the timer lock.
+///
+/// # Errors
+/// Why that has to be tried again.
+pub async fn rewind(core: &Core, to_ms: i64) -> Result<(), String> {
+    // A barrier, after which no delivery is in flight.
+    core.propose(Command::retain(Position(0))).await.map_err(|error| error.to_string())?;
+    let progress = || core.view.with_state(|state| state.timers().progress());
+    let (delivered, end) = (progress().delivered, core.view.max_position());
+    // The cursor can go back only if no delivered timer lies among the pending ones.
+    if delivered.due_ms > to_ms {
+        timer_rewrite::rewrite_below(core, end, u64::MAX).await?;
+    }
+    let (timers, from_ms) = (progress(), core.replica.now_ms());
+    let to_ms = due_ms(core).filter(|now_ms| *now_ms >= to_ms && timers.delivered == delivered);
+    let rewind = RewindTime {
+        to_ms: to_ms.ok_or("the clocks have changed again")?,
+        timers_rolled_to: end.0,
+    };
+    core.change(Write::new(Guard::Rewind { rewind, timers }, []))
+        .await
+        .map_err(|error| error.to_string())?;
+    let by_ms = from_ms - rewind.to_ms;
+    tracing::warn!(by_ms, "the clocks were ahead and are corrected: the group's time is set back");
+    Ok(())
+}

@@ -1,0 +1,264 @@
+//! Delivers timer messages (those scheduled for a specific time) when they are due.
+//!
+//! The leader holds the next few seconds' timers in memory ([`Timeline`]). The due ones become one entry, which also
+//! advances the delivery cursor ([`raftmq_state_machine::TimersAdvance`]). Commits are slow on a busy machine, so
+//! entries are pipelined: each starts where the previous in-flight one ends.
+//!
+//! Invariant: a timer fires exactly once, and never before its time by a majority of the members' clocks. Failed reads
+//! or writes are retried.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use futures_util::stream::{FuturesOrdered, StreamExt as _};
+use raft_log::{Position, Term};
+use raftmq_protocol::names::TIMER_TOPIC;
+use raftmq_protocol::record::RecordView;
+use raftmq_state_machine::state::{TimerPlace, TimerProgress, level};
+use raftmq_state_machine::store::StoreError;
+use raftmq_state_machine::{
+    Advance, FetchLimits, GroupView, Timeline, TimersAdvance, TimersRead, WaitingTimer,
+};
+use tokio::time::{Duration, sleep, timeout};
+
+use super::due::{self, DueBatch, PAUSE_STUCK, destination, is_intact};
+use super::time_rewind;
+use crate::core::Core;
+use crate::member::pacing::Pacer;
+use crate::member::repair_wait::pause_after;
+use crate::policy::admission::{Origin, WritePermit};
+
+/// Maximum number of timers in one entry.
+const TIMERS_AT_ONCE: usize = 4_096;
+/// The interval at which the leader looks for new timers.
+const POLL_PERIOD: Duration = Duration::from_millis(50);
+/// Estimated wait for a due timer that is blocked until an earlier timer's entry is applied.
+const APPLIED_SOON_MS: i64 = 5;
+/// Maximum number of delivery entries in flight.
+const IN_FLIGHT_MAX: usize = 4;
+/// Number of delivery entries after which the timer lock is released, so that retention can take it.
+const DELIVERIES_A_TURN: usize = 64;
+const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
+
+/// Delivers timers while this member leads in that term.
+pub async fn deliver(core: Arc<Core>, term: Term) {
+    let mut timeline = Timeline::default();
+    let mut pacer =
+        Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, IN_FLIGHT_MAX);
+    while core.leads_in(term) {
+        let pause = {
+            let _turn = core.producing.timers_turn.lock().await;
+            if let Some(to_ms) = time_rewind::due_ms(&core) {
+                match time_rewind::rewind(&core, to_ms).await {
+                    Ok(()) => timeline = Timeline::default(),
+                    Err(reason) => tracing::debug!(reason, "the group's time is set back later"),
+                }
+            }
+            take_turn(&core, &mut timeline, &mut pacer).await
+        };
+        sleep(pause).await;
+    }
+}
+
+/// Returns whether timers may be pending. Below their feature level, a topic with the timer topic's name is a user
+/// topic.
+pub fn may_wait(view: &GroupView) -> bool {
+    view.topic(TIMER_TOPIC).is_some() && view.level() >= level::TIMERS
+}
+
+/// Delivers due timers until none are left or the lock should be yielded. Returns the delay before the next round.
+async fn take_turn(core: &Core, timeline: &mut Timeline, pacer: &mut Pacer<'_>) -> Duration {
+    let mut in_flight = FuturesOrdered::new();
+    // The delivery cursor as of the last entry in flight.
+    let mut progress = None;
+    let mut deliveries = 0;
+    loop {
+        let mut pause = None;
+        if in_flight.len() < IN_FLIGHT_MAX && deliveries < DELIVERIES_A_TURN {
+            match poll(core, timeline, progress, pacer.entry_bytes()).await {
+                Ok(due) => {
+                    progress = Some(due.advance.until);
+                    let is_cut_short = due.is_cut_short;
+                    in_flight.push_back(deliver_due(core, due));
+                    deliveries += 1;
+                    if is_cut_short {
+                        // More timers are due. Let this thread serve the Raft task and the sockets first.
+                        tokio::task::yield_now().await;
+                    }
+                    continue;
+                }
+                Err(until_next) => pause = Some(until_next),
+            }
+        }
+        if in_flight.is_empty() {
+            return pause.unwrap_or_default();
+        }
+        let outcome = timeout(pause.unwrap_or(PAUSE_STUCK), in_flight.next()).await;
+        if let Ok(Some(Err(pause))) = outcome {
+            // The later in-flight entries no longer start at the delivery cursor, so they are rejected too.
+            while in_flight.next().await.is_some() {}
+            return pause;
+        }
+        if in_flight.is_empty() {
+            progress = None;
+        }
+    }
+}
+
+/// Returns the due timers for the next entry, or else the delay before the next poll. `progress` is the delivery cursor
+/// as of the last entry in flight.
+async fn poll(
+    core: &Core,
+    timeline: &mut Timeline,
+    progress: Option<TimerProgress>,
+    bytes_max: usize,
+) -> Result<Due, Duration> {
+    if !may_wait(&core.view) {
+        return Err(POLL_PERIOD);
+    }
+    let permit = core.admit(Origin::Timer, None).map_err(|_| POLL_PERIOD)?;
+    let now_ms = core.replica.wall_clock_ms();
+    let due = timeline.read(&core.view, now_ms).await.and_then(|read| {
+        let progress = progress.unwrap_or(read.progress);
+        due(core, permit, timeline, &TimersRead { progress, ..read }, now_ms, bytes_max)
+    });
+    match due {
+        Ok(Next::Due(due)) => Ok(due),
+        Ok(Next::NotBefore(next_ms)) => {
+            let left_ms = next_ms.saturating_sub(now_ms).cast_unsigned();
+            Err(POLL_PERIOD.min(Duration::from_millis(left_ms)))
+        }
+        Err(error) => Err(pause_after(&error, "messages with a delivery time")),
+    }
+}
+
+/// The result of checking the timeline for due timers.
+enum Next {
+    Due(Due),
+    /// Nothing is due before this time.
+    NotBefore(i64),
+}
+
+/// Timers that are due.
+struct Due {
+    permit: WritePermit,
+    batch: DueBatch,
+    advance: TimersAdvance,
+    /// Whether a due timer could not be added to the entry.
+    is_cut_short: bool,
+}
+
+/// The due timers for one entry, in the order of delivery. They do not go past a timer that was stored and is not
+/// applied yet.
+fn due(
+    core: &Core,
+    permit: WritePermit,
+    timeline: &Timeline,
+    read: &TimersRead,
+    now_ms: i64,
+    bytes_max: usize,
+) -> Result<Next, StoreError> {
+    mistake!(DeliversTimersEarly => let now_ms = now_ms + 2_000);
+    let waiting = || timeline.timers_behind(read.progress.delivered);
+    let until_ms = now_ms.min(core.view.may_deliver_until(read));
+    let Some(first) = waiting().next() else { return Ok(Next::NotBefore(i64::MAX)) };
+    let first_ms = first.place.due_ms;
+    if first_ms > until_ms {
+        let next_ms = if first_ms > now_ms { first_ms } else { now_ms + APPLIED_SOON_MS };
+        return Ok(Next::NotBefore(next_ms));
+    }
+    let recalled = recalled_until(&core.view, until_ms);
+    let mut due = Due {
+        permit,
+        batch: DueBatch::default(),
+        advance: TimersAdvance { read: *read, until: read.progress, left: 0, recalled: 0 },
+        is_cut_short: false,
+    };
+    let mut bytes = 0;
+    let timers = waiting().take_while(|timer| timer.place.due_ms <= until_ms);
+    for timer in timers.take(TIMERS_AT_ONCE) {
+        if recalled.contains(&timer.place) {
+            due.advance.recalled += 1;
+        } else {
+            match add(core, &mut due.batch, &mut bytes, bytes_max, &timer) {
+                Ok(true) => {}
+                Err(error) if due.advance.left == 0 => return Err(error),
+                // The timers before a damaged one are delivered without waiting for its repair.
+                Ok(false) | Err(_) => {
+                    due.is_cut_short = true;
+                    break;
+                }
+            }
+        }
+        due.advance.left += 1;
+        due.advance.until = TimerProgress { delivered: timer.place, ..read.progress };
+    }
+    Ok(Next::Due(due))
+}
+
+/// Recalled timers that are due up to a time.
+pub fn recalled_until(view: &GroupView, due_ms: i64) -> BTreeSet<TimerPlace> {
+    let last = TimerPlace { due_ms, position: Position(u64::MAX) };
+    view.with_state(|state| state.timers().recalled().range(..=last).copied().collect())
+}
+
+/// Adds a timer's message to the batch. Returns false if the entry is full.
+fn add(
+    core: &Core,
+    batch: &mut DueBatch,
+    bytes: &mut usize,
+    bytes_max: usize,
+    timer: &WaitingTimer,
+) -> Result<bool, StoreError> {
+    let stored = fetch(&core.view, timer)?;
+    let damaged = || StoreError::Damaged { position: timer.place.position };
+    let record = RecordView::parse(&stored).map_err(|_| damaged())?;
+    // The name of the destination may be longer than that of the timer topic.
+    let more = stored.len() + destination(&record).map_or(0, |(topic, _)| topic.len());
+    if *bytes > 0 && *bytes + more > bytes_max {
+        return Ok(false);
+    }
+    *bytes += more;
+    batch.add(core, &record, &stored);
+    Ok(true)
+}
+
+/// The record of a waiting timer.
+///
+/// # Errors
+/// If the record is corrupt. It is repaired in the background.
+pub fn fetch(view: &GroupView, timer: &WaitingTimer) -> Result<Bytes, StoreError> {
+    let WaitingTimer { place, queue_id, offset } = *timer;
+    let stored = view.fetch(TIMER_TOPIC, queue_id, offset, ONE_MESSAGE, None)?.records;
+    let record = RecordView::parse(&stored).ok();
+    if record.is_some_and(|record| is_intact(&record, TIMER_TOPIC, offset)) {
+        return Ok(stored);
+    }
+    Err(StoreError::Damaged { position: place.position })
+}
+
+/// Proposes a delivery at once. The future returns the pause before the next attempt if it was refused.
+fn deliver_due(
+    core: &Core,
+    Due { permit, batch, advance, .. }: Due,
+) -> impl Future<Output = Result<(), Duration>> + '_ {
+    let due_ms = advance.until.delivered.due_ms;
+    let count = advance.left - advance.recalled as u64;
+    mistake!(DeliversTimersEarly => let due_ms = 0);
+    let by_queue = batch.messages.iter().map(|due| (Arc::clone(&due.topic), due.messages.len()));
+    let by_queue: Vec<_> = by_queue.collect();
+    let delivered = due::deliver(core, permit, batch.messages, Advance::Timers(advance), due_ms);
+    async move {
+        delivered.await?;
+        core.stats.timers_delivered.count(count, 0);
+        for (topic, count) in by_queue {
+            if core.view.topic(&topic).is_some() {
+                let traffic = core.view.traffic().of_topic(&topic);
+                traffic.timers_delivered.fetch_add(count as u64, Ordering::Relaxed);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,122 @@
+//! Exchanges the group's history id between a broker and its name servers.
+//!
+//! Invariant: a member with an empty data directory does not bootstrap a group before querying its name servers
+//! and its archive.
+
+use std::sync::Arc;
+
+use raft_log::{History, Term};
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, IS_REMEMBERED, UNSURE_MS};
+use raftmq_replication::ReplicaHandle;
+use raftmq_replication::history::Founding;
+use raftmq_state_machine::Write;
+use raftmq_state_machine::state::level;
+use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
+
+use crate::core::Core;
+use crate::member::registrar::{NAME_SERVER_WAIT, Registrar};
+use crate::policy::restored::mark_set_back;
+
+/// How long a group smaller than [`ENOUGH_FOUNDERS`] delays its bootstrap to hear from members missing from its config.
+/// Those try to connect every second.
+const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_millis(1500);
+const ENOUGH_FOUNDERS: usize = 3;
+/// The longest wait for a name server that has just started.
+const UNSURE_MAX: Duration = Duration::from_secs(30);
+/// How long a bootstrap waits for the archive. One that is down must not keep a new cluster from starting.
+const ARCHIVE_WAIT: Duration = Duration::from_secs(10);
+/// Interval for checking whether the feature level allows a history id.
+const LEVEL_PERIOD: Duration = Duration::from_secs(1);
+
+/// Allows a new member to bootstrap its group once no sign of an existing group can be expected. Later allows a group
+/// created by an earlier release to get a history id.
+pub async fn allow(core: Arc<Core>) {
+    let (started, lineage) = (Instant::now(), core.replica.lineage());
+    // Name servers that stay silent must not keep a new cluster from starting.
+    let _ = timeout(NAME_SERVER_WAIT, core.registrar.first_answers()).await;
+    if lineage.founding() == Founding::Waits && !core.config.is_standalone() {
+        core.registrar.sure_answers().await;
+    }
+    if core.config.dleger_peers.len() < ENOUGH_FOUNDERS && !core.config.is_standalone() {
+        sleep_until(started + UNKNOWN_MEMBER_WAIT).await;
+    }
+    if lineage.founding() == Founding::Waits && is_in_archive(&core).await {
+        tracing::warn!(
+            "the archive has runs of this group, so this empty member founds no new one. It waits for the other \
+             members, or for one from raftmq restore. If the group is new, stop it and run raftmq init"
+        );
+        lineage.set_founding(Founding::Forbidden);
+    }
+    lineage.set_founding(Founding::Allowed);
+    while core.view.level() < level::HISTORY {
+        sleep(LEVEL_PERIOD).await;
+    }
+    lineage.allow_naming();
+}
+
+/// Returns whether this member is empty although its group has archived a log.
+async fn is_in_archive(core: &Core) -> bool {
+    mistake!(FoundsDespiteArchive => return false);
+    let is_empty = core.status.borrow().last_index.0 == 0;
+    let Some((archive, _)) = core.storage.archive.as_ref().filter(|_| is_empty) else {
+        return false;
+    };
+    matches!(timeout(ARCHIVE_WAIT, archive.runs()).await, Ok(Ok(runs)) if !runs.is_empty())
+}
+
+/// Adds this member's history to a registration or a status response. Returns whether it has one.
+pub fn describe(replica: &ReplicaHandle<Write>, registration: &mut RemotingCommand) -> bool {
+    let history = replica.lineage().watch().borrow().history.as_ref().map(History::encode);
+    history.inspect(|history| registration.ext_fields.insert(HISTORY, history.as_str())).is_some()
+}
+
+/// Processes a registration response. Returns the competing history that the name server lists instead of this
+/// member's, if any.
+pub(super) fn learn(
+    replica: &ReplicaHandle<Write>,
+    registrar: &Registrar,
+    answer: &RemotingCommand,
+) -> Option<History> {
+    let (fields, lineage) = (&answer.ext_fields, replica.lineage());
+    // Name servers that do not send this field show only whether the group has a leader.
+    let has_leader = || fields.get("masterAddr").is_some_and(|address| !address.is_empty());
+    if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
+        lineage.set_founding(Founding::Forbidden);
+    }
+    let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
+    registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
+    learn_listed(replica, answer)
+}
+
+/// Returns the history in a name server's response. If it has replaced this member's, the member is fenced.
+pub(super) fn learn_listed(
+    replica: &ReplicaHandle<Write>,
+    answer: &RemotingCommand,
+) -> Option<History> {
+    let listed = History::decode(answer.ext_fields.get(HISTORY)?)?;
+    replica.lineage().hear_of(&listed, answer.ext_fields.get(IS_REMEMBERED) == Some("true"));
+    Some(listed)
+}
+
+/// Returns the higher term reported by a name server, if a quorum still confirms this leader afterwards. Raft rules
+/// that out, unless the whole group was rolled back to backups.
+pub(super) async fn set_back_from(
+    core: &Core,
+    answer: &RemotingCommand,
+    term: Term,
+) -> Option<i64> {
+    let highest = answer.ext_fields.get_i64(HIGHEST_TERM).ok()??;
+    let is_confirmed = core.leads_in(term)
+        && core.read_barrier().await.is_ok()
+        && core.leads_in(term)
+        && mark_set_back(core).await.is_ok();
+    (is_confirmed && core.leads_in(term)).then(|| {
+        tracing::warn!(
+            broker = core.config.broker_name, %term, highest,
+            "a name server knows a higher term than a majority of the members: the group was set \
+             back, and what it acknowledged since then is lost"
+        );
+        highest
+    })
+}

@@ -1,0 +1,349 @@
+//! Per-topic retention and compaction on the leader: expires messages early, or rewrites them so that they outlive the
+//! log's retention.
+//!
+//! Invariant: retention deletes a segment only after all its live messages were rewritten, and no topic gains a
+//! retention rule in between.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use raft_log::{Position, Term};
+use raftmq_base::log_throttle::LogThrottle;
+use raftmq_state_machine::state::{Expire, Kind, TopicRules};
+use raftmq_state_machine::{Boundary, Carried, GroupView, Guard, Keeps, KeyTable, Write};
+use tokio::sync::MutexGuard;
+use tokio::time::{Duration, Instant, sleep, sleep_until};
+
+use super::pins::unacked_blocking_expiry;
+use super::reserved_ms;
+use crate::consume::catch_up::CatchUp;
+use crate::core::Core;
+use crate::member::forward::no_leader;
+use crate::member::repair_wait;
+use crate::policy::admission::WritePermit;
+use crate::policy::restored::expired_until_ms;
+use crate::request::answer::Failure;
+use crate::static_topics;
+
+/// The interval at which new keys of compacted topics are read.
+const READ_PERIOD: Duration = Duration::from_millis(200);
+/// Minimum size of a throttled read. A shorter read has reached the end of its queue.
+const PACED_BYTES_MIN: usize = 64 << 10;
+/// Read rate limit for rewriting messages under a light send load. Far below the consumers' limit, because every member
+/// writes and indexes the messages again.
+const CARRY_BYTES_PER_SECOND: u64 = 16 << 20;
+/// If rewritten messages take more than this many eighths of the log, deleting segments frees no space.
+const EIGHTHS_MAX: u64 = 7;
+/// Limit on values plus tombstones, as a multiple of the limit on values, because tombstones take memory too.
+const WITH_TOMBSTONES_FACTOR: u64 = 4;
+
+/// The leader's state for topics with compaction or per-topic retention.
+#[derive(Default)]
+pub struct KeptTopics {
+    /// The keys of each compacted topic, and the term in which they were read.
+    tables: Mutex<(Term, BTreeMap<Arc<str>, KeyTable>)>,
+    /// Whether any key table is full. If none is, sends skip the lookup.
+    is_any_full: AtomicBool,
+    warned: Mutex<LogThrottle>,
+    carry_turns: OnceLock<CatchUp>,
+    /// Held while a retention rule changes, and from any decision based on the rules until its entry is applied.
+    pub turn: tokio::sync::Mutex<()>,
+}
+
+impl KeptTopics {
+    /// Returns `None` unless the topic is at its live-bytes limit. Otherwise returns the length of the key's current
+    /// body, if any.
+    pub fn room_when_full(
+        &self,
+        core: &Core,
+        topic: &str,
+        queue_id: i32,
+        properties: &[u8],
+    ) -> Option<Option<usize>> {
+        if !self.is_any_full.load(Ordering::Relaxed) {
+            return None;
+        }
+        let tables = self.tables.lock();
+        let table = tables.1.get(topic).filter(|table| is_full(core, table))?;
+        Some(table.body_bytes(queue_id, properties))
+    }
+
+    /// Returns advice on freeing space in a compacted topic that is at its limit.
+    pub fn remedy(&self, core: &Core, topic: &str) -> &'static str {
+        let value_bytes = self.tables.lock().1.get(topic).map_or(0, KeyTable::value_bytes);
+        match value_bytes >= core.settings().compaction_live_bytes_max {
+            true => "delete keys",
+            false => "wait until retention has removed the tombstones",
+        }
+    }
+
+    /// The length of a key's value, as far as the leader has read the topic.
+    pub fn value_bytes(&self, topic: &str, queue_id: i32, properties: &[u8]) -> Option<usize> {
+        self.tables.lock().1.get(topic)?.body_bytes(queue_id, properties)
+    }
+
+    /// The number of keys and the live bytes of each compacted topic, while this member leads.
+    pub fn sizes(&self) -> BTreeMap<Arc<str>, (usize, u64)> {
+        let tables = self.tables.lock();
+        tables
+            .1
+            .iter()
+            .map(|(topic, it)| (Arc::clone(topic), (it.key_count(), it.live_bytes())))
+            .collect()
+    }
+
+    /// Runs a query on a topic's key table. Tables from an earlier term are discarded, because another leader may have
+    /// made them stale.
+    fn with_table<T>(
+        &self,
+        core: &Core,
+        (topic, term): (&Arc<str>, Term),
+        query: impl FnOnce(&mut KeyTable) -> T,
+    ) -> Result<T, Failure> {
+        let created =
+            core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?.created_position;
+        let mut tables = self.tables.lock();
+        if !core.leads_in(term) {
+            return Err(no_leader());
+        }
+        if tables.0 != term {
+            *tables = (term, BTreeMap::new());
+        }
+        let table = tables.1.entry(Arc::clone(topic)).or_insert_with(|| KeyTable::new(created));
+        if table.created_position() != created {
+            *table = KeyTable::new(created);
+        }
+        let found = query(table);
+        self.is_any_full.fetch_or(is_full(core, table), Ordering::Relaxed);
+        Ok(found)
+    }
+
+    /// Drops the tables that are no longer needed.
+    fn tidy(&self, core: &Core) {
+        let (term, tables) = &mut *self.tables.lock();
+        let is_needed = |topic| {
+            core.leads_in(*term) && core.view.rules(topic).is_some_and(|it| it.is_compacted)
+        };
+        let unneeded = Vec::from_iter(tables.keys().filter(|topic| !is_needed(topic)).cloned());
+        for topic in unneeded {
+            tables.remove(&topic);
+        }
+        self.is_any_full
+            .store(tables.values().any(|table| is_full(core, table)), Ordering::Relaxed);
+    }
+}
+
+fn is_full(core: &Core, table: &KeyTable) -> bool {
+    let bytes_max = core.settings().compaction_live_bytes_max;
+    table.value_bytes() >= bytes_max
+        || table.live_bytes() >= bytes_max.saturating_mul(WITH_TOMBSTONES_FACTOR)
+}
+
+/// The ids of the queues of a topic that have had messages.
+pub(super) fn queue_ids(view: &GroupView, topic: &str) -> std::ops::Range<i32> {
+    let count = view
+        .with_state(|state| state.topics().get(topic).map_or(0, |it| it.queues.as_slice().len()));
+    0..i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+/// Reads the keys of compacted topics while this member leads in that term.
+pub async fn follow_keys(core: Arc<Core>, term: Term) {
+    while core.leads_in(term) {
+        for (topic, _) in core.view.all_rules().iter().filter(|(_, rules)| rules.is_compacted) {
+            if let Err(failure) = read_keys(&core, topic, term).await {
+                tracing::debug!(%topic, failure.remark, "keys are read again later");
+            }
+        }
+        sleep(READ_PERIOD).await;
+        core.kept_topics.tidy(&core);
+    }
+    core.kept_topics.tidy(&core);
+}
+
+/// Updates a topic's key table to the current end of each queue.
+async fn read_keys(core: &Core, topic: &Arc<str>, term: Term) -> Result<(), Failure> {
+    for queue_id in queue_ids(&core.view, topic) {
+        let until = core.view.max_offset(topic, queue_id);
+        let read_on = |table: &mut KeyTable| table.read_on(&core.view, (topic, queue_id), until);
+        let step = || Ok(core.kept_topics.with_table(core, (topic, term), read_on)??);
+        while let Some(bytes) = repair_wait::retry(|| ready(step())).await? {
+            pace(&core.view, &core.consuming.catch_up, bytes).await;
+        }
+    }
+    Ok(())
+}
+
+/// Throttles after a read, so that sends are not starved.
+async fn pace(view: &GroupView, turns: &CatchUp, bytes: usize) {
+    let sent = view.traffic().put.totals();
+    let turn = (bytes >= PACED_BYTES_MIN).then(|| turns.turn(Instant::now(), sent, bytes, true));
+    match turn.flatten() {
+        Some(turn) => sleep_until(turn).await,
+        None => tokio::task::yield_now().await,
+    }
+}
+
+/// Expires messages past their topic's retention time, and drops the empty physical queues of static topics, while this
+/// member leads in `term`.
+pub async fn expire(core: Arc<Core>, term: Term) {
+    while core.leads_in(term) {
+        for (topic, rules) in core.view.all_rules() {
+            let mut outcome = expire_topic(&core, &topic).await;
+            if rules.mapping.is_some() {
+                outcome = outcome.and(static_topics::shorten_lists(&core, &topic).await);
+            }
+            if let Err(failure) = outcome {
+                tracing::debug!(%topic, failure.remark, "topic retention will be retried");
+            }
+        }
+        sleep(Duration::from_millis(core.config.clean_resource_interval_ms)).await;
+    }
+}
+
+async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
+    let _turn = core.kept_topics.turn.lock().await;
+    let (known, rules) = (core.view.topic(topic), core.view.rules(topic));
+    let Some((known, reserve_ms)) = known.zip(rules.and_then(|rules| rules.reserve_ms)) else {
+        return Ok(());
+    };
+    let now_ms = core.replica.now_ms();
+    let oldest_ms = expired_until_ms(core, reserve_ms);
+    let (mut offsets, mut popped) = (BTreeMap::new(), None);
+    for queue_id in queue_ids(&core.view, topic) {
+        let min = core.view.min_offset(topic, queue_id)?;
+        if core.view.store_time(topic, queue_id, min)?.is_none_or(|first_ms| first_ms >= oldest_ms)
+        {
+            continue;
+        }
+        let first_young = core.view.offset_by_time(topic, queue_id, oldest_ms, Boundary::Lower)?;
+        let popped = popped.get_or_insert_with(|| {
+            core.view.with_state(|state| unacked_blocking_expiry(state, now_ms))
+        });
+        let popped = popped.get(&(topic.to_owned(), queue_id)).into_iter().flatten().copied();
+        let first = popped.filter(|offset| *offset >= min).fold(first_young, i64::min);
+        offsets.extend((first > min).then_some((queue_id, first)));
+    }
+    if !offsets.is_empty() {
+        let expire =
+            Expire { topic: topic.to_owned(), created_position: known.created_position.0, offsets };
+        core.propose(Kind::Expire(expire).into()).await?;
+    }
+    Ok(())
+}
+
+/// Returns the topics that are compacted, or have a longer retention than the log.
+pub(super) fn long_lived_topics(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
+    let log_ms = reserved_ms(core.settings().file_reserved_time_hours);
+    let mut topics = core.view.all_rules();
+    topics.retain(|_, rules| rules.is_compacted || rules.reserve_ms.is_some_and(|ms| ms > log_ms));
+    topics
+}
+
+/// Rewrites the live messages below `position`. Returns the position up to which the log may be deleted while the guard
+/// is held. Stops early after rewriting a segment's worth, because a full disk has no space for more.
+pub async fn carry_below(
+    core: &Core,
+    position: Position,
+) -> Option<(Position, MutexGuard<'_, ()>)> {
+    let carried = async {
+        mistake!(RetainsBeforeCarry => return Ok((position, core.kept_topics.turn.lock().await)));
+        let (term, segment_bytes) =
+            (core.status.borrow().term, core.config.mapped_file_size_commit_log);
+        check_carry_frees_space(core, 0)?;
+        let (mut reached, mut bytes) = (core.view.min_position(), 0);
+        while reached < position && bytes < segment_bytes {
+            reached = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
+            bytes += carry_topics(core, reached, term).await?;
+        }
+        let turn = core.kept_topics.turn.lock().await;
+        // Second pass under the lock: a topic may have gained a retention rule meanwhile.
+        carry_topics(core, reached, term).await?;
+        Ok::<_, Failure>((reached.min(position), turn))
+    };
+    let tell = |failure: &Failure| {
+        if !failure.not_leader && core.kept_topics.warned.lock().is_due("carry".to_owned()) {
+            tracing::warn!(%position, reason = failure.remark, "retention is blocked by long-lived topics");
+        }
+    };
+    carried.await.inspect_err(tell).ok()
+}
+
+/// Fails if rewriting would free almost no space, because the topics' rewritten messages plus `other_bytes` fill most
+/// of the log.
+pub(super) fn check_carry_frees_space(core: &Core, other_bytes: u64) -> Result<(), Failure> {
+    let live = core.kept_topics.sizes();
+    let kept_bytes = long_lived_topics(core).into_keys().map(|topic| {
+        let carried = core.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
+        live.get(&topic).map_or(carried, |(_, live_bytes)| carried.min(*live_bytes))
+    });
+    let log_bytes = core.view.max_position().0.saturating_sub(core.view.min_position().0);
+    match (other_bytes + kept_bytes.sum::<u64>()) / EIGHTHS_MAX > log_bytes / 8 {
+        true => Err(Failure::unavailable(
+            "live messages fill the log; if the disk fills, shorten reserve.time or delete keys",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Rewrites the live messages below `below` for all long-lived topics. Returns the bytes rewritten.
+async fn carry_topics(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
+    let mut bytes = 0;
+    for (topic, rules) in long_lived_topics(core) {
+        if rules.is_compacted {
+            read_keys(core, &topic, term).await?;
+        }
+        for queue_id in queue_ids(&core.view, &topic) {
+            bytes +=
+                carry_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
+                    .await?;
+        }
+    }
+    Ok(bytes)
+}
+
+/// Rewrites one queue's live messages. `compacted_in` is the term of the key table, if the topic is compacted.
+async fn carry_queue(
+    core: &Core,
+    (topic, queue_id): (&Arc<str>, i32),
+    compacted_in: Option<Term>,
+    below: Position,
+) -> Result<u64, Failure> {
+    let deleted_before_ms =
+        core.replica.now_ms().saturating_sub(core.settings().compaction_deletion_reserved_ms);
+    let read = |offset| {
+        let next =
+            |keeps: Keeps<'_>| core.view.next_carried((topic, queue_id), offset, below, keeps);
+        let Some(term) = compacted_in else { return Ok(next(Keeps::All)?) };
+        let newest = |table: &mut KeyTable| next(Keeps::Newest { table, deleted_before_ms });
+        Ok(core.kept_topics.with_table(core, (topic, term), newest)??)
+    };
+    let (mut offset, mut all_bytes) = (0, 0);
+    while let Some(mut carried) = repair_wait::retry(|| ready(read(offset))).await? {
+        let deleted = std::mem::take(&mut carried.deleted);
+        (offset, all_bytes) = (carried.until, all_bytes + carried.bytes as u64);
+        store(core, carried).await?;
+        if let Some(term) = compacted_in {
+            core.kept_topics
+                .with_table(core, (topic, term), |table| table.forget(queue_id, &deleted))?;
+        }
+    }
+    Ok(all_bytes)
+}
+
+/// Appends one entry of rewritten messages, then throttles.
+pub(super) async fn store(
+    core: &Core,
+    Carried { part, read_bytes, .. }: Carried,
+) -> Result<(), Failure> {
+    let write = Write::new(Guard::Carry(Box::new(part)), []);
+    core.write(WritePermit::ACCEPTED, write).await.map_err(|error| core.why_failed(error))?;
+    let turns = core
+        .kept_topics
+        .carry_turns
+        .get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
+    pace(&core.view, turns, read_bytes).await;
+    Ok(())
+}

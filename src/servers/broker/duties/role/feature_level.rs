@@ -1,0 +1,186 @@
+//! The group's feature level: it decides which commands the log may hold.
+//!
+//! During an upgrade the members of a group run two versions of this program. The earlier version does not
+//! understand the commands of the later one, so each command is proposed only from its level on. An entry raises the
+//! level. After that, no member can return to a version that does not know the level. So the level rises by itself
+//! only after all members have known the next level for `featureLevelRaiseAfterMs`. An operator may raise it at
+//! once. A new group has no earlier version to return to, and begins at the highest level. It is new until its level
+//! is raised for the first time, if the first entry of its log says that this program founded it.
+//!
+//! Invariant: a leader raises the level only while it is connected to every other member, and only to a level that
+//! all of them know.
+
+use std::sync::Arc;
+
+use raft_log::Term;
+use raftmq_config::BrokerConfig;
+use raftmq_protocol::code::response;
+use raftmq_replication::machine::Refusal;
+use raftmq_replication::{MemberName, ReplicaStatus};
+use raftmq_state_machine::GroupView;
+use raftmq_state_machine::state::{Command, LEVEL};
+use tokio::time::{Duration, Instant, interval, sleep};
+
+use crate::core::Core;
+use crate::request::answer::{Failure, Outcome, success};
+
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+
+/// The highest level that all members have reported. A member that was never reached counts as level zero.
+fn known_by_all(status: &ReplicaStatus) -> u32 {
+    status.peers.iter().map(|peer| peer.level).fold(LEVEL, u32::min)
+}
+
+fn all_connected(status: &ReplicaStatus) -> bool {
+    status.peers.iter().all(|peer| peer.connected)
+}
+
+/// Rejects a request that needs a higher level than the group has. The response names the request as `what`. Members of
+/// an earlier version do not know the request, and refuse it with the same code.
+pub fn require(group_level: u32, needed: u32, what: &str) -> Result<(), Failure> {
+    if group_level >= needed {
+        return Ok(());
+    }
+    let remark = format!(
+        "{what} needs feature level {needed}, and the group is at {group_level}: upgrade all of its \
+         members, then run raftmq admin raiseFeatureLevel"
+    );
+    Err(Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark))
+}
+
+/// Raises the feature level once all members have supported a higher one for the configured time.
+pub async fn raise_in_time(core: Arc<Core>) {
+    let wait = Duration::from_millis(core.config.feature_level_raise_after_ms);
+    if wait.is_zero() {
+        return;
+    }
+    let mut looks = interval(POLL_PERIOD);
+    // Every member measures the time, so that a new leader need not start from zero.
+    let mut known = (0, Instant::now());
+    while core.view.level() < LEVEL {
+        let now = looks.tick().await;
+        let (level, may_raise) = {
+            let status = core.status.borrow();
+            (known_by_all(&status), status.serving && all_connected(&status))
+        };
+        if level != known.0 {
+            known = (level, now);
+        }
+        if may_raise && level > core.view.level() && now.duration_since(known.1) >= wait {
+            // If the proposal is refused, the next check repeats it.
+            let _ = raise(&core, level).await;
+        }
+    }
+}
+
+/// Raises a new group to the highest level that its members know, as soon as all of them are connected. Every leader
+/// does this, until one has succeeded.
+pub async fn begin(core: Arc<Core>, term: Term) {
+    let leads = |status: &ReplicaStatus| status.serving && status.term == term;
+    mistake!(RaisesInFirstTermOnly => if term.0 > 1 { return });
+    let can_rise = |status: &ReplicaStatus| all_connected(status) && known_by_all(status) > 0;
+    let mut status = core.status.clone();
+    while core.leads_in(term) {
+        match core.view.is_new() {
+            Ok(true) => break,
+            Ok(false) => return,
+            Err(error) => tracing::warn!(%error, "it is not known yet whether the group is new"),
+        }
+        sleep(POLL_PERIOD).await;
+    }
+    loop {
+        let level = match status.wait_for(|now| !leads(now) || can_rise(now)).await {
+            Ok(now) if leads(&now) => known_by_all(&now),
+            _ => return,
+        };
+        let level = threshold!(FoundingLevel, level as usize) as u32;
+        if core.view.level() > 0 || raise(&core, level).await.is_ok() {
+            return;
+        }
+        sleep(POLL_PERIOD).await;
+    }
+}
+
+async fn raise(core: &Core, level: u32) -> Result<(), Refusal> {
+    let broker = &core.config.broker_name;
+    let outcome = core.propose(Command::raise_level(level)).await;
+    match &outcome {
+        Ok(()) => tracing::info!(broker, level, "feature level raised"),
+        Err(refusal) => tracing::warn!(broker, level, %refusal, "feature level not raised"),
+    }
+    outcome
+}
+
+/// Raises the level at once on an operator's request.
+pub async fn raise_on_request(core: &Core) -> Outcome {
+    let status = core.status.borrow().clone();
+    if core.view.level() < LEVEL {
+        if let Some(reason) = obstacle(&core.view, &core.config, &status) {
+            return Err(Failure::new(response::SYSTEM_ERROR, reason));
+        }
+        raise(core, known_by_all(&status)).await?;
+    }
+    let mut answer = success();
+    answer.ext_fields.insert("level", core.view.level());
+    Ok(answer)
+}
+
+/// The member that prevents the next level, and what to do about it.
+fn obstacle(view: &GroupView, config: &BrokerConfig, status: &ReplicaStatus) -> Option<String> {
+    let next = view.level() + 1;
+    let peer = status.peers.iter().find(|peer| !peer.connected || peer.level < next)?;
+    let configured = config.dleger_peers.iter().find(|known| known.raft_id() == peer.id);
+    let name = configured.map_or_else(|| MemberName(peer.id).to_string(), ToString::to_string);
+    Some(match peer.connected {
+        true => format!("member {name} does not know feature level {next}: upgrade it first"),
+        false => format!(
+            "member {name} is not connected: start it first, because every member must know the \
+             new level"
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use raftmq_replication::{PeerState, PeerStatus};
+
+    use super::*;
+
+    fn status(peers: &[(bool, u32)]) -> ReplicaStatus {
+        let peers = peers.iter().zip(2..).map(|(&(connected, level), id)| PeerStatus {
+            id,
+            matched: raft_log::LogIndex(0),
+            state: PeerState::Unknown,
+            connected,
+            may_lead: true,
+            client_addr: None,
+            level,
+        });
+        ReplicaStatus { member: 1, peers: peers.collect(), ..ReplicaStatus::default() }
+    }
+
+    #[test]
+    fn the_supported_feature_level_is_the_minimum_across_members() {
+        for (peers, level, connected) in [
+            (&[][..], LEVEL, true),
+            (&[(true, LEVEL), (true, LEVEL + 1)], LEVEL, true),
+            (&[(true, LEVEL), (true, 0)], 0, true),
+            (&[(true, LEVEL), (false, LEVEL)], LEVEL, false),
+        ] {
+            let status = status(peers);
+            assert_eq!((known_by_all(&status), all_connected(&status)), (level, connected));
+        }
+    }
+
+    #[test]
+    fn a_feature_above_the_groups_level_is_rejected_with_upgrade_advice() {
+        assert_eq!(require(2, 2, "recall"), Ok(()));
+        let refused = require(1, 2, "recall").unwrap_err();
+        assert_eq!(refused.code, response::REQUEST_CODE_NOT_SUPPORTED);
+        assert_eq!(
+            refused.remark,
+            "recall needs feature level 2, and the group is at 1: upgrade all of its members, then \
+             run raftmq admin raiseFeatureLevel"
+        );
+    }
+}

@@ -1,0 +1,284 @@
+//! The leader uploads the applied log to the archive. Other members only check that they can access it.
+//!
+//! Invariant: a member uploads only entries that were already applied at some time while it led. Every tail chunk from
+//! a later leader thus extends further than those from an earlier one.
+
+use std::sync::Arc;
+
+use raft_log::{
+    BoundarySnapshot, Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry,
+    Term,
+};
+use raftmq_archive::{Archive, GroupMetadata, Location, Moment, StateFacts, Writer};
+use raftmq_maintenance::state_facts;
+use raftmq_replication::ReplicaStatus;
+use raftmq_state_machine::state::Command;
+use raftmq_state_machine::store_timestamp_ms;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::{Failure, UploadProgress, identity, note};
+use crate::core::Core;
+use crate::duties::retention::{has_tiers, reserved_ms};
+use crate::policy::restored::{is_rehearsal, writes_archive};
+
+/// Upload interval for full blocks. Uploading a whole archive interval's worth in one burst would delay sends.
+const BLOCKS_PERIOD: Duration = Duration::from_millis(100);
+const READ_BYTES: usize = 1 << 20;
+/// Number of archive intervals between health checks: a follower lists the archive's runs, and a leader reads the tail
+/// back.
+const INTERVALS_PER_CHECK: u32 = 30;
+/// Number of archive intervals between a follower's checks after a failure, or while offloading needs its confirmation.
+const INTERVALS_PER_LOOK: u32 = 5;
+const SEEN_RUNS_MAX: usize = 8;
+
+struct Archiver<'a, D: Disk> {
+    core: &'a Core,
+    archive: &'a Archive,
+    log: &'a LogReader<D>,
+    snapshots: &'a SnapshotStore<D>,
+    interval: Duration,
+}
+
+/// Runs the archiver for the broker's lifetime.
+pub(super) async fn run<D: Disk>(
+    core: Arc<Core>,
+    archive: Archive,
+    (log, snapshots): (LogReader<D>, SnapshotStore<D>),
+) {
+    let interval = Duration::from_millis(core.config.archive_interval_ms);
+    let archiver =
+        Archiver { core: &core, archive: &archive, log: &log, snapshots: &snapshots, interval };
+    let mut role = core.status.clone();
+    loop {
+        let ReplicaStatus { term, serving: serves, .. } = *role.borrow();
+        let outcome = match core.leads_in(term) && !is_rehearsal(&core.replica) {
+            true => archiver.lead(term).await,
+            // A hanging object store must not keep a new leader from reporting the archive's lag.
+            false => tokio::select! {
+                biased;
+                Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !serves => continue,
+                looked = archiver.look() => looked,
+            },
+        };
+        let (serves, leads) = (core.serving(), writes_archive(&core));
+        let is_urgent = outcome.is_err() || has_tiers(&core);
+        {
+            let mut status = core.storage.status.lock();
+            status.failures += u64::from(outcome.is_err());
+            let failure = outcome.err().map(|error| error.to_string());
+            note(&mut status.archive_failure, failure, "the archive fails");
+            if !leads {
+                (status.written, status.complete_at, status.read_back_failure) = (None, None, None);
+                status.damage.clear();
+            }
+        }
+        let pause = match is_urgent {
+            _ if leads => interval,
+            true => INTERVALS_PER_LOOK * interval,
+            false => INTERVALS_PER_CHECK * interval,
+        };
+        tokio::select! {
+            biased;
+            Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !serves => {}
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+impl<D: Disk> Archiver<'_, D> {
+    async fn look(&self) -> Result<(), Failure> {
+        let listed = self.archive.runs().await;
+        let newest =
+            listed.iter().flatten().rev().take(SEEN_RUNS_MAX).map(|run| run.name().to_owned());
+        self.core.storage.status.lock().seen_runs = newest.collect();
+        if listed?.is_empty() && identity::is_expected(self.core) {
+            identity::check(self.archive).await?;
+        }
+        self.core.storage.status.lock().seen_at = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Uploads the log until the term ends or an error occurs.
+    async fn lead(&self, term: Term) -> Result<(), Failure> {
+        let core = self.core;
+        core.storage.status.lock().complete_at.get_or_insert_with(Instant::now);
+        let history: Option<History> = core.replica.lineage().watch().borrow().history.clone();
+        let history = history.ok_or(
+            "the group has no history id yet: upgrade all members, then run raftmq admin raiseFeatureLevel",
+        )?;
+        identity::attach(core, self.archive, &history).await?;
+        let is_directory = matches!(core.config.archive_location(), Some(Location::Directory(_)));
+        let mut check_due = Instant::now();
+        let Some(mut writer) = self.writer(&history, term).await? else { return Ok(()) };
+        let mut present = GroupMetadata {
+            last_stored_ms: writer.written().last_stored_ms,
+            ..GroupMetadata::default()
+        };
+        let (mut end, mut due) = (Position(writer.written().blocks_end), Instant::now());
+        loop {
+            let (began, applied) = (Instant::now(), core.view.applied());
+            if !core.leads_in(term) {
+                return Ok(());
+            }
+            present.members_version = core.members().version;
+            present.former_keys = core.storage.keys.wrapped();
+            present.tiers = core
+                .view
+                .with_state(|state| state.tiers().iter().map(|it| it.run.clone()).collect());
+            while writer.next_index() <= applied.0 && !writer.is_full() {
+                let entries = self.read(LogIndex(writer.next_index()), applied).await?;
+                self.push(&mut writer, &entries, &mut present).await?;
+                end = entries.last().map_or(end, StoredEntry::end);
+            }
+            let is_complete = writer.next_index() > applied.0;
+            // A network share can be unmounted at any time, and checking is cheap.
+            if is_directory && (began >= due || writer.has_blocks()) {
+                identity::check(self.archive).await?;
+            }
+            if began < due {
+                writer.write_blocks(&present).await?;
+            } else {
+                writer.write(&present).await?;
+                due = began + self.interval;
+                if began >= check_due {
+                    identity::attach(core, self.archive, &history).await?;
+                    writer.check_tail().await?;
+                    self.drop_lost_tier().await?;
+                    self.look().await?;
+                    // Clear the read-back error: retention reports it again if it still has segments to verify.
+                    core.storage.status.lock().read_back_failure = None;
+                    check_due = began + INTERVALS_PER_CHECK * self.interval;
+                }
+                self.publish(&writer, end, is_complete.then_some(began));
+            }
+            if is_complete {
+                sleep(BLOCKS_PERIOD.min(self.interval)).await;
+            }
+        }
+    }
+
+    /// Drops the oldest tier if an operator has declared its run lost. No new member could index it.
+    async fn drop_lost_tier(&self) -> Result<(), Failure> {
+        let oldest = self.core.view.with_state(|state| state.tiers().first().cloned());
+        if let Some(tier) = oldest
+            && self.archive.run(&tier.run).is_lost().await?
+        {
+            self.core.propose(Command::retain(Position(tier.until))).await?;
+            tracing::warn!(
+                tier.run,
+                tier.until,
+                "the messages of a run that was given up are dropped"
+            );
+        }
+        Ok(())
+    }
+
+    /// Resumes or starts an archive run. Returns `None` while a new group has nothing to archive.
+    async fn writer(&self, history: &History, term: Term) -> Result<Option<Writer>, Failure> {
+        let core = self.core;
+        let crc_at = |index| self.log.chain_crc_at(LogIndex(index));
+        let runs = self.archive.runs().await?;
+        if let Some(writer) = Archive::resume(&runs, history, term.0, crc_at).await? {
+            return Ok(Some(writer));
+        }
+        // Confirm leadership: a deposed leader finds an archive run ahead of its log, and must not start another.
+        core.read_barrier().await.map_err(|failure| failure.remark)?;
+        let start = self.log.start();
+        let whole_from = match start.position {
+            Position(0) => core.view.stored_ms_from(start.position, READ_BYTES).map(|ms| (1, ms)),
+            _ => Some((
+                core.view.applied().0,
+                core.view.with_state(|it| it.last_store_timestamp_ms()),
+            )),
+        };
+        let Some((index, stored_ms)) = whole_from else { return Ok(None) };
+        let log = (core.config.mapped_file_size_commit_log, start);
+        let (whole_from, now_ms) = (Moment { index, stored_ms }, core.replica.now_ms());
+        let from = (whole_from, core.view.applied().0);
+        let writer = self.archive.begin(&runs, (history, term.0), log, from, now_ms);
+        tracing::info!(run = writer.run().name(), position = %start.position, "a run of the archive begins");
+        Ok(Some(writer))
+    }
+
+    // In a simulation `spawn_blocking` runs inline and is marked as deprecated.
+    #[cfg_attr(madsim, allow(deprecated))]
+    async fn read(&self, first: LogIndex, last: LogIndex) -> Result<Vec<StoredEntry>, Failure> {
+        let log = self.log.clone();
+        let read =
+            tokio::task::spawn_blocking(move || log.entries_between(first, last, READ_BYTES));
+        Ok(read.await??)
+    }
+
+    async fn push(
+        &self,
+        writer: &mut Writer,
+        entries: &[StoredEntry],
+        present: &mut GroupMetadata,
+    ) -> Result<(), Failure> {
+        let keys = &self.core.storage.keys;
+        for entry in entries {
+            if entry.position == Position(0) {
+                writer.push_point(StateFacts::default(), None);
+            } else if entry.position == self.log.segment_start(entry.position) {
+                match self.snapshots.fetch(entry.position).await? {
+                    Some(bytes) => {
+                        let snapshot = BoundarySnapshot::decode(bytes)?;
+                        writer.push_point(state_facts(keys, &snapshot)?, Some(&snapshot));
+                    }
+                    None if entry.position.0 == writer.written().first_position => {
+                        return Err(
+                            "retention has removed the log's first segment meanwhile".into()
+                        );
+                    }
+                    // A full disk has left this segment without its snapshot.
+                    None => {}
+                }
+            }
+            writer.push(entry);
+        }
+        for entry in entries.iter().rev() {
+            if let Some(stored_ms) = store_timestamp_ms(keys, entry)? {
+                present.last_stored_ms = stored_ms;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn publish(&self, writer: &Writer, end: Position, complete_at: Option<Instant>) {
+        let manifest = writer.written();
+        let segments = Position(manifest.first_position)
+            ..self.log.segment_start(Position(manifest.blocks_end));
+        let mut status = self.core.storage.status.lock();
+        if status.written.as_ref().is_none_or(|it| it.run != writer.run().name()) {
+            status.written_since = Some(Instant::now());
+        }
+        status.written = Some(UploadProgress {
+            run: writer.run().name().to_owned(),
+            segments,
+            end,
+            manifest: manifest.clone(),
+        });
+        status.complete_at = complete_at.or(status.complete_at);
+        note(&mut status.archive_failure, None, "the archive fails");
+    }
+}
+
+/// Periodically prunes, on the leader, the restore points older than `archiveReservedTime`.
+pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
+    let hour = Duration::from_millis(reserved_ms(1).unsigned_abs());
+    // Prune soon after startup, so that members that restart often still prune.
+    let mut pause = hour / 12;
+    loop {
+        sleep(std::mem::replace(&mut pause, hour)).await;
+        let reserved_ms = reserved_ms(core.settings().archive_reserved_time_hours.unsigned_abs());
+        mistake!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
+        if reserved_ms > 0
+            && writes_archive(&core)
+            && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await
+        {
+            core.storage.status.lock().failures += 1;
+            tracing::warn!(%error, "the archive is not pruned; that is tried again in an hour");
+        }
+    }
+}

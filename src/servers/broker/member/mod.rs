@@ -1,0 +1,15 @@
+//! This member of the group.
+
+pub mod audit_record;
+pub mod counters;
+pub mod disk;
+pub mod follower_read;
+pub mod forward;
+pub mod pacing;
+pub mod progress;
+pub mod propose;
+pub mod registrar;
+pub mod repair_wait;
+pub mod settings;
+pub mod timeline;
+pub mod topic_changes;

@@ -1,0 +1,245 @@
+//! Tracks the changes to send to the name servers, and each name server's progress.
+//!
+//! Code that changes something reports it here, and `name_servers` sends it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use raft_log::History;
+use raftmq_config::BrokerConfig;
+use tokio::sync::watch;
+use tokio::time::{Duration, Instant, sleep_until, timeout};
+
+use super::topic_changes::TopicChanges;
+
+/// How long [`Registrar::register_now`] waits for slow name servers.
+const REGISTER_WAIT: Duration = Duration::from_secs(1);
+/// How long after startup a member waits for unresponsive name servers before it bootstraps or leads a group.
+pub const NAME_SERVER_WAIT: Duration = Duration::from_secs(3);
+
+/// The last known state of one name server.
+#[derive(Debug, Clone, Default)]
+pub struct NameServerState {
+    /// The last change that was sent, successfully or not.
+    pub tried: u64,
+    /// Whether the name server answered the last request.
+    pub answered: bool,
+    /// The leader that the name server knows, if it is another member.
+    pub leader: Option<String>,
+    /// The competing group history that the name server lists instead of this member's.
+    pub rival: Option<History>,
+}
+
+/// The address of a name server, and its state.
+pub type NameServer = (String, watch::Sender<NameServerState>);
+
+/// Collects the changes for the name servers.
+pub struct Registrar {
+    changes: Mutex<TopicChanges>,
+    started: Instant,
+    /// The earliest time at which a responding name server has been up long enough to know all running groups.
+    sure_at: Mutex<Option<Instant>>,
+    /// Sequence number of the latest change to send to the name servers.
+    pub wanted: watch::Sender<u64>,
+    pub name_servers: watch::Sender<Vec<NameServer>>,
+    /// The name servers that take heartbeats, and whether each has answered the last one.
+    pub heartbeats: Mutex<BTreeMap<String, bool>>,
+}
+
+impl Registrar {
+    /// A registrar for the name servers of a configuration.
+    pub fn new(config: &BrokerConfig) -> Registrar {
+        let known =
+            |address: &String| (address.clone(), watch::channel(NameServerState::default()).0);
+        let mut changes = TopicChanges::default();
+        let first = changes.everything_changed();
+        Registrar {
+            changes: Mutex::new(changes),
+            started: Instant::now(),
+            sure_at: Mutex::default(),
+            heartbeats: Mutex::default(),
+            wanted: watch::channel(first).0,
+            name_servers: watch::Sender::new(config.namesrv_addr.iter().map(known).collect()),
+        }
+    }
+
+    pub fn all(&self) -> Vec<NameServer> {
+        self.name_servers.borrow().clone()
+    }
+
+    /// The addresses of the name servers.
+    pub fn addresses(&self) -> Vec<String> {
+        self.name_servers.borrow().iter().map(|(address, _)| address.clone()).collect()
+    }
+
+    /// Replaces the list of name servers. Returns whether it changed.
+    pub fn set_addresses(&self, addresses: &[String]) -> bool {
+        self.name_servers.send_if_modified(|all| {
+            let differs = all.iter().map(|(address, _)| address).ne(addresses);
+            if differs {
+                let mut before = BTreeMap::from_iter(all.drain(..));
+                all.extend(
+                    addresses.iter().map(|it| (it.clone(), before.remove(it).unwrap_or_default())),
+                );
+            }
+            differs
+        })
+    }
+
+    /// Schedules a full re-registration, without waiting for it.
+    pub fn changed(&self) {
+        self.tell_of(|changes| changes.everything_changed());
+    }
+
+    /// Reports that topics were created, changed or removed. Does not wait for the new registration.
+    pub fn topics_changed(&self, topics: &[Arc<str>]) {
+        self.tell_of(|changes| changes.topics_changed(topics));
+    }
+
+    fn tell_of(&self, change: impl FnOnce(&mut TopicChanges) -> u64) -> u64 {
+        let mut changes = self.changes.lock();
+        let number = change(&mut changes);
+        self.wanted.send_replace(number);
+        number
+    }
+
+    /// The topics that changed after a given change; none if anything else may have changed too.
+    pub fn topics_since(&self, change: u64) -> Option<BTreeSet<Arc<str>>> {
+        self.changes.lock().since(change)
+    }
+
+    /// Registers again, and waits briefly until the request was sent to every name server.
+    pub async fn register_now(&self) {
+        self.asked(self.tell_of(|changes| changes.everything_changed())).await;
+    }
+
+    /// Sends these topics, and waits briefly until the request was sent to every name server.
+    pub async fn register_topics_now(&self, topics: &[Arc<str>]) {
+        self.asked(self.tell_of(|changes| changes.topics_changed(topics))).await;
+    }
+
+    async fn asked(&self, number: u64) {
+        let all = async {
+            for (_, known) in self.all() {
+                // Cannot fail, because the sender is held here.
+                let _ = known.subscribe().wait_for(|known| known.tried >= number).await;
+            }
+        };
+        // A slower name server learns of the change a moment later.
+        let _ = timeout(REGISTER_WAIT, all).await;
+    }
+
+    /// Waits until every name server has been asked, and one of them has answered.
+    pub async fn first_answers(&self) {
+        let mut list = self.name_servers.subscribe();
+        loop {
+            tokio::select! {
+                biased;
+                () = self.answers_of_present_list() => return,
+                _ = list.changed() => {}
+            }
+        }
+    }
+
+    async fn answers_of_present_list(&self) {
+        let name_servers = self.all();
+        let mut all: Vec<_> = name_servers.iter().map(|(_, known)| known.subscribe()).collect();
+        for known in &mut all {
+            // Cannot fail, because the sender is held here.
+            let _ = known.wait_for(|known| known.tried > 0).await;
+        }
+        let answers = all
+            .iter_mut()
+            .map(|known| Box::pin(async { drop(known.wait_for(|known| known.answered).await) }));
+        if !name_servers.is_empty() {
+            futures_util::future::select_all(answers).await;
+        }
+    }
+
+    /// Records that a name server needs `time` more before it knows all running groups.
+    pub fn note_unsure_for(&self, time: Duration) {
+        let (at, mut sure_at) = (Instant::now() + time, self.sure_at.lock());
+        *sure_at = Some(sure_at.map_or(at, |known| known.min(at)));
+    }
+
+    /// If all responding name servers have just started, waits until one knows all running groups, then registers
+    /// again.
+    pub async fn sure_answers(&self) {
+        let sure_at = *self.sure_at.lock();
+        if let Some(sure_at) = sure_at.filter(|at| *at > Instant::now()) {
+            sleep_until(sure_at).await;
+            self.register_now().await;
+        }
+    }
+
+    /// Returns whether the name servers allow this member to lead. After startup they first get a chance to reject its
+    /// history; otherwise a group bootstrapped by mistake would accept sends until they respond.
+    pub fn allows_leading(&self) -> bool {
+        let name_servers = self.all();
+        let all = || name_servers.iter().map(|(_, known)| known.borrow());
+        let were_asked = all().any(|known| known.answered) || all().all(|known| known.tried > 0);
+        (were_asked || self.started.elapsed() >= NAME_SERVER_WAIT) && self.rival().is_none()
+    }
+
+    /// Returns the competing history listed instead of this member's, if no name server lists this member.
+    pub fn rival(&self) -> Option<History> {
+        let all: Vec<NameServerState> =
+            self.all().iter().map(|(_, known)| known.borrow().clone()).collect();
+        let is_unlisted = all.iter().all(|known| known.tried > 0 && !known.answered);
+        all.into_iter().find_map(|known| known.rival).filter(|_| is_unlisted)
+    }
+
+    /// The number of name servers that have accepted this member, and still answer.
+    pub fn reached(&self) -> usize {
+        let heartbeats = self.heartbeats.lock();
+        let accepted = self.all().into_iter().filter(|(_, known)| known.borrow().answered);
+        accepted.filter(|(address, _)| heartbeats.get(address) != Some(&false)).count()
+    }
+
+    /// Returns whether every name server that answers knows another member as leader.
+    pub fn leader_is_elsewhere(&self) -> bool {
+        self.all().iter().all(|(_, known)| {
+            let known = known.borrow();
+            !known.answered || known.leader.is_some()
+        })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use raftmq_config::Configuration as _;
+
+    fn with_two_name_servers() -> Registrar {
+        Registrar::new(&BrokerConfig::from_text("namesrvAddr=a:9876;b:9876").unwrap())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broker_may_lead_once_one_name_server_registration_succeeds_or_all_fail() {
+        let registrar = with_two_name_servers();
+        let tried = |at: usize, answered| {
+            registrar.all()[at].1.send_replace(NameServerState {
+                tried: 1,
+                answered,
+                ..NameServerState::default()
+            })
+        };
+        assert!(!registrar.allows_leading());
+        tried(0, false);
+        assert!(!registrar.allows_leading());
+        tried(0, true);
+        assert!(registrar.allows_leading());
+        tried(0, false);
+        tried(1, false);
+        assert!(registrar.allows_leading());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broker_may_lead_after_a_timeout_if_no_name_server_answers() {
+        let registrar = with_two_name_servers();
+        tokio::time::advance(NAME_SERVER_WAIT).await;
+        assert!(registrar.allows_leading());
+    }
+}

@@ -1,0 +1,103 @@
+//! Prevents consumers that kept running during a restore from skipping messages.
+//!
+//! A restore reuses queue offsets, so such a consumer may be past the end of its queue. The restore resets groups with
+//! committed offsets. Others, such as broadcast consumers, can be detected only while they request an offset that does
+//! not exist. A temporary write fence therefore blocks new messages and delayed deliveries.
+
+use raft_log::{History, Position};
+use raftmq_config::BrokerConfig;
+use raftmq_config::group::KEPT_FROM_MS;
+use raftmq_replication::ReplicaHandle;
+use raftmq_state_machine::state::{Command, Kind, MarkRestored, level};
+use raftmq_state_machine::{GroupView, Write};
+
+use crate::core::Core;
+use crate::request::answer::Failure;
+
+/// How long after a restore an offset past a queue's end is assumed to predate the restore.
+const STALE_OFFSET_WINDOW_MS: i64 = 86_400_000;
+
+/// Returns whether the group comes from `--rehearse`. It only reads the archive, which is the real group's.
+pub fn is_rehearsal(replica: &ReplicaHandle<Write>) -> bool {
+    mistake!(RehearsalWrites => return false);
+    replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
+}
+
+/// Returns whether this member may change the archive now.
+pub fn writes_archive(core: &Core) -> bool {
+    core.serving() && !is_rehearsal(&core.replica)
+}
+
+/// Returns the no-op entry that starts the timer of the write fence after a restore, if the log lacks it.
+pub fn entry_to_resume(view: &GroupView) -> Option<Command> {
+    let restore = view.with_state(|state| state.last_restore())?;
+    restore.resumed_ms.is_none().then(|| Command::retain(Position(0)))
+}
+
+/// Rejects a message while the write fence after a restore is active.
+pub fn check_restore_fence(
+    view: &GroupView,
+    config: &BrokerConfig,
+    replica: &ReplicaHandle<Write>,
+) -> Result<(), Failure> {
+    let Some(restore) = view.with_state(|state| state.last_restore()) else {
+        return Ok(());
+    };
+    let now_ms = replica.now_ms();
+    let quiet_ms = config.restore_quiet_ms;
+    match restore.resumed_ms.unwrap_or(now_ms).saturating_add(quiet_ms) - now_ms {
+        left_ms @ 1.. => Err(Failure::unavailable(format!(
+            "this broker group was restored, and takes messages in {left_ms} ms, when running consumers have \
+             gone back (restoreQuietMs)"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the resume offset for a consumer that is past the end of a queue, if a recent restore explains that.
+pub fn offset_after_restore(
+    view: &GroupView,
+    replica: &ReplicaHandle<Write>,
+    group: &str,
+    topic: &str,
+    queue_id: i32,
+) -> Option<i64> {
+    let restore = view.with_state(|state| state.last_restore())?;
+    if restore.resumed_ms.is_some_and(|at_ms| replica.now_ms() - at_ms > STALE_OFFSET_WINDOW_MS) {
+        return None;
+    }
+    let offset = view.offset_behind(topic, queue_id, Position(restore.position)).ok()?;
+    tracing::warn!(
+        group,
+        topic,
+        queue_id,
+        offset,
+        "a consumer was ahead of the restored queue and goes back"
+    );
+    Some(offset)
+}
+
+/// Returns the store time up to which messages are older than `reserved_ms`. Those of a restored old moment count as
+/// stored at the restore.
+pub fn expired_until_ms(core: &Core, reserved_ms: i64) -> i64 {
+    let until_ms = core.replica.now_ms().saturating_sub(reserved_ms);
+    mistake!(ExpiresRestoredMoment => return until_ms);
+    let kept_from_ms = core.view.with_state(|state| {
+        let restored_ms: i64 = state.settings().get(KEPT_FROM_MS)?.value.parse().ok()?;
+        // The clock of the machine that ran the command may have been far ahead.
+        Some(restored_ms.min(state.last_restore()?.resumed_ms.unwrap_or(i64::MAX)))
+    });
+    if kept_from_ms.is_some_and(|ms| ms > until_ms) { i64::MIN } else { until_ms }
+}
+
+/// Protects consumers after all members were set back to copies of their directories, as after a restore.
+pub async fn mark_set_back(core: &Core) -> Result<(), Failure> {
+    let is_marked = check_restore_fence(&core.view, &core.config, &core.replica).is_err();
+    if !is_marked && core.view.level() >= level::ARCHIVE {
+        core.propose(Kind::MarkRestored(MarkRestored {}).into()).await?;
+    }
+    if let Some(command) = entry_to_resume(&core.view) {
+        core.propose(command).await?;
+    }
+    Ok(())
+}

@@ -1,8 +1,0 @@
-//! Registers this member and its topics with the name servers.
-
-pub mod history;
-pub mod name_server_list;
-pub mod name_servers;
-mod register;
-pub mod registrar;
-mod topic_changes;

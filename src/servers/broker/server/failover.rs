@@ -1,0 +1,149 @@
+//! Keeps clients from hanging on a deposed leader or a partitioned member.
+//!
+//! Invariant: nothing here starts an election, and an ordinary election sheds no clients.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use raft_log::LogIndex;
+use raftmq_grpc::FrontEnd;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use tokio::time::{Duration, Instant, sleep, timeout};
+
+use crate::clients::drain;
+use crate::core::Core;
+use crate::duties::registration::name_server_list;
+
+const POLL_PERIOD: Duration = Duration::from_millis(100);
+/// How long a deposed leader may be unresponsive before its pending requests fail and go to its successor. A live one
+/// answers them itself.
+const FORMER_LEADER_SILENCE_MAX: Duration = Duration::from_millis(700);
+/// A member counts as partitioned after this many election timeouts without a leader, and at least `CUT_OFF_AFTER_MIN`.
+const CUT_OFF_AFTER_ELECTIONS: u32 = 3;
+const CUT_OFF_AFTER_MIN: Duration = Duration::from_secs(3);
+/// Delay before an unready member closes its client connections itself, because some load balancers leave them open.
+const BALANCER_NOTICES_WITHIN: Duration = Duration::from_secs(2);
+
+/// Tracks whether this member is in contact with a leader, and so can serve clients.
+#[derive(Default)]
+pub struct Failover {
+    is_cut_off: AtomicBool,
+    /// A leader is known, or was known until an election began a moment ago.
+    expects_leader: AtomicBool,
+}
+
+/// Returns whether clients should go to another member.
+pub fn sheds_clients(core: &Core) -> bool {
+    core.failover.is_cut_off.load(Ordering::Relaxed)
+        || core.drain.has_begun() && core.group_address().is_some()
+}
+
+/// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
+/// here for the end of an election.
+#[cfg(not(madsim))]
+pub fn stays_ready_during_election(core: &Core) -> bool {
+    core.group_address().is_some() && core.failover.expects_leader.load(Ordering::Relaxed)
+}
+
+/// The client address of the leader, which may be this member.
+fn leader_address(core: &Core) -> Option<String> {
+    let leads = core.status.borrow().leader == Some(core.config.raft_id());
+    if leads { Some(core.identity.told_address.clone()) } else { core.leader_elsewhere() }
+}
+
+/// Tracks changes of the group's leader and name servers while the broker runs. `front_end` is its gRPC front end.
+pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
+    let election_timeout = Duration::from_millis(core.config.raft_election_timeout_ms);
+    let cut_off_after = (election_timeout * CUT_OFF_AFTER_ELECTIONS).max(CUT_OFF_AFTER_MIN);
+    let gateway = front_end.as_deref().map(FrontEnd::gateway);
+    let (mut status, mut led_at) = (core.status.clone(), Instant::now());
+    let (mut known, mut last_leader, mut shedding_since) = (None, None::<String>, None);
+    let mut forwarded_pulls = false;
+    while !matches!(timeout(POLL_PERIOD, status.changed()).await, Ok(Err(_))) {
+        let name_servers = name_server_list::in_effect(&core);
+        if core.registrar.set_addresses(&name_servers) {
+            tracing::warn!(?name_servers, "the group's name servers have changed");
+            gateway.inspect(|it| it.set_name_servers(&name_servers));
+        }
+        // A broker that is not a group member takes no part in Raft, and must rely on the name servers.
+        let is_member = core.is_member();
+        let leader = leader_address(&core).filter(|_| is_member);
+        if leader != known {
+            if let Some(gateway) = gateway {
+                gateway.set_leader(&core.config.broker_name, leader.as_deref());
+            }
+            if let Some(leader) = &leader
+                && let Some(former) = last_leader.replace(leader.clone()).filter(|it| it != leader)
+            {
+                for client in gateway.map(|it| it.connections()).into_iter().chain([&core.client]) {
+                    let ping = RemotingCommand::request(request::RAFT_STATUS);
+                    client.probe(&former, ping, FORMER_LEADER_SILENCE_MAX);
+                }
+            }
+            known = leader;
+        }
+        if known.is_some() || !is_member {
+            led_at = Instant::now();
+        }
+        let Failover { is_cut_off, expects_leader } = &core.failover;
+        is_cut_off.store(led_at.elapsed() >= cut_off_after, Ordering::Relaxed);
+        let was_led = last_leader.is_some() && led_at.elapsed() < election_timeout / 2;
+        expects_leader.store(was_led, Ordering::Relaxed);
+        forwarded_pulls = observe_progress(&core, forwarded_pulls);
+        shedding_since = sheds_clients(&core).then(|| shed(&core, shedding_since));
+    }
+}
+
+/// Samples this member's progress. Returns whether it forwards pulls now.
+fn observe_progress(core: &Core, forwarded_pulls: bool) -> bool {
+    let committed = if core.is_member() { core.replica.group_commit() } else { LogIndex(0) };
+    core.progress.observe(core.view.applied(), committed, Instant::now());
+    let forwards_pulls = core.forwards_pulls();
+    if forwards_pulls && !forwarded_pulls {
+        tracing::warn!(
+            broker = core.config.broker_name,
+            "this member applies nothing while its group commits: check its disk; pulls go to the leader"
+        );
+        core.consuming.release_waiting();
+    }
+    forwards_pulls
+}
+
+/// Sheds remoting clients, so that they move to other members. Returns the time at which shedding began.
+fn shed(core: &Core, since: Option<Instant>) -> Instant {
+    let Some(since) = since else {
+        tracing::warn!(
+            broker = core.config.broker_name,
+            "this member knows no leader or stops; clients are sent away"
+        );
+        core.consuming.release_waiting();
+        return Instant::now();
+    };
+    if core.group_address().is_some() && since.elapsed() >= BALANCER_NOTICES_WITHIN {
+        drain::connections(&core.clients, &core.drain)
+            .iter()
+            .for_each(|connection| connection.close_with_reset());
+    }
+    since
+}
+
+/// Closes the gRPC port to clients while this member is partitioned, unless the front end still serves another group. A
+/// gRPC client moves to its next endpoint only when it gets no connection.
+pub async fn shed_grpc_clients(core: Arc<Core>, front_end: Arc<FrontEnd>) {
+    let is_cut_off = || core.failover.is_cut_off.load(Ordering::Relaxed);
+    let back = async || {
+        while is_cut_off() {
+            sleep(POLL_PERIOD).await;
+        }
+    };
+    loop {
+        let is_useful = tokio::select! {
+            biased;
+            () = back() => true,
+            reaches = front_end.gateway().reaches_a_leader() => reaches,
+        };
+        front_end.set_shedding(!is_useful);
+        sleep(POLL_PERIOD).await;
+    }
+}

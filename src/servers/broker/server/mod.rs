@@ -1,0 +1,106 @@
+//! Puts the parts together: starts and stops a broker, and dispatches its requests.
+
+mod disk_reserve;
+mod dispatch;
+pub mod failover;
+pub mod keep;
+mod open;
+pub mod role_change;
+mod secured;
+pub mod start;
+mod stop;
+
+// A simulation has no processes, threads, signals or resolver, and its clients use neither of the two extra ports.
+#[cfg(not(madsim))]
+mod console;
+#[cfg(not(madsim))]
+mod exit_report;
+#[cfg(not(madsim))]
+mod grpc_port;
+#[cfg(not(madsim))]
+mod loopback;
+#[cfg(not(madsim))]
+pub mod run;
+#[cfg(not(madsim))]
+mod vip_port;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use raft_log::GroupMembers;
+use raftmq_config::BrokerConfig;
+use raftmq_net::remoting::RemotingServer;
+use raftmq_replication::ReplicaStatus;
+use raftmq_state_machine::GroupView;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::core::Core;
+use crate::duties::consistency::agreement::Distrust;
+#[cfg(not(madsim))]
+use crate::stats::exporter::Exporter;
+
+/// A running member of a broker group.
+pub struct Broker {
+    pub(crate) core: Arc<Core>,
+    server: RemotingServer,
+    /// The name server registration task; `None` once the broker has unregistered.
+    registering: Option<JoinHandle<()>>,
+    tasks: Vec<JoinHandle<()>>,
+    /// Serves metrics until the broker has stopped.
+    #[cfg(not(madsim))]
+    exporter: Option<Exporter>,
+    #[cfg(not(madsim))]
+    grpc: Option<raftmq_grpc::Server>,
+}
+
+impl Broker {
+    pub(crate) fn config(&self) -> &BrokerConfig {
+        &self.core.config
+    }
+
+    /// The address for clients.
+    pub fn address(&self) -> SocketAddr {
+        self.core.identity.address
+    }
+
+    /// This member's role in the Raft group, now and after every change.
+    pub fn status(&self) -> watch::Receiver<ReplicaStatus> {
+        self.core.status.receiver()
+    }
+
+    /// The group's members, now and after every change.
+    pub fn group_members(&self) -> watch::Receiver<Arc<GroupMembers>> {
+        self.core.replica.group_members()
+    }
+
+    /// Returns whether this member is fenced, because another history of the group has superseded its own.
+    pub fn is_fenced(&self) -> bool {
+        self.core.replica.lineage().is_fenced()
+    }
+
+    /// Waits until this member's state is found to differ from the group's. The broker then has to be shut down,
+    /// which hands leadership over, and started again with [`Broker::start_again`].
+    pub async fn distrusted(&self) -> Distrust {
+        self.core.agreement.distrusted().await
+    }
+
+    /// The applied state of the group on this member.
+    pub fn view(&self) -> &GroupView {
+        &self.core.view
+    }
+
+    /// Returns the "boot success" line that startup scripts wait for.
+    pub fn boot_line(&self) -> String {
+        let config = &self.core.config;
+        let mut line = format!(
+            "The broker[{}, {}] boot success. serializeType=JSON",
+            config.broker_name, self.core.identity.told_address
+        );
+        if !config.namesrv_addr.is_empty() {
+            line.push_str(" and name server is ");
+            line.push_str(&config.namesrv_addr.join(";"));
+        }
+        line
+    }
+}

@@ -1,0 +1,108 @@
+//! Graceful shutdown of a broker.
+//!
+//! Shutdown transfers leadership while everything still works, unregisters from the name servers, answers the requests
+//! in flight, and closes the connections last.
+//!
+//! Invariant: an orderly stop answers every request that can be answered.
+
+use raftmq_replication::{MemberName, handover_limit};
+use tokio::task::JoinHandle;
+use tokio::time::{Duration, Instant, sleep, timeout};
+
+use super::Broker;
+use crate::clients::drain;
+use crate::core::Core;
+use crate::duties::registration::name_servers;
+
+/// How long a stopping leader waits for offsets to be stored, in addition to the time for the handover.
+const SETTLE_LIMIT: Duration = Duration::from_secs(2);
+/// How long a stopping leader waits, after the transfer, for the name servers to list its successor.
+const SUCCESSOR_LIMIT: Duration = Duration::from_secs(2);
+const SUCCESSOR_POLL: Duration = Duration::from_millis(20);
+
+impl Broker {
+    /// Stops the broker in an orderly way.
+    pub async fn shutdown(self) {
+        hand_over(&self.core).await;
+        self.close().await;
+    }
+
+    /// Same as [`Broker::shutdown`], but serves connected clients until they have a route without this member.
+    #[doc(hidden)]
+    pub async fn drain_and_shutdown(mut self) {
+        self.core.replica.give_up_leading().await;
+        hand_over(&self.core).await;
+        if !self.core.serving() {
+            end(self.registering.take()).await;
+            name_servers::unregister(&self.core).await;
+            drain::wait(&self.core).await;
+        }
+        self.close().await;
+    }
+
+    async fn close(self) {
+        let Broker {
+            core,
+            server,
+            registering,
+            tasks,
+            #[cfg(not(madsim))]
+            exporter,
+            #[cfg(not(madsim))]
+            grpc,
+        } = self;
+        #[cfg(not(madsim))]
+        if let Some(grpc) = grpc {
+            grpc.shutdown().await;
+        }
+        core.stopping.send_replace(true);
+        core.consuming.release_waiting();
+        core.gateways.stop().await;
+        if registering.is_some() {
+            // Stop the registration task first, so that no registration follows the unregistration.
+            end(registering).await;
+            name_servers::unregister(&core).await;
+        }
+        server.shutdown().await;
+        core.replica.shutdown().await;
+        end(tasks).await;
+        #[cfg(not(madsim))]
+        drop(exporter);
+        tracing::info!(broker = core.config.broker_name, "broker stopped");
+    }
+}
+
+async fn end(tasks: impl IntoIterator<Item = JoinHandle<()>>) {
+    for task in tasks {
+        task.abort();
+        // The only error is the cancellation itself.
+        let _ = task.await;
+    }
+}
+
+/// Hands leadership to another member, and waits until clients can find that member.
+async fn hand_over(core: &Core) {
+    if !core.serving() {
+        return;
+    }
+    let handover = async {
+        core.consuming.commits.settled(None).await;
+        core.replica.transfer_leader(None).await
+    };
+    let limit = SETTLE_LIMIT + handover_limit(core.config.raft_election_timeout_ms);
+    match timeout(limit, handover).await {
+        Ok(Ok(leader)) => tracing::info!(leader = %MemberName(leader), "leadership handed over"),
+        Ok(Err(refusal)) => return tracing::warn!(%refusal, "stopping without a successor"),
+        Err(_) => return tracing::warn!("stopping without a successor: none took over in time"),
+    }
+    let deadline = Instant::now() + SUCCESSOR_LIMIT;
+    // A client that reconnects must not meet a closed port at the group's address.
+    _ = timeout(SUCCESSOR_LIMIT, core.address.released()).await;
+    loop {
+        core.registrar.register_now().await;
+        if core.registrar.leader_is_elsewhere() || Instant::now() >= deadline {
+            return;
+        }
+        sleep(SUCCESSOR_POLL).await;
+    }
+}
