@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use raft_log::Term;
+use raft_log::{History, Term};
 use raftmq_base::read_lock::Watched;
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{Admission, RemotingClient};
@@ -21,9 +21,10 @@ use tokio::time::Instant;
 use crate::access::auth::AccessControl;
 use crate::clients::Clients;
 use crate::clients::drain::Drain;
+use crate::clients::shedding::LeaderContact;
 use crate::consume::Consuming;
 use crate::duties::consistency::agreement::Agreement;
-use crate::duties::retention::kept_topics::KeptTopics;
+use crate::duties::retention::kept_topics::Rewrites;
 use crate::duties::storage::Storage;
 use crate::gateways::Gateways;
 use crate::group_address::GroupAddress;
@@ -32,11 +33,10 @@ use crate::member::disk::LogDisk;
 use crate::member::progress::Progress;
 use crate::member::registrar::Registrar;
 use crate::member::settings::LiveSettings;
-use crate::policy::restored::is_rehearsal;
+use crate::other_groups::OtherGroups;
+use crate::policy::kept_topics::KeptTopics;
 use crate::produce::Producing;
 use crate::request::answer::Failure;
-use crate::server::failover::Failover;
-use crate::static_topics::GroupAddresses;
 
 /// The addresses and the start time of a broker.
 pub struct Identity {
@@ -82,8 +82,9 @@ pub struct Core {
     pub consuming: Consuming,
     /// The leader's bookkeeping for topics with per-topic retention.
     pub kept_topics: KeptTopics,
-    /// Addresses of the other broker groups that host static topics.
-    pub static_topics: GroupAddresses,
+    pub rewrites: Rewrites,
+    /// The other broker groups.
+    pub other_groups: OtherGroups,
     /// The disk that holds the log.
     pub disk: LogDisk,
     /// Disk usage of the members needed for a quorum, while this member is the leader.
@@ -98,7 +99,7 @@ pub struct Core {
     /// The clients that a graceful shutdown waits for.
     pub drain: Drain,
     /// Tracks whether this member is partitioned from its group.
-    pub failover: Failover,
+    pub leader_contact: LeaderContact,
     /// What this member knows about the group's address.
     pub address: GroupAddress,
     /// Tracks whether this member applies what its group commits.
@@ -213,4 +214,10 @@ impl Core {
         self.propose(Command::create_group_if_absent(&config)).await?;
         self.view.group(group).ok_or_else(|| Failure::no_group(group))
     }
+}
+
+/// Returns whether the group comes from `--rehearse`. It only reads the archive, which is the real group's.
+pub fn is_rehearsal(replica: &ReplicaHandle<Write>) -> bool {
+    mistake!(RehearsalWrites => return false);
+    replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
 }

@@ -26,6 +26,7 @@ mod member;
 #[cfg(not(madsim))]
 pub mod monitoring;
 mod operate;
+mod other_groups;
 mod policy;
 mod produce;
 pub mod released;

@@ -24,9 +24,8 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::Command;
 
-use super::manager::{GroupDescription, Member, Subscription};
+use super::manager::{Client, Departure, GroupDescription, Subscription};
 use super::{Clients, ids, kept_subscriptions};
-use crate::consume::queue_locks;
 use crate::core::Core;
 use crate::member::forward::FORWARD_TIMEOUT;
 use crate::request::answer::{Failure, Outcome, refuse, success, success_json, success_with};
@@ -165,20 +164,17 @@ fn missing_groups<'a>(core: &Core, groups: impl Iterator<Item = &'a str>) -> Vec
     missing
 }
 
-/// Removes a client from its groups.
+/// Removes a client from its groups. Returns its departure from a consumer group, if there is one.
 pub fn unregister(
-    core: &Arc<Core>,
+    core: &Core,
     who: &UnregisterClientHeader,
     connection: &Connection,
-) -> Outcome {
+) -> Result<Option<Departure>, Failure> {
     named("clientID", &who.client_id)?;
     connection.take_leave();
     let group = |name: &'_ Option<String>| name.clone().filter(|group| !group.is_empty());
     let (producer, consumer) = (group(&who.producer_group), group(&who.consumer_group));
-    let departure =
-        core.clients.manager.unregister(connection.id(), producer.as_deref(), consumer.as_deref());
-    queue_locks::left(core, departure.into_iter().collect(), false);
-    Ok(success())
+    Ok(core.clients.manager.unregister(connection.id(), producer.as_deref(), consumer.as_deref()))
 }
 
 /// The connections and subscriptions of a consumer group.
@@ -243,7 +239,7 @@ pub fn producers(clients: &Clients, group: &str) -> Outcome {
 /// All producers that are connected to this member, by group (328).
 pub fn all_producers(core: &Core) -> Outcome {
     let now_ms = raftmq_base::clock::now_ms();
-    let info = |member: &Member<Connection>| ProducerInfo {
+    let info = |member: &Client<Connection>| ProducerInfo {
         client_id: member.client_id.clone(),
         remote_ip: member.channel.peer_addr().to_string(),
         language: member.language.name().to_owned(),
@@ -271,7 +267,7 @@ pub fn all_producers(core: &Core) -> Outcome {
 }
 
 /// Describes a connected client for admin tools.
-pub fn client_connection(member: &Member<Connection>) -> ClientConnection {
+pub fn client_connection(member: &Client<Connection>) -> ClientConnection {
     ClientConnection {
         client_addr: member.channel.peer_addr().to_string(),
         client_id: member.client_id.clone(),

@@ -19,10 +19,10 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::names::RETRY_PREFIX;
 use tokio::time::{Duration, Instant, sleep};
 
+use super::shedding::sheds_clients;
 use crate::core::Core;
 use crate::member::forward::{POLL_PERIOD, is_forwarded};
 use crate::request::answer::success_with;
-use crate::server::failover::sheds_clients;
 
 /// How long a new connection is watched. After that, the client's lost pulls have timed out anyway.
 const WATCHED_FOR: Duration = Duration::from_secs(30);

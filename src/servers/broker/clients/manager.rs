@@ -56,7 +56,7 @@ impl ClientChannel for Connection {
 }
 
 /// A client's membership in a group.
-pub struct Member<C> {
+pub struct Client<C> {
     /// The client's connection.
     pub channel: Arc<C>,
     /// The id that the client chose.
@@ -72,16 +72,16 @@ pub struct Member<C> {
     subscribed: Option<u64>,
 }
 
-impl<C> Member<C> {
+impl<C> Client<C> {
     /// The time since the last heartbeat.
     pub fn silence(&self) -> Duration {
         self.last_heartbeat.elapsed()
     }
 }
 
-impl<C> Clone for Member<C> {
+impl<C> Clone for Client<C> {
     fn clone(&self) -> Self {
-        Member {
+        Client {
             channel: self.channel.clone(),
             client_id: self.client_id.clone(),
             language: self.language,
@@ -94,7 +94,7 @@ impl<C> Clone for Member<C> {
 }
 
 pub(super) struct ConsumerGroup<C> {
-    pub(super) members: HashMap<u64, Member<C>>,
+    pub(super) members: HashMap<u64, Client<C>>,
     /// The client ids, each with the number of connections on which it is a member.
     pub(super) client_ids: BTreeMap<String, usize>,
     /// The number of changes of members or topics.
@@ -137,7 +137,7 @@ impl<C> Default for ConsumerGroup<C> {
 /// The description of a consumer group for tools.
 pub struct GroupDescription<C> {
     /// The connected members.
-    pub members: Vec<Member<C>>,
+    pub members: Vec<Client<C>>,
     pub subscriptions: BTreeMap<String, Arc<Subscription>>,
     /// Whether the group consumes by push, pull or pop.
     pub consume_type: ConsumeType,
@@ -181,7 +181,7 @@ pub(super) struct Tables<C> {
     pub(super) consumers: BTreeMap<String, ConsumerGroup<C>>,
     /// Consumer groups with pending rebalance notifications.
     pub(super) untold: BTreeSet<String>,
-    producers: BTreeMap<String, HashMap<u64, Member<C>>>,
+    producers: BTreeMap<String, HashMap<u64, Client<C>>>,
     connections: HashMap<u64, Groups>,
     /// The most recent connection of each producer, by client id.
     channels: HashMap<String, Arc<C>>,
@@ -232,7 +232,7 @@ impl<C: ClientChannel> ClientManager<C> {
         let fingerprint = data.heartbeat_fingerprint;
         // A heartbeat without a fingerprint is always a full one.
         let mut wants_full = fingerprint == 0;
-        let member = Member {
+        let member = Client {
             channel: channel.clone(),
             client_id: data.client_id.clone(),
             language,
@@ -351,7 +351,7 @@ impl<C: ClientChannel> ClientManager<C> {
         {
             let mut tables = self.tables.lock();
             let expired =
-                |member: &&Member<C>| now.duration_since(member.last_heartbeat) > CLIENT_EXPIRY;
+                |member: &&Client<C>| now.duration_since(member.last_heartbeat) > CLIENT_EXPIRY;
             for group in tables.consumers.values() {
                 silent.extend(group.members.values().filter(expired).map(|m| m.channel.clone()));
             }
@@ -436,12 +436,12 @@ impl<C: ClientChannel> ClientManager<C> {
     }
 
     /// The members of a producer group; empty if there are none.
-    pub fn producers(&self, group: &str) -> Vec<Member<C>> {
+    pub fn producers(&self, group: &str) -> Vec<Client<C>> {
         self.tables.lock().producers.get(group).map(sorted).unwrap_or_default()
     }
 
     /// All producer groups with their members.
-    pub fn all_producers(&self) -> BTreeMap<String, Vec<Member<C>>> {
+    pub fn all_producers(&self) -> BTreeMap<String, Vec<Client<C>>> {
         let tables = self.tables.lock();
         tables.producers.iter().map(|(group, members)| (group.clone(), sorted(members))).collect()
     }
@@ -459,7 +459,7 @@ impl<C: ClientChannel> ClientManager<C> {
 
 impl<C: ClientChannel> Tables<C> {
     /// Adds a member to a group. Returns the group, and whether the member is new.
-    fn join_consumer(&mut self, group: &str, member: &Member<C>) -> (&mut ConsumerGroup<C>, bool) {
+    fn join_consumer(&mut self, group: &str, member: &Client<C>) -> (&mut ConsumerGroup<C>, bool) {
         let id = member.channel.id();
         let groups = self.connections.entry(id).or_default();
         if !groups.consumers.contains(group) {
@@ -487,7 +487,7 @@ impl<C: ClientChannel> Tables<C> {
         (consumers, new)
     }
 
-    fn join_producer(&mut self, group: &str, member: &Member<C>) {
+    fn join_producer(&mut self, group: &str, member: &Client<C>) {
         let id = member.channel.id();
         let groups = self.connections.entry(id).or_default();
         if !groups.producers.contains(group) {
@@ -534,7 +534,7 @@ impl<C: ClientChannel> Tables<C> {
     }
 
     /// Removes a connection from a group. Returns the member that it was, if any.
-    fn leave_consumer(&mut self, group: &str, channel_id: u64) -> Option<Member<C>> {
+    fn leave_consumer(&mut self, group: &str, channel_id: u64) -> Option<Client<C>> {
         if let Some(groups) = self.connections.get_mut(&channel_id) {
             groups.consumers.remove(group);
         }
@@ -599,7 +599,7 @@ fn digest(consumer: &ConsumerData) -> u64 {
     consumer.subscription_data_set.iter().map(one).fold(0, u64::wrapping_add)
 }
 
-fn sorted<C>(members: &HashMap<u64, Member<C>>) -> Vec<Member<C>> {
+fn sorted<C>(members: &HashMap<u64, Client<C>>) -> Vec<Client<C>> {
     let mut members: Vec<_> = members.values().cloned().collect();
     members.sort_by(|a, b| a.client_id.cmp(&b.client_id));
     members

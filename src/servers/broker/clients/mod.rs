@@ -13,6 +13,7 @@ pub mod manager;
 mod manager_tests;
 pub mod notify;
 mod notify_pass;
+pub mod shedding;
 
 use self::front_ends::FrontEnds;
 use self::list_cache::ClientListCache;

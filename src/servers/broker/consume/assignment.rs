@@ -6,28 +6,22 @@
 
 use std::collections::BTreeSet;
 
-use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::body::{AssignedQueue, AssignmentBody, QueryAssignmentBody, RequestModeBody};
-use raftmq_protocol::code::{request, response};
-use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
-use raftmq_protocol::route::TopicRouteData;
 use raftmq_state_machine::state::{Kind, SetRequestMode, level};
-use tokio::time::Duration;
 
 use crate::clients::ids;
 use crate::core::Core;
-use crate::duties::role::feature_level;
-use crate::member::registrar::Registrar;
+use crate::member::feature_level;
+use crate::other_groups::routes::route_of;
 use crate::request::answer::{Failure, Outcome, success};
 
 const PULL: &str = "PULL";
 const POP: &str = "POP";
 /// The queue id that stands for all queues of a broker.
 const ALL_QUEUES: i32 = -1;
-/// Timeout for a route lookup. The consumer's own timeout is at least one second.
-const ROUTE_LIMIT: Duration = Duration::from_millis(800);
 
 /// Sets whether a group pulls or pops the messages of a topic.
 pub async fn set_mode(core: &Core, wanted: &RequestModeBody) -> Outcome {
@@ -76,50 +70,6 @@ pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     let assignment = |message_queue| AssignedQueue { message_queue, mode: mode.to_owned() };
     let assignments = queues.map(|queues| queues.into_iter().map(assignment).collect());
     AssignmentBody { message_queue_assignments: assignments }
-}
-
-/// Fetches a topic's route with the members' real addresses, without aliases.
-pub async fn route_of(
-    client: &RemotingClient,
-    registrar: &Registrar,
-    topic: &str,
-) -> Option<TopicRouteData> {
-    ask_route(
-        client,
-        registrar,
-        route_request(topic).with_ext(raftmq_protocol::alias::WITHOUT, true),
-    )
-    .await
-}
-
-/// A topic's route, as a name server gives it to stock clients.
-pub async fn stock_route_of(
-    client: &RemotingClient,
-    registrar: &Registrar,
-    topic: &str,
-) -> Option<TopicRouteData> {
-    ask_route(client, registrar, route_request(topic)).await
-}
-
-fn route_request(topic: &str) -> RemotingCommand {
-    RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
-        .with_ext("topic", topic)
-        .with_ext("acceptStandardJsonOnly", true)
-}
-
-async fn ask_route(
-    client: &RemotingClient,
-    registrar: &Registrar,
-    ask: RemotingCommand,
-) -> Option<TopicRouteData> {
-    for name_server in &registrar.addresses() {
-        let answer = client.invoke(name_server, ask.clone(), ROUTE_LIMIT).await.ok();
-        let answer = answer.filter(|answer| answer.code == response::SUCCESS);
-        if let Some(route) = answer.and_then(|answer| TopicRouteData::decode(&answer.body).ok()) {
-            return Some(route);
-        }
-    }
-    None
 }
 
 /// Returns the consumer's share of the sorted queues, or `None` if the consumer or its strategy is unknown.

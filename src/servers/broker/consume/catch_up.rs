@@ -4,16 +4,16 @@
 //! and the processor that sends take several times as long. So while messages are sent, all these consumers together
 //! share a limit for reads. The limit grows with the rate of sends, so that the consumers do catch up.
 //!
-//! Invariant: no pull or pop waits longer than [`WAIT_MAX`], and none waits while no messages are sent.
+//! Invariant: no pull or pop waits longer than [`THROTTLE_MAX`], and none waits while no messages are sent.
 
 use parking_lot::Mutex;
 use raftmq_base::metrics::history::Totals;
 use tokio::time::{Duration, Instant};
 
+use crate::member::forward::THROTTLE_MAX;
+
 /// The interval at which the rate of sends is measured.
 const WINDOW: Duration = Duration::from_millis(100);
-/// Maximum throttling delay. Shorter than any client's timeout.
-pub const WAIT_MAX: Duration = Duration::from_secs(5);
 /// Reads may always have this many times the rate of sends, even if the configured limit is lower.
 const TIMES_SENT: u64 = 4;
 
@@ -68,7 +68,7 @@ impl CatchUp {
             turns.next = now;
             return None;
         };
-        let turn = turns.next.clamp(now, now + WAIT_MAX);
+        let turn = turns.next.clamp(now, now + THROTTLE_MAX);
         if turn > now && !waits {
             return Some(turn);
         }
@@ -148,7 +148,7 @@ mod tests {
         for messages in 1..100 {
             let sent = Totals { messages, ..Totals::default() };
             let turn = catch_up.turn(later, sent, ANSWER_BYTES, true);
-            assert!(turn.is_none_or(|turn| turn <= later + WAIT_MAX), "{turn:?}");
+            assert!(turn.is_none_or(|turn| turn <= later + THROTTLE_MAX), "{turn:?}");
         }
     }
 

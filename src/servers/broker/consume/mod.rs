@@ -16,8 +16,8 @@ use self::parked_pull::Pull;
 use self::pop::Popping;
 use self::pop::lite::subscriptions::LiteSubscriptions;
 use self::pop::waiting::WaitingPops;
+use self::recent_resets::RecentResets;
 use self::reset_notices::ResetNotices;
-use crate::operate::aliases::RecentResets;
 
 pub mod assignment;
 pub mod backlog;
@@ -32,6 +32,7 @@ pub mod pop;
 pub mod pull;
 mod pull_filter;
 pub mod queue_locks;
+pub mod recent_resets;
 pub mod reset_notices;
 pub mod retry_owner;
 pub mod stuck;

@@ -25,6 +25,7 @@ use super::commits::{CommitReply, OffsetKey};
 use super::{COMMITS_BACK_MAX, Consuming};
 use crate::core::Core;
 use crate::member::forward::{hand_over, is_forwarded, no_leader};
+use crate::member::topics::check_queue;
 use crate::request::answer::{Failure, Outcome, refuse, success};
 use crate::request::fields::header;
 use crate::request::long_names::whole_topic;
@@ -208,15 +209,6 @@ fn check_commit(view: &GroupView, group: &str, topic: &str, queue_id: i32) -> Re
     }
     let known = view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     check_queue(queue_id, known.config.queue_nums(), topic)
-}
-
-/// Checks that a topic has a queue with this id.
-pub fn check_queue(queue_id: i32, queue_nums: i32, topic: &str) -> Result<(), Failure> {
-    if (0..queue_nums).contains(&queue_id) {
-        return Ok(());
-    }
-    let remark = format!("queueId {queue_id} is illegal, topic [{topic}] has {queue_nums} queues");
-    Err(Failure::invalid(remark))
 }
 
 /// The committed offset of a group in a queue, for a client that is connected to this member.

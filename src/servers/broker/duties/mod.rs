@@ -1,5 +1,6 @@
 //! The tasks that a broker runs without being asked.
 
+pub mod config_adoption;
 pub mod consistency;
 pub mod delivery;
 pub mod registration;

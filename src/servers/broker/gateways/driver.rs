@@ -29,8 +29,8 @@ use super::host::BrokerHost;
 use super::link::{Event, Pipe};
 use crate::access::auth::AccessControl;
 use crate::core::{Core, Identity};
-use crate::duties::role::feature_level;
-use crate::policy::admission::WritePermit;
+use crate::member::feature_level;
+use crate::member::propose::WritePermit;
 use crate::produce::Producing;
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());

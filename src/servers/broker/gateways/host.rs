@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::core::Core;
 use crate::policy::admission::{Origin, Sent};
-use crate::produce::send::check_body;
+use crate::policy::message_size::check_body;
 use crate::request::answer::Failure;
 
 /// Approximate size limit of one read. At least one message is always returned.

@@ -3,10 +3,7 @@
 //! Each gateway is a [`Machine`] on the leader ([`driver`]). Any member takes connections ([`port`]); a follower
 //! [relays](relay) their bytes to the leader. When the leader changes, all connections end, and clients connect again
 //! to any member.
-//!
-//! Invariant: while no port is configured and no gateway has stored anything, only [`discovery`] runs here.
 
-mod discovery;
 mod driver;
 mod host;
 mod link;
@@ -22,18 +19,17 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::Term;
 use raftmq_base::log_throttle::LogThrottle;
-use raftmq_config::BrokerConfig;
 use raftmq_gateway::Machine;
 use raftmq_protocol::gateway::report::Report;
 use raftmq_protocol::gateway::{self, Gateway};
 use raftmq_state_machine::Arrival;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
-pub use self::discovery::discover;
 use self::link::Inbox;
+use crate::core::Core;
+
 pub use self::operate::operate;
 pub use self::port::listen;
-use super::core::Core;
 
 /// A broker's shared state for the MQTT and AMQP gateways.
 #[derive(Default)]
@@ -43,11 +39,6 @@ pub struct Gateways {
     unserved: Mutex<LogThrottle>,
     /// Signals role changes only, unlike the replica status, which changes with each entry.
     role: watch::Sender<()>,
-    /// Another group of the cluster that serves a gateway. It is remembered, because its sessions and queues still
-    /// wait for messages while it is down.
-    pub other_group: Mutex<Option<String>>,
-    /// Notified when a name server that is unaware of gateways responds to a registration.
-    pub discovery_is_due: Notify,
 }
 
 #[derive(Default)]
@@ -116,11 +107,6 @@ impl Gateways {
     pub fn reports(&self) -> Vec<Report> {
         self.each.iter().filter_map(|it| it.machine.lock().as_ref().map(Machine::report)).collect()
     }
-}
-
-/// Returns whether this member has an MQTT or AMQP port.
-pub fn has_port(config: &BrokerConfig) -> bool {
-    Gateway::ALL.into_iter().any(|gateway| port::number(config, gateway) > 0)
 }
 
 /// Starts the gateways for a term. A gateway with stored state runs even without a local port: followers may have one,

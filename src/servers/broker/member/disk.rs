@@ -8,7 +8,7 @@ use raft_log::Position;
 use raftmq_state_machine::host::DiskSpace;
 use tokio::sync::Notify;
 
-use crate::duties::retention::inventory::LiveDataKind;
+use super::live_data::LiveDataKind;
 
 /// `RAFT_STATUS` response field: the member's disk is so full that it would refuse sends as leader.
 pub const DISK_IS_FULL: &str = "diskIsFull";

@@ -17,10 +17,9 @@ use raftmq_net::remoting::{InvokeError, RemotingCommand, Request};
 use raftmq_protocol::code::{request, response};
 use tokio::time::{Duration, Instant, timeout};
 
-use crate::consume::{catch_up, pop};
+use super::logical_queues::check_translated;
 use crate::core::Core;
 use crate::request::answer::{Failure, NOT_LEADER, Outcome, respond, success};
-use crate::static_topics;
 
 /// The longest wait before the leader is looked up again.
 pub const POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -85,7 +84,7 @@ where
             return Err(no_leader());
         }
         if core.serving() {
-            static_topics::check_translated(&core.view, command)?;
+            check_translated(&core.view, command)?;
             match run().await {
                 Err(failure) if failure.not_leader => {}
                 outcome => return outcome,
@@ -120,11 +119,11 @@ pub async fn await_successor(core: &Core, leader: &str, deadline: Instant) {
 
 /// Returns how long the leader may hold a request: its long-polling time plus the maximum read throttling.
 fn hold(command: &RemotingCommand) -> Duration {
-    if !pop::waiting::may_wait(command.code) {
+    if !is_long_polling_pop(command.code) {
         return Duration::ZERO;
     }
     let asked_ms = command.ext_fields.get("pollTime").and_then(|text| text.parse().ok());
-    pop::waiting::hold(asked_ms.unwrap_or(0)) + catch_up::WAIT_MAX
+    pop_hold(asked_ms.unwrap_or(0)) + THROTTLE_MAX
 }
 
 /// Spawns a task that routes a request to the leader, after this member found that it cannot handle it. `began` is the
@@ -241,3 +240,19 @@ pub fn with_answer(command: RemotingCommand) -> RemotingCommand {
 pub fn was_oneway(command: &RemotingCommand) -> bool {
     command.is_oneway() || command.ext_fields.get(WAS_ONEWAY).is_some()
 }
+
+/// The longest time for which a request is held, whatever its client asks.
+const POP_HOLD_MAX: Duration = Duration::from_secs(20);
+
+/// Returns whether requests with this code wait for messages.
+pub fn is_long_polling_pop(code: i32) -> bool {
+    matches!(code, request::POP_MESSAGE | request::POP_LITE_MESSAGE | request::NOTIFICATION)
+}
+
+/// How long a request is held.
+pub fn pop_hold(poll_ms: i64) -> Duration {
+    Duration::from_millis(u64::try_from(poll_ms).unwrap_or(0)).min(POP_HOLD_MAX)
+}
+
+/// Maximum throttling delay. Shorter than any client's timeout.
+pub const THROTTLE_MAX: Duration = Duration::from_secs(5);

@@ -7,7 +7,6 @@ use tokio::sync::oneshot;
 
 use super::audit_record;
 use crate::core::Core;
-use crate::policy::admission::WritePermit;
 use crate::request::answer::Failure;
 
 impl Core {
@@ -69,4 +68,14 @@ impl Core {
             (write.reply)(Err(refusal.into()));
         }
     }
+}
+
+/// Proof that a write has passed admission control.
+#[derive(Debug, Clone, Copy)]
+pub struct WritePermit(());
+
+impl WritePermit {
+    /// The permit that admission control returns. Other code names it only for messages that were admitted earlier: a
+    /// gateway's batch, or messages that are rewritten to survive retention.
+    pub const ACCEPTED: WritePermit = WritePermit(());
 }

@@ -10,7 +10,6 @@ use std::future::Future;
 use raftmq_state_machine::store::StoreError;
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::duties::delivery::due::PAUSE_STUCK;
 use crate::request::answer::Failure;
 
 /// How long a request waits for a repair. Clients time out after three seconds.
@@ -49,3 +48,6 @@ pub fn pause_after(error: &StoreError, waiting: &str) -> Duration {
     tracing::warn!(%error, "{waiting} cannot be read; delivery is postponed");
     PAUSE_STUCK
 }
+
+/// Backoff before retrying a delivery that needs an operator's help, for example with a corrupt log or a setting.
+pub const PAUSE_STUCK: Duration = Duration::from_secs(5);

@@ -17,7 +17,7 @@ use raftmq_state_machine::state::{Command, level};
 
 use crate::access::auth::{Sender, sender};
 use crate::core::Core;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::fields::{body, named};
 

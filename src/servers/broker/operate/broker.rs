@@ -19,7 +19,6 @@ use raftmq_replication::{MemberName, ReplicaHandle, ReplicaStatus};
 use raftmq_state_machine::state::LEVEL;
 use raftmq_state_machine::{GroupView, Write};
 
-use super::retirement::is_retired;
 use crate::core::Core;
 use crate::duties::registration::{history, name_server_list};
 use crate::duties::role::candidate;
@@ -27,6 +26,7 @@ use crate::group_address;
 use crate::member::counters::{BrokerStats, MidnightTotals, shown_rates};
 use crate::member::settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::policy::permissions::closed_topics;
+use crate::policy::retirement::is_retired;
 use crate::produce::delayed::queue_of_level;
 use crate::request::answer::{Failure, Outcome, success, success_with};
 use crate::stats::store;

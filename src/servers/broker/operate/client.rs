@@ -14,10 +14,10 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::Duration;
 
-use super::message;
 use crate::access::auth;
 use crate::clients::Clients;
 use crate::core::Core;
+use crate::produce::held_message;
 use crate::request::answer::{Failure, Outcome, success_with};
 use crate::request::fields::header;
 use crate::request::long_names::whole_topic;
@@ -49,7 +49,7 @@ pub async fn consume_directly(
     if let Some(id) = command.ext_fields.get("msgId").filter(|id| !id.is_empty()) {
         let id =
             OffsetMessageId::decode(id).map_err(|error| Failure::invalid(error.to_string()))?;
-        ask.body = message::stored_at(&core.view, id.offset)?;
+        ask.body = held_message::stored_at(&core.view, id.offset)?;
         core.check_reads(principal, &ask.body, Reading::Consumes)?;
         let consumer = core.principal_on(&channel, request::PULL_MESSAGE).ok_or_else(|| {
             Failure::new(response::NO_PERMISSION, "the consumer's user is no longer authorized")

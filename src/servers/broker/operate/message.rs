@@ -4,13 +4,13 @@
 //! some messages with a key, the newest ones may be missing.
 
 use bytes::{Bytes, BytesMut};
-use raft_log::Position;
 use raftmq_access::{Principal, Reading};
 use raftmq_net::remoting::header::{QueryMessageHeader, ViewMessageHeader};
 use raftmq_protocol::code::response;
-use raftmq_state_machine::{GroupView, KeyQuery};
+use raftmq_state_machine::KeyQuery;
 
 use crate::core::Core;
+use crate::produce::held_message::stored_at;
 use crate::request::answer::{Failure, Outcome, success, success_with};
 use crate::request::fields::named;
 
@@ -26,16 +26,6 @@ pub fn by_id(core: &Core, asked: &ViewMessageHeader, principal: &Principal) -> O
     let stored = stored_at(&core.view, asked.offset)?;
     core.check_reads(principal, &stored, Reading::LooksUp)?;
     Ok(success_with(stored))
-}
-
-/// The record of the message that begins at an offset of the log.
-pub fn stored_at(view: &GroupView, offset: i64) -> Result<Bytes, Failure> {
-    let position = u64::try_from(offset).ok().map(Position);
-    let found = position.map(|position| view.read_message_at(position)).transpose()?;
-    found.flatten().ok_or_else(|| {
-        let remark = format!("can not find message by the offset: {offset}");
-        Failure::new(response::SYSTEM_ERROR, remark)
-    })
 }
 
 /// Returns a topic's messages with a given key and store time range, filtered by the caller's permissions.

@@ -11,5 +11,6 @@ pub mod offset;
 pub mod replication;
 pub mod retirement;
 pub mod settings;
+pub mod static_topic;
 pub mod topic;
 pub mod upkeep;

@@ -14,9 +14,9 @@ use tokio::time::Instant;
 
 use super::topic::message_queue;
 use crate::consume::commits::OffsetKey;
-use crate::consume::offsets::check_queue;
 use crate::consume::reset_notices::Reset;
 use crate::core::Core;
+use crate::member::topics::check_queue;
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::fields::{header, named};
 use crate::request::long_names::whole_topic;

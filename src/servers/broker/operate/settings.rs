@@ -14,9 +14,10 @@ use tokio::time::Instant;
 use crate::access::audit;
 use crate::core::Core;
 use crate::duties::registration::name_server_list;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
 use crate::member::forward::lead_or_forward;
 use crate::member::settings::effective;
+use crate::policy::settings::store_settings;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// The largest body of a change, in bytes.
@@ -84,7 +85,7 @@ async fn store(core: &Core, Change { settings: wanted, keys, name_servers }: &Ch
         );
     }
     let keys = Vec::from_iter(settings.keys().cloned());
-    core.store_settings(settings).await?;
+    store_settings(core, settings).await?;
     tracing::warn!(
         ?keys,
         "an operator changed settings of the group; the members' files are unchanged"

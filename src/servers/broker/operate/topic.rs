@@ -10,9 +10,7 @@ use raftmq_access::Principal;
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::CreateTopicHeader;
 use raftmq_protocol::attributes::OF_TOPICS;
-use raftmq_protocol::body::{
-    TopicConfigList, TopicConfigSerializeWrapper, TopicOffset, TopicStatsTable,
-};
+use raftmq_protocol::body::{TopicConfigList, TopicOffset, TopicStatsTable};
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
@@ -30,8 +28,9 @@ use super::attributes::{self, Attributes};
 use crate::consume::backlog;
 use crate::consume::offsets::store_time_ms;
 use crate::core::Core;
-use crate::duties::retention::log_keeps_ms;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
+use crate::member::topics::{is_system_topic, topic_table};
+use crate::policy::retention_time::log_keeps_ms;
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::long_names::whole_topic;
 use crate::stats::named::put_tps;
@@ -432,21 +431,6 @@ pub fn system_topics(core: &Core) -> Outcome {
     success_json(&TopicList { topic_list, ..TopicList::default() })
 }
 
-/// Returns whether a topic is a system topic: its name is reserved in every cluster, or the brokers of this cluster
-/// create it.
-pub fn is_system_topic(config: &BrokerConfig, topic: &str) -> bool {
-    let cluster = &config.broker_cluster_name;
-    names::is_system_topic(topic)
-        || [cluster.as_str(), &config.broker_name].contains(&topic)
-        || names::is_reply_topic(topic, cluster)
-        || trace_topic_name(config) == Some(topic)
-}
-
-/// The topic for traces, if this group has one from its first start on.
-pub fn trace_topic_name(config: &BrokerConfig) -> Option<&str> {
-    config.trace_topic_enable.then_some(config.msg_trace_topic_name.as_str())
-}
-
 /// The name of a queue of this broker group.
 pub fn message_queue(
     view: &GroupView,
@@ -456,23 +440,4 @@ pub fn message_queue(
 ) -> MessageQueue {
     let broker_name = config.broker_name.clone();
     MessageQueue { broker_name, queue_id, topic: whole_topic(view, topic).into_owned() }
-}
-
-/// All topics, with the version of their table.
-pub fn topic_table(view: &GroupView) -> TopicConfigSerializeWrapper {
-    let (topics, version) = view.topics();
-    let named = topics.into_iter().map(|topic| {
-        let topic_name = whole_topic(view, &topic.name).into_owned();
-        (topic_name.clone(), TopicConfig { topic_name, ..(*topic.config).clone() })
-    });
-    // Read the mappings after the topics, so that the topic table's version is never newer than a mapping.
-    let routed = view.all_rules().into_iter().filter_map(|(topic, rules)| {
-        Some((topic.to_string(), json!(rules.mapping.as_ref()?.for_route())))
-    });
-    TopicConfigSerializeWrapper {
-        data_version: version,
-        topic_queue_mapping_info_map: routed.collect(),
-        topic_config_table: named.collect(),
-        ..TopicConfigSerializeWrapper::default()
-    }
 }

@@ -9,9 +9,9 @@ use raftmq_protocol::fastjson::JsonBody;
 
 use crate::clients::filter::Filter;
 use crate::clients::manager::SubscriptionLookup;
-use crate::consume::offsets::check_queue;
 use crate::core::Core;
 use crate::member::disk::LogDisk;
+use crate::member::topics::check_queue;
 use crate::request::answer::{Failure, Outcome, success, success_with};
 
 /// Maximum number of queue index entries in one response.

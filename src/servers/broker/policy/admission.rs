@@ -7,9 +7,10 @@ use raftmq_state_machine::NewMessage;
 
 use super::permissions::check_writable;
 use super::restored::check_restore_fence;
+use super::retirement::check_not_retired;
 use super::topic_rules;
 use crate::core::Core;
-use crate::operate::retirement::check_not_retired;
+use crate::member::propose::WritePermit;
 use crate::request::answer::Failure;
 
 /// Where the records of a write come from.
@@ -108,15 +109,6 @@ impl Rule {
     }
 }
 
-/// Proof that a write has passed admission control.
-#[derive(Debug, Clone, Copy)]
-pub struct WritePermit(());
-
-impl WritePermit {
-    /// A permit for messages admitted earlier: a gateway's batch, or messages rewritten to survive retention.
-    pub const ACCEPTED: WritePermit = WritePermit(());
-}
-
 impl Core {
     /// Checks a write against all rules. It has a `send` if a client names a topic that exists.
     pub fn admit(&self, origin: Origin, send: Option<Sent<'_>>) -> Result<WritePermit, Failure> {
@@ -135,6 +127,6 @@ impl Core {
         }
         #[cfg(madsim)]
         crate::policy::observe::admitted(origin);
-        Ok(WritePermit(()))
+        Ok(WritePermit::ACCEPTED)
     }
 }

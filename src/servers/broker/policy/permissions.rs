@@ -15,10 +15,11 @@ use raftmq_protocol::topic::TopicConfig;
 use raftmq_protocol::topic::permission::{READ_WRITE, WRITE, is_writable};
 use raftmq_state_machine::state::{StoredSetting, StoredSettings, level};
 
+use super::retirement;
+use super::settings::store_settings;
 use crate::core::Core;
-use crate::duties::role::feature_level;
-use crate::operate::retirement;
-use crate::operate::topic::is_system_topic;
+use crate::member::feature_level;
+use crate::member::topics::is_system_topic;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// How long a stock client may use a route after it has changed: its period, and the timeout of its query.
@@ -146,7 +147,7 @@ pub async fn drain(core: &Core, command: &RemotingCommand) -> Outcome {
                 "{DRAINS_MAX} topics are draining; wait for them"
             )));
         }
-        core.store_settings([setting(DRAINS, serde_json::json!(drains))].into()).await?;
+        store_settings(core, [setting(DRAINS, serde_json::json!(drains))].into()).await?;
     }
     Ok(success().with_ext(
         "waitMs",

@@ -4,24 +4,18 @@
 //! committed offsets. Others, such as broadcast consumers, can be detected only while they request an offset that does
 //! not exist. A temporary write fence therefore blocks new messages and delayed deliveries.
 
-use raft_log::{History, Position};
+use raft_log::Position;
 use raftmq_config::BrokerConfig;
 use raftmq_config::group::KEPT_FROM_MS;
 use raftmq_replication::ReplicaHandle;
 use raftmq_state_machine::state::{Command, Kind, MarkRestored, level};
 use raftmq_state_machine::{GroupView, Write};
 
-use crate::core::Core;
+use crate::core::{Core, is_rehearsal};
 use crate::request::answer::Failure;
 
 /// How long after a restore an offset past a queue's end is assumed to predate the restore.
 const STALE_OFFSET_WINDOW_MS: i64 = 86_400_000;
-
-/// Returns whether the group comes from `--rehearse`. It only reads the archive, which is the real group's.
-pub fn is_rehearsal(replica: &ReplicaHandle<Write>) -> bool {
-    mistake!(RehearsalWrites => return false);
-    replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
-}
 
 /// Returns whether this member may change the archive now.
 pub fn writes_archive(core: &Core) -> bool {

@@ -7,17 +7,9 @@ use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::NewMessage;
 
 use super::admission::{Origin, Sent};
+use super::kept_topics::KeptTopics;
 use crate::core::Core;
-use crate::duties::retention::kept_topics::KeptTopics;
 use crate::request::answer::Failure;
-
-/// The logical queue of a send that [`crate::static_topics`] has translated to a physical queue.
-#[derive(Debug, Clone, Copy)]
-pub struct LogicalQueue {
-    pub queue_id: i32,
-    /// The logical offset of the physical offset 0; negative in the middle of a move.
-    pub logic_offset: i64,
-}
 
 /// The physical queue for a send. A client that does not know logical queues may name one that has moved away, and
 /// gets another.

@@ -18,8 +18,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::send;
 use crate::core::Core;
 use crate::member::forward::{self, FORWARD_TIMEOUT, POLL_PERIOD, is_forwarded, no_leader};
+use crate::member::logical_queues::check_translated;
 use crate::request::answer::{refuse, respond};
-use crate::static_topics;
 
 /// The sends that wait for a leader.
 #[derive(Default)]
@@ -124,7 +124,7 @@ pub async fn run(core: Arc<Core>) {
 }
 
 fn store_here(core: &Arc<Core>, Pending { request, principal, began, .. }: Pending) {
-    match static_topics::check_translated(&core.view, &request.command) {
+    match check_translated(&core.view, &request.command) {
         Ok(()) => send::store_late(core, request, principal, began),
         Err(failure) => refuse(request.responder, &failure),
     }

@@ -8,7 +8,8 @@ use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH};
 use raftmq_state_machine::{GroupView, NewMessage};
 
 use crate::core::Core;
-use crate::gateways::{self, Gateways};
+use crate::other_groups::OtherGroups;
+use crate::other_groups::gateway_discovery::has_gateway_port;
 use crate::request::answer::Failure;
 
 /// Checks those of the messages sent to `topic` that carry an MQTT topic.
@@ -27,7 +28,7 @@ pub fn check(
         // Apache's MQTT proxy names light queues and reads them from every broker group, so any group may store its
         // messages.
         if properties::get(&message.properties, INNER_MULTI_DISPATCH).is_none() {
-            check_served_here(&core.view, &core.config, &core.gateways)?;
+            check_served_here(&core.view, &core.config, &core.other_groups)?;
         }
     }
     Ok(())
@@ -37,12 +38,12 @@ pub fn check(
 fn check_served_here(
     view: &GroupView,
     config: &BrokerConfig,
-    gateways: &Gateways,
+    other_groups: &OtherGroups,
 ) -> Result<(), Failure> {
-    let Some(other) = gateways.other_group.lock().clone() else { return Ok(()) };
+    let Some(other) = other_groups.gateway_group.lock().clone() else { return Ok(()) };
     let has_routes =
         |gateway| view.with_state(|state| state.rows(gateway).below(ROUTE_ROWS).next().is_some());
-    if gateways::has_port(config) || Gateway::ALL.into_iter().any(has_routes) {
+    if has_gateway_port(config) || Gateway::ALL.into_iter().any(has_routes) {
         return Ok(());
     }
     let remark = format!(

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use raft_log::Position;
+use raftmq_protocol::code::response;
 use raftmq_protocol::properties::UNIQ_KEY;
 use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::{GroupView, KeyQuery};
@@ -47,4 +48,14 @@ pub fn find(
     }
     found.retain(|stored| RecordView::parse(stored).is_ok_and(is_carried));
     Ok(found.pop().filter(|_| found.is_empty()))
+}
+
+/// The record of the message that begins at an offset of the log.
+pub fn stored_at(view: &GroupView, offset: i64) -> Result<Bytes, Failure> {
+    let position = u64::try_from(offset).ok().map(Position);
+    let found = position.map(|position| view.read_message_at(position)).transpose()?;
+    found.flatten().ok_or_else(|| {
+        let remark = format!("can not find message by the offset: {offset}");
+        Failure::new(response::SYSTEM_ERROR, remark)
+    })
 }

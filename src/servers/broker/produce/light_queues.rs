@@ -9,7 +9,7 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{LightQueues, State, level};
 
 use crate::core::Core;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
 use crate::request::answer::Failure;
 
 /// Routes a message to its lite topic's light queue, and validates the light queues that it names. Like RocketMQ, a

@@ -15,11 +15,11 @@ use raftmq_state_machine::{GroupView, Guard, NewMessage, Records, TopicRef, Writ
 use smallvec::SmallVec;
 
 use super::light_queues;
-use super::send::check_body;
-use crate::consume::offsets::check_queue;
 use crate::core::Core;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
+use crate::member::topics::check_queue;
 use crate::policy::admission::{Origin, Sent};
+use crate::policy::message_size::check_body;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// Maximum source offset. A queue that starts there still cannot overflow its offsets.

@@ -4,7 +4,7 @@ pub mod delayed;
 pub mod ended_transaction;
 pub mod forwarding;
 mod gateway_messages;
-mod held_message;
+pub mod held_message;
 pub mod light_queues;
 pub(crate) mod mirrored;
 mod outputs;
@@ -17,11 +17,9 @@ pub mod timers;
 pub mod transactions;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
 use raftmq_protocol::message_id::UniqueIdGenerator;
-use tokio::time::Instant;
 
 use crate::member::pacing::ClientWrites;
 
@@ -36,8 +34,6 @@ pub struct Producing {
     queue_turn: AtomicU32,
     /// Serializes updates of timer progress, so that delivery and retention do not conflict.
     pub timers_turn: tokio::sync::Mutex<()>,
-    /// The brokers to which clients that wait for a reply may be connected, if not to this one.
-    pub other_groups: OtherGroups,
     /// The load by which the leader paces its own deliveries.
     pub client_writes: ClientWrites,
 }
@@ -51,12 +47,8 @@ impl Producing {
             unique_ids: UniqueIdGenerator::new(address.ip(), process, port),
             queue_turn: AtomicU32::new(0),
             timers_turn: tokio::sync::Mutex::new(()),
-            other_groups: OtherGroups::default(),
+
             client_writes: ClientWrites::default(),
         }
     }
 }
-
-/// The brokers of the cluster's other groups, from the last lookup at a name server.
-#[derive(Default)]
-pub struct OtherGroups(tokio::sync::Mutex<Option<(Instant, Arc<[String]>)>>);

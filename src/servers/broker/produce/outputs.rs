@@ -29,7 +29,7 @@ use raftmq_state_machine::{GroupView, Input, KeyQuery, NewMessage, deduplicates}
 
 use super::held_message::{self, SAME_ID_MAX};
 use crate::core::Core;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
 use crate::request::answer::Failure;
 use crate::request::long_names::whole_topic;
 

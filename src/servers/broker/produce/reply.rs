@@ -7,32 +7,24 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use raftmq_access::Caller;
-use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::{PushReplyHeader, SendHeader};
-use raftmq_net::remoting::{Connection, RemotingClient, RemotingCommand, Request};
-use raftmq_protocol::code::{request, response};
-use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_net::remoting::{Connection, RemotingCommand, Request};
+use raftmq_protocol::code::response;
 use raftmq_protocol::properties::{self, PUSH_REPLY_TIME, REPLY_TO_CLIENT};
-use raftmq_protocol::route::ClusterInfo;
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Duration, timeout};
 
-use super::OtherGroups;
 use crate::clients::Clients;
 use crate::core::Core;
 use crate::member::forward::{self, is_forwarded};
-use crate::member::registrar::Registrar;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// Timeout for the requesting client to take a reply. The replying client gives up after three seconds.
 const REQUESTER_LIMIT: Duration = Duration::from_secs(2);
 /// Timeout for all other brokers together.
 const ELSEWHERE_LIMIT: Duration = Duration::from_millis(2_500);
-/// After this time the brokers of other groups are looked up again.
-const LOOK_UP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Records the connection of a client that sent a message and waits for a reply. The client's heartbeat may come later.
 pub fn note_requester(
@@ -127,7 +119,7 @@ async fn taken_elsewhere(core: &Core, command: &RemotingCommand, born_host: Sock
     let forwarded = forward::marked(command, born_host);
     let asks = async {
         let mut brokers: BTreeSet<String> = core.members_elsewhere().into_iter().collect();
-        brokers.extend(core.producing.other_groups.addresses(core).await.iter().cloned());
+        brokers.extend(core.other_groups.brokers.addresses(core).await.iter().cloned());
         let ask = |broker: String| {
             let forwarded = forwarded.clone();
             async move { core.client.invoke(&broker, forwarded, ELSEWHERE_LIMIT).await }
@@ -141,40 +133,4 @@ async fn taken_elsewhere(core: &Core, command: &RemotingCommand, born_host: Sock
         false
     };
     timeout(ELSEWHERE_LIMIT, asks).await.unwrap_or(false)
-}
-
-impl OtherGroups {
-    /// Returns the addresses of the other groups' brokers, cached briefly.
-    pub async fn addresses(&self, core: &Core) -> Arc<[String]> {
-        let mut known = self.0.lock().await;
-        if let Some((looked_up, addresses)) = &*known
-            && looked_up.elapsed() < LOOK_UP_AGAIN_AFTER
-        {
-            return addresses.clone();
-        }
-        let addresses: Arc<[String]> =
-            look_up(&core.config, &core.client, &core.registrar).await.into();
-        *known = Some((Instant::now(), addresses.clone()));
-        addresses
-    }
-}
-
-async fn look_up(
-    config: &BrokerConfig,
-    client: &RemotingClient,
-    registrar: &Registrar,
-) -> Vec<String> {
-    let own = (&config.broker_cluster_name, &config.broker_name);
-    for name_server in &registrar.addresses() {
-        let ask = RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO)
-            .with_ext(raftmq_protocol::alias::WITHOUT, true);
-        let Ok(answer) = client.invoke(name_server, ask, ELSEWHERE_LIMIT).await else {
-            continue;
-        };
-        let Ok(info) = ClusterInfo::decode(&answer.body) else { continue };
-        let others = info.broker_addr_table.into_values();
-        let others = others.filter(|group| group.cluster == *own.0 && group.broker_name != *own.1);
-        return others.flat_map(|group| group.broker_addrs.into_values()).collect();
-    }
-    Vec::new()
 }

@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use raftmq_access::Principal;
-use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::SendHeader;
 use raftmq_net::remoting::{ExtFields, ExtValue, ExtWriter, RemotingCommand, Request};
 use raftmq_protocol::code::response;
@@ -22,7 +21,6 @@ use raftmq_protocol::properties::{self, ORIGIN_GROUP, POP_CK, PROPERTIES_BYTES_M
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_protocol::{batch, exactly_once};
 use raftmq_replication::machine::Refusal;
-use raftmq_state_machine::state::level;
 use raftmq_state_machine::{
     DedupKeys, GroupView, Guard, MessageKey, NewMessage, Records, Stored, Write, WriteError,
     WriteOutcome, Written, deduplicates,
@@ -31,28 +29,27 @@ use smallvec::{SmallVec, smallvec};
 use tokio::time::Instant;
 
 use super::delayed::{self, TopicQueue};
+use super::timers::{self, refuse_before_rewind};
 use super::{
     Producing, forwarding, gateway_messages, light_queues, outputs, priority, recall, reply,
-    timers, transactions,
+    transactions,
 };
 use crate::access::auth::{self, Admitted};
-use crate::consume::offsets::check_queue;
 use crate::consume::retry_owner;
 use crate::core::Core;
-use crate::duties::delivery::time_rewind;
-use crate::duties::role::feature_level;
 use crate::member::forward::{self, hand_over};
+use crate::member::logical_queues::{LogicalQueue, logical_queue};
+use crate::member::propose::WritePermit;
 use crate::member::repair_wait;
-use crate::policy::admission::{Origin, Sent, WritePermit};
-use crate::policy::topic_rules::{self, LogicalQueue};
+use crate::member::topics::check_queue;
+use crate::policy::admission::{Origin, Sent};
+use crate::policy::message_size::check_body;
+use crate::policy::topic_rules;
 use crate::request::answer::{Failure, Outcome, refuse, success};
 use crate::request::long_names::group_of_topic;
-use crate::static_topics;
 
 /// Maximum number of messages in one batch.
 const BATCH_MESSAGES_MAX: usize = 65_536;
-/// From this size on, a body needs an entry that earlier versions do not accept.
-const LARGE_BYTES: usize = 16 << 20;
 /// Space reserved for the unique key and region properties.
 const ADDED_BYTES: usize = 80;
 /// Size of the region property with its two separators.
@@ -81,8 +78,7 @@ impl<'a> SendRequest<'a> {
     ) -> Result<SendRequest<'a>, Failure> {
         let header = SendHeader::decode(command.code, &command.ext_fields)?;
         let born_host = forward::born_host(command, peer);
-        let logical =
-            core.view.has_rules().then(|| static_topics::logical_queue(command)).flatten();
+        let logical = core.view.has_rules().then(|| logical_queue(command)).flatten();
         Ok(SendRequest {
             header,
             body: &command.body,
@@ -535,7 +531,7 @@ fn single_message(
     if features.timed && features.delay_level == 0 && !dead_letter {
         features.due_ms =
             timers::waits_until(&core.view, &core.config, given, core.replica.wall_clock_ms())?;
-        features.due_ms.map_or(Ok(()), |due_ms| time_rewind::admit_timer(core, due_ms))?;
+        features.due_ms.map_or(Ok(()), |due_ms| refuse_before_rewind(core, due_ms))?;
     }
     let mut properties = completed(&core.producing, given, &features);
     if features.request {
@@ -597,20 +593,6 @@ fn batch_messages(core: &Core, sending: &SendRequest<'_>) -> Result<(Messages, F
     };
     let messages = elements.into_iter().map(message).collect::<Result<_, _>>()?;
     Ok((messages, of_any))
-}
-
-pub fn check_body(view: &GroupView, config: &BrokerConfig, bytes: usize) -> Result<(), Failure> {
-    let bytes_max = config.max_message_size;
-    if bytes > bytes_max {
-        let remark =
-            format!("the message body of {bytes} bytes exceeds maxMessageSize {bytes_max}");
-        return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
-    }
-    if bytes >= LARGE_BYTES {
-        let what = "a message of 16 MiB or more";
-        feature_level::require(view.level(), level::LARGE_MESSAGES, what)?;
-    }
-    Ok(())
 }
 
 fn check_properties(properties: &[u8]) -> Result<(), Failure> {

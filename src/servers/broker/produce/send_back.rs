@@ -30,7 +30,8 @@ use super::delayed::{self, TopicQueue};
 use super::held_message;
 use crate::consume::retry_owner;
 use crate::core::Core;
-use crate::policy::admission::{Origin, Sent, WritePermit};
+use crate::member::propose::WritePermit;
+use crate::policy::admission::{Origin, Sent};
 use crate::request::answer::Failure;
 
 /// The delay level before the first repeated attempt. Each later attempt has the next level.

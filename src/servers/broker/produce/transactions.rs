@@ -30,13 +30,14 @@ use raftmq_state_machine::{
 use tokio::time::{Duration, sleep};
 
 use super::delayed::{self, TopicQueue};
+use super::held_message;
 use super::send::dedup_keys;
-use super::timers;
+use super::timers::{self, refuse_before_rewind};
 use crate::core::Core;
-use crate::duties::delivery::{due, time_rewind};
-use crate::duties::role::feature_level;
-use crate::operate::message;
-use crate::policy::admission::{Origin, WritePermit};
+use crate::member::feature_level;
+use crate::member::propose::WritePermit;
+use crate::member::topics::remaining_queue;
+use crate::policy::admission::Origin;
 use crate::request::answer::Failure;
 use crate::request::long_names::whole_topic;
 
@@ -190,7 +191,7 @@ pub async fn resume(
 ) -> Result<(), Failure> {
     let id = OffsetMessageId::decode(&header.msg_id)
         .map_err(|error| Failure::invalid(error.to_string()))?;
-    let stored = message::stored_at(&core.view, id.offset)?;
+    let stored = held_message::stored_at(&core.view, id.offset)?;
     let record = RecordView::parse(&stored).map_err(|_| unreadable(id.offset))?;
     if record.topic != TRANSACTION_GIVEN_UP_TOPIC || !record.body_is_intact() {
         let remark = format!("message {id} is not one of {TRANSACTION_GIVEN_UP_TOPIC}");
@@ -306,7 +307,7 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write,
         );
         return Err(Failure::new(response::TOPIC_NOT_EXIST, remark));
     }
-    let (topic, queue_id) = (known.name.clone(), due::remaining_queue(&known.config, queue_id));
+    let (topic, queue_id) = (known.name.clone(), remaining_queue(&known.config, queue_id));
     let mut message = NewMessage {
         sys_flag: record.sys_flag & !sysflag::TRANSACTION_ROLLBACK | sysflag::TRANSACTION_COMMIT,
         prepared_transaction_offset: first_position(record),
@@ -322,7 +323,7 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write,
     } else if let Some(due_ms) =
         timers::due_ms(record.properties, now_ms)?.filter(|at| *at > now_ms)
     {
-        time_rewind::admit_timer(core, due_ms)?;
+        refuse_before_rewind(core, due_ms)?;
         place = timers::park(&core.view, &place, due_ms, &mut message, &mut create_topics);
     }
     // While the commit is in flight, a duplicate of the half message waits for it.

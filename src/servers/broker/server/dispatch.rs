@@ -25,7 +25,7 @@ use crate::access::{audit, current_accounts};
 use crate::core::Core;
 use crate::duties::{consistency, delivery, role};
 use crate::member::audit_record::{self, Operator};
-use crate::member::forward::lead_or_forward;
+use crate::member::forward::{is_long_polling_pop, lead_or_forward};
 use crate::member::{follower_read, repair_wait};
 use crate::operate::{self, aliases};
 use crate::policy::permissions;
@@ -143,7 +143,7 @@ fn spawn(core: &Arc<Core>, request: Request, duty: HandledBy, task: Task, princi
         // if the leader changes.
         command = command.with_answer();
     }
-    if consume::pop::waiting::may_wait(command.code) {
+    if is_long_polling_pop(command.code) {
         // The request may be held for long, so it must not keep the connection's read buffer.
         command = command.detached();
     }
@@ -289,7 +289,7 @@ async fn call_handler(
             topic::update_all(core, body(command)?, principal).await
         }
         Task::UPDATE_AND_CREATE_STATIC_TOPIC => {
-            static_topics::update(core, header(command)?, body(command)?, principal).await
+            operate::static_topic::update(core, header(command)?, body(command)?, principal).await
         }
         Task::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
         Task::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
@@ -328,7 +328,9 @@ async fn call_handler(
             operate::client::consume_directly(core, command, principal).await
         }
         Task::UNREGISTER_CLIENT => {
-            clients::heartbeat::unregister(core, &header(command)?, connection)
+            let departure = clients::heartbeat::unregister(core, &header(command)?, connection)?;
+            queue_locks::left(core, departure.into_iter().collect(), false);
+            Ok(success())
         }
         Task::CHECK_CLIENT_CONFIG => clients::filter::check_client(&core.config, &body(command)?),
         Task::GET_CONSUMER_LIST_BY_GROUP => {
@@ -357,7 +359,7 @@ async fn call_handler(
         Task::GET_HELD_CONNECTIONS => Ok(core.address.answer_follower(command)),
         Task::RAFT_STATUS => broker::raft_status(core),
         Task::COMPARE_STATE => consistency::comparison::answer(core, command).await,
-        Task::RAISE_FEATURE_LEVEL => role::feature_level::raise_on_request(core).await,
+        Task::RAISE_FEATURE_LEVEL => role::level_raise::raise_on_request(core).await,
         Task::CHANGE_MEMBERS | Task::ADD_STANDBYS | Task::SWITCH_SITE => {
             role::members::change_on_request(core, command).await
         }

@@ -3,7 +3,7 @@
 //! Invariant: nothing here starts an election, and an ordinary election sheds no clients.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use raft_log::LogIndex;
 use raftmq_grpc::FrontEnd;
@@ -12,6 +12,7 @@ use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use crate::clients::drain;
+use crate::clients::shedding::{LeaderContact, sheds_clients};
 use crate::core::Core;
 use crate::duties::registration::name_server_list;
 
@@ -24,27 +25,6 @@ const CUT_OFF_AFTER_ELECTIONS: u32 = 3;
 const CUT_OFF_AFTER_MIN: Duration = Duration::from_secs(3);
 /// Delay before an unready member closes its client connections itself, because some load balancers leave them open.
 const BALANCER_NOTICES_WITHIN: Duration = Duration::from_secs(2);
-
-/// Tracks whether this member is in contact with a leader, and so can serve clients.
-#[derive(Default)]
-pub struct Failover {
-    is_cut_off: AtomicBool,
-    /// A leader is known, or was known until an election began a moment ago.
-    expects_leader: AtomicBool,
-}
-
-/// Returns whether clients should go to another member.
-pub fn sheds_clients(core: &Core) -> bool {
-    core.failover.is_cut_off.load(Ordering::Relaxed)
-        || core.drain.has_begun() && core.group_address().is_some()
-}
-
-/// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
-/// here for the end of an election.
-#[cfg(not(madsim))]
-pub fn stays_ready_during_election(core: &Core) -> bool {
-    core.group_address().is_some() && core.failover.expects_leader.load(Ordering::Relaxed)
-}
 
 /// The client address of the leader, which may be this member.
 fn leader_address(core: &Core) -> Option<String> {
@@ -86,7 +66,7 @@ pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
         if known.is_some() || !is_member {
             led_at = Instant::now();
         }
-        let Failover { is_cut_off, expects_leader } = &core.failover;
+        let LeaderContact { is_cut_off, expects_leader } = &core.leader_contact;
         is_cut_off.store(led_at.elapsed() >= cut_off_after, Ordering::Relaxed);
         let was_led = last_leader.is_some() && led_at.elapsed() < election_timeout / 2;
         expects_leader.store(was_led, Ordering::Relaxed);
@@ -131,7 +111,7 @@ fn shed(core: &Core, since: Option<Instant>) -> Instant {
 /// Closes the gRPC port to clients while this member is partitioned, unless the front end still serves another group. A
 /// gRPC client moves to its next endpoint only when it gets no connection.
 pub async fn shed_grpc_clients(core: Arc<Core>, front_end: Arc<FrontEnd>) {
-    let is_cut_off = || core.failover.is_cut_off.load(Ordering::Relaxed);
+    let is_cut_off = || core.leader_contact.is_cut_off.load(Ordering::Relaxed);
     let back = async || {
         while is_cut_off() {
             sleep(POLL_PERIOD).await;

@@ -2,10 +2,12 @@
 
 mod disk_reserve;
 mod dispatch;
-pub mod failover;
+mod effects;
+mod failover;
 pub mod keep;
 mod open;
-pub mod role_change;
+mod periodic;
+mod role_change;
 mod secured;
 pub mod start;
 mod stop;
@@ -37,6 +39,7 @@ use tokio::task::JoinHandle;
 
 use crate::core::Core;
 use crate::duties::consistency::agreement::Distrust;
+
 #[cfg(not(madsim))]
 use crate::stats::exporter::Exporter;
 

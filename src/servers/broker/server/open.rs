@@ -16,7 +16,7 @@ use raftmq_state_machine::host::Host;
 use raftmq_state_machine::{DedupLimits, Group, GroupOptions, StorageOptions};
 
 use super::disk_reserve;
-use super::role_change::Effects;
+use super::effects::Effects;
 use crate::duties::consistency::agreement::Distrust;
 use crate::duties::storage::{Storage, check_key};
 use crate::error::BrokerError;

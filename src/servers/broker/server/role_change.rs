@@ -1,121 +1,24 @@
-//! Periodic tasks of a broker, and its reactions to a change of role.
+//! Reacts to changes of this member's role.
 //!
-//! A role change releases long-polling clients, drops buffered offset commits, and notifies the name servers.
+//! A role change releases long-polling clients, drops buffered offset commits, notifies the name servers, and starts the
+//! leader's tasks.
 
-use std::ops::Deref;
 use std::sync::Arc;
 
-use raftmq_base::metrics::history::SAMPLE_PERIOD;
-use raftmq_protocol::light_queue;
 use raftmq_replication::machine::{Refusal, name_of};
-use raftmq_state_machine::state::{
-    Command, DefaultTopics, default_groups, default_topics, trace_topic,
-};
-use raftmq_state_machine::{Arrival, EffectsSink};
-use tokio::time::{Duration, Instant, interval, sleep};
+use tokio::time::{Duration, sleep};
 
-use crate::consume::long_polling::LongPolling;
-use crate::consume::parked_pull::Pull;
-use crate::consume::pop::lite::subscriptions::LiteSubscriptions;
-use crate::consume::pop::waiting::WaitingPops;
-use crate::consume::stuck;
 use crate::core::Core;
+use crate::duties::config_adoption;
 use crate::duties::delivery::{revival, schedule, timers, transactions};
 use crate::duties::retention::kept_topics;
-use crate::duties::role::feature_level;
-use crate::gateways::{self, Gateways};
-use crate::member::registrar::Registrar;
-use crate::member::settings;
-use crate::operate::topic::trace_topic_name;
-use crate::policy::restored::{check_restore_fence, entry_to_resume};
-use crate::stats::sample::sample_timeline;
+use crate::duties::role::level_raise;
+use crate::gateways;
+use crate::policy::defaults::create_defaults;
+use crate::policy::restored::check_restore_fence;
 
-/// Interval between expiry sweeps. A parked pull may overrun its deadline by this much.
-const SWEEP_PERIOD: Duration = Duration::from_millis(50);
-/// Backoff before the default topics are proposed again.
-const BOOTSTRAP_RETRY: Duration = Duration::from_millis(100);
-
-/// Wakes the tasks that wait for effects of applied entries.
-#[derive(Clone)]
-pub struct Effects {
-    /// The waiting pulls.
-    pub long_polling: Arc<LongPolling<Pull>>,
-    pub waiting_pops: Arc<WaitingPops>,
-    /// The clients that wait for messages of lite topics.
-    pub lite: Arc<LiteSubscriptions>,
-    /// The gateways for MQTT and AMQP.
-    pub gateways: Arc<Gateways>,
-    /// Registers the topics with the name servers.
-    pub registrar: Arc<Registrar>,
-}
-
-impl EffectsSink for Effects {
-    fn messages_arrived(&self, arrivals: &[Arrival]) {
-        for arrival in arrivals {
-            self.long_polling.arrived(&arrival.topic, arrival.queue_id, arrival.max_offset);
-            self.waiting_pops.arrived(&arrival.topic, arrival.queue_id);
-            self.lite.arrived(&arrival.topic);
-        }
-        self.gateways.arrived(arrivals);
-    }
-
-    fn topics_changed(&self, topics: &[Arc<str>]) {
-        self.registrar.topics_changed(topics);
-    }
-
-    fn state_replaced(&self) {
-        self.registrar.changed();
-        self.long_polling.release_all();
-        self.waiting_pops.release_all();
-        self.lite.release_all();
-    }
-}
-
-/// Periodically times out parked pulls, expires clients, and samples the counters.
-pub async fn sweep(core: Arc<Core>) {
-    let mut sweeps = interval(SWEEP_PERIOD);
-    let mut sampled_at = Instant::now();
-    loop {
-        sweeps.tick().await;
-        let now = Instant::now();
-        core.consuming.long_polling.expire(now);
-        if now.duration_since(sampled_at) >= SAMPLE_PERIOD {
-            sampled_at = now;
-            core.clients.manager.expire(now);
-            core.clients.front_ends.expire(now);
-            core.consuming.popping.lite.expire(now);
-            stuck::look(&core);
-            sample(&core);
-        }
-    }
-}
-
-/// Marks all indexes for re-verification on next use, once per log scrub interval. No client would notice if a corrupt
-/// index hid messages from key queries.
-pub async fn doubt_indexes(core: Arc<Core>) {
-    if core.config.log_scrub_bytes_per_second == 0 {
-        return;
-    }
-    loop {
-        sleep(Duration::from_millis(core.config.log_scrub_interval_ms)).await;
-        core.view.doubt_indexes();
-    }
-}
-
-/// Takes the samples for rates, and removes counters of deleted topics and groups.
-fn sample(core: &Core) {
-    let (traffic, now_ms) = (core.view.traffic(), raftmq_base::clock::now_ms());
-    core.stats.sample(now_ms);
-    traffic.sample(now_ms);
-    sample_timeline(core, now_ms);
-    let totals = (traffic.put.totals().messages, traffic.get.totals().messages);
-    core.stats.observe_day(now_ms, totals);
-    traffic.retain_groups(|counted| {
-        let is_topic =
-            &*counted.topic == light_queue::PREFIX || core.view.topic(&counted.topic).is_some();
-        core.view.group(&counted.group).is_some() && is_topic
-    });
-}
+/// The interval at which a leader checks whether the write fence after a restore has ended.
+const FENCE_POLL_PERIOD: Duration = Duration::from_millis(100);
 
 /// The part of the status that [`follow_role`] reacts to.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -172,9 +75,9 @@ pub async fn follow_role(core: Arc<Core>) {
             if change.began_serving {
                 // Only a leader can tell a consumer that its offset is beyond the end, before the queue grows past it.
                 core.consuming.long_polling.release_all();
-                tokio::spawn(feature_level::begin(core.clone(), term));
-                tokio::spawn(bootstrap(core.clone(), term));
-                tokio::spawn(settings::adopt_files(core.clone(), term));
+                tokio::spawn(level_raise::begin(core.clone(), term));
+                tokio::spawn(create_defaults(core.clone(), term));
+                tokio::spawn(config_adoption::adopt_files(core.clone(), term));
                 tokio::spawn(kept_topics::follow_keys(core.clone(), term));
                 tokio::spawn(after_restore_fence(core.clone(), term, kept_topics::expire));
                 tokio::spawn(after_restore_fence(core.clone(), term, schedule::deliver));
@@ -209,40 +112,9 @@ async fn after_restore_fence<F: Future<Output = ()>>(
     while check_restore_fence(&core.view, &core.config, &core.replica).is_err()
         && core.leads_in(term)
     {
-        sleep(BOOTSTRAP_RETRY).await;
+        sleep(FENCE_POLL_PERIOD).await;
     }
     duty(core, term).await;
-}
-
-/// Creates the topics and groups that every broker group has. Ends when this member no longer leads.
-pub async fn bootstrap(core: impl Deref<Target = Core>, term: raft_log::Term) {
-    loop {
-        let mut topics = default_topics(&DefaultTopics {
-            cluster_name: &core.config.broker_cluster_name,
-            broker_name: &core.config.broker_name,
-            auto_create_topic_enable: core.settings().auto_create_topic_enable,
-            default_topic_queue_nums: core.config.default_topic_queue_nums,
-        });
-        topics.extend(trace_topic_name(&core.config).map(trace_topic));
-        let missing = topics.iter().filter(|topic| core.view.topic(&topic.topic_name).is_none());
-        let mut commands: Vec<Command> = missing.map(Command::create_topic_if_absent).collect();
-        let groups = default_groups();
-        let missing = groups.iter().filter(|group| core.view.group(&group.group_name).is_none());
-        commands.extend(missing.map(Command::create_group_if_absent));
-        commands.extend(entry_to_resume(&core.view));
-        // All commands are proposed together, so that they share one entry.
-        let proposed: Vec<_> = commands.into_iter().map(|command| core.propose(command)).collect();
-        let outcomes = futures_util::future::join_all(proposed).await;
-        let failed = outcomes.into_iter().any(|outcome| outcome.is_err());
-        let leads_on = {
-            let status = core.status.borrow();
-            status.serving && status.term == term
-        };
-        if !failed || !leads_on {
-            return;
-        }
-        sleep(BOOTSTRAP_RETRY).await;
-    }
 }
 
 #[cfg(test)]

@@ -25,13 +25,13 @@ use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 
 use super::dispatch::Dispatcher;
-use super::failover::{self, Failover};
-use super::role_change::{self, Effects};
+use super::effects::Effects;
 use super::secured::Secured;
-use super::{Broker, disk_reserve, open};
+use super::{Broker, disk_reserve, failover, open, periodic, role_change};
 use crate::access::auth::{self, AccessControl};
 use crate::access::current_accounts;
 use crate::clients::drain::Drain;
+use crate::clients::shedding::LeaderContact;
 use crate::clients::{Clients, notify};
 use crate::consume::long_polling::LongPolling;
 use crate::consume::pop::lite::subscriptions::LiteSubscriptions;
@@ -40,9 +40,9 @@ use crate::consume::{Consuming, flush, pull};
 use crate::core::{Core, Identity};
 use crate::duties::consistency::agreement::{Agreement, Distrust};
 use crate::duties::consistency::comparison;
-use crate::duties::registration::{history, name_servers};
-use crate::duties::retention::kept_topics::KeptTopics;
-use crate::duties::role::{feature_level, preferred_leader};
+use crate::duties::registration::{aliases, history, name_servers};
+use crate::duties::retention::kept_topics::Rewrites;
+use crate::duties::role::{level_raise, preferred_leader};
 use crate::duties::{retention, storage};
 use crate::error::BrokerError;
 use crate::gateways;
@@ -52,10 +52,10 @@ use crate::member::disk::LogDisk;
 use crate::member::progress::Progress;
 use crate::member::registrar::Registrar;
 use crate::member::settings::LiveSettings;
-use crate::operate::aliases;
+use crate::other_groups::OtherGroups;
+use crate::policy::kept_topics::KeptTopics;
 use crate::produce::{Producing, forwarding};
 use crate::request::answer::{Failure, refuse};
-use crate::static_topics::GroupAddresses;
 
 #[cfg(not(madsim))]
 use super::{exit_report, grpc_port, loopback, vip_port};
@@ -199,7 +199,8 @@ pub async fn start<H: Host>(
         producing: Producing::new(address),
         consuming: Consuming::new(&config, host, long_polling, waiting_pops, lite),
         kept_topics: KeptTopics::default(),
-        static_topics: GroupAddresses::default(),
+        rewrites: Rewrites::default(),
+        other_groups: OtherGroups::default(),
         disk: LogDisk::new(host.disk_space()),
         client: RemotingClient::secured(
             ClientOptions { frame_bytes_max: frame_bytes_max(&config), ..ClientOptions::default() },
@@ -210,7 +211,7 @@ pub async fn start<H: Host>(
         storage,
         stats: BrokerStats::new(raftmq_base::clock::now_ms()),
         drain: Drain::default(),
-        failover: Failover::default(),
+        leader_contact: LeaderContact::default(),
         address: GroupAddress::default(),
         progress: Progress::new(config.raft_election_timeout_ms),
         stopping: watch::channel(false).0,
@@ -228,15 +229,15 @@ pub async fn start<H: Host>(
     let mut tasks = Vec::from([
         tokio::spawn(pull::answer_woken(core.clone())),
         tokio::spawn(forwarding::run(core.clone())),
-        tokio::spawn(role_change::sweep(core.clone())),
+        tokio::spawn(periodic::sweep(core.clone())),
         tokio::spawn(notify::notify_consumers(core.clone())),
-        tokio::spawn(role_change::doubt_indexes(core.clone())),
+        tokio::spawn(periodic::doubt_indexes(core.clone())),
         tokio::spawn(flush::flush_commits(core.clone())),
         tokio::spawn(role_change::follow_role(core.clone())),
         tokio::spawn(history::allow(core.clone())),
         tokio::spawn(comparison::keep(core.clone())),
         tokio::spawn(preferred_leader::keep_preferred(core.clone())),
-        tokio::spawn(feature_level::raise_in_time(core.clone())),
+        tokio::spawn(level_raise::raise_in_time(core.clone())),
         tokio::spawn(retention::run(
             core.clone(),
             reader,

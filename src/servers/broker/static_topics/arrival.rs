@@ -14,18 +14,18 @@ use raftmq_protocol::topic::TopicConfig;
 use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::state::EnabledRules;
 
-use super::other_groups;
 use crate::core::Core;
+use crate::other_groups::queue_owners;
 use crate::request::answer::Failure;
 
 /// A group from which a queue moves here.
-pub(super) struct Origin {
+pub struct Origin {
     broker_name: String,
     config: TopicConfig,
 }
 
 /// Fetches the topic's settings from each group from which the new mapping moves a queue to this one.
-pub(super) async fn origins(
+pub async fn origins(
     core: &Core,
     mapping: &Mapping,
     earlier: Option<&Mapping>,
@@ -43,7 +43,7 @@ pub(super) async fn origins(
     for broker_name in broker_names {
         let ask =
             RemotingCommand::request(request::GET_TOPIC_CONFIG).with_ext("topic", &mapping.topic);
-        let answer = other_groups::ask(core, &mapping.topic, &broker_name, ask).await?;
+        let answer = queue_owners::ask(core, &mapping.topic, &broker_name, ask).await?;
         match TopicConfig::decode(&answer.body) {
             Ok(config) if answer.code == response::SUCCESS => {
                 origins.push(Origin { broker_name, config })
@@ -60,7 +60,7 @@ pub(super) async fn origins(
 }
 
 /// Copies the source groups' retention to a topic that is new here, and rejects a move that would break a topic rule.
-pub(super) fn keep_rules(
+pub fn keep_rules(
     origins: &[Origin],
     is_new: bool,
     config: &mut TopicConfig,

@@ -5,34 +5,26 @@
 //!
 //! Invariant: only the leader translates, so no request is served by an old mapping.
 
-mod arrival;
-mod mapping;
+pub mod arrival;
+pub mod mapping;
 mod moved;
-mod other_groups;
 mod reset;
 
 use std::sync::Arc;
 
-use raftmq_net::remoting::{Language, RemotingCommand, Request};
+use raftmq_net::remoting::{RemotingCommand, Request};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::{IS_LOGICAL, Item};
-use raftmq_state_machine::GroupView;
-use raftmq_state_machine::state::TopicRules;
 
 use crate::core::Core;
 use crate::member::forward::{self, no_leader};
-use crate::policy::topic_rules::LogicalQueue;
+use crate::member::logical_queues::{LOGIC_OFFSET, LOGICAL_QUEUE, fields_of, named_queue};
+use crate::other_groups::queue_owners;
 use crate::request::answer::{Failure, Outcome, respond};
 
-pub use self::mapping::{shorten_lists, update};
-pub use self::other_groups::GroupAddresses;
+pub use self::mapping::shorten_lists;
 pub use self::reset::{follows_a_move, reset_former_queues};
 
-/// The first client version that uses logical queues: RocketMQ 5.0.0.
-const LOGICAL_FROM_VERSION: i32 = 413;
-/// Request fields that let the response to a translated send report the logical queue and offset.
-const LOGICAL_QUEUE: &str = "raftLogicalQueue";
-const LOGIC_OFFSET: &str = "raftLogicOffset";
 /// Request field that counts the hops through a logical queue's previous owners.
 const PASSED_ON: &str = "raftPassedOn";
 const PASSED_ON_MAX: i32 = 3;
@@ -43,50 +35,8 @@ pub struct Logical {
     queue_id: i32,
 }
 
-/// The fields with the topic and the queue, of a request that may name a logical queue.
-fn fields_of(code: i32) -> Option<(&'static str, &'static str)> {
-    match code {
-        request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE => Some(("b", "e")),
-        request::SEND_MESSAGE
-        | request::PULL_MESSAGE
-        | request::LITE_PULL_MESSAGE
-        | request::QUERY_CONSUMER_OFFSET
-        | request::UPDATE_CONSUMER_OFFSET
-        | request::SEARCH_OFFSET_BY_TIMESTAMP
-        | request::GET_MAX_OFFSET
-        | request::GET_MIN_OFFSET
-        | request::GET_EARLIEST_MSG_STORETIME => Some(("topic", "queueId")),
-        _ => None,
-    }
-}
-
 fn is_send(code: i32) -> bool {
     matches!(code, request::SEND_MESSAGE | request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE)
-}
-
-/// The rules of the static topic and the logical queue that a request names, if it names one.
-fn named_queue(view: &GroupView, command: &RemotingCommand) -> Option<(Arc<TopicRules>, i32)> {
-    let (topic_field, queue_field) = view.has_rules().then(|| fields_of(command.code)).flatten()?;
-    let fields = &command.ext_fields;
-    let knows_logical =
-        command.language == Language::JAVA && command.version >= LOGICAL_FROM_VERSION;
-    let rules = view.rules(fields.get(topic_field)?)?;
-    let is_logical =
-        rules.mapping.is_some() && knows_logical && fields.get(IS_LOGICAL) != Some("false");
-    let queue_id =
-        fields.get_i32(queue_field).ok().flatten().filter(|id| is_logical && *id >= 0)?;
-    Some((rules, queue_id))
-}
-
-/// Rejects a request that has waited at a member which did not know its static topic when the request arrived. Its
-/// logical queue would be taken for a physical one.
-pub fn check_translated(view: &GroupView, command: &RemotingCommand) -> Result<(), Failure> {
-    match named_queue(view, command) {
-        Some(_) => Err(Failure::unavailable(
-            "this member has only just learned of the static topic; send it again",
-        )),
-        None => Ok(()),
-    }
 }
 
 /// Rewrites a request for a logical queue to address one of this group's physical queues. If rewriting is not enough,
@@ -111,12 +61,6 @@ fn name_item(command: &mut RemotingCommand, logical_id: i32, item: &Item) {
         fields.insert(LOGICAL_QUEUE, logical_id);
         fields.insert(LOGIC_OFFSET, item.logic_offset);
     }
-}
-
-/// The logical queue of a send that was translated.
-pub fn logical_queue(command: &RemotingCommand) -> Option<LogicalQueue> {
-    let queue_id = command.ext_fields.get_i32(LOGICAL_QUEUE).ok()??;
-    Some(LogicalQueue { queue_id, logic_offset: command.ext_fields.get_i64(LOGIC_OFFSET).ok()?? })
 }
 
 /// Spawns a task to serve a request that [`translate`] could not rewrite.
@@ -155,7 +99,7 @@ async fn lead(core: &Core, mut command: RemotingCommand, logical: Logical) -> Ou
             format!("{} does not lead logical queue {queue_id} of {topic}", mapping.broker_name);
         return Err(Failure::new(response::NOT_LEADER_FOR_QUEUE, remark));
     };
-    other_groups::ask(
+    queue_owners::ask(
         core,
         &logical.topic,
         &next.broker_name,

@@ -9,8 +9,9 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::Item;
 
-use super::{Logical, name_item, other_groups};
+use super::{Logical, name_item};
 use crate::core::Core;
+use crate::other_groups::queue_owners;
 use crate::request::answer::{Failure, Outcome, success};
 
 const FLAG_COMMIT_OFFSET: i32 = 1;
@@ -80,7 +81,7 @@ impl Queue<'_> {
 
     async fn ask(&self, item: &Item, mut command: RemotingCommand) -> Outcome {
         name_item(&mut command, self.logical.queue_id, item);
-        other_groups::ask(self.core, &self.logical.topic, &item.broker_name, command).await
+        queue_owners::ask(self.core, &self.logical.topic, &item.broker_name, command).await
     }
 
     /// Sends a request and returns a numeric response field, failing on an error response.

@@ -9,9 +9,9 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::response;
 use raftmq_protocol::static_topic::{Item, Mapping};
 
-use super::other_groups;
 use crate::core::Core;
 use crate::member::forward;
+use crate::other_groups::queue_owners;
 use crate::request::answer::Failure;
 
 /// Returns whether a logical queue has moved to this physical queue of the group.
@@ -48,7 +48,7 @@ async fn reset_one(
 ) -> Result<(), Failure> {
     forward::unmark(&mut reset);
     let reset = reset.with_answer().with_ext("queueId", item.queue_id);
-    let answer = other_groups::ask(core, topic, &item.broker_name, reset).await?;
+    let answer = queue_owners::ask(core, topic, &item.broker_name, reset).await?;
     match answer.code {
         // A consumer group that the other broker group does not know has no backlog there.
         response::SUCCESS | response::SUBSCRIPTION_GROUP_NOT_EXIST => Ok(()),

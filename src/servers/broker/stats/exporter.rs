@@ -17,10 +17,10 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::metrics;
+use crate::clients::shedding::stays_ready_during_election;
 use crate::core::Core;
 use crate::error::BrokerError;
 use crate::monitoring::{self, Answer, Site};
-use crate::server::failover::stays_ready_during_election;
 
 const UNAVAILABLE: &str = "503 Service Unavailable";
 

@@ -10,7 +10,6 @@ mod pipelines;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
@@ -25,12 +24,12 @@ use raftmq_state_machine::state::LEVEL;
 use raftmq_state_machine::traffic::{GroupTraffic, TopicTraffic};
 use raftmq_state_machine::{GroupView, Write};
 
+use super::replication::standbys_behind_ms;
 use crate::clients::Clients;
-use crate::clients::manager::Member;
+use crate::clients::manager::Client;
 use crate::consume::backlog::{self, Progress};
 use crate::core::Core;
-use crate::operate::replication::standbys_behind_ms;
-use crate::operate::topic::is_system_topic;
+use crate::member::topics::is_system_topic;
 
 const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
@@ -163,7 +162,7 @@ fn consume_mode(consume_type: ConsumeType) -> &'static str {
 
 /// The number of connections for each language and version.
 fn count<'a>(
-    members: impl Iterator<Item = &'a Member<Connection>>,
+    members: impl Iterator<Item = &'a Client<Connection>>,
 ) -> BTreeMap<(String, String), usize> {
     let mut seen = BTreeSet::new();
     let mut counts = BTreeMap::new();

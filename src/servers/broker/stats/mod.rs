@@ -6,6 +6,7 @@ pub mod exporter;
 #[cfg(not(madsim))]
 mod metrics;
 pub mod named;
+pub mod replication;
 pub mod sample;
 pub mod store;
 mod stored;

@@ -19,9 +19,9 @@ use crate::clients::Clients;
 use crate::clients::heartbeat::client_connection;
 use crate::consume::stuck;
 use crate::core::Core;
-use crate::duties::retention::inventory::LiveDataKind;
-use crate::duties::retention::kept_topics::KeptTopics;
-use crate::operate::topic::is_system_topic;
+use crate::member::live_data::LiveDataKind;
+use crate::member::topics::is_system_topic;
+use crate::policy::kept_topics::KeptTopics;
 use crate::request::answer::{Outcome, success_json};
 use crate::request::long_names::whole_topic;
 

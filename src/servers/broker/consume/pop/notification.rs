@@ -11,8 +11,9 @@ use tokio::time::{Instant, timeout};
 
 use super::receive::own_copies;
 use super::target::{Target, message_count};
-use super::waiting::{Interest, hold};
+use super::waiting::Interest;
 use crate::core::Core;
+use crate::member::forward::pop_hold;
 use crate::request::answer::Failure;
 
 /// Whether there are messages for a group.
@@ -32,7 +33,7 @@ pub async fn wait(
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let target = Target { group, topic, queue_id, in_order: asked.order };
     target.check(core).await?;
-    let deadline = Instant::now() + hold(asked.poll_ms);
+    let deadline = Instant::now() + pop_hold(asked.poll_ms);
     let mut gone = pin!(gone);
     loop {
         let interest = Interest { takes: false, ..target.interest() };

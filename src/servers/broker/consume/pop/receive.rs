@@ -25,7 +25,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::claims::Claim;
 use super::target::{Target, message_count};
-use super::waiting::hold;
 use crate::clients::filter::{Filter, check_allowed};
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
@@ -33,6 +32,7 @@ use crate::consume::offsets::initial_offset;
 use crate::consume::{paced_fetch, retry_owner};
 use crate::core::Core;
 use crate::member::disk::LogDisk;
+use crate::member::forward::pop_hold;
 use crate::request::answer::Failure;
 
 /// The `initMode` of a group that starts at the latest offset.
@@ -102,7 +102,7 @@ pub async fn pop(
     }
     let (filter, count) = (check(&core.config, asked)?, message_count(asked.max_msg_nums)?);
     let (waiting_pops, deadline) =
-        (&core.consuming.popping.waiting, Instant::now() + hold(asked.poll_ms));
+        (&core.consuming.popping.waiting, Instant::now() + pop_hold(asked.poll_ms));
     let (mut gone, mut reader) = (pin!(gone), Reader::Waits);
     loop {
         let waiting = waiting_pops.enter(target.interest());

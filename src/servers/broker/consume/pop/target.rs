@@ -10,9 +10,9 @@ use raftmq_state_machine::state::{POP_MESSAGES_MAX, PoppedInOrder, level};
 use tokio::time::{Duration, Instant};
 
 use super::waiting::Interest;
-use crate::consume::offsets::check_queue;
 use crate::core::Core;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
+use crate::member::topics::check_queue;
 use crate::policy::permissions::{ClosedBy, Permissions};
 use crate::request::answer::Failure;
 

@@ -11,23 +11,8 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use raftmq_protocol::code::request;
 use raftmq_protocol::names;
 use tokio::sync::oneshot;
-use tokio::time::Duration;
-
-/// The longest time for which a request is held, whatever its client asks.
-const HOLD_MAX: Duration = Duration::from_secs(20);
-
-/// Returns whether requests with this code wait for messages.
-pub fn may_wait(code: i32) -> bool {
-    matches!(code, request::POP_MESSAGE | request::POP_LITE_MESSAGE | request::NOTIFICATION)
-}
-
-/// How long a request is held.
-pub fn hold(poll_ms: i64) -> Duration {
-    Duration::from_millis(u64::try_from(poll_ms).unwrap_or(0)).min(HOLD_MAX)
-}
 
 /// What a request waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -25,16 +25,16 @@ use tokio::time::{Duration, Instant};
 use self::serve::Step;
 use super::catch_up::Reader;
 use super::commits::OffsetKey;
-use super::offsets::{self, check_queue};
 use super::parked_pull::Pull;
-use super::pull_filter;
+use super::{offsets, pull_filter};
 use crate::clients::filter::Filter;
 use crate::core::Core;
 use crate::group_address::check_staying;
 use crate::member::forward::{forward_pull, is_forwarded, no_leader};
+use crate::member::logical_queues::check_translated;
+use crate::member::topics::check_queue;
 use crate::policy::permissions::{ClosedBy, Permissions};
 use crate::request::answer::{Failure, refuse, respond};
-use crate::static_topics;
 
 pub use self::serve::answer_woken;
 
@@ -52,9 +52,7 @@ const FORBIDDEN_BY_TOPIC: i32 = 3;
 
 /// Handles a pull request.
 pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
-    if let Err(failure) =
-        static_topics::check_translated(&core.view, &request.command).and(check_staying(core))
-    {
+    if let Err(failure) = check_translated(&core.view, &request.command).and(check_staying(core)) {
         return refuse(request.responder, &failure);
     }
     let leads = core.serving();

@@ -15,6 +15,7 @@ use raftmq_state_machine::{FetchLimits, FetchResult, FetchStatus, GroupView};
 use tokio::time::{Instant, sleep_until};
 
 use crate::clients::filter::Filter;
+use crate::clients::shedding::sheds_clients;
 use crate::consume::catch_up::Reader;
 use crate::consume::long_polling::{Parked, Reason, Woken};
 use crate::consume::parked_pull::Pull;
@@ -25,7 +26,6 @@ use crate::member::repair_wait;
 use crate::policy::restored::offset_after_restore;
 use crate::request::answer::{Failure, refuse};
 use crate::request::long_names;
-use crate::server::failover::sheds_clients;
 
 /// Maximum number of messages whose properties one pull scans. A new request costs as much as scanning a few hundred,
 /// so this exceeds the limit for tag filters.

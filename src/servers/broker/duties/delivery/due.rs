@@ -7,7 +7,6 @@ use bytes::Bytes;
 use raftmq_protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC};
 use raftmq_protocol::properties;
 use raftmq_protocol::record::RecordView;
-use raftmq_protocol::topic::TopicConfig;
 use raftmq_replication::machine::Refusal;
 use raftmq_state_machine::{
     Advance, Guard, NewMessage, Records, Write, WriteError, WriteOutcome, Written,
@@ -15,12 +14,12 @@ use raftmq_state_machine::{
 use tokio::time::Duration;
 
 use crate::core::Core;
-use crate::policy::admission::WritePermit;
+use crate::member::propose::WritePermit;
+use crate::member::repair_wait::PAUSE_STUCK;
+use crate::member::topics::remaining_queue;
 
 /// Backoff before a refused delivery is repeated.
 const PAUSE_REFUSED: Duration = Duration::from_millis(20);
-/// Backoff before retrying a delivery that needs an operator's help, for example with a corrupt log or a setting.
-pub const PAUSE_STUCK: Duration = Duration::from_secs(5);
 
 /// Due messages. Those for one queue keep the order in which they are added.
 #[derive(Default)]
@@ -54,17 +53,6 @@ impl DueBatch {
         let message = NewMessage::that_waited(record, stored, core.identity.address);
         self.messages[at].messages.push(message);
     }
-}
-
-/// Returns the queue for a delayed message addressed to `queue_id`. If the topic has shrunk meanwhile, nobody reads
-/// that queue, so another is chosen.
-pub(crate) fn remaining_queue(config: &TopicConfig, queue_id: i32) -> i32 {
-    if queue_id < config.queue_nums() {
-        return queue_id;
-    }
-    let both = config.read_queue_nums.min(config.write_queue_nums);
-    let queues = both.max(1);
-    if config.has_priorities() { queues - 1 } else { queue_id % queues }
 }
 
 /// Delivers messages and records the progress `advance` in one entry. `due_ms` is the last message's due time. Proposes

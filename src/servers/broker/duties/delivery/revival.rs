@@ -22,12 +22,13 @@ use raftmq_state_machine::{
 };
 use tokio::time::{Duration, sleep};
 
-use super::due::{self, PAUSE_STUCK, is_intact};
+use super::due::{self, is_intact};
 use crate::consume::retry_owner;
 use crate::core::Core;
 use crate::member::pacing::Pacer;
-use crate::member::repair_wait::pause_after;
-use crate::policy::admission::{Origin, WritePermit};
+use crate::member::propose::WritePermit;
+use crate::member::repair_wait::{PAUSE_STUCK, pause_after};
+use crate::policy::admission::Origin;
 use crate::produce::send_back;
 
 /// Maximum number of batches in one entry.

@@ -21,8 +21,9 @@ use tokio::time::{Duration, Instant, sleep};
 use super::due::{self, DueBatch, destination, is_intact};
 use crate::core::Core;
 use crate::member::pacing::Pacer;
+use crate::member::propose::WritePermit;
 use crate::member::repair_wait::pause_after;
-use crate::policy::admission::{Origin, WritePermit};
+use crate::policy::admission::Origin;
 use crate::produce::delayed::level_of_queue;
 
 /// Maximum number of messages in one entry.

@@ -4,33 +4,12 @@
 //! wrong ones, and following them would make stored messages seem older than they are.
 
 use raft_log::Position;
-use raftmq_state_machine::state::{Command, RewindTime, level};
+use raftmq_state_machine::state::{Command, RewindTime};
 use raftmq_state_machine::{Guard, Write};
 
 use super::timer_rewrite;
 use crate::core::Core;
-use crate::request::answer::Failure;
-
-/// A smaller lead of the log's time over the clocks is slewed away.
-const LEAD_MS_MIN: i64 = 10_000;
-
-/// Returns the time to which the log should be set back now.
-pub fn due_ms(core: &Core) -> Option<i64> {
-    mistake!(KeepsTimeAhead => return None);
-    let to_ms = core.replica.confirmed_clock_ms()?;
-    let is_due = core.replica.now_ms() - to_ms >= LEAD_MS_MIN
-        && core.view.level() >= level::TIME_REWINDS
-        && core.view.with_state(|state| state.has_jumped_over(to_ms));
-    is_due.then_some(to_ms)
-}
-
-/// Refuses a timer just before a rewind, because its entry would postpone it to the log's wrong time.
-pub fn admit_timer(core: &Core, at_ms: i64) -> Result<(), Failure> {
-    match at_ms <= core.replica.now_ms() && due_ms(core).is_some() {
-        true => Err(Failure::unavailable("the group's time is being corrected; send it again")),
-        false => Ok(()),
-    }
-}
+use crate::produce::timers::rewind_target_ms;
 
 /// Sets the log's time back. The caller holds the timer lock.
 ///
@@ -46,7 +25,8 @@ pub async fn rewind(core: &Core, to_ms: i64) -> Result<(), String> {
         timer_rewrite::rewrite_below(core, end, u64::MAX).await?;
     }
     let (timers, from_ms) = (progress(), core.replica.now_ms());
-    let to_ms = due_ms(core).filter(|now_ms| *now_ms >= to_ms && timers.delivered == delivered);
+    let to_ms =
+        rewind_target_ms(core).filter(|now_ms| *now_ms >= to_ms && timers.delivered == delivered);
     let rewind = RewindTime {
         to_ms: to_ms.ok_or("the clocks have changed again")?,
         timers_rolled_to: end.0,

@@ -14,7 +14,7 @@ use raftmq_state_machine::{
 
 use super::timers::{fetch, may_wait, recalled_until};
 use crate::core::{Core, Identity};
-use crate::policy::admission::WritePermit;
+use crate::member::propose::WritePermit;
 
 /// Maximum number of timers that are looked up at once. They take about 10 MB.
 const LOOKED_UP_MAX: usize = 1 << 17;

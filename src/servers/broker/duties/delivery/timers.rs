@@ -23,12 +23,14 @@ use raftmq_state_machine::{
 };
 use tokio::time::{Duration, sleep, timeout};
 
-use super::due::{self, DueBatch, PAUSE_STUCK, destination, is_intact};
+use super::due::{self, DueBatch, destination, is_intact};
 use super::time_rewind;
 use crate::core::Core;
 use crate::member::pacing::Pacer;
-use crate::member::repair_wait::pause_after;
-use crate::policy::admission::{Origin, WritePermit};
+use crate::member::propose::WritePermit;
+use crate::member::repair_wait::{PAUSE_STUCK, pause_after};
+use crate::policy::admission::Origin;
+use crate::produce::timers::rewind_target_ms;
 
 /// Maximum number of timers in one entry.
 const TIMERS_AT_ONCE: usize = 4_096;
@@ -50,7 +52,7 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     while core.leads_in(term) {
         let pause = {
             let _turn = core.producing.timers_turn.lock().await;
-            if let Some(to_ms) = time_rewind::due_ms(&core) {
+            if let Some(to_ms) = rewind_target_ms(&core) {
                 match time_rewind::rewind(&core, to_ms).await {
                     Ok(()) => timeline = Timeline::default(),
                     Err(reason) => tracing::debug!(reason, "the group's time is set back later"),

@@ -25,7 +25,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::{GroupView, Guard, TransactionChange, Write, WriteError};
 use tokio::time::{Duration, sleep};
 
-use crate::clients::manager::Member;
+use crate::clients::manager::Client;
 use crate::core::Core;
 use crate::member::forward::{HOP, is_forwarded};
 use crate::member::repair_wait;
@@ -200,7 +200,7 @@ fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -
         (whole_topic(&core.view, topic_of(question)), core.clients.manager.producers(group));
     // Any client can claim a producer group, and the check contains the message, so authorize the producer. A front
     // end's groups are named after topics, for which it has already checked permissions.
-    producers.retain(|Member { channel, .. }| match core.clients.front_ends.has(channel.id()) {
+    producers.retain(|Client { channel, .. }| match core.clients.front_ends.has(channel.id()) {
         true => topic == group,
         false => core
             .principal_on(channel, request::END_TRANSACTION)

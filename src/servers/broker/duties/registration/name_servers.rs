@@ -20,8 +20,8 @@ use tokio::time::{Duration, sleep};
 
 use super::register::{RegistrationError, RegistrationState, broker_id, identified, tell};
 use crate::core::Core;
-use crate::gateways;
 use crate::member::registrar::{NameServer, NameServerState};
+use crate::other_groups::gateway_discovery;
 
 /// Backoff after the first failed registration. It doubles up to `RETRY_MAX`, which is less than the time that a new
 /// name server gives running brokers to register (`routeSettleMillis`).
@@ -58,7 +58,7 @@ async fn keep_informed(core: &Arc<Core>, heartbeats: &RemotingClient, name_serve
     let forgotten = Notify::new();
     let beating = send_heartbeats(core, heartbeats, &name_server.0, &forgotten);
     let registering = keep_registered(core.clone(), name_server, &forgotten);
-    join3(registering, beating, gateways::discover(core)).await;
+    join3(registering, beating, gateway_discovery::discover(core)).await;
 }
 
 async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, forgotten: &Notify) {

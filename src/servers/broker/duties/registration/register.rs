@@ -27,11 +27,10 @@ use raftmq_protocol::{alias, group_address};
 use raftmq_state_machine::GroupView;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::history;
+use super::{aliases, history};
 use crate::core::{Core, Identity};
-use crate::gateways;
-use crate::operate::aliases;
-use crate::operate::topic::topic_table;
+use crate::member::topics::topic_table;
+use crate::other_groups::gateway_discovery::has_gateway_port;
 use crate::policy::permissions::Permissions;
 use crate::request::long_names::whole_topic;
 
@@ -266,7 +265,7 @@ async fn register(
             fields.insert(group_address::LEADER_ID, core.config.follower_broker_id());
         }
     }
-    if gateways::has_port(&core.config) {
+    if has_gateway_port(&core.config) {
         fields.insert(SERVES_GATEWAYS, true);
     }
     let aliases = aliases::addresses(core);
@@ -296,9 +295,9 @@ async fn register(
         });
     }
     if let Some(group) = answer.ext_fields.get(GATEWAY_GROUP) {
-        *core.gateways.other_group.lock() = Some(group.to_owned());
+        *core.other_groups.gateway_group.lock() = Some(group.to_owned());
     } else if answer.ext_fields.get(TAKES_HEARTBEATS).is_none() {
-        core.gateways.discovery_is_due.notify_one();
+        core.other_groups.discovery_is_due.notify_one();
     }
     let mut heartbeats = core.registrar.heartbeats.lock();
     match answer.ext_fields.get(TAKES_HEARTBEATS) {

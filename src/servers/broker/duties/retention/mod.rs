@@ -40,8 +40,7 @@ use crate::core::Core;
 use crate::duties::storage::Storage;
 use crate::member::disk::LogDisk;
 use crate::policy::restored::expired_until_ms;
-
-pub use self::tiered::is_on as has_tiers;
+use crate::policy::retention_time::{has_tiers, reserved_ms};
 
 /// Maximum number of segments that one entry removes. The next entry follows soon.
 const SEGMENTS_AT_ONCE: usize = 10;
@@ -49,7 +48,6 @@ const SEGMENTS_AT_ONCE: usize = 10;
 /// simulated disks copy the data that is read.
 const TIME_SEARCH_BYTES: usize = if cfg!(madsim) { 4 << 10 } else { 64 << 10 };
 
-const HOUR_MS: usize = 3_600_000;
 /// The disk is rechecked when the log has grown by the free space divided by this. Indexes grow with the log, and other
 /// members may use the same disk.
 const POLL_PER_FREE: u64 = 16;
@@ -131,7 +129,7 @@ pub async fn run<D: Disk>(
             asked || core.config.delete_when.contains(hour_of_day(core.replica.wall_clock_ms()));
         let first = core.view.min_position().min(log.first_position());
         core.disk.note_earliest(core.view.stored_ms_from(first, TIME_SEARCH_BYTES));
-        let is_tiered = tiered::is_on(&core);
+        let is_tiered = has_tiers(&core);
         let mut removal = pin!(async {
             match is_tiered {
                 true => is_settled && tiered::poll(&core, &log, fullest, is_time).await,
@@ -278,22 +276,6 @@ fn choose<D: Disk>(
     let wanted = if is_forced { end_of(needed).max(expired_below) } else { expired_below };
     (wanted > core.view.min_position())
         .then_some((Removal::Delete { is_forced, expired_below }, wanted))
-}
-
-/// For how long the log keeps a message, in whichever tier.
-pub fn log_keeps_ms(core: &Core) -> i64 {
-    let settings = core.settings();
-    let tiered_hours = match u64::try_from(settings.tiered_store_file_reserved_time_hours) {
-        _ if !tiered::is_on(core) => 0,
-        Ok(hours @ 1..) => hours,
-        _ => u64::MAX,
-    };
-    reserved_ms(tiered_hours.max(settings.file_reserved_time_hours))
-}
-
-/// Converts a retention time from hours to milliseconds.
-pub fn reserved_ms(hours: u64) -> i64 {
-    i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(threshold!(HourMs, HOUR_MS) as i64)
 }
 
 /// Returns the sealed segments, oldest first, up to the per-deletion limit. All their entries must be applied, or a

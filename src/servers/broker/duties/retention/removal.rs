@@ -7,10 +7,10 @@ use raftmq_state_machine::Write;
 use raftmq_state_machine::state::{Command, Kind, Tier};
 use tokio::sync::MutexGuard;
 
-use super::inventory::{LiveDataKind, RequiredTier};
 use super::{early, unarchived};
 use crate::core::Core;
 use crate::duties::storage::{UploadProgress, read_back};
+use crate::member::live_data::{LiveDataKind, RequiredTier};
 
 /// What happens to the segments.
 pub(super) enum Removal {

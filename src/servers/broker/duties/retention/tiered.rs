@@ -4,24 +4,15 @@
 //! so that would lose all archived messages too. No pending delayed message, timer or half message is offloaded.
 
 use raft_log::{Disk, LogReader, Position};
-use raftmq_config::TieredStorageLevel;
 use raftmq_state_machine::state::level;
 use raftmq_state_machine::{DiskUse, RetentionSettings, retain_position};
 
 use super::removal::Removal;
-use super::{FullestDisk, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, reserved_ms};
+use super::{FullestDisk, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments};
 use crate::core::Core;
 use crate::duties::storage::archive_visibility_problem;
 use crate::policy::restored::expired_until_ms;
-
-/// Returns whether this member, as leader, keeps messages in the archive.
-pub fn is_on(core: &Core) -> bool {
-    match core.settings().tiered_storage_level {
-        TieredStorageLevel::NotInDisk => true,
-        TieredStorageLevel::Disable => false,
-        TieredStorageLevel::AsSoFar => core.view.with_state(|state| !state.tiers().is_empty()),
-    }
-}
+use crate::policy::retention_time::reserved_ms;
 
 /// Checks message age and disk usage. Returns whether segments were offloaded.
 pub(super) async fn poll<D: Disk>(

@@ -7,9 +7,8 @@ use raft_log::{Disk, LogReader, Position};
 use tokio::time::{Duration, sleep};
 
 use super::early;
-use crate::core::Core;
+use crate::core::{Core, is_rehearsal};
 use crate::duties::storage::read_back;
-use crate::policy::restored::is_rehearsal;
 
 /// How long deletion on a too-full disk waits for segments to be verified in the archive.
 const FULL_WAIT_SECONDS: u32 = 5;

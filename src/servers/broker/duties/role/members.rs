@@ -12,9 +12,9 @@ use raftmq_protocol::code::request;
 use raftmq_replication::{ChangeError, MemberName, Reconfiguration};
 use raftmq_state_machine::state::level;
 
-use super::feature_level;
 use crate::access::audit;
 use crate::core::Core;
+use crate::member::feature_level;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// Begins the change. The field `add` has the form of `dLegerPeers`; `remove` and `voters` have names with semicolons.

@@ -17,9 +17,9 @@ use raftmq_state_machine::store_timestamp_ms;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::{Failure, UploadProgress, identity, note};
-use crate::core::Core;
-use crate::duties::retention::{has_tiers, reserved_ms};
-use crate::policy::restored::{is_rehearsal, writes_archive};
+use crate::core::{Core, is_rehearsal};
+use crate::policy::restored::writes_archive;
+use crate::policy::retention_time::{has_tiers, reserved_ms};
 
 /// Upload interval for full blocks. Uploading a whole archive interval's worth in one burst would delay sends.
 const BLOCKS_PERIOD: Duration = Duration::from_millis(100);

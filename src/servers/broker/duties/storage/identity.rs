@@ -14,6 +14,7 @@ use raftmq_state_machine::state::{StoredSetting, level};
 
 use super::Failure;
 use crate::core::Core;
+use crate::policy::settings::store_settings;
 
 const LOCATIONS_MAX: usize = 16;
 const ABSENT: &str =
@@ -51,7 +52,7 @@ pub(super) async fn attach(
         );
         let setting = StoredSetting { value: history.to_string(), file_value: all.join("\n") };
         if let Err(refusal) =
-            core.store_settings([(ARCHIVE_SEEN_AT.to_owned(), setting)].into()).await
+            store_settings(core, [(ARCHIVE_SEEN_AT.to_owned(), setting)].into()).await
         {
             tracing::debug!(%refusal, "the archive's location is stored at the next check");
         }

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use raftmq_state_machine::GroupView;
 
 use super::Storage;
-use crate::core::{Core, Identity};
-use crate::policy::restored::is_rehearsal;
+use crate::core::{Core, Identity, is_rehearsal};
 
 /// Keys of the runtime information that other members read.
 pub(super) const SEEN_RUNS: &str = "archiveRuns";

@@ -4,7 +4,7 @@ use raftmq_base::metrics::text::Kind::{Counter, Gauge};
 use raftmq_base::metrics::text::{Labels, Page};
 use raftmq_state_machine::GroupView;
 
-use crate::duties::retention::kept_topics::KeptTopics;
+use crate::policy::kept_topics::KeptTopics;
 
 pub(super) fn write(view: &GroupView, kept_topics: &KeptTopics, own: Labels<'_>, page: &mut Page) {
     let help = "Outputs that were not stored, because their inputs had one already.";

@@ -22,12 +22,12 @@ use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
 use crate::consume::pop::receive::{CheckedPop, INIT_AT_END, Next, Popped, take_from};
 use crate::consume::pop::target::{Target, message_count};
-use crate::consume::pop::waiting::hold;
 use crate::core::Core;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
+use crate::member::forward::pop_hold;
 use crate::request::answer::Failure;
 
-/// Maximum number of queues scanned per hold of the state lock, so that applying entries is not blocked.
+/// Maximum number of queues scanned per pop_hold of the state lock, so that applying entries is not blocked.
 const SCANNED_AT_ONCE: usize = 256;
 
 /// The result of scanning a client's lite topics for deliverable messages.
@@ -67,7 +67,7 @@ pub async fn pop(
         attempt_id: asked.attempt_id.clone(),
     };
     let filter = Filter::parse(EXPRESSION_TAG, SUBSCRIBE_ALL)?;
-    let deadline = Instant::now() + hold(asked.poll_ms);
+    let deadline = Instant::now() + pop_hold(asked.poll_ms);
     let subscriber = subscribe::subscriber(group, &asked.client_id);
     // `gone` is awaited again after it has interrupted a throttling wait.
     let (mut gone, mut reader) = (pin!(maybe_done(gone)), Reader::Waits);
@@ -80,7 +80,7 @@ pub async fn pop(
         wakeup.as_mut().enable();
         let pop_time_ms = core.replica.now_ms();
         let offer = offer(&core.view, &core.consuming, asked, pop_time_ms, count);
-        // Lite topics hold only messages of their parent topic.
+        // Lite topics pop_hold only messages of their parent topic.
         let principal = &Principal::UNRESTRICTED;
         let checked =
             CheckedPop { asked: &header, principal, filter: &filter, pop_time_ms, reader };

@@ -16,7 +16,7 @@ use raftmq_state_machine::{Boundary, GroupView};
 use super::subscriptions::{Evicted, Full, SubscriberRef};
 use crate::clients::manager::ClientChannel;
 use crate::core::Core;
-use crate::duties::role::feature_level;
+use crate::member::feature_level;
 use crate::request::answer::Failure;
 
 /// Updates subscriptions. Every member records them, and the leader also sets the requested start offsets.

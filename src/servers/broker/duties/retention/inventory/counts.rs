@@ -13,7 +13,7 @@ use raftmq_state_machine::state::State;
 use crate::consume::backlog::{self, Progress};
 use crate::core::Core;
 use crate::duties::retention::kept_topics::long_lived_topics;
-use crate::operate::topic::is_system_topic;
+use crate::member::topics::is_system_topic;
 use crate::request::answer::Failure;
 use crate::request::long_names::whole_topic;
 

@@ -7,7 +7,7 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant};
 
-use crate::consume::assignment::route_of;
+use super::routes::route_of;
 use crate::core::Core;
 use crate::request::answer::{Failure, Outcome};
 
@@ -22,12 +22,7 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(25);
 pub struct GroupAddresses(Mutex<BTreeMap<String, (Instant, String)>>);
 
 /// Sends a request to a broker group, possibly this one. The request keeps its user, whom that group authorizes.
-pub(super) async fn ask(
-    core: &Core,
-    topic: &str,
-    broker_name: &str,
-    command: RemotingCommand,
-) -> Outcome {
+pub async fn ask(core: &Core, topic: &str, broker_name: &str, command: RemotingCommand) -> Outcome {
     let unreached = |why: &dyn std::fmt::Display| {
         Failure::unavailable(format!(
             "{broker_name}, which has a part of the queue, {why}; try again"
@@ -45,7 +40,7 @@ async fn address(core: &Core, topic: &str, broker_name: &str) -> Option<String> 
     if broker_name == core.config.broker_name {
         return Some(core.identity.told_address.clone());
     }
-    let known = core.static_topics.0.lock().get(broker_name).cloned();
+    let known = core.other_groups.addresses.0.lock().get(broker_name).cloned();
     if let Some((_, address)) = known.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
         return Some(address.clone());
     }
@@ -59,6 +54,10 @@ async fn address(core: &Core, topic: &str, broker_name: &str) -> Option<String> 
         .find(|it| it.broker_name == broker_name)
         .and_then(|it| it.broker_addrs.into_values().next());
     let address = routed.or(known.map(|(_, address)| address))?;
-    core.static_topics.0.lock().insert(broker_name.to_owned(), (Instant::now(), address.clone()));
+    core.other_groups
+        .addresses
+        .0
+        .lock()
+        .insert(broker_name.to_owned(), (Instant::now(), address.clone()));
     Some(address)
 }

@@ -1,0 +1,26 @@
+//! Decides when this member sends its clients to other members.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::core::Core;
+
+/// Tracks whether this member is in contact with a leader, and so can serve clients.
+#[derive(Default)]
+pub struct LeaderContact {
+    pub is_cut_off: AtomicBool,
+    /// A leader is known, or was known until an election began a moment ago.
+    pub expects_leader: AtomicBool,
+}
+
+/// Returns whether clients should go to another member.
+pub fn sheds_clients(core: &Core) -> bool {
+    core.leader_contact.is_cut_off.load(Ordering::Relaxed)
+        || core.drain.has_begun() && core.group_address().is_some()
+}
+
+/// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
+/// here for the end of an election.
+#[cfg(not(madsim))]
+pub fn stays_ready_during_election(core: &Core) -> bool {
+    core.group_address().is_some() && core.leader_contact.expects_leader.load(Ordering::Relaxed)
+}
