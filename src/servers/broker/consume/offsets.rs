@@ -24,9 +24,9 @@ use tokio::time::{Duration, Instant, timeout};
 use super::commits::{CommitReply, OffsetKey};
 use super::{COMMITS_BACK_MAX, Consuming};
 use crate::core::Core;
-use crate::member::forward::{hand_over, is_forwarded, no_leader};
+use crate::member::forward::{is_forwarded, lead_or_forward, no_leader};
 use crate::member::topics::check_queue;
-use crate::request::answer::{Failure, Outcome, refuse, success};
+use crate::request::answer::{Failure, Outcome, refuse, respond, success};
 use crate::request::fields::header;
 use crate::request::long_names::whole_topic;
 
@@ -119,8 +119,11 @@ fn take(core: &Arc<Core>, request: Request, key: OffsetKey, offset: i64, began: 
 
 /// Hands an offset commit to the current leader. It is treated as possibly stale, because it may have been delayed.
 fn take_late(core: &Arc<Core>, request: Request, began: Instant) {
-    hand_over(core, request, began, |core, command, _| async move {
-        commit_and_wait(&core, &command).await
+    let core = core.clone();
+    let Request { command, connection, responder } = request;
+    tokio::spawn(async move {
+        let (peer, run) = (connection.peer_addr(), || commit_and_wait(&core, &command));
+        respond(responder, lead_or_forward(&core, &command, peer, began, run).await);
     });
 }
 

@@ -9,17 +9,16 @@
 
 use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use raftmq_access::quota::ASKED_BY;
 use raftmq_base::read_lock::Watched;
-use raftmq_net::remoting::{InvokeError, RemotingCommand, Request};
+use raftmq_net::remoting::{InvokeError, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use tokio::time::{Duration, Instant, timeout};
 
 use super::logical_queues::check_translated;
 use crate::core::Core;
-use crate::request::answer::{Failure, NOT_LEADER, Outcome, respond, success};
+use crate::request::answer::{Failure, NOT_LEADER, Outcome, success};
 
 /// The longest wait before the leader is looked up again.
 pub const POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -124,23 +123,6 @@ fn hold(command: &RemotingCommand) -> Duration {
     }
     let asked_ms = command.ext_fields.get("pollTime").and_then(|text| text.parse().ok());
     pop_hold(asked_ms.unwrap_or(0)) + THROTTLE_MAX
-}
-
-/// Spawns a task that routes a request to the leader, after this member found that it cannot handle it. `began` is the
-/// request's arrival time.
-pub fn hand_over<F, R>(core: &Arc<Core>, request: Request, began: Instant, run: F)
-where
-    F: Fn(Arc<Core>, RemotingCommand, SocketAddr) -> R + Send + Sync + 'static,
-    R: Future<Output = Outcome> + Send,
-{
-    let core = core.clone();
-    let Request { command, connection, responder } = request;
-    tokio::spawn(async move {
-        let peer = connection.peer_addr();
-        let again = || run(core.clone(), command.clone(), peer);
-        let outcome = lead_or_forward(&core, &command, peer, began, again).await;
-        respond(responder, outcome);
-    });
 }
 
 /// Forwards a pull that this member cannot answer with certainty. `None` if this member leads by now and can answer

@@ -125,7 +125,7 @@ pub async fn run(core: Arc<Core>) {
 
 fn store_here(core: &Arc<Core>, Pending { request, principal, began, .. }: Pending) {
     match check_translated(&core.view, &request.command) {
-        Ok(()) => send::store_late(core, request, principal, began),
+        Ok(()) => send::store(core, request, || principal.clone(), Some(began)),
         Err(failure) => refuse(request.responder, &failure),
     }
 }

@@ -27,17 +27,14 @@ const REQUESTER_LIMIT: Duration = Duration::from_secs(2);
 const ELSEWHERE_LIMIT: Duration = Duration::from_millis(2_500);
 
 /// Records the connection of a client that sent a message and waits for a reply. The client's heartbeat may come later.
-pub fn note_requester(
-    clients: &Clients,
-    header: &SendHeader<'_>,
-    sent: &Request,
-    caller: &Caller,
-) -> Result<(), Failure> {
-    let text = header.properties.as_bytes();
-    let may_wait = header.properties.contains(REPLY_TO_CLIENT);
+pub fn note_requester(clients: &Clients, sent: &Request, caller: &Caller) -> Result<(), Failure> {
+    let (code, fields) = (sent.command.code, &sent.command.ext_fields);
+    // Few messages ask for a reply, so the header of the others is not decoded here.
+    let may_wait = fields.iter().any(|(_, value)| value.contains(REPLY_TO_CLIENT));
     if !may_wait || is_forwarded(&sent.command) {
         return Ok(());
     }
+    let text = SendHeader::decode(code, fields)?.properties.as_bytes();
     let Some(client_id) = properties::get(text, REPLY_TO_CLIENT) else { return Ok(()) };
     clients.manager.signed_by(sent.connection.id(), caller);
     if clients.manager.bind_producer_channel(client_id, &sent.connection) {

@@ -31,7 +31,7 @@ use tokio::time::{Duration, sleep};
 
 use super::delayed::{self, TopicQueue};
 use super::held_message;
-use super::send::dedup_keys;
+use super::send::check::dedup_keys;
 use super::timers::{self, refuse_before_rewind};
 use crate::core::Core;
 use crate::member::feature_level;
