@@ -7,12 +7,12 @@ use raftmq_config::released::BrokerConfig;
 use raftmq_replication::Listen;
 use tokio::sync::watch;
 
-use super::{Broker, BrokerError, Distrust, Host, StartOptions, ThisMachine, start};
+use crate::{Broker, BrokerError, Distrust, Host, StartOptions, ThisMachine, start};
 
 impl Broker {
     /// [`Broker::group_members`] with the type that the released public API uses.
     pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
-        self.core.replica.members()
+        self.parts.member.replica.members()
     }
 
     /// Starts a broker.

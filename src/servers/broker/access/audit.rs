@@ -14,7 +14,7 @@ use raftmq_state_machine::state::{Kind, level};
 use tokio::time::Instant;
 
 use super::auth;
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::audit_record::{Change, Operator, shortened};
 use crate::member::forward::{born_host, lead_or_forward};
 use crate::request::answer::{Failure, Outcome, success};
@@ -31,15 +31,21 @@ impl Operator {
 }
 
 /// Audits a change outside the replicated state. If the record cannot be stored, it is logged as a warning.
-pub async fn note(core: &Core, resource: String, before: Option<String>, after: Option<String>) {
+pub async fn note(
+    member: &Member,
+    resource: String,
+    before: Option<String>,
+    after: Option<String>,
+) {
     let Some(operator) = Operator::of_this_task() else { return };
-    if core.view.level() < level::AUDIT {
+    if member.view.level() < level::AUDIT {
         return;
     }
     let record = operator.record(Change { resource, before, after });
     let command = to_request(&record);
-    let address = core.identity.address;
-    let noted = lead_or_forward(core, &command, address, Instant::now(), || take(core, &command));
+    let address = member.identity.address;
+    let noted =
+        lead_or_forward(member, &command, address, Instant::now(), || take(member, &command));
     let refused = match noted.await {
         Ok(answer) => answer.remark,
         Err(failure) => Some(failure.remark),
@@ -65,9 +71,9 @@ fn to_request(record: &AuditRecord) -> RemotingCommand {
 }
 
 /// Stores an audit record sent by another member or a name server (9007).
-pub async fn take(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn take(member: &Member, command: &RemotingCommand) -> Outcome {
     // A name server does not know the group's feature level.
-    if core.view.level() < level::AUDIT {
+    if member.view.level() < level::AUDIT {
         let remark = "members of an earlier version could not apply the record";
         return Err(Failure::unavailable(remark));
     }
@@ -84,7 +90,7 @@ pub async fn take(core: &Core, command: &RemotingCommand) -> Outcome {
         after: text("after")?,
         timestamp_ms: 0,
     };
-    core.propose(Kind::NoteChange(record).into()).await?;
+    member.propose(Kind::NoteChange(record).into()).await?;
     Ok(success())
 }
 

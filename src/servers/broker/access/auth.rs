@@ -7,52 +7,21 @@
 //! rejected request costs no more than the signature check, and leaves no state behind.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
-use raftmq_access::authorizer::AuthorizerOptions;
-use raftmq_access::quota::{ASKED_BY, Allowance, Quotas};
-use raftmq_access::{Accounts, Authorizer, Caller, Denied, Principal};
-use raftmq_config::BrokerConfig;
+use raftmq_access::quota::ASKED_BY;
+use raftmq_access::{Caller, Denied, Principal};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::request_limits::{self, OverLimit};
 use raftmq_protocol::front_end::{USER, USER_ADDRESS};
 use raftmq_protocol::requests::Purpose;
 use tokio::time::Instant;
 
-use super::current_accounts::CurrentAccounts;
-use super::seen_callers::{DeniedLog, SeenUsers};
-use crate::core::Core;
+use super::AccessControl;
 use crate::member::forward;
 use crate::request::answer::Failure;
 
 /// Request field: whether the original sender of a forwarded request is a super user.
 const IS_SUPER: &str = "raftSuperUser";
-
-/// The state with which a broker admits or rejects requests.
-pub struct AccessControl {
-    /// Authenticates and authorizes requests.
-    pub authorizer: Authorizer,
-    /// Tracks whether this member's accounts are fresh enough for access checks.
-    pub current_accounts: CurrentAccounts,
-    /// Per-client rate limits.
-    pub quotas: Quotas,
-    /// The users who have signed a request.
-    pub seen_users: SeenUsers,
-    /// Rate-limits log lines about denied requests.
-    pub denied_log: DeniedLog,
-}
-
-impl AccessControl {
-    pub fn new(config: &BrokerConfig) -> AccessControl {
-        AccessControl {
-            authorizer: authorizer(config),
-            current_accounts: CurrentAccounts::default(),
-            quotas: quotas(config),
-            seen_users: SeenUsers::default(),
-            denied_log: DeniedLog::default(),
-        }
-    }
-}
 
 /// The user who sent a request, as seen by the request handler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,8 +58,8 @@ impl Admitted {
     }
 
     /// Returns the principal used to authorize access to the messages that the request refers to.
-    pub fn principal(&self, core: &Core, code: i32) -> Principal {
-        core.access.authorizer.principal(&self.caller, code, self.from)
+    pub fn principal(&self, access: &AccessControl, code: i32) -> Principal {
+        access.authorizer.principal(&self.caller, code, self.from)
     }
 }
 
@@ -109,27 +78,9 @@ impl From<Denied> for Failure {
     }
 }
 
-/// Builds the access guard from the configuration.
-fn authorizer(config: &BrokerConfig) -> Authorizer {
-    Authorizer::new(AuthorizerOptions {
-        cluster: config.broker_cluster_name.clone(),
-        authenticates: config.authentication_enabled,
-        authorizes: config.authorization_enabled,
-        first_user: config.init_authentication_user.clone(),
-        own: config.inner_client_authentication_credentials.clone(),
-        open: config.authentication_whitelist.clone(),
-        open_to_users: config.authorization_whitelist.clone(),
-    })
-}
-
-/// Builds the per-client quotas from the configuration.
-fn quotas(config: &BrokerConfig) -> Quotas {
-    let (requests, bytes) = (config.client_requests_per_second, config.client_bytes_per_second);
-    Quotas::new(Allowance { requests, bytes })
-}
-
 /// Logs at startup if this broker accepts remote clients without authentication.
-pub fn log_if_unauthenticated(config: &BrokerConfig, access: &AccessControl) {
+pub fn log_if_unauthenticated(access: &AccessControl) {
+    let config = &access.member.config;
     if !access.authorizer.authenticates() && !config.bind_address.is_loopback() {
         tracing::info!(
             bind_address = %config.bind_address,
@@ -141,18 +92,18 @@ pub fn log_if_unauthenticated(config: &BrokerConfig, access: &AccessControl) {
 
 /// Authenticates and authorizes a request from `peer` against this member's accounts.
 pub fn authorize(
-    core: &Core,
+    access: &AccessControl,
     command: &RemotingCommand,
     peer: IpAddr,
 ) -> Result<Admitted, Refused> {
     let (authorizer, mut admitted) =
-        (&core.access.authorizer, Admitted::signed_by(Caller::anybody(), peer));
+        (&access.authorizer, Admitted::signed_by(Caller::anybody(), peer));
     if !authorizer.authenticates() {
         request_limits::check(command)?;
         return Ok(admitted);
     }
-    let accounts = core.accounts();
-    let refuse = |from| move |denied| core.note_refusal(from, command.code, denied);
+    let accounts = access.member.accounts();
+    let refuse = |from| move |denied| access.note_refusal(from, command.code, denied);
     admitted.caller = authorizer.signer(&accounts, command).map_err(refuse(peer))?;
     request_limits::check(command)?;
     if admitted.caller.is_super
@@ -165,13 +116,13 @@ pub fn authorize(
         let Admitted { caller, from, .. } = &admitted;
         authorizer.check_request(caller, command, *from).map_err(refuse(*from))?;
     }
-    core.access.seen_users.note(&admitted.caller);
+    access.seen_users.note(&admitted.caller);
     Ok(admitted)
 }
 
 /// Admits an authorized request, unless its client is over quota.
 pub fn admit(
-    core: &Core,
+    access: &AccessControl,
     command: &mut RemotingCommand,
     admitted: &Admitted,
 ) -> Result<(), Failure> {
@@ -179,10 +130,10 @@ pub fn admit(
         forward::unmark(command);
         forget_sender(command);
     }
-    if core.access.quotas.are_limited() && is_limited(command) {
+    if access.quotas.are_limited() && is_limited(command) {
         let client = client(command, &admitted.caller, admitted.from);
-        if !core.access.quotas.take(&client, command.body.len(), Instant::now()) {
-            core.stats.denied.count(1, 0);
+        if !access.quotas.take(&client, command.body.len(), Instant::now()) {
+            access.member.stats.denied.count(1, 0);
             let remark = format!(
                 "{client} asks for more than it may in a second (clientRequestsPerSecond, clientBytesPerSecond); send \
                  it again later"
@@ -238,16 +189,11 @@ pub fn sender(command: &RemotingCommand) -> Sender<'_> {
     Sender { user: fields.get(USER), is_super: fields.get(IS_SUPER) == Some("true") }
 }
 
-impl Core {
-    /// Returns the group's user accounts.
-    pub fn accounts(&self) -> Arc<Accounts> {
-        self.view.with_state(|state| Arc::clone(state.accounts()))
-    }
-
+impl AccessControl {
     /// Counts and logs the refusal of a request with this code.
     pub fn note_refusal(&self, from: IpAddr, code: i32, denied: Denied) -> Denied {
-        self.stats.denied.count(1, 0);
-        self.access.denied_log.note(from, code, &denied);
+        self.member.stats.denied.count(1, 0);
+        self.denied_log.note(from, code, &denied);
         denied
     }
 }
@@ -256,6 +202,8 @@ impl Core {
 mod tests {
     use raftmq_access::Account;
     use raftmq_protocol::credentials::Secret;
+
+    use std::sync::Arc;
 
     use super::*;
 

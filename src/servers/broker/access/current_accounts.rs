@@ -22,10 +22,10 @@ use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
 use raftmq_protocol::requests::Purpose;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
+use super::AccessControl;
 use super::auth::{self, Admitted, Refused};
-use crate::core::Core;
-use crate::member::follower_read;
 use crate::member::forward::lead_or_forward;
+use crate::member::{Member, follower_read};
 use crate::request::answer::{Failure, Outcome, success, success_with};
 
 /// How long a member trusts its accounts after confirming that they are current. Longer than an election.
@@ -45,23 +45,25 @@ pub struct CurrentAccounts {
     questions: Questions,
 }
 
-impl Core {
+impl AccessControl {
     /// Returns whether this member's accounts are fresh enough for access checks.
     pub fn has_current_accounts(&self) -> bool {
-        let confirmed_at = *self.access.current_accounts.confirmed_at.lock();
+        let confirmed_at = *self.current_accounts.confirmed_at.lock();
         confirmed_at.is_some_and(|at| at.elapsed() < TRUSTED_FOR)
-            && (self.serving() || self.is_member())
+            && (self.member.serving() || self.member.is_member())
     }
 }
 
 /// Periodically confirms that this member's accounts are current.
-pub async fn confirm(core: Arc<Core>) {
+pub async fn confirm(access: Arc<AccessControl>) {
     loop {
         let asked_at = Instant::now();
-        if !core.is_member() {
-            *core.access.current_accounts.confirmed_at.lock() = None;
-        } else if let Ok(Some(())) = timeout(CONFIRM_PERIOD, follower_read::catch_up(&core)).await {
-            *core.access.current_accounts.confirmed_at.lock() = Some(asked_at);
+        if !access.member.is_member() {
+            *access.current_accounts.confirmed_at.lock() = None;
+        } else if let Ok(Some(())) =
+            timeout(CONFIRM_PERIOD, follower_read::catch_up(&access.member)).await
+        {
+            *access.current_accounts.confirmed_at.lock() = Some(asked_at);
             sleep(CONFIRM_PERIOD).await;
             continue;
         }
@@ -70,38 +72,41 @@ pub async fn confirm(core: Arc<Core>) {
 }
 
 /// Returns whether this member can authorize a request without the leader.
-pub fn can_authorize_locally(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
+pub fn can_authorize_locally(
+    access: &AccessControl,
+    command: &RemotingCommand,
+    peer: IpAddr,
+) -> bool {
     let is_of_cluster = || {
         auth::vouched_for(command, peer).is_none()
-            && core.access.authorizer.own_signer(command).is_some()
+            && access.authorizer.own_signer(command).is_some()
     };
-    !core.access.authorizer.needs_signature(command.code)
-        || core.has_current_accounts()
+    !access.authorizer.needs_signature(command.code)
+        || access.has_current_accounts()
         || !signature::is_signed(command)
         || is_of_cluster()
-        || (Purpose::of(command.code) == Purpose::Status && knows_no_leader(core))
+        || (Purpose::of(command.code) == Purpose::Status && knows_no_leader(&access.member))
 }
 
 /// Asks the leader to authenticate and authorize a request from `peer`.
 pub async fn authorize_at_leader(
-    core: &Core,
+    access: &AccessControl,
     command: &RemotingCommand,
     peer: IpAddr,
 ) -> Result<Admitted, Failure> {
-    let _room =
-        core.access.current_accounts.questions.take(command).map_err(Failure::unavailable)?;
-    let answer = match answer(core, &access_question::about(command, peer)).await {
+    let _room = access.current_accounts.questions.take(command).map_err(Failure::unavailable)?;
+    let answer = match answer(access, &access_question::about(command, peer)).await {
         Ok(answer) => answer,
         Err(failure) => RemotingCommand::error(failure.code, failure.remark),
     };
     let remark = answer.remark.as_deref().unwrap_or_default();
     match answer.code {
-        response::SUCCESS => Ok(admitted_by(core, &answer, command, peer)),
+        response::SUCCESS => Ok(admitted_by(access, &answer, command, peer)),
         response::NO_PERMISSION | response::INVALID_PARAMETER => {
             Err(Failure::new(answer.code, remark))
         }
         _ if Purpose::of(command.code) == Purpose::Status => {
-            Ok(auth::authorize(core, command, peer)?)
+            Ok(auth::authorize(access, command, peer)?)
         }
         _ => Err(stale_accounts_error(remark)),
     }
@@ -113,13 +118,13 @@ fn stale_accounts_error(reason: &str) -> Failure {
     Failure { not_leader: true, ..Failure::unavailable(remark) }
 }
 
-fn knows_no_leader(core: &Core) -> bool {
-    core.is_member() && core.status.borrow().leader.is_none()
+fn knows_no_leader(member: &Member) -> bool {
+    member.is_member() && member.status.borrow().leader.is_none()
 }
 
 /// Returns the user of a request that the leader has authorized.
 fn admitted_by(
-    core: &Core,
+    access: &AccessControl,
     answer: &RemotingCommand,
     command: &RemotingCommand,
     peer: IpAddr,
@@ -136,10 +141,10 @@ fn admitted_by(
     told().unwrap_or_else(|| {
         // A leader built from commit 53e8eb0 neither returns the user nor confirms followers' accounts. A member then
         // falls back on its own accounts. Otherwise the user gets no permissions beyond those the leader has checked.
-        let own = auth::authorize(core, command, peer).ok().filter(|_| core.is_member());
+        let own = auth::authorize(access, command, peer).ok().filter(|_| access.member.is_member());
         own.unwrap_or_else(|| {
             let vouched = auth::vouched_for(command, peer)
-                .filter(|_| core.access.authorizer.own_signer(command).is_some());
+                .filter(|_| access.authorizer.own_signer(command).is_some());
             let signer = command.ext_fields.get(signature::ACCESS_KEY).unwrap_or_default();
             let (user, from) = vouched.unwrap_or((signer, peer));
             let caller = Caller::user(user, &Arc::new(Account::new(Secret::default(), false)));
@@ -149,33 +154,34 @@ fn admitted_by(
 }
 
 /// Authorizes a request for another server, against up-to-date accounts (9005).
-pub async fn answer(core: &Core, question: &RemotingCommand) -> Outcome {
-    if !core.access.authorizer.authenticates() {
-        return Ok(check(core, question)?.with_ext(IS_OPEN, true));
+pub async fn answer(access: &AccessControl, question: &RemotingCommand) -> Outcome {
+    let member = &access.member;
+    if !access.authorizer.authenticates() {
+        return Ok(check(access, question)?.with_ext(IS_OPEN, true));
     }
     let is_for_operators =
         || checked(question).is_ok_and(|it| Purpose::of(it.code) == Purpose::Status);
-    if core.has_current_accounts() || (knows_no_leader(core) && is_for_operators()) {
-        return check(core, question);
+    if access.has_current_accounts() || (knows_no_leader(member) && is_for_operators()) {
+        return check(access, question);
     }
     let after_barrier = || async {
-        core.read_barrier().await?;
-        check(core, question)
+        member.read_barrier().await?;
+        check(access, question)
     };
-    lead_or_forward(core, question, core.identity.address, Instant::now(), after_barrier).await
+    lead_or_forward(member, question, member.identity.address, Instant::now(), after_barrier).await
 }
 
 /// Runs the access check. The body is the request as the other server received it. A gRPC client signs a text instead;
 /// the body is then the remoting request that needs the same permissions.
-fn check(core: &Core, question: &RemotingCommand) -> Outcome {
+fn check(access: &AccessControl, question: &RemotingCommand) -> Outcome {
     let fields = &question.ext_fields;
     let from: IpAddr = fields.require("address")?.parse().map_err(|_| unreadable("address"))?;
     let checked = checked(question)?;
     let judged = match fields.get("signedText") {
-        None => auth::authorize(core, &checked, from),
+        None => auth::authorize(access, &checked, from),
         Some(text) => {
             let user = fields.get("user").filter(|user| !user.is_empty());
-            authorize_grpc_call(core, user, (text, fields.require("signature")?), &checked, from)
+            authorize_grpc_call(access, user, (text, fields.require("signature")?), &checked, from)
         }
     };
     match judged {
@@ -207,7 +213,7 @@ fn unreadable(what: &str) -> Failure {
 }
 
 fn authorize_grpc_call(
-    core: &Core,
+    access: &AccessControl,
     user: Option<&str>,
     (text, signature): (&str, &str),
     checked: &RemotingCommand,
@@ -216,10 +222,11 @@ fn authorize_grpc_call(
     let signed = |account: &Account| {
         signature::is_text_signed_with(text.as_bytes(), signature, &account.secret)
     };
-    let refuse = |denied| core.note_refusal(from, checked.code, denied);
-    let caller = core.access.authorizer.identify(&core.accounts(), user, signed).map_err(refuse)?;
+    let refuse = |denied| access.note_refusal(from, checked.code, denied);
+    let caller =
+        access.authorizer.identify(&access.member.accounts(), user, signed).map_err(refuse)?;
     raftmq_net::request_limits::check(checked)?;
-    core.access.authorizer.check_request(&caller, checked, from).map_err(refuse)?;
-    core.access.seen_users.note(&caller);
+    access.authorizer.check_request(&caller, checked, from).map_err(refuse)?;
+    access.seen_users.note(&caller);
     Ok(Admitted::signed_by(caller, from))
 }

@@ -5,14 +5,13 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use raftmq_access::principal::holds_copies;
 use raftmq_access::{Principal, Reading};
-use raftmq_net::remoting::Connection;
 use raftmq_protocol::record::records;
 
-use crate::core::Core;
+use super::AccessControl;
 use crate::request::answer::Failure;
 use crate::request::long_names::whole_topic;
 
-impl Core {
+impl AccessControl {
     /// Checks that a principal may read all of these stored messages.
     pub fn check_reads(
         &self,
@@ -24,9 +23,9 @@ impl Core {
             return Ok(());
         }
         records(stored).map_while(Result::ok).try_for_each(|record| {
-            let whole = |kept| whole_topic(&self.view, kept);
+            let whole = |kept| whole_topic(&self.member.view, kept);
             let read = principal.may_read((record.topic, record.properties), reading, whole);
-            read.inspect_err(|_| self.stats.denied.count(1, 0)).map_err(Failure::from)
+            read.inspect_err(|_| self.member.stats.denied.count(1, 0)).map_err(Failure::from)
         })
     }
 
@@ -45,30 +44,17 @@ impl Core {
         mistake!(StopsAtDeniedMessage => self.check_reads(principal, &stored, Reading::Consumes)?);
         let mut kept = Vec::new();
         for record in records(&stored).map_while(Result::ok) {
-            let whole = |kept| whole_topic(&self.view, kept);
+            let whole = |kept| whole_topic(&self.member.view, kept);
             match principal.may_read((record.topic, record.properties), Reading::Consumes, whole) {
                 Ok(()) => kept.push(record.bytes),
                 Err(denied) if holds_copies(record.topic) => {
-                    self.stats.denied.count(1, 0);
+                    self.member.stats.denied.count(1, 0);
                     return Err(denied.into());
                 }
-                Err(_) => _ = self.stats.denied_messages.fetch_add(1, Ordering::Relaxed),
+                Err(_) => _ = self.member.stats.denied_messages.fetch_add(1, Ordering::Relaxed),
             }
         }
         let kept_bytes: usize = kept.iter().map(|record| record.len()).sum();
         Ok(if kept_bytes == stored.len() { stored } else { kept.concat().into() })
-    }
-
-    /// Returns the current principal of a connection's client, to authorize a broker-initiated push. `code` is the
-    /// request that needs the same permissions. Returns `None` if the user is gone, or this member's accounts are
-    /// stale.
-    pub fn principal_on(&self, connection: &Connection, code: i32) -> Option<Principal> {
-        let known = self.clients.manager.user_of(connection.id());
-        let Some((name, was_super)) = known else { return Some(Principal::UNRESTRICTED) };
-        if !self.serving() && !self.has_current_accounts() {
-            return None;
-        }
-        let caller = self.access.authorizer.vouched(&self.accounts(), &name, was_super).ok()?;
-        Some(self.access.authorizer.principal(&caller, code, connection.peer_addr().ip()))
     }
 }

@@ -17,7 +17,6 @@ use raftmq_protocol::requests::Purpose;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::Clients;
-use crate::core::Core;
 use crate::member::forward;
 
 const POLL_PERIOD: Duration = Duration::from_millis(50);
@@ -59,18 +58,19 @@ pub fn connections(clients: &Clients, drain: &Drain) -> Vec<Arc<Connection>> {
 }
 
 /// Waits until this member, already removed from the routes, has drained its clients and may stop.
-pub async fn wait(core: &Core) {
-    let timeout_ms = core.config.drain_timeout_ms;
+pub async fn wait(clients: &Clients) {
+    let member = &clients.member;
+    let timeout_ms = member.config.drain_timeout_ms;
     let (began, mut led_at) = (Instant::now(), Instant::now());
     while began.elapsed() < Duration::from_millis(timeout_ms) {
-        if core.leader_elsewhere().is_some() {
+        if member.leader_elsewhere().is_some() {
             led_at = Instant::now();
         }
-        let connections = connections(&core.clients, &core.drain).len();
-        if connections == 0 || core.serving() || led_at.elapsed() >= LEADERLESS_TIMEOUT {
+        let connections = connections(clients, &clients.drain).len();
+        if connections == 0 || member.serving() || led_at.elapsed() >= LEADERLESS_TIMEOUT {
             return;
         }
-        if !core.drain.has_begun.swap(true, Ordering::Relaxed) {
+        if !clients.drain.has_begun.swap(true, Ordering::Relaxed) {
             tracing::info!(
                 connections,
                 timeout_ms,

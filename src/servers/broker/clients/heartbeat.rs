@@ -26,7 +26,7 @@ use raftmq_state_machine::state::Command;
 
 use super::manager::{Client, Departure, GroupDescription, Subscription};
 use super::{Clients, ids, kept_subscriptions};
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::forward::FORWARD_TIMEOUT;
 use crate::request::answer::{Failure, Outcome, refuse, success, success_json, success_with};
 use crate::request::fields::{body, named};
@@ -36,7 +36,8 @@ use crate::request::long_names::{self, whole_topic};
 const COMMANDS_AT_ONCE: usize = 64;
 
 /// Registers a client and its subscriptions.
-pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
+pub fn heartbeat(clients: &Arc<Clients>, request: Request, caller: &Caller) {
+    let member = &clients.member;
     let command = &request.command;
     let data = match HeartbeatData::decode(&command.body) {
         Ok(mut data) if !data.client_id.is_empty() => {
@@ -51,88 +52,87 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
             return refuse(request.responder, &Failure::invalid(error.to_string()));
         }
     };
-    core.clients.manager.signed_by(request.connection.id(), caller);
+    clients.manager.signed_by(request.connection.id(), caller);
     let groups = data.consumer_data_set.iter().map(|consumer| consumer.group_name.as_str());
     let groups = BTreeSet::from_iter(groups);
-    let new_in = Vec::from_iter(
-        groups.iter().filter(|it| !core.clients.manager.is_member(it, &data.client_id)),
-    );
-    let wants_full = core.clients.manager.heartbeat(
+    let new_in =
+        Vec::from_iter(groups.iter().filter(|it| !clients.manager.is_member(it, &data.client_id)));
+    let wants_full = clients.manager.heartbeat(
         &request.connection,
         command.language,
         command.version,
         &data,
-        |group| core.accepts_group(group),
+        |group| member.accepts_group(group),
     );
     let mut answer = success();
     answer.ext_fields.insert("IS_SUPPORT_HEART_BEAT_V2", true);
     answer.ext_fields.insert("IS_SUB_CHANGE", wants_full);
     let joined =
-        new_in.into_iter().filter(|group| core.clients.manager.is_member(group, &data.client_id));
-    joined.for_each(|group| ids::notify_members(core, group));
-    let mut commands = missing_groups(core, groups.iter().copied());
-    let subscribed =
-        groups.iter().map(|group| (*group, core.clients.manager.subscriptions_of(group)));
-    commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
+        new_in.into_iter().filter(|group| clients.manager.is_member(group, &data.client_id));
+    joined.for_each(|group| ids::notify_members(member, group));
+    let mut commands = missing_groups(member, groups.iter().copied());
+    let subscribed = groups.iter().map(|group| (*group, clients.manager.subscriptions_of(group)));
+    commands.extend(kept_subscriptions::changes(member, subscribed, command.language));
     if !commands.is_empty()
-        && core.has_own_consumers()
-        && let Some(leader) = core.leader_elsewhere()
+        && member.has_own_consumers()
+        && let Some(leader) = member.leader_elsewhere()
     {
         let mut store =
             RemotingCommand::request(request::STORE_SUBSCRIPTIONS).with_body(command.body.clone());
         store.language = command.language;
         // Errors are ignored: the next heartbeat retries whatever was not stored.
-        return core
+        return member
             .client
             .invoke_with(&leader, store, FORWARD_TIMEOUT, |_| request.responder.respond(answer));
     }
-    answer_after(core, commands, request.responder, answer);
+    answer_after(member, commands, request.responder, answer);
 }
 
 /// Stores the groups and subscriptions of a heartbeat relayed by a follower.
-pub fn of_follower(core: &Arc<Core>, Request { command, responder, .. }: Request) {
+pub fn of_follower(member: &Arc<Member>, Request { command, responder, .. }: Request) {
     let mut data: HeartbeatData = match body(&command) {
         Ok(data) => data,
         Err(failure) => return refuse(responder, &failure),
     };
     long_names::shorten_subscriptions(&mut data);
-    let consumers = data.consumer_data_set.iter().filter(|it| core.accepts_group(&it.group_name));
+    let consumers = data.consumer_data_set.iter().filter(|it| member.accepts_group(&it.group_name));
     let groups = BTreeMap::from_iter(consumers.map(|it| (it.group_name.as_str(), it)));
-    let mut commands = missing_groups(core, groups.keys().copied());
+    let mut commands = missing_groups(member, groups.keys().copied());
     let subscribed = groups.into_iter().map(|(group, consumer)| {
         let subscriptions = consumer.subscription_data_set.iter();
         (group, subscriptions.map(|data| Arc::new(Subscription::new(data))).collect())
     });
-    commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
-    answer_after(core, commands, responder, success());
+    commands.extend(kept_subscriptions::changes(member, subscribed, command.language));
+    answer_after(member, commands, responder, success());
 }
 
 /// Records the clients of a front end for another protocol.
-pub fn front_end(core: &Arc<Core>, request: Request) {
-    let clients = match FrontEndClients::decode(&request.command.body) {
-        Ok(clients) => clients,
+pub fn front_end(clients: &Arc<Clients>, request: Request) {
+    let told = match FrontEndClients::decode(&request.command.body) {
+        Ok(told) => told,
         Err(error) => return refuse(request.responder, &Failure::invalid(error.to_string())),
     };
-    let groups: Vec<String> = clients.consumers.keys().cloned().collect();
-    core.clients.front_ends.told(request.connection.id(), clients);
-    let missing = missing_groups(core, groups.iter().map(String::as_str));
-    answer_after(core, missing, request.responder, success());
+    let groups: Vec<String> = told.consumers.keys().cloned().collect();
+    clients.front_ends.told(request.connection.id(), told);
+    let missing = missing_groups(&clients.member, groups.iter().map(String::as_str));
+    answer_after(&clients.member, missing, request.responder, success());
 }
 
 /// Proposes the commands that result from a heartbeat, then responds.
 fn answer_after(
-    core: &Arc<Core>,
+    member: &Arc<Member>,
     commands: Vec<Command>,
     responder: Responder,
     answer: RemotingCommand,
 ) {
-    if commands.is_empty() || !core.serving() {
+    if commands.is_empty() || !member.serving() {
         return responder.respond(answer);
     }
-    let core = core.clone();
+    let member = member.clone();
     tokio::spawn(async move {
         for some in commands.chunks(COMMANDS_AT_ONCE) {
-            let proposed = Vec::from_iter(some.iter().map(|command| core.propose(command.clone())));
+            let proposed =
+                Vec::from_iter(some.iter().map(|command| member.propose(command.clone())));
             if let Err(refusal) = try_join_all(proposed).await {
                 tracing::debug!(%refusal, "heartbeat data not stored; retrying at the next one");
                 break;
@@ -143,20 +143,20 @@ fn answer_after(
 }
 
 /// The commands that create the missing groups and their retry topics.
-fn missing_groups<'a>(core: &Core, groups: impl Iterator<Item = &'a str>) -> Vec<Command> {
+fn missing_groups<'a>(member: &Member, groups: impl Iterator<Item = &'a str>) -> Vec<Command> {
     let mut missing = Vec::new();
     for group in groups {
-        if !core.accepts_group(group) {
+        if !member.accepts_group(group) {
             continue;
         }
-        let config = core.view.group(group);
+        let config = member.view.group(group);
         if config.is_none() {
             let config = SubscriptionGroupConfig::new(group);
             missing.push(Command::create_group_if_absent(&config));
         }
         let retry_topic = names::kept_topic(names::retry_topic(group));
         let retry_queue_nums = config.map_or(1, |config| config.retry_queue_nums);
-        if retry_queue_nums > 0 && core.view.topic(&retry_topic).is_none() {
+        if retry_queue_nums > 0 && member.view.topic(&retry_topic).is_none() {
             let config = TopicConfig::new(retry_topic, retry_queue_nums, permission::READ_WRITE);
             missing.push(Command::create_topic_if_absent(&config));
         }
@@ -166,7 +166,7 @@ fn missing_groups<'a>(core: &Core, groups: impl Iterator<Item = &'a str>) -> Vec
 
 /// Removes a client from its groups. Returns its departure from a consumer group, if there is one.
 pub fn unregister(
-    core: &Core,
+    clients: &Clients,
     who: &UnregisterClientHeader,
     connection: &Connection,
 ) -> Result<Option<Departure>, Failure> {
@@ -174,17 +174,16 @@ pub fn unregister(
     connection.take_leave();
     let group = |name: &'_ Option<String>| name.clone().filter(|group| !group.is_empty());
     let (producer, consumer) = (group(&who.producer_group), group(&who.consumer_group));
-    Ok(core.clients.manager.unregister(connection.id(), producer.as_deref(), consumer.as_deref()))
+    Ok(clients.manager.unregister(connection.id(), producer.as_deref(), consumer.as_deref()))
 }
 
 /// The connections and subscriptions of a consumer group.
-pub fn consumers(core: &Core, group: &str) -> Outcome {
-    let own = core
-        .clients
+pub fn consumers(clients: &Clients, group: &str) -> Outcome {
+    let own = clients
         .manager
         .describe_consumers(group)
-        .map(|found| connection_of(&core.view, &found));
-    let body = match (own, core.clients.front_ends.consumers(group)) {
+        .map(|found| connection_of(&clients.member.view, &found));
+    let body = match (own, clients.front_ends.consumers(group)) {
         (Some(mut own), Some(of_front_ends)) => {
             own.connection_set.extend(of_front_ends.connection_set);
             for (topic, subscription) in of_front_ends.subscription_table {
@@ -237,7 +236,7 @@ pub fn producers(clients: &Clients, group: &str) -> Outcome {
 }
 
 /// All producers that are connected to this member, by group (328).
-pub fn all_producers(core: &Core) -> Outcome {
+pub fn all_producers(clients: &Clients) -> Outcome {
     let now_ms = raftmq_base::clock::now_ms();
     let info = |member: &Client<Connection>| ProducerInfo {
         client_id: member.client_id.clone(),
@@ -254,13 +253,13 @@ pub fn all_producers(core: &Core) -> Outcome {
         last_update_timestamp: now_ms,
     };
     let mut data: BTreeMap<String, Vec<ProducerInfo>> = BTreeMap::new();
-    for (group, members) in core.clients.manager.all_producers() {
-        let own = members.iter().filter(|member| !core.clients.front_ends.has(member.channel.id()));
+    for (group, members) in clients.manager.all_producers() {
+        let own = members.iter().filter(|member| !clients.front_ends.has(member.channel.id()));
         data.entry(group).or_default().extend(own.map(info));
     }
-    for group in core.clients.front_ends.producer_groups() {
-        let clients = core.clients.front_ends.producers(&group).into_iter();
-        data.entry(group).or_default().extend(clients.map(of_front_end));
+    for group in clients.front_ends.producer_groups() {
+        let producers = clients.front_ends.producers(&group).into_iter();
+        data.entry(group).or_default().extend(producers.map(of_front_end));
     }
     data.retain(|_, producers| !producers.is_empty());
     success_json(&ProducerTable { data })

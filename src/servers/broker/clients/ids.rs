@@ -17,7 +17,8 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody;
 use tokio::time::{Duration, timeout};
 
-use crate::core::Core;
+use super::Clients;
+use crate::member::Member;
 use crate::member::forward::{FORWARD_TIMEOUT, HOP, is_forwarded};
 use crate::request::answer::{Failure, Outcome, success_with};
 use crate::request::fields::header;
@@ -28,18 +29,18 @@ const ALL_HEARD_AFTER: Duration = Duration::from_secs(45);
 const PEER_LIMIT: Duration = Duration::from_millis(500);
 
 /// The client ids of a consumer group.
-pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn list(clients: &Clients, command: &RemotingCommand) -> Outcome {
     let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
-    let knows_few =
-        core.identity.started_at.elapsed() < ALL_HEARD_AFTER || core.has_own_consumers();
+    let knows_few = clients.member.identity.started_at.elapsed() < ALL_HEARD_AFTER
+        || clients.member.has_own_consumers();
     let list = if knows_few && !is_forwarded(command) {
-        core.clients
+        clients
             .list_cache
-            .of_all(&core.clients.manager, group, async || made_now(core, group).await)
+            .of_all(&clients.manager, group, async || made_now(clients, group).await)
             .await
     } else {
-        core.clients.list_cache.forget();
-        core.clients.manager.id_list(group)
+        clients.list_cache.forget();
+        clients.manager.id_list(group)
     };
     let none = || {
         let remark = format!("no consumer for this group, {group}");
@@ -49,39 +50,40 @@ pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
 }
 
 /// Reports a local change in a consumer group to the other members, so that they notify their clients to rebalance.
-pub fn notify_members(core: &Core, group: &str) {
-    if core.has_own_consumers() {
+pub fn notify_members(member: &Member, group: &str) {
+    if member.has_own_consumers() {
         let notice = RemotingCommand::request(request::NOTE_CONSUMERS_CHANGED)
             .with_ext("consumerGroup", group);
-        core.members_elsewhere()
+        member
+            .members_elsewhere()
             .iter()
-            .for_each(|at| core.client.invoke_oneway(at, notice.clone()));
+            .for_each(|at| member.client.invoke_oneway(at, notice.clone()));
     }
 }
 
 /// Returns the union of a consumer group's client ids across all members.
-pub async fn of_all_members(core: &Core, group: &str) -> BTreeSet<String> {
-    let elsewhere = known_to_others(core, group).await;
-    let mut ids = core.clients.manager.consumer_ids(group);
+pub async fn of_all_members(clients: &Clients, group: &str) -> BTreeSet<String> {
+    let elsewhere = known_to_others(&clients.member, group).await;
+    let mut ids = clients.manager.consumer_ids(group);
     ids.extend(elsewhere);
     ids
 }
 
-async fn made_now(core: &Core, group: &str) -> Option<Bytes> {
-    let consumer_id_list = Vec::from_iter(of_all_members(core, group).await);
+async fn made_now(clients: &Clients, group: &str) -> Option<Bytes> {
+    let consumer_id_list = Vec::from_iter(of_all_members(clients, group).await);
     (!consumer_id_list.is_empty()).then(|| ConsumerIdList { consumer_id_list }.encode())
 }
 
-async fn known_to_others(core: &Core, group: &str) -> Vec<String> {
+async fn known_to_others(member: &Member, group: &str) -> Vec<String> {
     let command = RemotingCommand::request(request::GET_CONSUMER_LIST_BY_GROUP)
         .with_ext("consumerGroup", group)
         .with_ext(HOP, 1);
-    let asked = core.members_elsewhere().into_iter().map(|address| {
+    let asked = member.members_elsewhere().into_iter().map(|address| {
         let command = command.clone();
         async move {
             // A member that knows no client, or does not respond, adds nothing. The RPC's own timeout is longer,
             // because its expiry resets the connection on which sends are forwarded.
-            let asked = core.client.invoke(&address, command, FORWARD_TIMEOUT);
+            let asked = member.client.invoke(&address, command, FORWARD_TIMEOUT);
             let answer = timeout(PEER_LIMIT, asked).await.ok()?.ok()?;
             ConsumerIdList::decode(&answer.body).ok().map(|list| list.consumer_id_list)
         }

@@ -15,7 +15,7 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, StoredSubscription, level};
 
 use super::manager::Subscription;
-use crate::core::Core;
+use crate::member::Member;
 
 /// Returns whether this client labels its pulls `TAG` only when it really subscribes by tags.
 pub fn has_reliable_filter_type(language: Language) -> bool {
@@ -29,11 +29,13 @@ pub fn kept(view: &GroupView, group: &str, topic: &str) -> Option<StoredSubscrip
 
 /// Returns the commands that update these groups' persisted subscriptions after a heartbeat.
 pub(super) fn changes<'a>(
-    core: &Core,
+    member: &Member,
     groups: impl Iterator<Item = (&'a str, Vec<Arc<Subscription>>)>,
     language: Language,
 ) -> Vec<Command> {
-    if !(core.serving() || core.has_own_consumers()) || core.view.level() < level::SUBSCRIPTIONS {
+    if !(member.serving() || member.has_own_consumers())
+        || member.view.level() < level::SUBSCRIPTIONS
+    {
         return Vec::new();
     }
     let mut commands = Vec::new();
@@ -41,11 +43,11 @@ pub(super) fn changes<'a>(
         for subscription in subscriptions {
             let topic = &subscription.data.topic;
             // The view shows light queues as topics too, but the state keeps no subscription to them.
-            let is_topic = core.view.with_state(|state| state.topics().get(topic).is_some());
+            let is_topic = member.view.with_state(|state| state.topics().get(topic).is_some());
             if names::is_retry_topic(topic) || !is_topic {
                 continue;
             }
-            let change = change(&subscription, kept(&core.view, group, topic), language);
+            let change = change(&subscription, kept(&member.view, group, topic), language);
             commands.extend(change.map(|new| Command::set_subscription(group, topic, new)));
         }
     }

@@ -19,8 +19,8 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::names::RETRY_PREFIX;
 use tokio::time::{Duration, Instant, sleep};
 
+use super::Clients;
 use super::shedding::sheds_clients;
-use crate::core::Core;
 use crate::member::forward::{POLL_PERIOD, is_forwarded};
 use crate::request::answer::success_with;
 
@@ -77,20 +77,20 @@ impl LostPulls {
 }
 
 /// Records a pull or an offset commit. Only behind a load balancer does a consumer reconnect before its pulls time out.
-pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connection>) {
+pub fn note(clients: &Arc<Clients>, command: &RemotingCommand, connection: &Arc<Connection>) {
     let pull_wait = match command.language {
         Language::GO => GO_PULL_WAIT,
         Language::JAVA => JAVA_PULL_WAIT,
         _ => return,
     };
-    if core.group_address().is_none() || is_forwarded(command) {
+    if clients.member.group_address().is_none() || is_forwarded(command) {
         return;
     }
     let names = ["consumerGroup", "topic", "queueId"].map(|name| command.ext_fields.get(name));
-    let Some(group) = names[0].filter(|group| core.accepts_group(group)) else { return };
+    let Some(group) = names[0].filter(|group| clients.member.accepts_group(group)) else { return };
     let mut hasher = DefaultHasher::new();
     names.hash(&mut hasher);
-    let (queue, mut connections) = (hasher.finish(), core.clients.lost_pulls.0.lock());
+    let (queue, mut connections) = (hasher.finish(), clients.lost_pulls.0.lock());
     let watched = connections.entry(connection.id()).or_insert_with(|| Watched {
         since: Instant::now(),
         queues: BTreeMap::new(),
@@ -110,7 +110,7 @@ pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connec
         watched.queues.insert(queue, is_pull);
         if !is_pull {
             tokio::spawn(rebalance(
-                Arc::clone(core),
+                Arc::clone(clients),
                 Arc::clone(connection),
                 group.to_owned(),
                 queue,
@@ -121,7 +121,7 @@ pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connec
 }
 
 async fn rebalance(
-    core: Arc<Core>,
+    clients: Arc<Clients>,
     connection: Arc<Connection>,
     group: String,
     queue: u64,
@@ -129,10 +129,10 @@ async fn rebalance(
 ) {
     sleep(pull_wait).await;
     // A consumer whose connection ends before the second notice has no queues until its own rebalance, 20 s later.
-    if sheds_clients(&core) {
+    if sheds_clients(&clients) {
         return;
     }
-    let begins = core.clients.lost_pulls.with(&connection, |watched| {
+    let begins = clients.lost_pulls.with(&connection, |watched| {
         (watched.queues.get(&queue) == Some(&false) || !watched.pulls_topic)
             && watched.rebalanced.insert(group.clone())
             && watched.unlisted.insert(group.clone())
@@ -145,9 +145,9 @@ async fn rebalance(
         .with_ext("consumerGroup", group.as_str());
     connection.send_oneway(notice.clone());
     let began = Instant::now();
-    while began.elapsed() < UNLISTED_FOR && !sheds_clients(&core) {
+    while began.elapsed() < UNLISTED_FOR && !sheds_clients(&clients) {
         sleep(POLL_PERIOD).await;
     }
-    core.clients.lost_pulls.with(&connection, |watched| watched.unlisted.remove(&group));
+    clients.lost_pulls.with(&connection, |watched| watched.unlisted.remove(&group));
     connection.send_oneway(notice);
 }

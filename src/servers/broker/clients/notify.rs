@@ -20,9 +20,9 @@ use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::JsonBody as _;
 use tokio::time::{Duration, Instant, sleep};
 
+use super::Clients;
 use super::manager::{ClientChannel, ClientManager, ConsumerGroup, Tables};
 use super::notify_pass::NotifyPass;
-use crate::core::Core;
 
 /// Interval between notification rounds. Rounds are short, so that sends can interleave.
 const ROUND: Duration = Duration::from_millis(10);
@@ -40,13 +40,17 @@ const YIELD_PER_LATENESS: u32 = 4;
 const YIELD_MAX: Duration = Duration::from_millis(100);
 
 /// Sends rebalance notifications for as long as the broker runs.
-pub async fn notify_consumers(core: Arc<Core>) {
+pub async fn notify_consumers(clients: Arc<Clients>) {
     let wants_notices = |group: &str| {
-        core.view.group(group).is_none_or(|config| config.notify_consumer_ids_changed_enable)
+        clients
+            .member
+            .view
+            .group(group)
+            .is_none_or(|config| config.notify_consumer_ids_changed_enable)
     };
     loop {
-        core.clients.manager.changed.notified().await;
-        while core.clients.manager.notify_round_for(Instant::now(), wants_notices) {
+        clients.manager.changed.notified().await;
+        while clients.manager.notify_round_for(Instant::now(), wants_notices) {
             let due = Instant::now() + ROUND;
             sleep(ROUND).await;
             sleep(yield_after(due.elapsed())).await;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::core::Core;
+use super::Clients;
 
 /// Tracks whether this member is in contact with a leader, and so can serve clients.
 #[derive(Default)]
@@ -13,14 +13,15 @@ pub struct LeaderContact {
 }
 
 /// Returns whether clients should go to another member.
-pub fn sheds_clients(core: &Core) -> bool {
-    core.leader_contact.is_cut_off.load(Ordering::Relaxed)
-        || core.drain.has_begun() && core.group_address().is_some()
+pub fn sheds_clients(clients: &Clients) -> bool {
+    clients.leader_contact.is_cut_off.load(Ordering::Relaxed)
+        || clients.drain.has_begun() && clients.member.group_address().is_some()
 }
 
 /// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
 /// here for the end of an election.
 #[cfg(not(madsim))]
-pub fn stays_ready_during_election(core: &Core) -> bool {
-    core.group_address().is_some() && core.leader_contact.expects_leader.load(Ordering::Relaxed)
+pub fn stays_ready_during_election(clients: &Clients) -> bool {
+    clients.member.group_address().is_some()
+        && clients.leader_contact.expects_leader.load(Ordering::Relaxed)
 }

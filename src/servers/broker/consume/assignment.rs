@@ -12,9 +12,8 @@ use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_state_machine::state::{Kind, SetRequestMode, level};
 
-use crate::clients::ids;
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::clients::{Clients, ids};
+use crate::member::{Member, feature_level};
 use crate::other_groups::routes::route_of;
 use crate::request::answer::{Failure, Outcome, success};
 
@@ -24,7 +23,7 @@ const POP: &str = "POP";
 const ALL_QUEUES: i32 = -1;
 
 /// Sets whether a group pulls or pops the messages of a topic.
-pub async fn set_mode(core: &Core, wanted: &RequestModeBody) -> Outcome {
+pub async fn set_mode(member: &Member, wanted: &RequestModeBody) -> Outcome {
     let RequestModeBody { consumer_group: group, topic, .. } = wanted;
     if names::is_retry_topic(topic) {
         let remark = "retry topic is not allowed to set mode";
@@ -38,29 +37,30 @@ pub async fn set_mode(core: &Core, wanted: &RequestModeBody) -> Outcome {
             return Err(Failure::invalid(remark));
         }
     };
-    if core.view.with_state(|state| state.request_modes().popped(group, topic)) == pops_sharing {
+    if member.view.with_state(|state| state.request_modes().popped(group, topic)) == pops_sharing {
         return Ok(success());
     }
-    core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
-    feature_level::require(core.view.level(), level::POP, "consumption by POP")?;
-    core.group_or_create(group).await?;
+    member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    feature_level::require(member.view.level(), level::POP, "consumption by POP")?;
+    member.group_or_create(group).await?;
     let (group, topic) = (group.clone(), topic.clone());
     let command = SetRequestMode { group, topic, pops_sharing };
-    core.propose(Kind::SetRequestMode(command).into()).await?;
+    member.propose(Kind::SetRequestMode(command).into()).await?;
     Ok(success())
 }
 
 /// Returns the queues assigned to one consumer.
-pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
+pub async fn query(clients: &Clients, asked: &QueryAssignmentBody) -> AssignmentBody {
+    let member = &clients.member;
     let QueryAssignmentBody { consumer_group: group, topic, client_id, .. } = asked;
-    let sharing = core.view.with_state(|state| state.request_modes().popped(group, topic));
-    let Some(route) = route_of(&core.client, &core.registrar, topic).await else {
+    let sharing = member.view.with_state(|state| state.request_modes().popped(group, topic));
+    let Some(route) = route_of(&member.client, &member.registrar, topic).await else {
         return AssignmentBody::default();
     };
     let queues = route.readable_queues(topic);
-    let consumers = Vec::from_iter(match core.has_own_consumers() {
-        true => ids::of_all_members(core, group).await,
-        false => core.clients.manager.consumer_ids(group),
+    let consumers = Vec::from_iter(match member.has_own_consumers() {
+        true => ids::of_all_members(clients, group).await,
+        false => clients.manager.consumer_ids(group),
     });
     let queues = match &*asked.message_model {
         "BROADCASTING" => Some(queues),

@@ -4,24 +4,25 @@ use std::sync::Arc;
 
 use raftmq_state_machine::state::{Command, CommittedOffset};
 
+use super::Consuming;
 use super::commits::OffsetKey;
-use crate::core::Core;
 
 /// Proposes the buffered offset commits, preceded by the offset resets that consumers have adopted.
-pub async fn flush_commits(core: Arc<Core>) {
+pub async fn flush_commits(consuming: Arc<Consuming>) {
     loop {
-        let flush = core.consuming.commits.next_flush().await;
+        let flush = consuming.commits.next_flush().await;
         let taken = flush.taken.iter().map(committed).map(Command::reset_taken);
         let commits: Vec<_> = flush.commits.iter().map(|(key, at)| committed((key, at))).collect();
         let commits = (!commits.is_empty()).then(|| Command::commit_offsets(commits));
         // All commands are proposed before the first outcome is awaited, so that they share an entry.
-        let proposed: Vec<_> = taken.chain(commits).map(|command| core.propose(command)).collect();
+        let proposed: Vec<_> =
+            taken.chain(commits).map(|command| consuming.member.propose(command)).collect();
         let outcomes = futures_util::future::join_all(proposed).await;
         let outcome = outcomes.into_iter().collect::<Result<(), _>>();
         if let Err(refusal) = &outcome {
             tracing::debug!(%refusal, commits = flush.commits.len(), "offset commits were lost");
         }
-        core.consuming.commits.done(flush, &outcome);
+        consuming.commits.done(flush, &outcome);
     }
 }
 

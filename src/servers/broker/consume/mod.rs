@@ -18,6 +18,10 @@ use self::pop::lite::subscriptions::LiteSubscriptions;
 use self::pop::waiting::WaitingPops;
 use self::recent_resets::RecentResets;
 use self::reset_notices::ResetNotices;
+use crate::access::AccessControl;
+use crate::clients::Clients;
+use crate::group_address::GroupAddress;
+use crate::member::Member;
 
 pub mod assignment;
 pub mod backlog;
@@ -44,8 +48,32 @@ const COMMITS_BACK_MAX: usize = 10_000;
 /// Default catch-up read rate for lagging consumers, per second and core.
 const CATCH_UP_BYTES_PER_CORE: u64 = 40 << 20;
 
+/// The requests that wait for messages. They exist before the state machine, which wakes them.
+#[derive(Clone)]
+pub struct Waiters {
+    pub pulls: Arc<LongPolling<Pull>>,
+    pub pops: Arc<WaitingPops>,
+    /// The clients that wait for messages of lite topics.
+    pub lite: Arc<LiteSubscriptions>,
+}
+
+impl Waiters {
+    pub fn new(config: &BrokerConfig) -> Waiters {
+        Waiters {
+            pulls: Arc::new(LongPolling::new(config.long_polling_requests_max)),
+            lite: Arc::default(),
+            pops: Arc::new(WaitingPops::new(config.max_pop_polling_size, config.pop_polling_size)),
+        }
+    }
+}
+
 /// Shared state used only for serving consumers.
 pub struct Consuming {
+    pub member: Arc<Member>,
+    access: Arc<AccessControl>,
+    clients: Arc<Clients>,
+    group_address: Arc<GroupAddress>,
+
     /// Pulls that wait for messages.
     pub long_polling: Arc<LongPolling<Pull>>,
     /// Offset commits that wait to be written to the log.
@@ -61,7 +89,7 @@ pub struct Consuming {
     /// Tracks ordered-consumption queues whose offset is not advancing.
     pub standstills: stuck::StalledQueues,
     /// Limits the reads of consumers that are far behind.
-    pub catch_up: CatchUp,
+    pub catch_up: Arc<CatchUp>,
     /// Permits for commits that move an offset backwards, which are held briefly.
     commits_back: Arc<Semaphore>,
     /// A message within this distance of the log's end counts as recent, because memory is assumed to hold it.
@@ -71,29 +99,35 @@ pub struct Consuming {
 impl Consuming {
     /// Creates the consumer-side state, sized for this configuration and host.
     pub fn new<H: Host>(
-        config: &BrokerConfig,
+        member: Arc<Member>,
+        access: Arc<AccessControl>,
+        clients: Arc<Clients>,
+        group_address: Arc<GroupAddress>,
         host: &H,
-        long_polling: Arc<LongPolling<Pull>>,
-        waiting_pops: Arc<WaitingPops>,
-        lite: Arc<LiteSubscriptions>,
+        waiters: Waiters,
     ) -> Consuming {
+        let (config, Waiters { pulls, pops, lite }) = (&member.config, waiters);
         let period = Duration::from_millis(config.consumer_offset_propose_interval_ms);
         let catch_up_bytes_per_second = match config.catch_up_bytes_per_second {
             0 => CATCH_UP_BYTES_PER_CORE * host.cores(),
             bytes_per_second => bytes_per_second,
         };
         Consuming {
-            long_polling,
+            long_polling: pulls,
             commits: OffsetCommits::new(period, COMMITS_MAX),
-            popping: Popping::new(waiting_pops, lite),
+            popping: Popping::new(pops, lite),
             reset_notices: ResetNotices::default(),
             recent_resets: RecentResets::default(),
             pulled: Pulled::default(),
             standstills: stuck::StalledQueues::default(),
-            catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
+            catch_up: Arc::new(CatchUp::new(catch_up_bytes_per_second, Instant::now())),
             commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
             memory_reach_bytes: host.memory_bytes() / 100
                 * config.access_message_in_memory_max_ratio.clamp(0, 100).unsigned_abs(),
+            member,
+            access,
+            clients,
+            group_address,
         }
     }
 

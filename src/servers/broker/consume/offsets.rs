@@ -23,7 +23,7 @@ use tokio::time::{Duration, Instant, timeout};
 
 use super::commits::{CommitReply, OffsetKey};
 use super::{COMMITS_BACK_MAX, Consuming};
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::forward::{is_forwarded, lead_or_forward, no_leader};
 use crate::member::topics::check_queue;
 use crate::request::answer::{Failure, Outcome, refuse, respond, success};
@@ -37,116 +37,121 @@ const LATE_TRIES: usize = 3;
 const ABANDONED_WITHIN: Duration = Duration::from_millis(500);
 
 /// Handles an offset commit.
-pub fn commit(core: &Arc<Core>, request: Request) {
+pub fn commit(consuming: &Arc<Consuming>, request: Request) {
+    let member = &consuming.member;
     let began = Instant::now();
-    if !core.serving() || is_forwarded(&request.command) {
-        return take_late(core, request, began);
+    if !member.serving() || is_forwarded(&request.command) {
+        return take_late(consuming, request, began);
     }
-    let (key, offset) = match parse_commit(&core.view, &request.command) {
+    let (key, offset) = match parse_commit(&member.view, &request.command) {
         Ok(commit) => commit,
         Err(failure) => return refuse(request.responder, &failure),
     };
-    match newest(&core.view, &core.consuming, &key) {
-        Some(newest) if offset < newest => commit_back(core, request, (key, offset), newest, began),
-        _ => take(core, request, key, offset, began),
+    match newest(consuming, &key) {
+        Some(newest) if offset < newest => {
+            commit_back(consuming, request, (key, offset), newest, began)
+        }
+        _ => take(consuming, request, key, offset, began),
     }
 }
 
 /// The last offset that a group has committed, whether it is applied or not.
-fn newest(view: &GroupView, consuming: &Consuming, key: &OffsetKey) -> Option<i64> {
-    consuming.commits.newest(key).or_else(|| view.offset(&key.group, &key.topic, key.queue_id))
+fn newest(consuming: &Consuming, key: &OffsetKey) -> Option<i64> {
+    consuming
+        .commits
+        .newest(key)
+        .or_else(|| consuming.member.view.offset(&key.group, &key.topic, key.queue_id))
 }
 
 /// Handles a commit that moves the offset backwards. The consumer may intend this, but the commit may also have been
 /// delayed on an abandoned connection while the client committed a higher offset through another member. In that case
 /// the connection closes right after the commit, so the commit is held briefly to see whether it does.
 fn commit_back(
-    core: &Arc<Core>,
+    consuming: &Arc<Consuming>,
     request: Request,
     (key, offset): (OffsetKey, i64),
     from: i64,
     began: Instant,
 ) {
-    let Ok(room) = core.consuming.commits_back.clone().try_acquire_owned() else {
+    let Ok(room) = consuming.commits_back.clone().try_acquire_owned() else {
         let remark = format!(
             "{COMMITS_BACK_MAX} commits of lower offsets are already waiting; try again later"
         );
         return refuse(request.responder, &Failure::new(response::SYSTEM_BUSY, remark));
     };
-    let core = core.clone();
+    let consuming = consuming.clone();
     // A waiting request must not keep the connection's read buffer.
     let request = Request { command: request.command.detached(), ..request };
     tokio::spawn(async move {
         let _room = room;
         // The checks below apply whether or not the wait timed out.
         drop(timeout(ABANDONED_WITHIN, request.connection.closing()).await);
-        let is_abandoned = request.connection.is_abandoned() && !core.is_stopping();
-        let has_advanced =
-            newest(&core.view, &core.consuming, &key).is_some_and(|newest| from < newest);
+        let is_abandoned = request.connection.is_abandoned() && !consuming.member.is_stopping();
+        let has_advanced = newest(&consuming, &key).is_some_and(|newest| from < newest);
         match (is_abandoned, has_advanced) {
             (true, _) => request.responder.respond(success()),
             // The higher offset may never be committed, if this member is partitioned.
-            (false, true) => take_late(&core, request, began),
-            (false, false) => take(&core, request, key, offset, began),
+            (false, true) => take_late(&consuming, request, began),
+            (false, false) => take(&consuming, request, key, offset, began),
         }
     });
 }
 
 /// Commits an offset, unless an operator's reset prevents it.
-fn take(core: &Arc<Core>, request: Request, key: OffsetKey, offset: i64, began: Instant) {
-    if is_reset_pending(&core.view, &core.consuming, &key) {
+fn take(consuming: &Arc<Consuming>, request: Request, key: OffsetKey, offset: i64, began: Instant) {
+    if is_reset_pending(consuming, &key) {
         // This member may no longer lead, so the current leader has to decide.
-        return take_late(core, request, began);
+        return take_late(consuming, request, began);
     }
-    if missed_reset(&core.view, &core.consuming, &key, request.connection.id(), offset).is_some() {
+    if missed_reset(consuming, &key, request.connection.id(), offset).is_some() {
         let remark =
             "the group's offset was reset; query the offset or pull before the next commit";
         return refuse(request.responder, &Failure::new(response::SYSTEM_BUSY, remark));
     }
     if request.command.is_oneway() {
-        return core.consuming.commits.commit(key, offset, None);
+        return consuming.commits.commit(key, offset, None);
     }
-    let reply_core = core.clone();
+    let own = consuming.clone();
     let reply: CommitReply = Box::new(move |outcome| match outcome {
         Ok(()) => request.responder.respond(success()),
         Err(Refusal::NotLeader { .. }) => {
-            take_late(&reply_core, request, began);
+            take_late(&own, request, began);
         }
         Err(refusal) => refuse(request.responder, &refusal.into()),
     });
-    core.consuming.commits.commit(key, offset, Some(reply));
+    consuming.commits.commit(key, offset, Some(reply));
 }
 
 /// Hands an offset commit to the current leader. It is treated as possibly stale, because it may have been delayed.
-fn take_late(core: &Arc<Core>, request: Request, began: Instant) {
-    let core = core.clone();
+fn take_late(consuming: &Arc<Consuming>, request: Request, began: Instant) {
+    let consuming = consuming.clone();
     let Request { command, connection, responder } = request;
     tokio::spawn(async move {
-        let (peer, run) = (connection.peer_addr(), || commit_and_wait(&core, &command));
-        respond(responder, lead_or_forward(&core, &command, peer, began, run).await);
+        let (peer, run) = (connection.peer_addr(), || commit_and_wait(&consuming, &command));
+        respond(responder, lead_or_forward(&consuming.member, &command, peer, began, run).await);
     });
 }
 
 /// Handles a commit that did not come directly from its client, and never moves the offset back. It may have been stuck
 /// at a paused or partitioned member while the client timed out and committed a higher offset elsewhere.
-async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
-    let (key, offset) = parse_commit(&core.view, command)?;
+async fn commit_and_wait(consuming: &Consuming, command: &RemotingCommand) -> Outcome {
+    let (key, offset) = parse_commit(&consuming.member.view, command)?;
     let (tell, told) = oneshot::channel();
     let mut reply: CommitReply = Box::new(move |outcome| {
         // Sending on the channel fails if the request was cancelled.
         let _ = tell.send(outcome);
     });
     // The group may take the reset during the waits below, and this offset from before it would then undo it.
-    let precedes_reset = is_reset_pending(&core.view, &core.consuming, &key);
+    let precedes_reset = is_reset_pending(consuming, &key);
     for _ in 0..LATE_TRIES {
-        core.consuming.commits.settled(Some(&key)).await;
+        consuming.commits.settled(Some(&key)).await;
         // The answers below need no proposal, so this member has to make sure that it still leads.
-        core.read_barrier().await?;
-        if precedes_reset || is_reset_pending(&core.view, &core.consuming, &key) {
+        consuming.member.read_barrier().await?;
+        if precedes_reset || is_reset_pending(consuming, &key) {
             return Ok(success());
         }
-        let known = || core.view.offset(&key.group, &key.topic, key.queue_id);
-        match core.consuming.commits.commit_late(key.clone(), offset, reply, known) {
+        let known = || consuming.member.view.offset(&key.group, &key.topic, key.queue_id);
+        match consuming.commits.commit_late(key.clone(), offset, reply, known) {
             Ok(()) => {
                 told.await.unwrap_or(Err(Refusal::Unknown))?;
                 return Ok(success());
@@ -160,23 +165,22 @@ async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
 
 /// Returns whether an offset reset is pending: the group has not pulled from the new offset yet. Until it does, commits
 /// are ignored, and none may be buffered that would reach the log after the reset is adopted.
-fn is_reset_pending(view: &GroupView, consuming: &Consuming, key: &OffsetKey) -> bool {
+fn is_reset_pending(consuming: &Consuming, key: &OffsetKey) -> bool {
     mistake!(CommitsUndoResets => return false);
-    pending_reset(view, consuming, key).is_some()
+    pending_reset(consuming, key).is_some()
 }
 
 /// Returns the target offset of a pending reset. The leader treats a reset as adopted as soon as the group pulls from
 /// the new offset, before the log records that.
-pub fn pending_reset(view: &GroupView, consuming: &Consuming, key: &OffsetKey) -> Option<i64> {
+pub fn pending_reset(consuming: &Consuming, key: &OffsetKey) -> Option<i64> {
     // Read before the state: a reset that is no longer listed here is already applied.
     let taken = consuming.commits.taken_reset(key);
-    let reset = view.reset(&key.group, &key.topic, key.queue_id);
+    let reset = consuming.member.view.reset(&key.group, &key.topic, key.queue_id);
     reset.filter(|offset| taken != Some(*offset))
 }
 
 /// Returns a group's current offset, if a consumer at `offset` may have missed an offset reset.
 pub fn missed_reset(
-    view: &GroupView,
     consuming: &Consuming,
     key: &OffsetKey,
     connection_id: u64,
@@ -185,7 +189,7 @@ pub fn missed_reset(
     if consuming.reset_notices.is_empty() {
         return None;
     }
-    let committed = view.offset(&key.group, &key.topic, key.queue_id)?;
+    let committed = consuming.member.view.offset(&key.group, &key.topic, key.queue_id)?;
     let now = Instant::now();
     consuming
         .reset_notices
@@ -216,23 +220,23 @@ fn check_commit(view: &GroupView, group: &str, topic: &str, queue_id: i32) -> Re
 
 /// The committed offset of a group in a queue, for a client that is connected to this member.
 pub async fn query(
-    core: &Core,
+    consuming: &Consuming,
     asked: QueryConsumerOffsetHeader,
     connection_id: u64,
 ) -> Result<i64, Failure> {
+    let member = &consuming.member;
     let zero_allowed = asked.set_zero_if_not_found.unwrap_or(true);
     let (group, topic, queue_id) = (asked.consumer_group, asked.topic, asked.queue_id);
     let key = OffsetKey { group, topic, queue_id };
-    if core.consuming.commits.unsettled(&key) {
-        core.consuming.commits.settled(Some(&key)).await;
+    if consuming.commits.unsettled(&key) {
+        consuming.commits.settled(Some(&key)).await;
     }
-    core.read_barrier().await?;
-    if let Some(offset) = core.view.offset(&key.group, &key.topic, queue_id) {
-        core.consuming.reset_notices.heard(&key, connection_id, offset);
+    member.read_barrier().await?;
+    if let Some(offset) = member.view.offset(&key.group, &key.topic, queue_id) {
+        consuming.reset_notices.heard(&key, connection_id, offset);
         return Ok(offset);
     }
-    if let Some(first) = initial_offset(&core.view, &core.consuming, &key)?.filter(|_| zero_allowed)
-    {
+    if let Some(first) = initial_offset(consuming, &key)?.filter(|_| zero_allowed) {
         return Ok(first);
     }
     let remark = "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
@@ -240,14 +244,14 @@ pub async fn query(
 }
 
 /// The applied offsets of all groups.
-pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
-    core.read_barrier().await?;
-    let key = |topic: &str, group: &str| format!("{}@{group}", whole_topic(&core.view, topic));
-    let rows = core.view.offsets().0.into_iter();
+pub(crate) async fn all(member: &Member) -> Result<AllOffsets, Failure> {
+    member.read_barrier().await?;
+    let key = |topic: &str, group: &str| format!("{}@{group}", whole_topic(&member.view, topic));
+    let rows = member.view.offsets().0.into_iter();
     let rows = rows.map(|(group, topic, queues)| (key(&topic, &group), queues));
     let mut all = AllOffsets { offset_table: rows.collect(), ..AllOffsets::default() };
     // In-flight messages are read after the offsets, so every POP that has advanced one of the offsets is seen.
-    let in_flight = core.view.with_state(|state| {
+    let in_flight = member.view.with_state(|state| {
         Vec::from_iter(
             state.popped().queues().filter_map(|(queue, _)| state.popped().first_in(&queue)),
         )
@@ -258,11 +262,11 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
             .or_default()
             .insert(first.queue_id, first.offset);
     }
-    let marked = core.view.with_state(|state| {
+    let marked = member.view.with_state(|state| {
         Vec::from_iter(state.done_inputs().pipelines().map(|it| it.topic.clone()))
     });
     all.marked_topics
-        .extend(marked.iter().map(|topic| whole_topic(&core.view, topic).into_owned()));
+        .extend(marked.iter().map(|topic| whole_topic(&member.view, topic).into_owned()));
     Ok(all)
 }
 
@@ -271,10 +275,10 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
 /// Clients notice a new queue only after a while. Those that begin at the end would skip all messages that were sent
 /// until then.
 pub(super) fn initial_offset(
-    view: &GroupView,
     consuming: &Consuming,
     key: &OffsetKey,
 ) -> Result<Option<i64>, Failure> {
+    let view = &consuming.member.view;
     let OffsetKey { group, topic, queue_id } = key;
     let (bounds, units) = view.units(topic, *queue_id, 0, 1)?;
     // Offsets end with a lite topic, so even a long-time subscriber may have none. It must not skip recent messages
@@ -297,32 +301,32 @@ pub(super) fn initial_offset(
 }
 
 /// The offset that the next message gets.
-pub async fn max(core: &Core, queue: &GetMaxOffsetHeader) -> Result<i64, Failure> {
-    core.read_barrier().await?;
-    Ok(core.view.max_offset(&queue.topic, queue.queue_id))
+pub async fn max(member: &Member, queue: &GetMaxOffsetHeader) -> Result<i64, Failure> {
+    member.read_barrier().await?;
+    Ok(member.view.max_offset(&queue.topic, queue.queue_id))
 }
 
 /// Returns the offset of the oldest retained message.
-pub async fn min(core: &Core, queue: &QueueHeader) -> Result<i64, Failure> {
-    core.read_barrier().await?;
-    Ok(core.view.min_offset(&queue.topic, queue.queue_id)?)
+pub async fn min(member: &Member, queue: &QueueHeader) -> Result<i64, Failure> {
+    member.read_barrier().await?;
+    Ok(member.view.min_offset(&queue.topic, queue.queue_id)?)
 }
 
 /// The offset for a store time.
-pub async fn search_by_time(core: &Core, asked: &SearchOffsetHeader) -> Result<i64, Failure> {
+pub async fn search_by_time(member: &Member, asked: &SearchOffsetHeader) -> Result<i64, Failure> {
     let boundary = match asked.boundary() {
         header::Boundary::Lower => Boundary::Lower,
         header::Boundary::Upper => Boundary::Upper,
     };
-    core.read_barrier().await?;
-    Ok(core.view.offset_by_time(&asked.topic, asked.queue_id, asked.timestamp, boundary)?)
+    member.read_barrier().await?;
+    Ok(member.view.offset_by_time(&asked.topic, asked.queue_id, asked.timestamp, boundary)?)
 }
 
 /// Returns the store time of the oldest retained message, or -1 if there is none.
-pub async fn earliest_time_ms(core: &Core, queue: &QueueHeader) -> Result<i64, Failure> {
-    core.read_barrier().await?;
-    let first = core.view.min_offset(&queue.topic, queue.queue_id)?;
-    Ok(store_time_ms(&core.view, &queue.topic, queue.queue_id, first)?.unwrap_or(-1))
+pub async fn earliest_time_ms(member: &Member, queue: &QueueHeader) -> Result<i64, Failure> {
+    member.read_barrier().await?;
+    let first = member.view.min_offset(&queue.topic, queue.queue_id)?;
+    Ok(store_time_ms(&member.view, &queue.topic, queue.queue_id, first)?.unwrap_or(-1))
 }
 
 /// The store time of a message, if it is still kept.

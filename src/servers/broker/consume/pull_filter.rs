@@ -14,10 +14,10 @@ use raftmq_protocol::names;
 use raftmq_state_machine::GroupView;
 
 use super::retry_owner;
+use crate::clients::Clients;
 use crate::clients::filter::{Filter, check_allowed};
 use crate::clients::kept_subscriptions::{has_reliable_filter_type, kept};
 use crate::clients::manager::SubscriptionLookup;
-use crate::core::Core;
 use crate::request::answer::Failure;
 
 const FLAG_SUBSCRIPTION: i32 = 4;
@@ -26,17 +26,17 @@ const FORBIDDEN_BROADCAST: i32 = 4;
 
 /// The filter of a pull by a client of this language.
 pub(super) fn of(
-    core: &Core,
+    clients: &Clients,
     header: &PullHeader<'_>,
     language: Language,
     broadcast_enable: bool,
 ) -> Result<Filter, Failure> {
     let PullHeader { consumer_group: group, topic, expression_type, .. } = *header;
     let filter = if header.sys_flag & FLAG_SUBSCRIPTION != 0 {
-        check_allowed(&core.config, expression_type)?;
+        check_allowed(&clients.member.config, expression_type)?;
         Filter::parse(expression_type, header.subscription.unwrap_or(SUBSCRIBE_ALL))?
     } else {
-        of_group(core, header, language, broadcast_enable)?
+        of_group(clients, header, language, broadcast_enable)?
     };
     Ok(match filter {
         Filter::All if retry_owner::may_be_shared(group, topic) => {
@@ -47,32 +47,33 @@ pub(super) fn of(
 }
 
 fn of_group(
-    core: &Core,
+    clients: &Clients,
     header: &PullHeader<'_>,
     language: Language,
     broadcast_enable: bool,
 ) -> Result<Filter, Failure> {
+    let member = &clients.member;
     let PullHeader { consumer_group: group, topic, .. } = *header;
     let refusal = |code, what: &str| {
         Failure::new(code, format!("the consumer's subscription {what}: {group} to {topic}"))
     };
     let missing = || refusal(response::SUBSCRIPTION_NOT_EXIST, "not exist");
-    match core.clients.manager.subscription(group, topic) {
+    match clients.manager.subscription(group, topic) {
         SubscriptionLookup::Found { broadcasting: true, .. } if !broadcast_enable => {
             let remark = format!("the consumer group[{group}] can not consume by broadcast way");
             let failure = Failure::new(response::NO_PERMISSION, remark);
             Err(Failure { forbidden_type: Some(FORBIDDEN_BROADCAST), ..failure })
         }
         SubscriptionLookup::Found { subscription, .. } => {
-            check_allowed(&core.config, &subscription.data.expression_type)?;
+            check_allowed(&member.config, &subscription.data.expression_type)?;
             if subscription.data.sub_version >= header.sub_version {
                 return Ok(subscription.filter.clone()?);
             }
             let outdated = || refusal(response::SUBSCRIPTION_NOT_LATEST, "not latest");
-            without_heartbeat(&core.view, &core.config, header, language)?.ok_or_else(outdated)
+            without_heartbeat(&member.view, &member.config, header, language)?.ok_or_else(outdated)
         }
         SubscriptionLookup::Unknown => {
-            without_heartbeat(&core.view, &core.config, header, language)?.ok_or_else(missing)
+            without_heartbeat(&member.view, &member.config, header, language)?.ok_or_else(missing)
         }
         SubscriptionLookup::NotSubscribed => Err(missing()),
     }

@@ -24,7 +24,7 @@ use tokio::time::{Duration, sleep};
 
 use crate::clients::manager::Departure;
 use crate::clients::{Clients, ids};
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::Failure;
 
 /// Maximum number of queues in one request. Clients send the queues of one broker, at most ten thousand.
@@ -36,22 +36,26 @@ const LOCK_TRIES: usize = 4;
 const RESPONSE_TRANSIT_MS: i64 = 3_000;
 
 /// Locks queues for a client, or renews its locks.
-pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchResponse, Failure> {
+pub async fn lock(
+    clients: &Clients,
+    request: LockBatchRequest,
+) -> Result<LockBatchResponse, Failure> {
+    let member = &clients.member;
     check(&request)?;
-    core.group_or_create(&request.consumer_group).await?;
+    member.group_or_create(&request.consumer_group).await?;
     let is_denied = |queue: &MessageQueue| {
-        let lock = lock_of(&core.view, &request, queue);
+        let lock = lock_of(&member.view, &request, queue);
         let is_others = |lock: QueueLock| {
-            *lock.client_id != *request.client_id && lock.lasts(core.view.lease_time_ms())
+            *lock.client_id != *request.client_id && lock.lasts(member.view.lease_time_ms())
         };
-        !exists(&core.view, queue) || lock.is_some_and(is_others)
+        !exists(&member.view, queue) || lock.is_some_and(is_others)
     };
     for _ in 0..LOCK_TRIES {
-        let answer = try_lock(core, &request).await?;
+        let answer = try_lock(clients, &request).await?;
         let left_out = left_out(&request, &answer);
         if !left_out.is_empty() {
             // A grant goes through the log, but a denial does not, and a deposed leader would base it on stale locks.
-            core.read_barrier().await?;
+            member.read_barrier().await?;
         }
         if left_out.into_iter().all(is_denied) {
             return Ok(answer);
@@ -68,20 +72,24 @@ fn left_out<'a>(
     request.mq_set.iter().filter(|queue| !granted.contains(queue)).collect()
 }
 
-async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchResponse, Failure> {
+async fn try_lock(
+    clients: &Clients,
+    request: &LockBatchRequest,
+) -> Result<LockBatchResponse, Failure> {
+    let member = &clients.member;
     let (group, client_id) = (&*request.consumer_group, &*request.client_id);
     let wanted: Vec<&MessageQueue> =
-        request.mq_set.iter().filter(|queue| exists(&core.view, queue)).collect();
+        request.mq_set.iter().filter(|queue| exists(&member.view, queue)).collect();
     let mut free = Vec::new();
     let mut releases = Vec::new();
     for queue in &wanted {
         let name = name(queue);
         mistake!(LocksHeldQueues => { free.push(name); continue });
-        match lock_of(&core.view, request, queue) {
+        match lock_of(&member.view, request, queue) {
             Some(lock)
-                if *lock.client_id != *client_id && lock.lasts(core.view.lease_time_ms()) =>
+                if *lock.client_id != *client_id && lock.lasts(member.view.lease_time_ms()) =>
             {
-                if is_gone(&core.view, &core.clients, group, &lock) {
+                if is_gone(clients, group, &lock) {
                     tracing::info!(
                         group, topic = queue.topic, queue = queue.queue_id, from = %lock.client_id,
                         to = client_id, "the lock of a client that is gone was given to another"
@@ -97,59 +105,62 @@ async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchRe
     }
     if !free.is_empty() {
         // Entries are applied in the order of these proposals, so it is enough to wait for the last one.
-        let released: Vec<_> = releases.into_iter().map(|command| core.propose(command)).collect();
-        let locked = core.propose(Command::lock_queues(group, client_id, free));
+        let released: Vec<_> =
+            releases.into_iter().map(|command| member.propose(command)).collect();
+        let locked = member.propose(Command::lock_queues(group, client_id, free));
         locked.await?;
         drop(released);
     }
     let held =
-        wanted.into_iter().filter(|queue| holds(&core.view, request, queue)).cloned().collect();
+        wanted.into_iter().filter(|queue| holds(&member.view, request, queue)).cloned().collect();
     Ok(LockBatchResponse { locked: held })
 }
 
 /// Releases the locks that a client gives back.
-pub async fn unlock(core: &Core, request: LockBatchRequest) -> Result<(), Failure> {
+pub async fn unlock(member: &Member, request: LockBatchRequest) -> Result<(), Failure> {
     check(&request)?;
     let (group, client_id) = (&*request.consumer_group, &*request.client_id);
-    if !request.mq_set.iter().all(|queue| holds(&core.view, &request, queue)) {
+    if !request.mq_set.iter().all(|queue| holds(&member.view, &request, queue)) {
         // A former leader does not know the locks that its successor has granted.
-        core.read_barrier().await?;
+        member.read_barrier().await?;
     }
-    let held = request.mq_set.iter().filter(|queue| holds(&core.view, &request, queue));
+    let held = request.mq_set.iter().filter(|queue| holds(&member.view, &request, queue));
     let queues: Vec<QueueName> = held.map(name).collect();
     if !queues.is_empty() {
-        core.propose(Command::release_locks(group, client_id, queues, i64::MAX)).await?;
+        member.propose(Command::release_locks(group, client_id, queues, i64::MAX)).await?;
     }
     Ok(())
 }
 
 /// Frees the locks of clients that have left. If they may return, it first waits for `queueLockReturnMs`.
-pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
-    departures.iter().for_each(|departure| ids::notify_members(core, &departure.group));
-    if !core.serving() {
+pub fn left(clients: &Arc<Clients>, departures: Vec<Departure>, may_return: bool) {
+    departures.iter().for_each(|departure| ids::notify_members(&clients.member, &departure.group));
+    if !clients.member.serving() {
         return;
     }
     for Departure { group, client_id } in departures {
-        let Some(granted_ms) = core.view.last_lock_ms(&group, &client_id) else { continue };
-        let core = core.clone();
+        let Some(granted_ms) = clients.member.view.last_lock_ms(&group, &client_id) else {
+            continue;
+        };
+        let clients = clients.clone();
         tokio::spawn(async move {
             if may_return {
-                sleep(Duration::from_millis(core.config.queue_lock_return_ms)).await;
-                if core.clients.manager.is_member(&group, &client_id) {
+                sleep(Duration::from_millis(clients.member.config.queue_lock_return_ms)).await;
+                if clients.manager.is_member(&group, &client_id) {
                     return;
                 }
             }
             let all = Vec::new();
             let release = Command::release_locks(&group, &client_id, all, granted_ms);
-            match core.propose(release).await {
+            match clients.member.propose(release).await {
                 Ok(()) => {
                     tracing::info!(
                         group,
                         client_id,
                         "the queue locks of a client that left are free"
                     );
-                    core.clients.manager.notify_group(&group);
-                    ids::notify_members(&core, &group);
+                    clients.manager.notify_group(&group);
+                    ids::notify_members(&clients.member, &group);
                 }
                 // The new leader has no connection of the client either, and frees its locks when another client
                 // asks.
@@ -160,10 +171,11 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
 }
 
 /// Returns whether the holder is not connected to this leader and its client-side lease has expired.
-fn is_gone(view: &GroupView, clients: &Clients, group: &str, lock: &QueueLock) -> bool {
+fn is_gone(clients: &Clients, group: &str, lock: &QueueLock) -> bool {
     let gone_at_ms = lock.granted_ms + LOCK_BELIEF_MS + RESPONSE_TRANSIT_MS;
     mistake!(FreesUnseenHolders => let gone_at_ms = lock.granted_ms);
-    view.lease_time_ms() >= gone_at_ms && !clients.manager.is_member(group, &lock.client_id)
+    clients.member.view.lease_time_ms() >= gone_at_ms
+        && !clients.manager.is_member(group, &lock.client_id)
 }
 
 /// Returns whether the requesting client holds the queue's lock.

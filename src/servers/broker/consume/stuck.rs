@@ -9,27 +9,28 @@ use parking_lot::Mutex;
 use raftmq_state_machine::state::{GroupQueue, State};
 use tokio::time::{Duration, Instant};
 
-use crate::core::Core;
+use super::Consuming;
 
 /// The consumer offset of each ordered queue with a backlog, and when this leader first saw that offset.
 #[derive(Default)]
 pub struct StalledQueues(Mutex<BTreeMap<GroupQueue, (i64, Instant)>>);
 
 /// Samples the offsets, and returns each stuck queue with its offset and how long it has been stuck.
-pub fn look(core: &Core) -> Vec<(GroupQueue, i64, Duration)> {
-    let lease_time_ms = core.view.lease_time_ms();
-    let waiting = match core.serving() {
-        true => core.view.with_state(|state| waiting(state, lease_time_ms)),
+pub fn look(consuming: &Consuming) -> Vec<(GroupQueue, i64, Duration)> {
+    let member = &consuming.member;
+    let lease_time_ms = member.view.lease_time_ms();
+    let waiting = match member.serving() {
+        true => member.view.with_state(|state| waiting(state, lease_time_ms)),
         false => Vec::new(),
     };
-    let (now, mut seen) = (Instant::now(), core.consuming.standstills.0.lock());
+    let (now, mut seen) = (Instant::now(), consuming.standstills.0.lock());
     let since = |(queue, offset): (GroupQueue, i64)| {
         let known = seen.get(&queue).filter(|(known, _)| *known == offset);
         let standstill = known.copied().unwrap_or((offset, now));
         (queue, standstill)
     };
     *seen = waiting.into_iter().map(since).collect();
-    let limit = Duration::from_millis(core.config.stuck_queue_after_ms);
+    let limit = Duration::from_millis(member.config.stuck_queue_after_ms);
     let stuck = seen.iter().filter(|(_, (_, since))| now - *since >= limit);
     stuck.map(|(queue, (offset, since))| (queue.clone(), *offset, now - *since)).collect()
 }

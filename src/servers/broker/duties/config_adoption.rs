@@ -13,9 +13,9 @@ use raftmq_config::group::GroupSettings;
 use raftmq_state_machine::state::{StoredSetting, StoredSettings, level};
 use tokio::time::{Duration, sleep};
 
-use crate::core::Core;
 use crate::duties::registration::name_server_list;
 use crate::group_address::{self, HELD_KEY};
+use crate::member::Member;
 use crate::member::audit_record::{Operator, on_behalf};
 use crate::member::settings::{files_of_other_voters, pending};
 use crate::policy::settings::store_settings;
@@ -49,16 +49,16 @@ pub fn adopted(
 }
 
 /// Adopts config file values into the log while this member leads in `term`.
-pub async fn adopt_files(core: Arc<Core>, term: Term) {
-    let own_list = name_server_list::of_file(&core.config);
-    while core.leads_in(term) {
-        let stored = core.stored_settings();
-        let has_news = !pending(core.live.own(), &stored).is_empty()
-            || has_new_voters(&stored, core.members().version)
-            || group_address::agreed(&core) != group_address::offered(&core)
-            || name_server_list::is_outdated(&core, [&own_list].into_iter());
-        if has_news && core.view.level() >= level::GROUP_SETTINGS {
-            adopt(&core, &own_list).await;
+pub async fn adopt_files(member: Arc<Member>, term: Term) {
+    let own_list = name_server_list::of_file(&member.config);
+    while member.leads_in(term) {
+        let stored = member.stored_settings();
+        let has_news = !pending(member.live.own(), &stored).is_empty()
+            || has_new_voters(&stored, member.members().version)
+            || group_address::agreed(&member) != group_address::offered(&member)
+            || name_server_list::is_outdated(&member, [&own_list].into_iter());
+        if has_news && member.view.level() >= level::GROUP_SETTINGS {
+            adopt(&member, &own_list).await;
         }
         sleep(POLL_PERIOD).await;
     }
@@ -69,27 +69,27 @@ fn has_new_voters(stored: &StoredSettings, members_version: u64) -> bool {
 }
 
 /// Asks the voters for their files, and stores what follows from them. Does nothing unless all answer.
-async fn adopt(core: &Core, own_list: &String) {
-    let members = core.members();
+async fn adopt(member: &Member, own_list: &String) {
+    let members = member.members();
     // A leader that is handing over would record its own file as one of the new voters'.
-    if !members.voters.contains(&core.config.raft_id()) {
+    if !members.voters.contains(&member.config.raft_id()) {
         return;
     }
     let version = members.version;
-    let files = Option::<Vec<_>>::from_iter(files_of_other_voters(core).await);
-    let _turn = core.live.turn.lock().await;
-    let Some(files) = files.filter(|_| core.members().version == version) else { return };
-    let (own, stored) = (core.live.own(), core.stored_settings());
+    let files = Option::<Vec<_>>::from_iter(files_of_other_voters(member).await);
+    let _turn = member.live.turn.lock().await;
+    let Some(files) = files.filter(|_| member.members().version == version) else { return };
+    let (own, stored) = (member.live.own(), member.stored_settings());
     let others =
         Vec::from_iter(files.iter().map(|file| own.with(|key| file.get(key).map(String::as_str))));
     let new_voters = has_new_voters(&stored, version);
     let mut settings = adopted(own, &others, &stored, new_voters);
     let lists = files.iter().filter_map(|file| file.get(name_server_list::KEY));
-    if name_server_list::is_outdated(core, lists.chain([own_list])) {
+    if name_server_list::is_outdated(member, lists.chain([own_list])) {
         settings.insert(name_server_list::KEY.to_owned(), StoredSetting::default());
     }
-    let held = group_address::offered(core);
-    if group_address::agreed(core) != held
+    let held = group_address::offered(member);
+    if group_address::agreed(member) != held
         && files.iter().all(|file| file.get(HELD_KEY).map_or("", String::as_str) == held)
     {
         settings.insert(
@@ -107,8 +107,8 @@ async fn adopt(core: &Core, own_list: &String) {
         );
     }
     let operator =
-        (!changed.is_empty()).then(|| Operator::of_broker(core.identity.address, "ADOPT_FILES"));
-    if !settings.is_empty() && on_behalf(operator, store_settings(core, settings)).await.is_ok() {
+        (!changed.is_empty()).then(|| Operator::of_broker(member.identity.address, "ADOPT_FILES"));
+    if !settings.is_empty() && on_behalf(operator, store_settings(member, settings)).await.is_ok() {
         tracing::info!(?changed, "the group has adopted settings from its members' files");
     }
 }

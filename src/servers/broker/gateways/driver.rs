@@ -24,14 +24,12 @@ use raftmq_state_machine::state::{Row, level};
 use raftmq_state_machine::{GatewayMessage, GatewayStep, Guard, NewMessage, Write, WriteError};
 use tokio::time::{Duration, Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
-use super::Shared;
 use super::host::BrokerHost;
 use super::link::{Event, Pipe};
-use crate::access::auth::AccessControl;
-use crate::core::{Core, Identity};
-use crate::member::feature_level;
+use super::{Gateways, Shared};
+use crate::access::AccessControl;
 use crate::member::propose::WritePermit;
-use crate::produce::Producing;
+use crate::member::{Identity, Member, feature_level};
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
 /// Backoff before retrying a step that found the proposal queue full.
@@ -46,26 +44,27 @@ const STEP_BYTES_TARGET: usize = 256 << 10;
 const PROPERTIES_ROOM_BYTES: usize = 32 << 10;
 
 /// Runs until this member no longer leads in the term.
-pub async fn run(core: Arc<Core>, gateway: Gateway, term: Term) {
-    let shared = core.gateways.of(gateway);
+pub async fn run(gateways: Arc<Gateways>, gateway: Gateway, term: Term) {
+    let member = &gateways.member;
+    let shared = gateways.of(gateway);
     let _turn = shared.turn.lock().await;
     let mut warns_at = Some(Instant::now() + LEVEL_WARNING_DELAY);
-    while core.leads_in(term) {
+    while member.leads_in(term) {
         if let Err(failure) =
-            feature_level::require(core.view.level(), level::GATEWAYS, gateway.name())
+            feature_level::require(member.view.level(), level::GATEWAYS, gateway.name())
         {
             if warns_at.take_if(|at| *at <= Instant::now()).is_some() {
                 tracing::warn!("{}", failure.remark);
             }
-        } else if store(&core, gateway, term, Step::default()).await.is_ok() {
-            let mut driver = match Driver::load(&core, gateway, term) {
+        } else if store(member, gateway, term, Step::default()).await.is_ok() {
+            let mut driver = match Driver::load(&gateways, gateway, term) {
                 Ok(driver) => driver,
                 Err(error) => {
                     return tracing::error!(gateway = gateway.name(), %error, "a gateway cannot start");
                 }
             };
             if let Err(refusal) = driver.serve().await
-                && core.leads_in(term)
+                && member.leads_in(term)
             {
                 tracing::warn!(gateway = gateway.name(), %refusal, "a gateway write failed; clients must reconnect");
             }
@@ -76,7 +75,7 @@ pub async fn run(core: Arc<Core>, gateway: Gateway, term: Term) {
 
 /// Proposes a step, and returns its outputs when it is applied.
 async fn store(
-    core: &Core,
+    member: &Member,
     gateway: Gateway,
     term: Term,
     step: Step,
@@ -90,11 +89,8 @@ async fn store(
             };
             let (rows, now_ms) =
                 (step.rows.iter().map(row).collect(), raftmq_base::clock::now_ms());
-            let messages = step
-                .messages
-                .iter()
-                .map(|it| completed(&core.identity, &core.producing, it, now_ms))
-                .collect();
+            let messages =
+                step.messages.iter().map(|it| completed(&member.identity, it, now_ms)).collect();
             let step = GatewayStep {
                 gateway,
                 term,
@@ -104,7 +100,7 @@ async fn store(
             };
             Write::new(Guard::Gateway(Box::new(step)), [])
         };
-        match core.write(WritePermit::ACCEPTED, write).await {
+        match member.write(WritePermit::ACCEPTED, write).await {
             Err(WriteError::Refused(Refusal::Overloaded)) if began.elapsed() < RETRY_LIMIT => {
                 sleep(RETRY_PAUSE).await
             }
@@ -114,15 +110,10 @@ async fn store(
 }
 
 /// Completes a published message with the fields and properties that every record has.
-fn completed(
-    identity: &Identity,
-    producing: &Producing,
-    given: &Publication,
-    now_ms: i64,
-) -> GatewayMessage {
+fn completed(identity: &Identity, given: &Publication, now_ms: i64) -> GatewayMessage {
     let mut all = BytesMut::with_capacity(given.properties.len() + 96);
     all.extend_from_slice(&given.properties);
-    properties::append(&mut all, UNIQ_KEY, &producing.unique_ids.next(now_ms));
+    properties::append(&mut all, UNIQ_KEY, &identity.unique_ids.next(now_ms));
     properties::append(&mut all, MSG_REGION, REGION);
     let message = NewMessage {
         flag: 0,
@@ -145,8 +136,8 @@ fn completed(
 
 /// Returns whether a certificate with this common name authenticates a user. Never true for the cluster's internal
 /// user.
-fn is_identity(config: &BrokerConfig, access: &AccessControl, name: &str) -> bool {
-    config.gateway_certificate_identity
+fn is_identity(access: &AccessControl, name: &str) -> bool {
+    access.member.config.gateway_certificate_identity
         && access.authorizer.options().own.as_ref().is_none_or(|own| own.access_key != name)
 }
 
@@ -164,7 +155,7 @@ fn limits(config: &BrokerConfig) -> Limits {
 
 /// A gateway's state machine and its connections, which close when the driver is dropped.
 struct Driver<'a> {
-    core: &'a Core,
+    gateways: &'a Gateways,
     gateway: Gateway,
     term: Term,
     shared: &'a Shared,
@@ -173,13 +164,18 @@ struct Driver<'a> {
 }
 
 impl<'a> Driver<'a> {
-    fn load(core: &'a Arc<Core>, gateway: Gateway, term: Term) -> Result<Driver<'a>, BadRow> {
+    fn load(
+        gateways: &'a Arc<Gateways>,
+        gateway: Gateway,
+        term: Term,
+    ) -> Result<Driver<'a>, BadRow> {
+        let member = &gateways.member;
         let copy = |(key, value): (&Arc<str>, &Bytes)| (Arc::clone(key), value.clone());
         let rows =
-            Rows(core.view.with_state(|state| state.rows(gateway).below("").map(copy).collect()));
-        let (shared, config) = (core.gateways.of(gateway), &core.config);
+            Rows(member.view.with_state(|state| state.rows(gateway).below("").map(copy).collect()));
+        let (shared, config) = (gateways.of(gateway), &member.config);
         let driver = Driver {
-            core,
+            gateways,
             gateway,
             term,
             shared,
@@ -188,7 +184,8 @@ impl<'a> Driver<'a> {
         };
         // Open the inbox before the state machine reads any queue, so that it misses no arrival.
         shared.inbox.open();
-        let host = Arc::new(BrokerHost { core: Arc::clone(core), gateway, pools: Arc::default() });
+        let host =
+            Arc::new(BrokerHost { gateways: Arc::clone(gateways), gateway, pools: Arc::default() });
         let protocol = match gateway {
             Gateway::Mqtt => {
                 let settings = raftmq_mqtt::Settings {
@@ -210,7 +207,7 @@ impl<'a> Driver<'a> {
                 raftmq_amqp::load(&rows, &*host, raftmq_amqp::Settings { virtual_hosts })?
             }
         };
-        *shared.machine.lock() = Some(Machine::new(protocol, &rows, host, limits(&core.config))?);
+        *shared.machine.lock() = Some(Machine::new(protocol, &rows, host, limits(&member.config))?);
         Ok(driver)
     }
 
@@ -225,13 +222,13 @@ impl<'a> Driver<'a> {
     }
 
     async fn serve(&mut self) -> Result<(), WriteError> {
-        let (core, shared) = (self.core, self.shared);
-        let (mut role, mut ticks) = (core.gateways.role.subscribe(), interval(TICK));
+        let (gateways, shared) = (self.gateways, self.shared);
+        let (mut role, mut ticks) = (gateways.role.subscribe(), interval(TICK));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut in_flight = pin!(Fuse::terminated());
         // The message count of the step in flight, and when it was proposed.
         let mut proposed = (0, Instant::now());
-        while core.leads_in(self.term) {
+        while gateways.member.leads_in(self.term) {
             self.take_events();
             let mut has_work = false;
             let lingers_until = in_flight.is_terminated().then(|| self.lingers_until()).flatten();
@@ -243,7 +240,7 @@ impl<'a> Driver<'a> {
                 if is_stored {
                     self.linger.proposed();
                     proposed = (step.messages.len(), Instant::now());
-                    in_flight.set(store(core, self.gateway, self.term, step).fuse());
+                    in_flight.set(store(&gateways.member, self.gateway, self.term, step).fuse());
                     // Start the next step with the input that had to wait for this one.
                     self.take_events();
                 } else {
@@ -284,13 +281,12 @@ impl<'a> Driver<'a> {
     }
 
     fn take_events(&mut self) {
-        let (core, events) = (self.core, self.shared.inbox.take());
+        let (gateways, events) = (self.gateways, self.shared.inbox.take());
         self.with_machine(|machine, pipes| {
             for event in events {
                 match event {
                     Event::Opened(id, mut peer, pipe) => {
-                        peer.identity
-                            .take_if(|name| !is_identity(&core.config, &core.access, name));
+                        peer.identity.take_if(|name| !is_identity(&gateways.access, name));
                         pipes.insert(id, pipe);
                         machine.open(id, peer);
                     }
@@ -331,7 +327,7 @@ impl<'a> Driver<'a> {
 impl Drop for Driver<'_> {
     fn drop(&mut self) {
         self.shared.inbox.close();
-        // Take the state machine out to break a reference cycle: its host holds the core.
+        // Take the state machine out to break a reference cycle: its host holds the gateways.
         if let Some(machine) = self.shared.machine.lock().take() {
             self.pipes.iter().for_each(|(id, pipe)| pipe.put(machine.shutdown_notice(*id), true));
         }

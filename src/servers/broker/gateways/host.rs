@@ -17,7 +17,7 @@ use raftmq_state_machine::state::level;
 use raftmq_state_machine::{FetchLimits, FetchStatus};
 use tokio::time::Instant;
 
-use crate::core::Core;
+use super::Gateways;
 use crate::policy::admission::{Origin, Sent};
 use crate::policy::message_size::check_body;
 use crate::request::answer::Failure;
@@ -26,7 +26,7 @@ use crate::request::answer::Failure;
 const READ_BYTES: usize = 256 << 10;
 
 pub struct BrokerHost {
-    pub core: Arc<Core>,
+    pub gateways: Arc<Gateways>,
     pub gateway: Gateway,
     pub pools: Arc<Pools>,
 }
@@ -42,7 +42,8 @@ fn quota_name(user: &User) -> String {
 
 impl BrokerHost {
     fn principal(&self, user: &User) -> Result<Principal, Denied> {
-        let (authorizer, accounts) = (&self.core.access.authorizer, self.core.accounts());
+        let (authorizer, accounts) =
+            (&self.gateways.access.authorizer, self.gateways.member.accounts());
         let name = Some(&*user.name).filter(|name| !name.is_empty());
         let caller = authorizer.identify(&accounts, name, |account| {
             user.password
@@ -54,7 +55,7 @@ impl BrokerHost {
     }
 
     fn check_topic(&self, topic: &str) -> Result<(), Refusal> {
-        let view = &self.core.view;
+        let view = &self.gateways.member.view;
         if view.rules(topic).is_some_and(|rules| rules.is_compacted || rules.mapping.is_some()) {
             return Err(Refusal::Invalid(format!(
                 "{topic} is compacted or static: publish under another name"
@@ -66,25 +67,26 @@ impl BrokerHost {
 
 impl Host for BrokerHost {
     fn now_ms(&self) -> i64 {
-        self.core.replica.now_ms()
+        self.gateways.member.replica.now_ms()
     }
 
     fn has_accounts(&self) -> bool {
-        self.core.access.authorizer.authenticates()
+        self.gateways.access.authorizer.authenticates()
     }
 
     fn has_account(&self, name: &str) -> bool {
-        self.core.accounts().get(name).is_some() || self.principal(&User::trusted(name, "")).is_ok()
+        self.gateways.member.accounts().get(name).is_some()
+            || self.principal(&User::trusted(name, "")).is_ok()
     }
 
     fn may_replace(&self, name: &str, former: &str) -> bool {
-        let accounts = self.core.accounts();
+        let accounts = self.gateways.member.accounts();
         let both = accounts.get(name).zip(accounts.get(former).filter(|it| it.is_enabled));
         both.is_some_and(|(new, former)| gateway_rules::have_same_rights(new, former))
     }
 
     fn accounts_version(&self) -> u64 {
-        self.core.accounts().changes()
+        self.gateways.member.accounts().changes()
     }
 
     fn check(&self, user: &User, right: Permission<'_>) -> Result<(), String> {
@@ -110,15 +112,15 @@ impl Host for BrokerHost {
     fn note_denied(&self, user: &User, reason: &str) {
         let remark = format!("{}: {}", self.gateway.name(), reason.escape_debug());
         let denied = Denied { code: response::NO_PERMISSION, remark, is_unknown: false };
-        self.core.note_refusal(user.address.ip(), request::RELAY_CONNECTION, denied);
+        self.gateways.access.note_refusal(user.address.ip(), request::RELAY_CONNECTION, denied);
     }
 
     fn count_denied_message(&self) {
-        self.core.stats.denied_messages.fetch_add(1, Ordering::Relaxed);
+        self.gateways.member.stats.denied_messages.fetch_add(1, Ordering::Relaxed);
     }
 
     fn topic_position(&self, name: &str) -> Option<u64> {
-        let view = &self.core.view;
+        let view = &self.gateways.member.view;
         let topic = view
             .topic(name)
             .filter(|_| light_queue::has_light_queues(name) && !view.is_light_queue(name))?;
@@ -126,51 +128,53 @@ impl Host for BrokerHost {
     }
 
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
-        let (core, topic) = (&self.core, target.topic);
+        let (gateways, topic) = (&self.gateways, target.topic);
         self.check(user, Permission::Send(target)).map_err(|reason| {
             self.note_denied(user, &reason);
             Refusal::Denied(reason)
         })?;
         self.check_topic(topic)?;
-        let config = core.view.topic(topic).map(|known| Arc::clone(&known.config));
+        let config = gateways.member.view.topic(topic).map(|known| Arc::clone(&known.config));
         let is_closed = config.as_ref().is_some_and(|it| !permission::is_writable(it.perm));
-        let checked = check_body(&core.view, &core.config, body_bytes)
-            .and_then(|()| core.admit(Origin::Producer, config.as_deref().map(Sent::to)));
+        let checked = check_body(&gateways.member.view, &gateways.member.config, body_bytes)
+            .and_then(|()| {
+                gateways.policy.admit(Origin::Producer, config.as_deref().map(Sent::to))
+            });
         checked.map_err(|Failure { code, remark, .. }| match code {
             response::MESSAGE_ILLEGAL => Refusal::Invalid(remark),
             _ if is_closed => Refusal::Denied(remark),
             _ => Refusal::Busy(remark),
         })?;
-        if core.access.quotas.are_limited() {
-            core.access.quotas.charge(&quota_name(user), body_bytes, Instant::now());
+        if gateways.access.quotas.are_limited() {
+            gateways.access.quotas.charge(&quota_name(user), body_bytes, Instant::now());
         }
         Ok(())
     }
 
     fn is_throttled(&self, user: &User) -> bool {
-        let quotas = &self.core.access.quotas;
+        let quotas = &self.gateways.access.quotas;
         quotas.are_limited() && !quotas.has_room(&quota_name(user), Instant::now())
     }
 
     fn is_disk_full(&self) -> bool {
-        self.core.check_disk_space().is_err()
+        self.gateways.member.check_disk_space().is_err()
     }
 
     fn accepts_dead_letters(&self) -> bool {
-        self.core.admit(Origin::Redelivery, None).is_ok()
+        self.gateways.policy.admit(Origin::Redelivery, None).is_ok()
     }
 
     fn has_extensions(&self) -> bool {
-        self.core.view.level() >= level::GATEWAY_EXTENSIONS
+        self.gateways.member.view.level() >= level::GATEWAY_EXTENSIONS
     }
 
     fn has_journals(&self) -> bool {
-        self.core.view.level() >= level::GATEWAY_JOURNALS
+        self.gateways.member.view.level() >= level::GATEWAY_JOURNALS
     }
 
     fn state_bytes(&self) -> (usize, usize) {
-        let bytes = self.core.view.with_state(|state| state.rows(self.gateway).bytes());
-        (bytes, self.core.settings().gateway_state_bytes_max)
+        let bytes = self.gateways.member.view.with_state(|state| state.rows(self.gateway).bytes());
+        (bytes, self.gateways.member.settings().gateway_state_bytes_max)
     }
 
     fn pools(&self) -> Arc<Pools> {
@@ -178,7 +182,8 @@ impl Host for BrokerHost {
     }
 
     fn end(&self, queue: u64) -> i64 {
-        self.core
+        self.gateways
+            .member
             .view
             .with_state(|state| state.light_queues().next_offset(&self.gateway.queue(queue)))
     }
@@ -186,7 +191,7 @@ impl Host for BrokerHost {
     fn read(&self, queue: u64, from: i64, count: usize) -> Option<Batch> {
         let (name, limits) = (self.gateway.queue(queue), FetchLimits::of_pull(count, READ_BYTES));
         // The error can be dropped: the log reports and repairs its own corruption.
-        let found = self.core.view.fetch_for_gateway(&name, from, limits).ok()?;
+        let found = self.gateways.member.view.fetch_for_gateway(&name, from, limits).ok()?;
         if found.status == FetchStatus::NotYet {
             return None;
         }
@@ -210,7 +215,7 @@ impl Host for BrokerHost {
                 offset,
                 position: record.physical_offset,
                 topic,
-                stored_ms: self.core.view.corrected_store_ms(&record),
+                stored_ms: self.gateways.member.view.corrected_store_ms(&record),
                 properties,
                 body,
             });

@@ -20,20 +20,27 @@ use parking_lot::Mutex;
 use raft_log::Term;
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_gateway::Machine;
+use raftmq_net::remoting::Admission;
 use raftmq_protocol::gateway::report::Report;
 use raftmq_protocol::gateway::{self, Gateway};
 use raftmq_state_machine::Arrival;
 use tokio::sync::watch;
 
 use self::link::Inbox;
-use crate::core::Core;
+use crate::access::AccessControl;
+use crate::member::Member;
+use crate::policy::WritePolicy;
 
 pub use self::operate::operate;
 pub use self::port::listen;
 
 /// A broker's shared state for the MQTT and AMQP gateways.
-#[derive(Default)]
 pub struct Gateways {
+    pub member: Arc<Member>,
+    access: Arc<AccessControl>,
+    policy: Arc<WritePolicy>,
+    /// Counts the clients that were refused because of a limit on connections or open files.
+    admission: Arc<Admission>,
     each: [Shared; 2],
     relayed: relay::Relayed,
     unserved: Mutex<LogThrottle>,
@@ -41,7 +48,6 @@ pub struct Gateways {
     role: watch::Sender<()>,
 }
 
-#[derive(Default)]
 struct Shared {
     inbox: Arc<Inbox>,
     /// Set while this member leads and has loaded the gateway.
@@ -50,11 +56,11 @@ struct Shared {
     turn: tokio::sync::Mutex<()>,
 }
 
-impl Gateways {
-    fn of(&self, gateway: Gateway) -> &Shared {
-        &self.each[gateway as usize]
-    }
+/// The gateways' inboxes. They exist before the state machine, which reports new messages to them.
+#[derive(Clone, Default)]
+pub struct Inboxes([Arc<Inbox>; 2]);
 
+impl Inboxes {
     /// Notifies the gateways of new messages in their queues.
     pub fn arrived(&self, arrivals: &[Arrival]) {
         for gateway in Gateway::ALL {
@@ -63,8 +69,38 @@ impl Gateways {
                     .filter(|(of, _)| *of == gateway)
                     .map(|(_, id)| (id, it.max_offset))
             };
-            self.of(gateway).inbox.arrived(arrivals.iter().filter_map(own).collect());
+            self.0[gateway as usize].arrived(arrivals.iter().filter_map(own).collect());
         }
+    }
+}
+
+impl Gateways {
+    pub fn new(
+        member: Arc<Member>,
+        access: Arc<AccessControl>,
+        policy: Arc<WritePolicy>,
+        admission: Arc<Admission>,
+        inboxes: Inboxes,
+    ) -> Gateways {
+        let shared = |inbox| Shared {
+            inbox,
+            machine: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+        };
+        Gateways {
+            member,
+            access,
+            policy,
+            admission,
+            each: inboxes.0.map(shared),
+            relayed: relay::Relayed::default(),
+            unserved: Mutex::default(),
+            role: watch::Sender::default(),
+        }
+    }
+
+    fn of(&self, gateway: Gateway) -> &Shared {
+        &self.each[gateway as usize]
     }
 
     /// Signals that the leader has changed, or that this member is shutting down.
@@ -111,11 +147,11 @@ impl Gateways {
 
 /// Starts the gateways for a term. A gateway with stored state runs even without a local port: followers may have one,
 /// and wills, dead-lettering and expiry must continue.
-pub fn lead(core: &Arc<Core>, term: Term) {
+pub fn lead(gateways: &Arc<Gateways>, term: Term) {
     for gateway in Gateway::ALL {
-        let has_rows = core.view.with_state(|state| state.rows(gateway).bytes() > 0);
-        if has_rows || port::number(&core.config, gateway) > 0 {
-            tokio::spawn(driver::run(Arc::clone(core), gateway, term));
+        let has_rows = gateways.member.view.with_state(|state| state.rows(gateway).bytes() > 0);
+        if has_rows || port::number(&gateways.member.config, gateway) > 0 {
+            tokio::spawn(driver::run(Arc::clone(gateways), gateway, term));
         }
     }
 }

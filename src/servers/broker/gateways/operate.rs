@@ -3,12 +3,12 @@
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::gateway::operation::{BODY_BYTES_MAX, Done, Operation};
 
+use super::Gateways;
 use crate::access::audit;
-use crate::core::Core;
 use crate::request::answer::{Failure, Outcome, success_with};
 
 /// Runs an admin operation on a gateway, and responds once its last step is applied.
-pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn operate(gateways: &Gateways, command: &RemotingCommand) -> Outcome {
     if command.body.len() > BODY_BYTES_MAX {
         return Err(Failure::invalid(format!("an operation has at most {BODY_BYTES_MAX} bytes")));
     }
@@ -16,7 +16,7 @@ pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
         .map_err(|error| Failure::invalid(error.to_string()))?;
     let gateway = operation.gateway();
     // Confirm leadership explicitly: an operation that changes nothing commits no entry that would prove it.
-    core.read_barrier().await?;
+    gateways.member.read_barrier().await?;
     let unserved = || {
         Failure::unavailable(format!(
             "this group serves no {} now: see gatewayStatus",
@@ -24,7 +24,7 @@ pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
         ))
     };
     let (link, mut answer) =
-        (core.gateways.of(gateway).inbox.order(operation).ok_or_else(unserved)?, Vec::new());
+        (gateways.of(gateway).inbox.order(operation).ok_or_else(unserved)?, Vec::new());
     while let Some(bytes) = link.next().await {
         answer.extend(bytes);
     }
@@ -35,7 +35,7 @@ pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
     })?;
     if done.count > 0 || done.problems.is_empty() {
         let asked = String::from_utf8_lossy(&command.body).into_owned();
-        audit::note(core, asked, None, Some(format!("count={}", done.count))).await;
+        audit::note(&gateways.member, asked, None, Some(format!("count={}", done.count))).await;
     }
     Ok(success_with(done.encode()))
 }

@@ -24,9 +24,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
+use super::Gateways;
 use super::link::{CHUNK_BYTES, Link};
 use super::relay::Relay;
-use crate::core::Core;
 use crate::error::BrokerError;
 
 /// Timeout from the start of a connection to its first bytes after the handshakes.
@@ -79,42 +79,48 @@ pub async fn listen(config: &BrokerConfig, tls: Option<Port>) -> Result<Ports, B
 
 impl Ports {
     /// Spawns an accept loop for each port. The loops run until their tasks are aborted.
-    pub fn serve(self, core: &Arc<Core>) -> Vec<JoinHandle<()>> {
+    pub fn serve(self, gateways: &Arc<Gateways>) -> Vec<JoinHandle<()>> {
         let Ports(listeners, tls) = self;
         let serve = |(gateway, listener)| {
-            tokio::spawn(accept(Arc::clone(core), gateway, listener, tls.clone()))
+            tokio::spawn(accept(Arc::clone(gateways), gateway, listener, tls.clone()))
         };
         listeners.into_iter().map(serve).collect()
     }
 }
 
-async fn accept(core: Arc<Core>, gateway: Gateway, listener: TcpListener, tls: Option<Port>) {
-    let (limit, open) = (AddressLimit::new(core.config.client_connections_max), Arc::new(()));
+async fn accept(
+    gateways: Arc<Gateways>,
+    gateway: Gateway,
+    listener: TcpListener,
+    tls: Option<Port>,
+) {
+    let (limit, open) =
+        (AddressLimit::new(gateways.member.config.client_connections_max), Arc::new(()));
     tracing::info!(
         gateway = gateway.name(),
-        port = number(&core.config, gateway),
+        port = number(&gateways.member.config, gateway),
         "clients are served"
     );
     loop {
         let (stream, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                core.admission.cannot_accept(&error);
+                gateways.admission.cannot_accept(&error);
                 sleep(RETRY_PAUSE).await;
                 continue;
             }
         };
-        let admitted = core.admission.admit_within(
+        let admitted = gateways.admission.admit_within(
             OpenFiles::now().for_gateways(),
             stream,
             Arc::strong_count(&open) - 1,
-            core.config.server_connections_max,
+            gateways.member.config.server_connections_max,
         );
         let Some(stream) = admitted else { continue };
         let limit = Arc::clone(&limit);
-        let (core, tls, counted) = (Arc::clone(&core), tls.clone(), Arc::clone(&open));
+        let (gateways, tls, counted) = (Arc::clone(&gateways), tls.clone(), Arc::clone(&open));
         tokio::spawn(async move {
-            if let Err(error) = converse(&core, gateway, stream, &limit, tls).await {
+            if let Err(error) = converse(&gateways, gateway, stream, &limit, tls).await {
                 tracing::debug!(gateway = gateway.name(), %peer, %error, "a connection has ended");
             }
             drop(counted);
@@ -169,13 +175,13 @@ impl<T: AsyncWrite + Unpin + Send> Outlet for Bare<T> {
 }
 
 async fn converse(
-    core: &Arc<Core>,
+    gateways: &Arc<Gateways>,
     gateway: Gateway,
     mut stream: TcpStream,
     limit: &Arc<AddressLimit>,
     tls: Option<Port>,
 ) -> io::Result<()> {
-    let peer = core.config.proxy_protocol_addresses.client_of(&mut stream).await?;
+    let peer = gateways.member.config.proxy_protocol_addresses.client_of(&mut stream).await?;
     let _place = limit.take(peer.ip()).ok_or(io::ErrorKind::QuotaExceeded)?;
     stream.set_nodelay(true)?;
     keepalive::limit_unsent(&stream, WRITE_BYTES);
@@ -190,21 +196,22 @@ async fn converse(
     }));
     let (stream, first) = opening.await.map_err(|_| io::ErrorKind::TimedOut)??;
     let peer = Peer { address: peer, identity: common_name(&stream) };
-    let way =
-        Box::pin(GatewayTransport::open(core, gateway, peer)).await.map_err(io::Error::other)?;
+    let way = Box::pin(GatewayTransport::open(gateways, gateway, peer))
+        .await
+        .map_err(io::Error::other)?;
     #[cfg(not(madsim))]
     if gateway == Gateway::Mqtt && first.starts_with(b"G") {
-        let bytes_max = core.config.max_message_size;
+        let bytes_max = gateways.member.config.max_message_size;
         return Box::pin(async move {
             let accepted =
                 timeout(HANDSHAKE_MAX, super::web_socket::accept(first, stream, bytes_max)).await;
             let (inlet, outlet) = accepted.map_err(|_| io::ErrorKind::TimedOut)??;
-            way.pump(core, Bytes::new(), inlet, outlet).await
+            way.pump(gateways, Bytes::new(), inlet, outlet).await
         })
         .await;
     }
     let (inlet, outlet) = tokio::io::split(stream);
-    way.pump(core, first, Bare(inlet), Bare(outlet)).await
+    way.pump(gateways, first, Bare(inlet), Bare(outlet)).await
 }
 
 /// How a connection reaches its gateway: locally, or relayed to the leader.
@@ -215,27 +222,27 @@ enum GatewayTransport {
 
 impl GatewayTransport {
     async fn open(
-        core: &Arc<Core>,
+        gateways: &Arc<Gateways>,
         gateway: Gateway,
         peer: Peer,
     ) -> Result<GatewayTransport, String> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             let opened = match (
-                core.gateways.of(gateway).inbox.connect(peer.clone()),
-                core.leader_elsewhere(),
+                gateways.of(gateway).inbox.connect(peer.clone()),
+                gateways.member.leader_elsewhere(),
             ) {
                 (Some(link), _) => Ok(GatewayTransport::Own(link)),
-                (None, Some(leader)) => {
-                    Relay::open(core, leader, gateway, &peer).await.map(GatewayTransport::Relayed)
-                }
+                (None, Some(leader)) => Relay::open(gateways, leader, gateway, &peer)
+                    .await
+                    .map(GatewayTransport::Relayed),
                 (None, None) => Err("no leader serves it at the moment".to_owned()),
             };
             match opened {
-                Err(_) if Instant::now() < deadline && !core.is_stopping() => {
+                Err(_) if Instant::now() < deadline && !gateways.member.is_stopping() => {
                     sleep(RETRY_PAUSE).await
                 }
-                Err(reason) => return Err(core.gateways.note_unserved(gateway, reason)),
+                Err(reason) => return Err(gateways.note_unserved(gateway, reason)),
                 opened => return opened,
             }
         }
@@ -244,7 +251,7 @@ impl GatewayTransport {
     /// Moves bytes in both directions until one side ends.
     async fn pump(
         self,
-        core: &Core,
+        gateways: &Gateways,
         first: Bytes,
         mut inlet: impl Inlet,
         mut outlet: impl Outlet,
@@ -259,7 +266,7 @@ impl GatewayTransport {
                     let _ = timeout(LINGER, inward).await;
                     return written;
                 },
-                () = self.deposed(core) => {}
+                () = self.deposed(gateways) => {}
             }
         }
         drop(self);
@@ -303,15 +310,16 @@ impl GatewayTransport {
     }
 
     /// Waits until the member at the other end of a relay no longer leads. It may be unable to say so itself.
-    async fn deposed(&self, core: &Core) {
+    async fn deposed(&self, gateways: &Gateways) {
+        let member = &gateways.member;
         // Shutdown waits for this connection as long as this receiver is held.
-        let mut role = core.gateways.role.subscribe();
+        let mut role = gateways.role.subscribe();
         let GatewayTransport::Relayed(relay) = self else { return std::future::pending().await };
-        while !core.is_stopping()
-            && core.leader_elsewhere().is_some_and(|leader| leader == relay.leader)
+        while !member.is_stopping()
+            && member.leader_elsewhere().is_some_and(|leader| leader == relay.leader)
             && role.changed().await.is_ok()
         {}
-        if core.is_stopping() {
+        if member.is_stopping() {
             relay.dismiss();
         }
         sleep(NOTICE_WAIT).await;

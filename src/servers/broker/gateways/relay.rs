@@ -18,8 +18,8 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::gateway::Gateway;
 use tokio::time::{Duration, sleep, timeout};
 
+use super::Gateways;
 use super::link::{CHUNK_BYTES, Link};
-use crate::core::Core;
 use crate::request::answer::{Failure, Outcome, respond, success, success_with};
 
 /// How long a relay read long-polls at the leader.
@@ -56,26 +56,26 @@ impl Relayed {
 
 /// Executes a follower's request.
 pub fn handle(
-    core: &Arc<Core>,
+    gateways: &Arc<Gateways>,
     Request { command, connection, responder }: Request,
     is_super: bool,
 ) {
     // A read is held for long, so it must not keep the connection's buffer.
-    let (core, command) = (Arc::clone(core), command.detached());
+    let (gateways, command) = (Arc::clone(gateways), command.detached());
     tokio::spawn(async move {
-        let outcome = handle_relayed(&core, command, &connection, &responder, is_super).await;
+        let outcome = handle_relayed(&gateways, command, &connection, &responder, is_super).await;
         respond(responder, outcome);
     });
 }
 
 async fn handle_relayed(
-    core: &Core,
+    gateways: &Gateways,
     command: RemotingCommand,
     connection: &Connection,
     responder: &Responder,
     is_super: bool,
 ) -> Outcome {
-    let (fields, relayed) = (&command.ext_fields, &core.gateways.relayed);
+    let (fields, relayed) = (&command.ext_fields, &gateways.relayed);
     let key = (connection.id(), fields.get_i64(LINK)?.unwrap_or_default());
     let ended = || Failure::unavailable("the relayed connection has ended");
     let link = || relayed.links.lock().get(&key).cloned().ok_or_else(ended);
@@ -90,8 +90,8 @@ async fn handle_relayed(
                 fields.get(IDENTITY).filter(|it| is_super && !it.is_empty()).map(str::to_owned);
             let client = Peer { address, identity };
             let mut links = relayed.links.lock();
-            let members = core.members().voters.len().max(1);
-            if links.len() >= members * core.config.server_connections_max
+            let members = gateways.member.members().voters.len().max(1);
+            if links.len() >= members * gateways.member.config.server_connections_max
                 || connection.is_closing()
             {
                 return Err(Failure::unavailable(
@@ -102,7 +102,7 @@ async fn handle_relayed(
                 || Failure::unavailable(format!("the leader serves no {} now", gateway.name()));
             links.insert(
                 key,
-                Arc::new(core.gateways.of(gateway).inbox.connect(client).ok_or_else(not_here)?),
+                Arc::new(gateways.of(gateway).inbox.connect(client).ok_or_else(not_here)?),
             );
         }
         "write" if command.body.len() <= CHUNK_BYTES => link()?.send(command.body).await,
@@ -131,7 +131,7 @@ async fn handle_relayed(
 
 /// A follower's end of a relayed connection. The leader is told when it is dropped.
 pub struct Relay {
-    core: Arc<Core>,
+    gateways: Arc<Gateways>,
     pub leader: String,
     number: u64,
 }
@@ -142,13 +142,13 @@ impl Relay {
     /// # Errors
     /// The reason, if the leader rejects the connection or cannot be reached.
     pub async fn open(
-        core: &Arc<Core>,
+        gateways: &Arc<Gateways>,
         leader: String,
         gateway: Gateway,
         client: &Peer,
     ) -> Result<Relay, String> {
-        let number = core.gateways.relayed.last_number.fetch_add(1, Ordering::Relaxed);
-        let relay = Relay { core: Arc::clone(core), leader, number };
+        let number = gateways.relayed.last_number.fetch_add(1, Ordering::Relaxed);
+        let relay = Relay { gateways: Arc::clone(gateways), leader, number };
         let request = relay
             .request("open")
             .with_ext("gateway", gateway.name())
@@ -164,7 +164,7 @@ impl Relay {
     }
 
     async fn ask(&self, request: RemotingCommand, patience: Duration) -> Result<Bytes, String> {
-        match self.core.client.invoke(&self.leader, request, patience).await {
+        match self.gateways.member.client.invoke(&self.leader, request, patience).await {
             Ok(answer) if answer.code == response::SUCCESS => Ok(answer.body),
             Ok(answer) => Err(answer.remark.unwrap_or_default().to_string()),
             Err(error) => Err(error.to_string()),
@@ -185,7 +185,7 @@ impl Relay {
 
     /// Requests the shutdown notification from the leader, like [`Link::dismiss`].
     pub fn dismiss(&self) {
-        self.core.client.invoke_oneway(&self.leader, self.request("dismiss"));
+        self.gateways.member.client.invoke_oneway(&self.leader, self.request("dismiss"));
     }
 
     /// Returns the next bytes for the client, like [`Link::next`]. They are empty if the long poll timed out.
@@ -196,6 +196,6 @@ impl Relay {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.core.client.invoke_oneway(&self.leader, self.request("close"));
+        self.gateways.member.client.invoke_oneway(&self.leader, self.request("close"));
     }
 }

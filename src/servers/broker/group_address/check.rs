@@ -11,7 +11,8 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::group_address::ADDRESS;
 use tokio::time::{Duration, sleep};
 
-use crate::core::Core;
+use super::GroupAddress;
+use crate::member::Member;
 
 const PERIOD: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -27,35 +28,36 @@ pub(super) struct Failure {
 }
 
 /// Checks the address while the broker runs.
-pub async fn run(core: Arc<Core>, security: Security) {
+pub async fn run(group_address: Arc<GroupAddress>, security: Security) {
+    let member = &group_address.member;
     let mut failures = 0;
     // An empty member learns from its leader whether it takes part in a rehearsal.
-    while core.status.clone().wait_for(|status| status.leader.is_some()).await.is_ok() {
-        let Some(address) = core.group_address() else { return };
+    while member.status.clone().wait_for(|status| status.leader.is_some()).await.is_ok() {
+        let Some(address) = member.group_address() else { return };
         let client = RemotingClient::secured(ClientOptions::default(), security.clone(), None);
-        let failure = dial(&core, &client, address).await.err();
+        let failure = dial(member, &client, address).await.err();
         client.shutdown();
         failures = if failure.is_some() { FAILURES_MIN.min(failures + 1) } else { 0 };
-        let was_anothers = core.address.is_another_groups();
+        let was_anothers = group_address.is_another_groups();
         // An outage of the other group does not make its address this group's.
         if failure
             .as_ref()
             .is_none_or(|it| it.is_another_groups || failures == FAILURES_MIN && !was_anothers)
         {
-            let mut known = core.address.failure.lock();
+            let mut known = group_address.failure.lock();
             if let Some(Failure { what, .. }) = failure.as_ref().filter(|_| failure != *known) {
                 tracing::warn!(address, what, "groupAddress does not lead to this group");
             }
             *known = failure;
         }
-        if was_anothers != core.address.is_another_groups() {
-            core.registrar.changed();
+        if was_anothers != group_address.is_another_groups() {
+            member.registrar.changed();
         }
         sleep(if failures > 0 { RETRY_PAUSE } else { PERIOD }).await;
     }
 }
 
-async fn dial(core: &Core, client: &RemotingClient, address: &str) -> Result<(), Failure> {
+async fn dial(member: &Member, client: &RemotingClient, address: &str) -> Result<(), Failure> {
     let failed = |what| Failure { what, is_another_groups: false };
     let answer =
         client.invoke(address, RemotingCommand::request(request::RAFT_STATUS), TIMEOUT).await;
@@ -63,7 +65,7 @@ async fn dial(core: &Core, client: &RemotingClient, address: &str) -> Result<(),
     let status = RaftStatus::decode(&answer.body).ok().filter(|_| answer.code == response::SUCCESS);
     let name =
         status.ok_or_else(|| failed(format!("the answer has code {}", answer.code)))?.broker_name;
-    if name == core.config.broker_name {
+    if name == member.config.broker_name {
         return Ok(());
     }
     let is_another_groups = answer.ext_fields.get(ADDRESS) == Some(address);

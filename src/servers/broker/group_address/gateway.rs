@@ -6,9 +6,8 @@ use std::sync::Arc;
 use raftmq_floating_ip::{FloatingIp, Gateway};
 use tokio::time::{Duration, sleep};
 
-use super::Reach;
 use super::lease::blocking;
-use crate::core::Core;
+use super::{GroupAddress, Reach};
 
 const PING_PERIOD: Duration = Duration::from_millis(200);
 /// The number of pings that are judged together. The route is looked up again after as many.
@@ -27,7 +26,7 @@ fn reach(answered: &VecDeque<bool>) -> Reach {
 }
 
 /// Pings while the broker runs. A gateway that no member reaches, or has, moves no leadership.
-pub(super) async fn watch(core: Arc<Core>, address: FloatingIp) {
+pub(super) async fn watch(group_address: Arc<GroupAddress>, address: FloatingIp) {
     let mut answered = VecDeque::new();
     loop {
         let mut gateway = blocking(&address, Gateway::of).await.ok().flatten();
@@ -37,9 +36,9 @@ pub(super) async fn watch(core: Arc<Core>, address: FloatingIp) {
             answered.push_front(gateway.as_mut().is_some_and(Gateway::has_answered));
             answered.truncate(WINDOW);
             let now = (gateway.as_ref().map(|it| it.ip), reach(&answered));
-            let (_, before) = std::mem::replace(&mut *core.address.gateway.lock(), now);
+            let (_, before) = std::mem::replace(&mut *group_address.gateway.lock(), now);
             if now.1 > before.max(Reach::Fair) {
-                core.address.reach_fell.notify_one();
+                group_address.reach_fell.notify_one();
             }
         }
     }

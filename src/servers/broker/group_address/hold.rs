@@ -12,8 +12,7 @@ use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::lease::{Lease, PERIOD, blocking, lifetime};
-use super::{VERSION, agreed, gateway, offered};
-use crate::core::Core;
+use super::{GroupAddress, VERSION, agreed, gateway, offered};
 use crate::error::BrokerError;
 
 const PROBES: usize = 3;
@@ -46,7 +45,7 @@ pub fn prepare(config: &BrokerConfig) -> Result<Option<FloatingIp>, BrokerError>
 }
 
 struct Holder {
-    core: Arc<Core>,
+    group_address: Arc<GroupAddress>,
     address: FloatingIp,
     /// Apart from the broker's other requests, because a timeout resets the connection.
     client: RemotingClient,
@@ -59,10 +58,10 @@ struct Holder {
 }
 
 /// Holds the address whenever this member leads.
-pub async fn run(core: Arc<Core>, address: FloatingIp, client: RemotingClient) {
-    let watching = gateway::watch(Arc::clone(&core), address.clone());
+pub async fn run(group_address: Arc<GroupAddress>, address: FloatingIp, client: RemotingClient) {
+    let watching = gateway::watch(Arc::clone(&group_address), address.clone());
     let holder = Holder {
-        core,
+        group_address,
         address,
         client,
         inherited: Default::default(),
@@ -74,18 +73,18 @@ pub async fn run(core: Arc<Core>, address: FloatingIp, client: RemotingClient) {
 
 impl Holder {
     async fn run(mut self) {
-        let mut status = self.core.status.clone();
+        let mut status = self.group_address.member.status.clone();
         loop {
             tokio::select! {
                 biased;
                 serves = async { status.wait_for(|it| it.serving).await.is_ok() } => if !serves { return },
                 () = self.follow() => {}
             }
-            if offered(&self.core).is_empty() {
+            if offered(&self.group_address.member).is_empty() {
                 return;
             }
             if let Err(obstacle) = self.lead().await.map_err(|error| error.to_string()) {
-                if self.core.address.obstacle.lock().replace(obstacle.clone()).as_ref()
+                if self.group_address.obstacle.lock().replace(obstacle.clone()).as_ref()
                     != Some(&obstacle)
                 {
                     tracing::warn!(ip = %self.address.ip, obstacle, "the group's address is not taken");
@@ -96,13 +95,13 @@ impl Holder {
     }
 
     async fn follow(&mut self) {
-        *self.core.address.obstacle.lock() = None;
+        *self.group_address.obstacle.lock() = None;
         loop {
             let question = RemotingCommand::request(request::GET_HELD_CONNECTIONS)
                 .with_ext(VERSION, &self.inherited.1);
-            if let Some(leader) = self.core.leader_elsewhere()
+            if let Some(leader) = self.group_address.member.leader_elsewhere()
 // A standby's site may have another address.
-&& agreed(&self.core) == offered(&self.core)
+&& agreed(&self.group_address.member) == offered(&self.group_address.member)
 && let Ok(answer) = self.client.invoke(&leader, question, LIST_TIMEOUT).await
 && let Some(version) = answer.ext_fields.get(VERSION)
             {
@@ -116,23 +115,26 @@ impl Holder {
     }
 
     async fn lead(&mut self) -> io::Result<()> {
-        if agreed(&self.core) != offered(&self.core) {
+        if agreed(&self.group_address.member) != offered(&self.group_address.member) {
             return Err(io::Error::other(
                 "not all voters run with groupAddressHeldByLeader=true and this address yet",
             ));
         }
-        if self.held_at.is_none_or(|at| at.elapsed() > lifetime(&self.core) * INHERITED_LEASES) {
+        if self
+            .held_at
+            .is_none_or(|at| at.elapsed() > lifetime(&self.group_address.member) * INHERITED_LEASES)
+        {
             self.check_free().await?;
         }
-        let Some(lease) = Lease::take(&self.core, &self.address).await? else {
+        let Some(lease) = Lease::take(&self.group_address, &self.address).await? else {
             sleep(PERIOD).await;
             return Ok(());
         };
         tracing::info!(ip = %self.address.ip, interface = self.address.interface, "took the group's address");
-        (self.occupied, *self.core.address.obstacle.lock()) = (None, None);
+        (self.occupied, *self.group_address.obstacle.lock()) = (None, None);
         let kept = lease.keep(self.inherited.0.clone()).await;
         // The resets do not reach the clients of a member that is cut off.
-        if let Some((version, list)) = self.core.address.held.borrow().clone() {
+        if let Some((version, list)) = self.group_address.held.borrow().clone() {
             self.inherited = (Connections::decode(&list), version);
         }
         self.held_at = Some(kept?);
@@ -140,7 +142,8 @@ impl Holder {
     }
 
     async fn check_free(&mut self) -> io::Result<()> {
-        let (occupant, now, lease) = (self.occupant().await?, Instant::now(), lifetime(&self.core));
+        let (occupant, now, lease) =
+            (self.occupant().await?, Instant::now(), lifetime(&self.group_address.member));
         self.occupied.take_if(|(_, last)| now - *last > lease * QUARANTINE_LEASES);
         if let Some(who) = occupant {
             self.occupied.get_or_insert((now, now)).1 = now;

@@ -11,7 +11,8 @@ use raftmq_floating_ip::{Arp, Connections, FloatingIp};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use crate::core::Core;
+use super::GroupAddress;
+use crate::member::Member;
 
 /// The kernel counts an address's lifetime in whole seconds.
 const LIFETIME_MIN_S: u64 = 2;
@@ -36,14 +37,15 @@ pub(super) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(move || call(&address)).await?
 }
 
-pub(super) fn lifetime(core: &Core) -> Duration {
-    Duration::from_secs(core.config.raft_election_timeout_ms.div_ceil(1_000).max(LIFETIME_MIN_S))
+pub(super) fn lifetime(member: &Member) -> Duration {
+    Duration::from_secs(member.config.raft_election_timeout_ms.div_ceil(1_000).max(LIFETIME_MIN_S))
 }
 
 /// Returns whether the address was added or renewed.
-async fn renew(core: &Core, address: &FloatingIp) -> io::Result<bool> {
-    let (asked, lifetime) = (Instant::now(), lifetime(core));
-    if timeout(lifetime / 2, core.replica.confirm_lead()).await != Ok(Ok(())) || !core.serving() {
+async fn renew(member: &Member, address: &FloatingIp) -> io::Result<bool> {
+    let (asked, lifetime) = (Instant::now(), lifetime(member));
+    if timeout(lifetime / 2, member.replica.confirm_lead()).await != Ok(Ok(())) || !member.serving()
+    {
         return Ok(false);
     }
     // The process may have been frozen since the confirmation.
@@ -66,7 +68,7 @@ async fn tickle(address: FloatingIp, connections: Connections) {
 }
 
 pub(super) struct Lease<'a> {
-    core: &'a Core,
+    group_address: &'a GroupAddress,
     address: &'a FloatingIp,
     arp: Arp,
     taken: Instant,
@@ -75,12 +77,15 @@ pub(super) struct Lease<'a> {
 
 impl<'a> Lease<'a> {
     /// Adds the address, if a majority confirms the lead.
-    pub async fn take(core: &'a Core, address: &'a FloatingIp) -> io::Result<Option<Lease<'a>>> {
+    pub async fn take(
+        group_address: &'a GroupAddress,
+        address: &'a FloatingIp,
+    ) -> io::Result<Option<Lease<'a>>> {
         let arp = Arp::open(address)?;
-        let is_taken = renew(core, address).await?;
+        let is_taken = renew(&group_address.member, address).await?;
         let taken = Instant::now();
         Ok(is_taken.then(|| Lease {
-            core,
+            group_address,
             address,
             arp,
             taken,
@@ -106,7 +111,9 @@ impl<'a> Lease<'a> {
     }
 
     async fn expired(&self) {
-        while let Some(left) = lifetime(self.core).checked_sub(self.age() + RESET_MARGIN) {
+        while let Some(left) =
+            lifetime(&self.group_address.member).checked_sub(self.age() + RESET_MARGIN)
+        {
             sleep(left).await;
         }
     }
@@ -118,7 +125,7 @@ impl<'a> Lease<'a> {
         }
         loop {
             sleep(PERIOD).await;
-            if renew(self.core, self.address).await? {
+            if renew(&self.group_address.member, self.address).await? {
                 self.renewed.send_replace(Instant::now());
             }
         }
@@ -137,7 +144,7 @@ impl<'a> Lease<'a> {
                 sleep(TICKLE_PAUSE).await;
             } else {
                 // Another machine with the address answers a probe, but not an announcement.
-                *self.core.address.obstacle.lock() = None;
+                *self.group_address.obstacle.lock() = None;
                 _ = self.arp.probe();
                 sleep(ANNOUNCE_PERIOD).await;
             }
@@ -159,7 +166,7 @@ impl<'a> Lease<'a> {
             let list =
                 [own.as_bytes(), if is_tickling { inherited.as_bytes() } else { &[] }].concat();
             let version = BuildHasherDefault::<DefaultHasher>::new().hash_one(&list).to_string();
-            self.core.address.held.send_replace(Some((version, list.into())));
+            self.group_address.held.send_replace(Some((version, list.into())));
             sleep((took * LISTING_ONE_IN).clamp(PERIOD, ANNOUNCE_PERIOD)).await;
         }
     }
@@ -167,12 +174,14 @@ impl<'a> Lease<'a> {
     async fn claimed_by_successor(&self) -> io::Result<()> {
         loop {
             let mac = self.arp.claim().await?;
-            if !self.core.serving() || self.age() > lifetime(self.core) / 2 {
+            if !self.group_address.member.serving()
+                || self.age() > lifetime(&self.group_address.member) / 2
+            {
                 return Ok(());
             }
             // Until then it is the predecessor, whose lease has not ended.
-            if self.taken.elapsed() > 2 * lifetime(self.core) {
-                *self.core.address.obstacle.lock() = Some(format!("the machine {mac} has it"));
+            if self.taken.elapsed() > 2 * lifetime(&self.group_address.member) {
+                *self.group_address.obstacle.lock() = Some(format!("the machine {mac} has it"));
             }
         }
     }
@@ -188,7 +197,7 @@ impl Drop for Lease<'_> {
         if let Err(error) = self.address.remove() {
             tracing::warn!(%error, "the group's address stays until its lease ends");
         }
-        self.core.address.held.send_replace(None);
+        self.group_address.held.send_replace(None);
         // A reset can be lost, a client can come just after it, and the successor may know of neither.
         for connections in [before, Connections::at(self.address.ip)].into_iter().flatten() {
             tokio::spawn(tickle(self.address.clone(), connections));

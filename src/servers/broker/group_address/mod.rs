@@ -12,13 +12,14 @@ pub mod hold;
 mod lease;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raftmq_net::remoting::RemotingCommand;
 use tokio::sync::{Notify, watch};
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::{Failure, success, success_with};
 
 /// Key of an internal replicated setting: the address that all voters' files have told the leader to hold. It is in the
@@ -39,8 +40,8 @@ pub enum Reach {
 }
 
 /// What a member knows about its group's address.
-#[derive(Default)]
 pub struct GroupAddress {
+    pub member: Arc<Member>,
     /// The connections at the address and their version, while this member holds it.
     held: watch::Sender<Option<(String, Bytes)>>,
     /// Why this leader does not hold the address, or not alone.
@@ -52,6 +53,17 @@ pub struct GroupAddress {
 }
 
 impl GroupAddress {
+    pub fn new(member: Arc<Member>) -> GroupAddress {
+        GroupAddress {
+            member,
+            held: watch::Sender::default(),
+            obstacle: Mutex::default(),
+            failure: Mutex::default(),
+            gateway: Mutex::default(),
+            reach_fell: Notify::new(),
+        }
+    }
+
     pub fn is_held(&self) -> bool {
         self.held.borrow().is_some()
     }
@@ -84,36 +96,39 @@ impl GroupAddress {
 }
 
 /// Returns the address that this member can hold, or an empty text.
-pub fn offered(core: &Core) -> &str {
-    core.group_address().filter(|_| core.config.group_address_held_by_leader).unwrap_or_default()
+pub fn offered(member: &Member) -> &str {
+    member
+        .group_address()
+        .filter(|_| member.config.group_address_held_by_leader)
+        .unwrap_or_default()
 }
 
 /// Returns the address that the group's leaders hold, or an empty text.
-pub fn agreed(core: &Core) -> String {
-    core.stored_settings().get(HELD_KEY).map(|it| it.value.clone()).unwrap_or_default()
+pub fn agreed(member: &Member) -> String {
+    member.stored_settings().get(HELD_KEY).map(|it| it.value.clone()).unwrap_or_default()
 }
 
 /// Returns whether nobody would hold the group's address while this member leads.
-pub fn is_lacking(core: &Core) -> bool {
-    !["", offered(core)].contains(&agreed(core).as_str())
+pub fn is_lacking(member: &Member) -> bool {
+    !["", offered(member)].contains(&agreed(member).as_str())
 }
 
 /// Refuses a pull at a former leader that is about to reset its connections. A client repeats a failed pull soon, but
 /// may wait 30 s for one that is lost with its connection.
-pub fn check_staying(core: &Core) -> Result<(), Failure> {
-    match !core.serving() && core.address.is_held() {
+pub fn check_staying(group_address: &GroupAddress) -> Result<(), Failure> {
+    match !group_address.member.serving() && group_address.is_held() {
         true => Err(Failure::unavailable("the group's address is moving; pull again")),
         false => Ok(()),
     }
 }
 
 /// What `doctor` needs to know, as a part of the runtime information.
-pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
-    let (gateway, reach) = *core.address.gateway.lock();
+pub fn runtime_info(group_address: &GroupAddress) -> BTreeMap<String, String> {
+    let (gateway, reach) = *group_address.gateway.lock();
     let all = [
-        ("groupAddress", core.group_address().map(str::to_owned)),
-        ("groupAddressFailure", core.address.failure.lock().as_ref().map(|it| it.what.clone())),
-        ("groupAddressObstacle", core.address.obstacle.lock().clone()),
+        ("groupAddress", group_address.member.group_address().map(str::to_owned)),
+        ("groupAddressFailure", group_address.failure.lock().as_ref().map(|it| it.what.clone())),
+        ("groupAddressObstacle", group_address.obstacle.lock().clone()),
         ("unreachedGateway", gateway.filter(|_| reach >= Reach::Lossy).map(|it| it.to_string())),
     ];
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()

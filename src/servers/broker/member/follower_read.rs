@@ -15,8 +15,8 @@ use raftmq_replication::ReplicaHandle;
 use raftmq_state_machine::Write;
 use tokio::time::{Duration, Instant, timeout};
 
+use super::Member;
 use super::forward::lead_or_forward;
-use crate::core::Core;
 use crate::request::answer::{Outcome, success};
 
 /// The response field that carries the read index.
@@ -25,12 +25,12 @@ const INDEX: &str = "index";
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
 /// Executes a request on this member. `run` must be safe to repeat after a failure.
-pub async fn serve<R: Future<Output = Outcome>>(core: &Core, run: impl Fn() -> R) -> Outcome {
-    let may_lag = !core.serving() && core.is_member();
+pub async fn serve<R: Future<Output = Outcome>>(member: &Member, run: impl Fn() -> R) -> Outcome {
+    let may_lag = !member.serving() && member.is_member();
     match run().await {
         Err(_) if may_lag => {
             // If there is no leader, or it does not support read index requests, fall back on the local state.
-            let _ = timeout(CATCH_UP_LIMIT, catch_up(core)).await;
+            let _ = timeout(CATCH_UP_LIMIT, catch_up(member)).await;
             run().await
         }
         outcome => outcome,
@@ -44,12 +44,12 @@ pub async fn read_index(replica: &ReplicaHandle<Write>) -> Outcome {
 
 /// Waits until this member has applied everything acknowledged before the call. Returns `None` if it cannot confirm
 /// that.
-pub async fn catch_up(core: &Core) -> Option<()> {
+pub async fn catch_up(member: &Member) -> Option<()> {
     let question = RemotingCommand::request(request::GET_READ_INDEX);
-    let (own, now) = (core.identity.address, Instant::now());
+    let (own, now) = (member.identity.address, Instant::now());
     let answer =
-        lead_or_forward(core, &question, own, now, || read_index(&core.replica)).await.ok()?;
+        lead_or_forward(member, &question, own, now, || read_index(&member.replica)).await.ok()?;
     let index = LogIndex(answer.ext_fields.get(INDEX)?.parse().ok()?);
     // The status changes within a tick after an entry is applied.
-    core.status.clone().wait_for(|_| core.view.applied() >= index).await.ok().map(drop)
+    member.status.clone().wait_for(|_| member.view.applied() >= index).await.ok().map(drop)
 }

@@ -16,8 +16,8 @@ use raftmq_net::remoting::{InvokeError, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use tokio::time::{Duration, Instant, timeout};
 
+use super::Member;
 use super::logical_queues::check_translated;
-use crate::core::Core;
 use crate::request::answer::{Failure, NOT_LEADER, Outcome, success};
 
 /// The longest wait before the leader is looked up again.
@@ -64,7 +64,7 @@ pub fn born_host(command: &RemotingCommand, peer: SocketAddr) -> SocketAddr {
 /// `began` is the time at which the request arrived. After the client has given the request up, it must not take
 /// effect any more: the client may have sent something newer to the next leader.
 pub async fn lead_or_forward<F, R>(
-    core: &Core,
+    member: &Member,
     command: &RemotingCommand,
     peer: SocketAddr,
     began: Instant,
@@ -75,23 +75,23 @@ where
     R: Future<Output = Outcome>,
 {
     let deadline = began + election_wait(command);
-    let mut status = core.status.clone();
+    let mut status = member.status.clone();
     loop {
         status.mark_unchanged();
         let left = FORWARD_TIMEOUT.saturating_sub(began.elapsed());
         if left.is_zero() {
             return Err(no_leader());
         }
-        if core.serving() {
-            check_translated(&core.view, command)?;
+        if member.serving() {
+            check_translated(&member.view, command)?;
             match run().await {
                 Err(failure) if failure.not_leader => {}
                 outcome => return outcome,
             }
         } else if !is_forwarded(command)
-            && let Some(leader) = core.leader_elsewhere()
+            && let Some(leader) = member.leader_elsewhere()
             && let Some(outcome) =
-                forward_once(core, command, peer, &leader, left + hold(command)).await
+                forward_once(member, command, peer, &leader, left + hold(command)).await
         {
             return outcome;
         }
@@ -108,10 +108,10 @@ pub fn election_wait(command: &RemotingCommand) -> Duration {
 
 /// Waits until a member other than `leader` leads. Otherwise a producer would exhaust its three attempts within a
 /// millisecond on aliased followers that have not yet noticed the leader's failure.
-pub async fn await_successor(core: &Core, leader: &str, deadline: Instant) {
-    let mut status = core.status.clone();
-    while !core.serving()
-        && core.leader_elsewhere().is_none_or(|known| known == leader)
+pub async fn await_successor(member: &Member, leader: &str, deadline: Instant) {
+    let mut status = member.status.clone();
+    while !member.serving()
+        && member.leader_elsewhere().is_none_or(|known| known == leader)
         && changed_before(&mut status, deadline).await
     {}
 }
@@ -128,20 +128,20 @@ fn hold(command: &RemotingCommand) -> Duration {
 /// Forwards a pull that this member cannot answer with certainty. `None` if this member leads by now and can answer
 /// it.
 pub async fn forward_pull(
-    core: &Core,
+    member: &Member,
     command: &RemotingCommand,
     peer: SocketAddr,
 ) -> Option<Outcome> {
     let deadline = Instant::now() + ELECTION_WAIT;
-    let mut status = core.status.clone();
+    let mut status = member.status.clone();
     loop {
         status.mark_unchanged();
-        if core.serving() {
+        if member.serving() {
             return None;
         }
-        if let Some(leader) = core.leader_elsewhere()
+        if let Some(leader) = member.leader_elsewhere()
             && let Some(outcome) =
-                forward_once(core, command, peer, &leader, FORWARD_PULL_TIMEOUT).await
+                forward_once(member, command, peer, &leader, FORWARD_PULL_TIMEOUT).await
         {
             return Some(outcome);
         }
@@ -177,7 +177,7 @@ pub fn marked(command: &RemotingCommand, born_host: SocketAddr) -> RemotingComma
 
 /// Forwards a request once. `None` if the attempt certainly had no effect.
 async fn forward_once(
-    core: &Core,
+    member: &Member,
     command: &RemotingCommand,
     peer: SocketAddr,
     leader: &str,
@@ -185,14 +185,14 @@ async fn forward_once(
 ) -> Option<Outcome> {
     // Do not count read index requests: members send them even without client traffic.
     if command.code != request::GET_READ_INDEX {
-        core.stats.forwarded.count(1, 0);
+        member.stats.forwarded.count(1, 0);
     }
     let forwarded = marked(command, peer);
     if command.is_oneway() {
-        core.client.invoke_oneway(leader, forwarded);
+        member.client.invoke_oneway(leader, forwarded);
         return Some(Ok(success()));
     }
-    outcome_of(leader, core.client.invoke(leader, forwarded, timeout).await)
+    outcome_of(leader, member.client.invoke(leader, forwarded, timeout).await)
 }
 
 /// Converts the leader's response into the client's outcome. Returns `None` if the attempt certainly had no effect.

@@ -5,11 +5,10 @@ use raftmq_state_machine::state::{Command, Kind};
 use raftmq_state_machine::{Write, WriteError, WriteOutcome};
 use tokio::sync::oneshot;
 
-use super::audit_record;
-use crate::core::Core;
+use super::{Member, audit_record};
 use crate::request::answer::Failure;
 
-impl Core {
+impl Member {
     /// Proposes records. The outcome goes to the write's reply callback.
     pub fn submit(&self, _: WritePermit, write: Write) {
         self.enqueue(write);
@@ -63,7 +62,7 @@ impl Core {
     }
 
     fn enqueue(&self, write: Write) {
-        self.producing.client_writes.count(&write);
+        self.client_writes.count(&write);
         if let Err((write, refusal)) = self.replica.propose(write) {
             (write.reply)(Err(refusal.into()));
         }

@@ -11,7 +11,7 @@ use raftmq_protocol::code::request;
 use raftmq_state_machine::state::StoredSettings;
 use tokio::time::Duration;
 
-use crate::core::Core;
+use super::Member;
 
 /// `RAFT_STATUS` response field: the values in the member's config file, as a JSON object.
 pub const FILE_SETTINGS: &str = "fileSettings";
@@ -57,7 +57,7 @@ impl LiveSettings {
     }
 }
 
-impl Core {
+impl Member {
     /// The settings in effect. This reads the state, so it must not be called from a query of the state.
     pub fn settings(&self) -> GroupSettings {
         let cached = self.view.with_state(|state| {
@@ -112,12 +112,12 @@ pub fn pending(file: GroupSettings, stored: &StoredSettings) -> BTreeMap<&'stati
 }
 
 /// Fetches the [`FILE_SETTINGS`] of each other voter; `None` for one that does not respond.
-pub async fn files_of_other_voters(core: &Core) -> Vec<Option<BTreeMap<String, String>>> {
-    let (status, members) = (&core.status.borrow().clone(), core.members());
+pub async fn files_of_other_voters(member: &Member) -> Vec<Option<BTreeMap<String, String>>> {
+    let (status, members) = (&member.status.borrow().clone(), member.members());
     let ask = |id: u64| async move {
         let address = status.peers.iter().find(|peer| peer.id == id)?.client_addr.as_ref()?;
         let question = RemotingCommand::request(request::RAFT_STATUS);
-        let answer = core.client.invoke(address, question, STATUS_TIMEOUT).await.ok()?;
+        let answer = member.client.invoke(address, question, STATUS_TIMEOUT).await.ok()?;
         serde_json::from_str(answer.ext_fields.get(FILE_SETTINGS)?).ok()
     };
     let asked =

@@ -15,9 +15,9 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::audit::AuditRecord;
 use raftmq_state_machine::state::{Command, level};
 
+use crate::access::AccessControl;
 use crate::access::auth::{Sender, sender};
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::member::{Member, feature_level};
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::fields::{body, named};
 
@@ -33,7 +33,7 @@ impl From<ChangeError> for Failure {
 }
 
 /// Handles a request that changes users or ACLs.
-pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn change(access: &AccessControl, command: &RemotingCommand) -> Outcome {
     let field = |name: &str| command.ext_fields.get(name).unwrap_or_default();
     let sender = sender(command);
     match command.code {
@@ -49,7 +49,7 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
                 Some(known) => Ok(Some(known.clone())),
                 None => Ok(Some(wanted.clone())),
             };
-            set(core, name, sender, create).await
+            set(access, name, sender, create).await
         }
         request::AUTH_UPDATE_USER => {
             let (name, info) = (named("username", field("username"))?, body::<UserInfo>(command)?);
@@ -57,11 +57,11 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
                 let known = known.ok_or_else(|| refused("The user is not exist"))?;
                 Ok(Some(changes::update_user(known, &info)?))
             };
-            set(core, name, sender, update).await
+            set(access, name, sender, update).await
         }
         request::AUTH_DELETE_USER => {
             let name = named("username", field("username"))?;
-            let first = core.access.authorizer.options().first_user.as_ref();
+            let first = access.authorizer.options().first_user.as_ref();
             if first.is_some_and(|first| first.access_key == name) {
                 let remark = format!(
                     "{name} stands in the brokers' configuration: remove it from initAuthenticationUser first, or \
@@ -69,16 +69,16 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
                 );
                 return Err(refused(remark));
             }
-            set(core, name, sender, |_| Ok(None)).await
+            set(access, name, sender, |_| Ok(None)).await
         }
         request::AUTH_CREATE_ACL | request::AUTH_UPDATE_ACL => {
             let acl: AclInfo = body(command)?;
             let subject = if field("subject").is_empty() { &acl.subject } else { field("subject") };
-            check_gateway_rules(&core.view, &acl)?;
+            check_gateway_rules(&access.member.view, &acl)?;
             let add = |known: Option<&Account>| {
                 Ok(Some(changes::add_rules(known.ok_or_else(|| no_subject(subject))?, &acl)?))
             };
-            set(core, user_of(subject)?, sender, add).await
+            set(access, user_of(subject)?, sender, add).await
         }
         _ => {
             let (subject, fields) = (field("subject"), &command.ext_fields);
@@ -87,7 +87,7 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
                 let (kind, resource) = (fields.get("policyType"), fields.get("resource"));
                 Ok(Some(changes::remove_rules(known, kind, resource)?))
             };
-            set(core, user_of(subject)?, sender, remove).await
+            set(access, user_of(subject)?, sender, remove).await
         }
     }
 }
@@ -107,16 +107,17 @@ fn check_gateway_rules(view: &GroupView, acl: &AclInfo) -> Result<(), Failure> {
 
 /// Replaces a user's account with the result of `make`, which is called again after a conflict.
 async fn set(
-    core: &Core,
+    access: &AccessControl,
     user: &str,
     sender: Sender<'_>,
     make: impl Fn(Option<&Account>) -> Result<Option<Account>, Failure>,
 ) -> Outcome {
-    feature_level::require(core.view.level(), level::ACCOUNTS, "a change of users")?;
+    let member = &access.member;
+    feature_level::require(member.view.level(), level::ACCOUNTS, "a change of users")?;
     for _ in 0..TRIES {
-        core.read_barrier().await?;
-        let accounts = core.accounts();
-        let first = core.access.authorizer.first_user(&accounts).filter(|(name, _)| *name == user);
+        member.read_barrier().await?;
+        let accounts = member.accounts();
+        let first = access.authorizer.first_user(&accounts).filter(|(name, _)| *name == user);
         let stored = accounts.get(user);
         let known = stored.or_else(|| first.map(|(_, account)| account));
         let wanted = make(known.map(|known| &**known))?;
@@ -125,15 +126,15 @@ async fn set(
         }
         let concerns_super = known.is_some_and(|known| known.is_super)
             || wanted.as_ref().is_some_and(|wanted| wanted.is_super);
-        if core.access.authorizer.authenticates() && concerns_super && !sender.is_super {
+        if access.authorizer.authenticates() && concerns_super && !sender.is_super {
             return Err(refused("only a super user may create or change a super user"));
         }
         if known.is_none() && accounts.len() >= USERS_MAX {
             return Err(refused(format!("there are {USERS_MAX} users, which is the limit")));
         }
         let command = Command::set_account(accounts.changes(), user, wanted.as_ref());
-        core.propose(command).await?;
-        if core.accounts().get(user).map(|account| &**account) == wanted.as_ref() {
+        member.propose(command).await?;
+        if member.accounts().get(user).map(|account| &**account) == wanted.as_ref() {
             tracing::info!(user, exists = wanted.is_some(), "a user was changed");
             return Ok(success());
         }
@@ -142,17 +143,16 @@ async fn set(
 }
 
 /// Handles a request that reads users or ACLs.
-pub async fn read(core: &Core, command: &RemotingCommand) -> Outcome {
-    core.read_barrier().await?;
+pub async fn read(access: &AccessControl, command: &RemotingCommand) -> Outcome {
+    access.member.read_barrier().await?;
     let field = |name: &str| command.ext_fields.get(name).unwrap_or_default();
-    let accounts = core.accounts();
+    let accounts = access.member.accounts();
     let shows_secrets = sender(command).is_super;
     let info = |name: &str, account: &Account| {
         let info = account.user_info(name);
         UserInfo { password: info.password.filter(|_| shows_secrets), ..info }
     };
-    let first =
-        core.access.authorizer.first_user(&accounts).map(|(name, account)| (name, &**account));
+    let first = access.authorizer.first_user(&accounts).map(|(name, account)| (name, &**account));
     let stored = accounts.iter().map(|(name, account)| (&**name, &**account));
     let mut all = first.into_iter().chain(stored);
     match command.code {
@@ -194,10 +194,10 @@ fn about(acl: AclInfo, resource: &str) -> Option<AclInfo> {
 }
 
 /// Returns the audit log from a given sequence number on.
-pub async fn audit_log(core: &Core, command: &RemotingCommand) -> Outcome {
-    core.read_barrier().await?;
+pub async fn audit_log(member: &Member, command: &RemotingCommand) -> Outcome {
+    member.read_barrier().await?;
     let from = command.ext_fields.get_i64("from")?.unwrap_or(0).max(0).cast_unsigned();
-    let log = core.view.with_state(|state| {
+    let log = member.view.with_state(|state| {
         let records = state.audit().from(from).take(RECORDS_MAX);
         AuditLog {
             next: state.audit().next(),

@@ -19,12 +19,15 @@ use raftmq_replication::{MemberName, ReplicaHandle, ReplicaStatus};
 use raftmq_state_machine::state::LEVEL;
 use raftmq_state_machine::{GroupView, Write};
 
-use crate::core::Core;
+use crate::clients::Clients;
+use crate::consume::Consuming;
 use crate::duties::registration::{history, name_server_list};
-use crate::duties::role::candidate;
+use crate::duties::role::{Leadership, candidate};
 use crate::group_address;
+use crate::member::Member;
 use crate::member::counters::{BrokerStats, MidnightTotals, shown_rates};
 use crate::member::settings::{FILE_SETTINGS, LACKS_ARCHIVE};
+use crate::parts::Parts;
 use crate::policy::permissions::closed_topics;
 use crate::policy::retirement::is_retired;
 use crate::produce::delayed::queue_of_level;
@@ -38,20 +41,20 @@ const VERSION_DESCRIPTION: &str = "V5_3_3";
 const IGNORED_ATTRIBUTES_MAX: usize = 10;
 
 /// The settings in effect, one per line.
-pub fn config(core: &Core) -> Outcome {
-    let mut values = core.config.effective();
-    let mut of_group = core.settings().texts();
-    of_group.insert(name_server_list::KEY, name_server_list::in_effect(core).join(";"));
+pub fn config(member: &Member) -> Outcome {
+    let mut values = member.config.effective();
+    let mut of_group = member.settings().texts();
+    of_group.insert(name_server_list::KEY, name_server_list::in_effect(member).join(";"));
     for (spec, value) in &mut values {
         if let Some(now) = of_group.remove(spec.key) {
             *value = now;
         }
     }
     let mut text = raftmq_config::effective(&values, false);
-    for (key, value) in facts(core) {
+    for (key, value) in facts(member) {
         text.push_str(&format!("{key}={value}\n"));
     }
-    let version = core.view.topics_version().encode();
+    let version = member.view.topics_version().encode();
     let version_text = String::from_utf8_lossy(&version).into_owned();
     let mut answer = success_with(text);
     answer.ext_fields.insert("version", version_text);
@@ -60,9 +63,9 @@ pub fn config(core: &Core) -> Outcome {
 
 /// Values that are no settings here, but that RocketMQ's tools expect among a broker's settings. `exportConfigs`
 /// fails if one is missing.
-fn facts(core: &Core) -> [(&'static str, String); 6] {
-    let leads = core.serving();
-    let broker_id = if leads { MASTER_ID } else { core.config.follower_broker_id() };
+fn facts(member: &Member) -> [(&'static str, String); 6] {
+    let leads = member.serving();
+    let broker_id = if leads { MASTER_ID } else { member.config.follower_broker_id() };
     [
         ("brokerId", broker_id.to_string()),
         ("brokerRole", if leads { "SYNC_MASTER" } else { "SLAVE" }.to_owned()),
@@ -74,8 +77,8 @@ fn facts(core: &Core) -> [(&'static str, String); 6] {
 }
 
 /// This member's view of its group.
-pub fn raft_status(core: &Core) -> Outcome {
-    let status = core.status.borrow().clone();
+pub fn raft_status(leadership: &Leadership) -> Outcome {
+    let status = leadership.member.status.borrow().clone();
     let peers = status.peers.iter().map(|peer| RaftPeer {
         member: peer.id,
         matched: peer.matched.0,
@@ -84,9 +87,9 @@ pub fn raft_status(core: &Core) -> Outcome {
         client_addr: peer.client_addr.clone(),
         known_feature_level: peer.level,
     });
-    let members = core.members();
+    let members = leadership.member.members();
     let role = match status.member {
-        _ if core.replica.lineage().is_fenced() => "Fenced".to_owned(),
+        _ if leadership.member.replica.lineage().is_fenced() => "Fenced".to_owned(),
         own if members.votes(own) => format!("{:?}", status.role),
         own if members.is_standby(own) => "Standby".to_owned(),
         own if members.is_member(own) => "Learner".to_owned(),
@@ -94,7 +97,7 @@ pub fn raft_status(core: &Core) -> Outcome {
         _ => "Joining".to_owned(),
     };
     let body = RaftStatus {
-        broker_name: core.config.broker_name.clone(),
+        broker_name: leadership.member.config.broker_name.clone(),
         member: status.member,
         role,
         term: status.term.0,
@@ -107,32 +110,33 @@ pub fn raft_status(core: &Core) -> Outcome {
         first_position: status.first_position.0,
         last_position: status.last_position.0,
         timestamp_ms: raftmq_base::clock::now_ms(),
-        clock_ahead_ms: core.replica.clock_ahead_ms(),
-        feature_level: core.view.level(),
+        clock_ahead_ms: leadership.member.replica.clock_ahead_ms(),
+        feature_level: leadership.member.view.level(),
         known_feature_level: LEVEL,
         peers: peers.collect(),
     };
     let mut answer = success_with(body.encode());
     answer.ext_fields.insert("members", members.encode().as_str());
-    answer.ext_fields.insert(FILE_SETTINGS, file_settings(core).as_str());
-    candidate::describe(core, &mut answer.ext_fields);
-    history::describe(&core.replica, &mut answer);
-    core.group_address().inspect(|it| answer.ext_fields.insert(ADDRESS, *it));
+    answer.ext_fields.insert(FILE_SETTINGS, file_settings(&leadership.member).as_str());
+    candidate::describe(leadership, &mut answer.ext_fields);
+    history::describe(&leadership.member.replica, &mut answer);
+    leadership.member.group_address().inspect(|it| answer.ext_fields.insert(ADDRESS, *it));
     Ok(answer)
 }
 
 /// Transfers leadership to another member. If the named member already leads, it keeps leadership.
-pub async fn transfer_leader(core: &Core, asked: &TransferLeaderHeader) -> Outcome {
+pub async fn transfer_leader(consuming: &Consuming, asked: &TransferLeaderHeader) -> Outcome {
+    let member = &consuming.member;
     let target = asked.target.map(u64::try_from).transpose();
     let target =
         target.map_err(|_| Failure::invalid("the target is not the Raft id of a member"))?;
-    let status = core.status.borrow().clone();
+    let status = member.status.borrow().clone();
     if status.serving && target == Some(status.member) {
         let mut answer = success();
         answer.ext_fields.insert("target", status.member);
         return Ok(answer);
     }
-    let members = core.members();
+    let members = member.members();
     if let Some(standby) = target.filter(|id| members.is_standby(*id)) {
         return Err(Failure::invalid(format!(
             "{} is a standby: run raftmq admin switchSite",
@@ -145,18 +149,21 @@ pub async fn transfer_leader(core: &Core, asked: &TransferLeaderHeader) -> Outco
             "{name} is a learner: wait until it has the log"
         )));
     }
-    if let Some(full) = target.filter(|id| core.replica.is_fuller(*id)).map(MemberName) {
+    if let Some(full) = target.filter(|id| member.replica.is_fuller(*id)).map(MemberName) {
         return Err(Failure::invalid(format!(
             "the disk of {full} is full, so it would refuse sends: free space there first"
         )));
     }
-    core.consuming.commits.settled(None).await;
-    let leader = core.replica.transfer_leader(target).await.map_err(|refusal| {
-        match transfer_obstacle(&status, target).filter(|_| refusal == Refusal::Overloaded) {
+    consuming.commits.settled(None).await;
+    let leader =
+        member.replica.transfer_leader(target).await.map_err(|refusal| match transfer_obstacle(
+            &status, target,
+        )
+        .filter(|_| refusal == Refusal::Overloaded)
+        {
             Some(why) => Failure::unavailable(why),
             None => refusal.into(),
-        }
-    })?;
+        })?;
     tracing::info!(leader = %MemberName(leader), "leadership handed over on request");
     let mut answer = success();
     answer.ext_fields.insert("target", leader);
@@ -190,41 +197,42 @@ fn transfer_obstacle(status: &ReplicaStatus, target: Option<u64>) -> Option<Stri
 
 /// Returns runtime statistics under the names that tools expect. Some do not apply here and are zero, because tools
 /// fail if one is missing.
-pub async fn runtime_info(core: &Core) -> Outcome {
-    let certificates = certificate_expiries(&core.config).await;
-    let mut table = super::replication::members_info(core);
-    table.extend(crate::duties::storage::report::runtime_info(core));
-    table.extend(group_address::runtime_info(core));
+pub async fn runtime_info(parts: &Parts) -> Outcome {
+    let member = &parts.member;
+    let certificates = certificate_expiries(&member.config).await;
+    let mut table = super::replication::members_info(member);
+    table.extend(crate::duties::storage::report::runtime_info(&parts.storage));
+    table.extend(group_address::runtime_info(&parts.group_address));
     let mut put = |key: &str, value: String| {
         table.insert(key.to_owned(), value);
     };
-    identity_stats(core, &mut put);
-    traffic_stats(core, &mut put);
-    queue_stats(&core.config, &core.replica, &mut put);
-    schedule_stats(&core.view, &core.config, &mut put);
-    timer_stats(&core.view, &core.stats, &mut put);
-    log_stats(core, &mut put);
-    put(FILE_SETTINGS, file_settings(core));
-    put(LACKS_ARCHIVE, core.lacks_archive().to_string());
-    put("retired", is_retired(&core.view).to_string());
-    put("unwritableTopics", closed_topics(core, permission::WRITE));
-    put("unreadableTopics", closed_topics(core, permission::READ));
-    put("misreadSwitches", core.config.misread_switches.join(","));
-    put("costlyIgnoredKeys", core.config.costly_keys.join(","));
-    put("ignoredTopicAttributes", ignored_attributes(&core.view));
+    identity_stats(&parts.clients, &mut put);
+    traffic_stats(parts, &mut put);
+    queue_stats(&member.config, &member.replica, &mut put);
+    schedule_stats(&member.view, &member.config, &mut put);
+    timer_stats(&member.view, &member.stats, &mut put);
+    log_stats(member, &mut put);
+    put(FILE_SETTINGS, file_settings(member));
+    put(LACKS_ARCHIVE, member.lacks_archive().to_string());
+    put("retired", is_retired(&member.view).to_string());
+    put("unwritableTopics", closed_topics(member, permission::WRITE));
+    put("unreadableTopics", closed_topics(member, permission::READ));
+    put("misreadSwitches", member.config.misread_switches.join(","));
+    put("costlyIgnoredKeys", member.config.costly_keys.join(","));
+    put("ignoredTopicAttributes", ignored_attributes(&member.view));
     put("certificatesEndMs", certificates);
-    let unseen = match core.access.authorizer.authenticates() {
-        true => core.access.seen_users.missing(&core.accounts()).join(","),
+    let unseen = match parts.access.authorizer.authenticates() {
+        true => parts.access.seen_users.missing(&member.accounts()).join(","),
         false => String::new(),
     };
     put("usersNeverSeen", unseen);
     Ok(success_with(KvTable { table }.encode()))
 }
 
-fn file_settings(core: &Core) -> String {
-    let mut texts = core.live.own().texts();
-    texts.insert(name_server_list::KEY, name_server_list::of_file(&core.config));
-    let held = Some(group_address::offered(core)).filter(|it| !it.is_empty());
+fn file_settings(member: &Member) -> String {
+    let mut texts = member.live.own().texts();
+    texts.insert(name_server_list::KEY, name_server_list::of_file(&member.config));
+    let held = Some(group_address::offered(member)).filter(|it| !it.is_empty());
     texts.extend(held.map(|it| (group_address::HELD_KEY, it.to_owned())));
     serde_json::json!(texts).to_string()
 }
@@ -278,20 +286,22 @@ async fn certificate_expiries(config: &BrokerConfig) -> String {
 
 type Put<'a> = &'a mut dyn FnMut(&str, String);
 
-fn identity_stats(core: &Core, put: Put<'_>) {
+fn identity_stats(clients: &Clients, put: Put<'_>) {
+    let member = &clients.member;
     put("brokerVersionDesc", VERSION_DESCRIPTION.to_owned());
     put("brokerVersion", raftmq_net::remoting::command::VERSION.to_string());
-    put("bootTimestamp", core.identity.started_at_ms.to_string());
+    put("bootTimestamp", member.identity.started_at_ms.to_string());
     put("startAcceptSendRequestTimeStamp", "0".to_owned());
-    put("brokerActive", (!core.is_stopping() && !core.drain.has_begun()).to_string());
-    let up_s = (raftmq_base::clock::now_ms() - core.identity.started_at_ms).max(0) / 1000;
+    put("brokerActive", (!member.is_stopping() && !clients.drain.has_begun()).to_string());
+    let up_s = (raftmq_base::clock::now_ms() - member.identity.started_at_ms).max(0) / 1000;
     let (days, hours, minutes) = (up_s / 86_400, up_s / 3_600 % 24, up_s / 60 % 60);
     let text = format!("[ {days} days, {hours} hours, {minutes} minutes, {} seconds ]", up_s % 60);
     put("runtime", text);
 }
 
-fn traffic_stats(core: &Core, put: Put<'_>) {
-    let (stats, traffic) = (&core.stats, core.view.traffic());
+fn traffic_stats(parts: &Parts, put: Put<'_>) {
+    let member = &parts.member;
+    let (stats, traffic) = (&member.stats, member.view.traffic());
     let now_ms = raftmq_base::clock::now_ms();
     let (stored, handed_out) = (traffic.put.totals(), traffic.get.totals());
     stats.observe_day(now_ms, (stored.messages, handed_out.messages));
@@ -323,24 +333,24 @@ fn traffic_stats(core: &Core, put: Put<'_>) {
     {
         put(zero, "0".to_owned());
     }
-    let commits_us = core.replica.figures().commit_us.snapshot();
+    let commits_us = member.replica.figures().commit_us.snapshot();
     put("putMessageDistributeTime", store::distribution(&commits_us));
-    let (admission, files) = (&core.admission, OpenFiles::now());
-    let clients = core.clients.manager.connected(|id| !core.clients.front_ends.has(id));
+    let (admission, files) = (&parts.admission, OpenFiles::now());
+    let clients = parts.clients.manager.connected(|id| !parts.clients.front_ends.has(id));
     put(
         "clientsConnected",
-        (clients + core.clients.front_ends.clients() + core.gateways.connections()).to_string(),
+        (clients + parts.clients.front_ends.clients() + parts.gateways.connections()).to_string(),
     );
     put("clientsRefusedTotal", admission.refused().to_string());
     let ago = admission.last_refused().map_or_else(String::new, |ago| ago.as_secs().to_string());
     put("clientsRefusedSecondsAgo", ago);
     put("openFilesLimit", files.limit().to_string());
-    put("groupsThatDisagree", core.clients.manager.groups_that_disagree().join(","));
+    put("groupsThatDisagree", parts.clients.manager.groups_that_disagree().join(","));
     put("forwardedTotal", stats.forwarded.totals().messages.to_string());
-    put("parkedPulls", core.consuming.long_polling.parked().to_string());
-    let open = core.view.with_state(|state| state.transactions().count());
+    put("parkedPulls", parts.consuming.long_polling.parked().to_string());
+    let open = member.view.with_state(|state| state.transactions().count());
     put("transactionsOpen", open.to_string());
-    let dedup = core.view.dedup();
+    let dedup = member.view.dedup();
     put("dedupCopiesTotal", dedup.copies.to_string());
     put("dedupKeys", dedup.keys.to_string());
     put("dedupWindowNowMs", dedup.window_ms.to_string());
@@ -398,24 +408,24 @@ fn queue_stats(config: &BrokerConfig, replica: &ReplicaHandle<Write>, put: Put<'
     }
 }
 
-fn log_stats(core: &Core, put: Put<'_>) {
-    let status = core.status.borrow().clone();
-    put("commitLogMinOffset", core.view.min_position().to_string());
-    put("commitLogMaxOffset", core.view.max_position().to_string());
-    let ratio = f64::from(core.disk.used_percent()) / 100.0;
+fn log_stats(member: &Member, put: Put<'_>) {
+    let status = member.status.borrow().clone();
+    put("commitLogMinOffset", member.view.min_position().to_string());
+    put("commitLogMaxOffset", member.view.max_position().to_string());
+    let ratio = f64::from(member.disk.used_percent()) / 100.0;
     put("commitLogDiskRatio", ratio.to_string());
     put("consumeQueueDiskRatio", ratio.to_string());
-    let space = core.disk.space(&core.config.store_path_dledger_commit_log);
+    let space = member.disk.space(&member.config.store_path_dledger_commit_log);
     put("commitLogDirCapacity", store::capacity(space));
-    put("earliestMessageTimeStamp", core.disk.earliest_stored_ms().to_string());
+    put("earliestMessageTimeStamp", member.disk.earliest_stored_ms().to_string());
     put("raftRole", format!("{:?}", status.role));
     put("raftTerm", status.term.to_string());
     put("raftServing", status.serving.to_string());
     put(
         "metricsAddress",
-        core.identity.metrics_address.map_or_else(String::new, |at| at.to_string()),
+        member.identity.metrics_address.map_or_else(String::new, |at| at.to_string()),
     );
-    put("flushDiskType", core.config.flush_disk_type.to_string());
+    put("flushDiskType", member.config.flush_disk_type.to_string());
 }
 
 #[cfg(test)]

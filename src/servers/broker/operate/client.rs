@@ -16,7 +16,7 @@ use tokio::time::Duration;
 
 use crate::access::auth;
 use crate::clients::Clients;
-use crate::core::Core;
+use crate::parts::Parts;
 use crate::produce::held_message;
 use crate::request::answer::{Failure, Outcome, success_with};
 use crate::request::fields::header;
@@ -37,24 +37,25 @@ pub async fn running_info(clients: &Clients, command: &RemotingCommand) -> Outco
 
 /// Makes a consumer consume one message at once (309).
 pub async fn consume_directly(
-    core: &Core,
+    parts: &Parts,
     command: &RemotingCommand,
     principal: &Principal,
 ) -> Outcome {
     let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
     let client_id = command.ext_fields.get("clientId").filter(|id| !id.is_empty());
-    let channel = channel(&core.clients, group, client_id)?;
+    let channel = channel(&parts.clients, group, client_id)?;
     let mut ask = for_client(command);
-    ask.ext_fields.insert("brokerName", &core.config.broker_name);
+    ask.ext_fields.insert("brokerName", &parts.member.config.broker_name);
     if let Some(id) = command.ext_fields.get("msgId").filter(|id| !id.is_empty()) {
         let id =
             OffsetMessageId::decode(id).map_err(|error| Failure::invalid(error.to_string()))?;
-        ask.body = held_message::stored_at(&core.view, id.offset)?;
-        core.check_reads(principal, &ask.body, Reading::Consumes)?;
-        let consumer = core.principal_on(&channel, request::PULL_MESSAGE).ok_or_else(|| {
-            Failure::new(response::NO_PERMISSION, "the consumer's user is no longer authorized")
-        })?;
-        core.check_reads(&consumer, &ask.body, Reading::Consumes)?;
+        ask.body = held_message::stored_at(&parts.member.view, id.offset)?;
+        parts.access.check_reads(principal, &ask.body, Reading::Consumes)?;
+        let consumer =
+            parts.clients.principal_on(&channel, request::PULL_MESSAGE).ok_or_else(|| {
+                Failure::new(response::NO_PERMISSION, "the consumer's user is no longer authorized")
+            })?;
+        parts.access.check_reads(&consumer, &ask.body, Reading::Consumes)?;
     }
     pass_on(&channel, ask, group).await
 }
@@ -71,10 +72,10 @@ fn for_client(command: &RemotingCommand) -> RemotingCommand {
 
 /// Returns the offsets that the consumers of a group say they have reached in a topic (223). Consumers that do not
 /// answer are left out.
-pub async fn consumer_status(core: &Core, asked: &ConsumerStatusHeader) -> Outcome {
+pub async fn consumer_status(clients: &Clients, asked: &ConsumerStatusHeader) -> Outcome {
     let ConsumerStatusHeader { topic, group, client_id } = asked;
     let wanted = client_id.as_deref().filter(|id| !id.is_empty());
-    let members = core.clients.manager.describe_consumers(group).map(|group| group.members);
+    let members = clients.manager.describe_consumers(group).map(|group| group.members);
     let mut members = members.unwrap_or_default();
     members.retain(|member| wanted.is_none_or(|id| member.client_id == id));
     if members.is_empty() {
@@ -83,7 +84,7 @@ pub async fn consumer_status(core: &Core, asked: &ConsumerStatusHeader) -> Outco
         return Err(Failure::new(response::CONSUMER_NOT_ONLINE, remark));
     }
     let ask = RemotingCommand::request(request::GET_CONSUMER_STATUS_FROM_CLIENT)
-        .with_ext("topic", whole_topic(&core.view, topic).as_ref())
+        .with_ext("topic", whole_topic(&clients.member.view, topic).as_ref())
         .with_ext("group", group.as_str());
     let answers = members.into_iter().map(|member| {
         let ask = ask.clone();

@@ -19,32 +19,34 @@ use raftmq_state_machine::state::{Command, level};
 
 use super::attributes;
 use super::topic::{self, LIST_MAX, message_queue};
+use crate::clients::Clients;
 use crate::clients::manager::SubscriptionLookup;
+use crate::consume::Consuming;
 use crate::consume::backlog::{self, Progress};
 use crate::consume::offsets::store_time_ms;
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::fields::named;
 use crate::request::long_names::whole_topic;
 use crate::stats::named::get_tps;
 
 /// Creates a group or changes its settings.
-pub async fn update(core: &Core, config: SubscriptionGroupConfig) -> Outcome {
-    store(core, &checked(&core.view, config)?).await?;
+pub async fn update(member: &Member, config: SubscriptionGroupConfig) -> Outcome {
+    store(member, &checked(&member.view, config)?).await?;
     Ok(success())
 }
 
 /// Creates groups or changes their settings. If one of them is invalid, none is stored. If leadership is lost
 /// meanwhile, some may have been stored, and the request can be repeated safely.
-pub async fn update_all(core: &Core, list: GroupConfigList) -> Outcome {
+pub async fn update_all(member: &Member, list: GroupConfigList) -> Outcome {
     let count = list.group_config_list.len();
     if count > LIST_MAX {
         let remark = format!("the request has {count} groups, but at most {LIST_MAX} are allowed");
         return Err(Failure::invalid(remark));
     }
-    let configs = list.group_config_list.into_iter().map(|config| checked(&core.view, config));
+    let configs = list.group_config_list.into_iter().map(|config| checked(&member.view, config));
     let configs: Vec<_> = configs.collect::<Result<_, Failure>>()?;
-    try_join_all(configs.iter().map(|config| store(core, config))).await?;
+    try_join_all(configs.iter().map(|config| store(member, config))).await?;
     Ok(success())
 }
 
@@ -61,37 +63,38 @@ fn checked(
     Ok(config)
 }
 
-async fn store(core: &Core, config: &SubscriptionGroupConfig) -> Result<(), Failure> {
-    core.propose(Command::upsert_group(config)).await?;
+async fn store(member: &Member, config: &SubscriptionGroupConfig) -> Result<(), Failure> {
+    member.propose(Command::upsert_group(config)).await?;
     tracing::info!(group = config.group_name, "group settings stored");
     Ok(())
 }
 
 /// Deletes a group, with its progress if requested: its offsets, its messages in flight, and the copies of popped
 /// messages that wait for their next attempt.
-pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
+pub async fn delete(consuming: &Consuming, asked: &DeleteGroupHeader) -> Outcome {
+    let member = &consuming.member;
     let (group, clean_offset) = (named("groupName", &asked.group_name)?, asked.clean_offset);
     // Flush buffered offset commits first, or they would recreate the deleted offsets.
-    core.consuming.commits.settled(None).await;
+    consuming.commits.settled(None).await;
     let (mut commands, mut retry_topics) = (Vec::new(), Vec::new());
     let mut topics = Vec::new();
     if clean_offset {
-        topics = core.view.topics_of_group(group);
+        topics = member.view.topics_of_group(group);
         retry_topics.extend(
-            topics.iter().filter_map(|topic| topic::pop_retry_topic(&core.view, group, topic)),
+            topics.iter().filter_map(|topic| topic::pop_retry_topic(&member.view, group, topic)),
         );
-    } else if core.view.level() < level::WHOLE_DELETIONS {
+    } else if member.view.level() < level::WHOLE_DELETIONS {
         // The deletion drops the in-flight state, so rewind the group to its first unacked message.
-        let first = core.view.with_state(|state| state.popped().first_in_flight(group));
+        let first = member.view.with_state(|state| state.popped().first_in_flight(group));
         commands.extend((!first.is_empty()).then(|| Command::commit_offsets(first)));
     }
     commands.push(Command::delete_group(group, clean_offset));
     let popped = Vec::from_iter(topics.iter().map(|topic| (group, &**topic)));
-    let deleted = topic::delete_with_retries(core, commands, &retry_topics, &popped).await?;
+    let deleted = topic::delete_with_retries(member, commands, &retry_topics, &popped).await?;
     if !deleted.is_empty() {
-        core.registrar.register_topics_now(&deleted).await;
+        member.registrar.register_topics_now(&deleted).await;
     }
-    core.consuming.pulled.forget(group);
+    consuming.pulled.forget(group);
     tracing::info!(group, clean_offset, "group removed");
     Ok(success())
 }
@@ -117,53 +120,55 @@ pub fn one(view: &GroupView, group: &str) -> Outcome {
 }
 
 /// The groups that have committed offsets in a topic or subscribe to it.
-pub fn groups_of_topic(core: &Core, topic: &str) -> Outcome {
-    let mut group_list: BTreeSet<String> = core.clients.manager.groups_of_topic(topic);
-    group_list.extend(core.view.groups_of_topic(topic).iter().map(ToString::to_string));
+pub fn groups_of_topic(clients: &Clients, topic: &str) -> Outcome {
+    let mut group_list: BTreeSet<String> = clients.manager.groups_of_topic(topic);
+    group_list.extend(clients.member.view.groups_of_topic(topic).iter().map(ToString::to_string));
     success_json(&GroupList { group_list })
 }
 
 /// The progress of a group in each queue of its topics.
-pub async fn consume_stats(core: &Core, asked: &ConsumeStatsHeader) -> Outcome {
+pub async fn consume_stats(consuming: &Consuming, asked: &ConsumeStatsHeader) -> Outcome {
+    let member = &consuming.member;
     let group = named("consumerGroup", &asked.consumer_group)?;
-    core.consuming.commits.settled(None).await;
-    core.read_barrier().await?;
+    consuming.commits.settled(None).await;
+    member.read_barrier().await?;
     let mut topics: BTreeSet<Arc<str>> = BTreeSet::new();
     for listed in [&asked.topic, &asked.topic_list].into_iter().flatten() {
         topics.extend(listed.split(';').filter(|topic| !topic.is_empty()).map(Arc::from));
     }
-    let more = core.view.with_state(|state| match topics.is_empty() {
+    let more = member.view.with_state(|state| match topics.is_empty() {
         true => backlog::topics_of(state, group),
         false => {
             topics.iter().filter_map(|it| backlog::pop_retry_topic(state, group, it)).collect()
         }
     });
     topics.extend(more);
-    let stats = stats_of(core, group, topics.iter().map(|topic| &**topic))?;
-    if topics.is_empty() && core.view.group(group).is_none() {
+    let stats = stats_of(consuming, group, topics.iter().map(|topic| &**topic))?;
+    if topics.is_empty() && member.view.group(group).is_none() {
         return Err(Failure::no_group(group));
     }
     Ok(success_with(stats.encode()))
 }
 
 /// When the messages of a topic's queues were stored, and up to which time a group has consumed them (303).
-pub async fn time_spans(core: &Core, asked: &GroupInTopicHeader) -> Outcome {
+pub async fn time_spans(consuming: &Consuming, asked: &GroupInTopicHeader) -> Outcome {
+    let member = &consuming.member;
     let GroupInTopicHeader { topic, group } = asked;
-    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
-    core.consuming.commits.settled(None).await;
-    core.read_barrier().await?;
-    let now_ms = core.replica.now_ms();
+    let known = member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    consuming.commits.settled(None).await;
+    member.read_barrier().await?;
+    let now_ms = member.replica.now_ms();
     let mut body = ConsumeTimeSpanBody::default();
     for queue_id in 0..known.config.queue_nums() {
-        let bounds = core.view.bounds(topic, queue_id)?;
-        let stored_ms = |offset| store_time_ms(&core.view, topic, queue_id, offset);
+        let bounds = member.view.bounds(topic, queue_id)?;
+        let stored_ms = |offset| store_time_ms(&member.view, topic, queue_id, offset);
         let min_time_stamp = stored_ms(bounds.min)?.unwrap_or(-1);
-        let next = core.view.offset(group, topic, queue_id).unwrap_or(0).max(bounds.min);
+        let next = member.view.offset(group, topic, queue_id).unwrap_or(0).max(bounds.min);
         body.consume_time_span_set.push(QueueTimeSpan {
             consume_time_stamp: stored_ms(next - 1)?.unwrap_or(min_time_stamp),
             delay_time: stored_ms(next)?.map_or(0, |stored_ms| (now_ms - stored_ms).max(0)),
             max_time_stamp: stored_ms(bounds.max - 1)?.unwrap_or(-1),
-            message_queue: message_queue(&core.view, &core.config, topic, queue_id),
+            message_queue: message_queue(&member.view, &member.config, topic, queue_id),
             min_time_stamp,
         });
     }
@@ -171,10 +176,10 @@ pub async fn time_spans(core: &Core, asked: &GroupInTopicHeader) -> Outcome {
 }
 
 /// The subscription of a group to a topic, as its connected consumers told it (345).
-pub fn subscription(core: &Core, asked: GroupInTopicHeader) -> Outcome {
+pub fn subscription(clients: &Clients, asked: GroupInTopicHeader) -> Outcome {
     let GroupInTopicHeader { topic, group } = asked;
-    let whole = whole_topic(&core.view, &topic).into_owned();
-    let subscription_data = match core.clients.manager.subscription(&group, &topic) {
+    let whole = whole_topic(&clients.member.view, &topic).into_owned();
+    let subscription_data = match clients.manager.subscription(&group, &topic) {
         SubscriptionLookup::Found { subscription, .. } => {
             Some(SubscriptionData { topic: whole.clone(), ..subscription.data.clone() })
         }
@@ -184,20 +189,23 @@ pub fn subscription(core: &Core, asked: GroupInTopicHeader) -> Outcome {
 }
 
 /// The progress of every group in its topics, or only in its ordered topics.
-pub async fn all_consume_stats(core: &Core, in_order: bool) -> Outcome {
-    core.consuming.commits.settled(None).await;
-    core.read_barrier().await?;
-    let mut body =
-        ConsumeStatsList { broker_addr: core.identity.told_address.clone(), ..Default::default() };
-    let (groups, _) = core.view.groups();
+pub async fn all_consume_stats(consuming: &Consuming, in_order: bool) -> Outcome {
+    let member = &consuming.member;
+    consuming.commits.settled(None).await;
+    member.read_barrier().await?;
+    let mut body = ConsumeStatsList {
+        broker_addr: member.identity.told_address.clone(),
+        ..Default::default()
+    };
+    let (groups, _) = member.view.groups();
     for (group, _) in groups {
         let mut of_group = Vec::new();
-        for topic in core.view.with_state(|state| backlog::topics_of(state, &group)) {
-            let Some(known) = core.view.topic(&topic) else { continue };
+        for topic in member.view.with_state(|state| backlog::topics_of(state, &group)) {
+            let Some(known) = member.view.topic(&topic) else { continue };
             if in_order && !known.config.order {
                 continue;
             }
-            let stats = stats_of(core, &group, [&*topic].into_iter())?;
+            let stats = stats_of(consuming, &group, [&*topic].into_iter())?;
             body.total_diff += stats.total_diff();
             of_group.push(stats);
         }
@@ -209,25 +217,26 @@ pub async fn all_consume_stats(core: &Core, in_order: bool) -> Outcome {
 }
 
 fn stats_of<'a>(
-    core: &Core,
+    consuming: &Consuming,
     group: &str,
     topics: impl Iterator<Item = &'a str>,
 ) -> Result<ConsumeStats, Failure> {
+    let member = &consuming.member;
     let mut stats = ConsumeStats::default();
     for topic in topics {
-        let Some(known) = core.view.topic(topic) else { continue };
-        stats.consume_tps += get_tps(&core.view, group, topic);
+        let Some(known) = member.view.topic(topic) else { continue };
+        stats.consume_tps += get_tps(&member.view, group, topic);
         for queue_id in 0..known.config.read_queue_nums {
             let bounds =
-                (core.view.min_offset(topic, queue_id)?, core.view.max_offset(topic, queue_id));
-            let progress = core
+                (member.view.min_offset(topic, queue_id)?, member.view.max_offset(topic, queue_id));
+            let progress = member
                 .view
                 .with_state(|state| Progress::in_queue(state, group, (topic, queue_id), bounds));
             let last_timestamp = match progress.consumed {
                 0 => 0,
-                offset => store_time_ms(&core.view, topic, queue_id, offset - 1)?.unwrap_or(0),
+                offset => store_time_ms(&member.view, topic, queue_id, offset - 1)?.unwrap_or(0),
             };
-            let in_flight = core.consuming.pulled.in_flight((group, topic), queue_id, progress);
+            let in_flight = consuming.pulled.in_flight((group, topic), queue_id, progress);
             let wrapper = OffsetWrapper {
                 broker_offset: progress.end,
                 consumer_offset: progress.consumed,
@@ -238,7 +247,7 @@ fn stats_of<'a>(
             stats
                 .offset_table
                 .0
-                .insert(message_queue(&core.view, &core.config, topic, queue_id), wrapper);
+                .insert(message_queue(&member.view, &member.config, topic, queue_id), wrapper);
         }
     }
     Ok(stats)

@@ -9,7 +9,7 @@ use raftmq_net::remoting::header::{QueryMessageHeader, ViewMessageHeader};
 use raftmq_protocol::code::response;
 use raftmq_state_machine::KeyQuery;
 
-use crate::core::Core;
+use crate::access::AccessControl;
 use crate::produce::held_message::stored_at;
 use crate::request::answer::{Failure, Outcome, success, success_with};
 use crate::request::fields::named;
@@ -22,14 +22,18 @@ const MESSAGES_MAX: usize = 1_000;
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 
 /// The message stored at a position.
-pub fn by_id(core: &Core, asked: &ViewMessageHeader, principal: &Principal) -> Outcome {
-    let stored = stored_at(&core.view, asked.offset)?;
-    core.check_reads(principal, &stored, Reading::LooksUp)?;
+pub fn by_id(access: &AccessControl, asked: &ViewMessageHeader, principal: &Principal) -> Outcome {
+    let stored = stored_at(&access.member.view, asked.offset)?;
+    access.check_reads(principal, &stored, Reading::LooksUp)?;
     Ok(success_with(stored))
 }
 
 /// Returns a topic's messages with a given key and store time range, filtered by the caller's permissions.
-pub fn by_key(core: &Core, asked: &QueryMessageHeader, principal: &Principal) -> Outcome {
+pub fn by_key(
+    access: &AccessControl,
+    asked: &QueryMessageHeader,
+    principal: &Principal,
+) -> Outcome {
     let (topic, key) = (named("topic", &asked.topic)?, named("key", &asked.key)?);
     let (begin_ms, end_ms) = (asked.begin_timestamp, asked.end_timestamp);
     let wanted = asked.max_num;
@@ -41,16 +45,17 @@ pub fn by_key(core: &Core, asked: &QueryMessageHeader, principal: &Principal) ->
         }
     };
     let query = KeyQuery { topic, key, messages: messages_max, begin_ms, end_ms };
-    let mut found = core.view.query_keys(query)?;
+    let mut found = access.member.view.query_keys(query)?;
     let mut denial = None;
     found.records.retain(|stored| {
-        core.check_reads(principal, stored, Reading::LooksUp)
+        access
+            .check_reads(principal, stored, Reading::LooksUp)
             .map_err(|it| denial = Some(it))
             .is_ok()
     });
     if found.records.is_empty() {
         if denial.is_none() {
-            core.view.check_keys_are_indexed(topic)?;
+            access.member.view.check_keys_are_indexed(topic)?;
         }
         let remark = "can not find message, maybe time range not correct";
         return Err(denial.unwrap_or_else(|| Failure::new(response::QUERY_NOT_FOUND, remark)));

@@ -13,10 +13,11 @@ use raftmq_state_machine::{Boundary, GroupView};
 use tokio::time::Instant;
 
 use super::topic::message_queue;
+use crate::consume::Consuming;
 use crate::consume::commits::OffsetKey;
 use crate::consume::reset_notices::Reset;
-use crate::core::Core;
 use crate::member::topics::check_queue;
+use crate::parts::Parts;
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::fields::{header, named};
 use crate::request::long_names::whole_topic;
@@ -26,29 +27,30 @@ use crate::static_topics;
 const TO_THE_END: i64 = -1;
 
 /// Resets a group to a time, an offset or the end, in one queue or in all queues of a topic.
-pub async fn reset(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn reset(parts: &Parts, command: &RemotingCommand) -> Outcome {
+    let member = &parts.member;
     let asked: ResetOffsetHeader = header(command)?;
     let (topic, group) = (asked.topic.as_str(), asked.group.as_str());
     let queue = Some(asked.queue_id).filter(|queue| *queue >= 0);
     let offset = asked.offset.filter(|offset| *offset >= 0);
     // Given an explicit offset, mqadmin commits it first and then requests the reset without force.
     let (timestamp_ms, force) = (asked.timestamp, asked.is_force || offset.is_some());
-    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
-    core.view.group(group).ok_or_else(|| Failure::no_group(group))?;
+    let known = member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    member.view.group(group).ok_or_else(|| Failure::no_group(group))?;
     let queues = known.config.queue_nums();
     if let Some(queue) = queue {
         check_queue(queue, queues, topic)?;
     }
-    core.consuming.commits.settled(None).await;
-    core.read_barrier().await?;
+    parts.consuming.commits.settled(None).await;
+    member.read_barrier().await?;
     let mut body = ResetOffsetBody::default();
     let mut offsets = Vec::new();
     let mut backwards = Vec::new();
-    let rules = core.view.rules(topic).filter(|_| offset.is_none());
+    let rules = member.view.rules(topic).filter(|_| offset.is_none());
     let mapping = rules.as_ref().and_then(|rules| rules.mapping.as_ref());
     let mut before_a_move = Vec::new();
     for queue_id in queue.map_or(0..queues, |queue| queue..queue + 1) {
-        let bounds = core.view.bounds(topic, queue_id)?;
+        let bounds = member.view.bounds(topic, queue_id)?;
         let mut target = match offset {
             Some(offset) if !(bounds.min..=bounds.max).contains(&offset) => {
                 let remark = format!(
@@ -59,9 +61,9 @@ pub async fn reset(core: &Core, command: &RemotingCommand) -> Outcome {
             }
             Some(offset) => offset,
             None if timestamp_ms == TO_THE_END => bounds.max,
-            None => core.view.offset_by_time(topic, queue_id, timestamp_ms, Boundary::Lower)?,
+            None => member.view.offset_by_time(topic, queue_id, timestamp_ms, Boundary::Lower)?,
         };
-        let current = core.view.offset(group, topic, queue_id);
+        let current = member.view.offset(group, topic, queue_id);
         // Any offset but 0 would skip the backlog in the logical queue's earlier physical queues.
         if (target == bounds.min || (current.unwrap_or(0) == 0 && !force))
             && mapping.is_some_and(|mapping| static_topics::follows_a_move(mapping, queue_id))
@@ -84,39 +86,40 @@ pub async fn reset(core: &Core, command: &RemotingCommand) -> Outcome {
         };
         body.offset_table
             .0
-            .insert(message_queue(&core.view, &core.config, topic, queue_id), offset);
+            .insert(message_queue(&member.view, &member.config, topic, queue_id), offset);
     }
     if let Some(mapping) = mapping {
-        static_topics::reset_former_queues(core, mapping, &before_a_move, command).await?;
+        static_topics::reset_former_queues(&parts.other_groups, mapping, &before_a_move, command)
+            .await?;
     }
     if !offsets.is_empty() {
         let count = offsets.len();
-        core.consuming.reset_notices.announce(&backwards);
-        let outcome = core.propose(Command::reset_offsets(offsets)).await;
+        parts.consuming.reset_notices.announce(&backwards);
+        let outcome = member.propose(Command::reset_offsets(offsets)).await;
         if outcome.is_err() {
-            core.consuming.reset_notices.withdraw(&backwards);
+            parts.consuming.reset_notices.withdraw(&backwards);
         }
         outcome?;
-        core.consuming.pulled.forget(group);
-        core.consuming.reset_notices.begin(backwards, Instant::now());
-        core.consuming.release_waiting();
+        parts.consuming.pulled.forget(group);
+        parts.consuming.reset_notices.begin(backwards, Instant::now());
+        parts.consuming.release_waiting();
         tracing::info!(group, topic, timestamp_ms, queues = count, "a group's offsets were reset");
     }
     Ok(success_with(body.encode()))
 }
 
 /// Copies the offsets of one group to another.
-pub async fn clone_offsets(core: &Core, asked: &CloneOffsetsHeader) -> Outcome {
+pub async fn clone_offsets(consuming: &Consuming, asked: &CloneOffsetsHeader) -> Outcome {
     let (from, to) = (named("srcGroup", &asked.src_group)?, asked.dest_group.as_str());
-    core.view.group(to).ok_or_else(|| Failure::no_group(to))?;
-    core.consuming.commits.settled(None).await;
-    core.read_barrier().await?;
+    consuming.member.view.group(to).ok_or_else(|| Failure::no_group(to))?;
+    consuming.commits.settled(None).await;
+    consuming.member.read_barrier().await?;
     let topics = match asked.topic.as_deref().filter(|topic| !topic.is_empty()) {
         Some(topic) => vec![topic.into()],
-        None => core.view.topics_of_group(from),
+        None => consuming.member.view.topics_of_group(from),
     };
     let of_topic = |topic: std::sync::Arc<str>| {
-        let progress = core.view.progress(from, &topic);
+        let progress = consuming.member.view.progress(from, &topic);
         progress.into_iter().map(move |(queue_id, offset)| CommittedOffset {
             group: to.to_owned(),
             topic: topic.to_string(),
@@ -126,9 +129,9 @@ pub async fn clone_offsets(core: &Core, asked: &CloneOffsetsHeader) -> Outcome {
     };
     let offsets: Vec<CommittedOffset> = topics.into_iter().flat_map(of_topic).collect();
     let count = offsets.len();
-    core.propose(Command::reset_offsets(offsets)).await?;
-    core.consuming.pulled.forget(to);
-    core.consuming.release_waiting();
+    consuming.member.propose(Command::reset_offsets(offsets)).await?;
+    consuming.pulled.forget(to);
+    consuming.release_waiting();
     tracing::info!(from, to, queues = count, "consumer offsets copied between groups");
     Ok(success())
 }

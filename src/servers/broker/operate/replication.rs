@@ -14,7 +14,7 @@ use raftmq_protocol::fastjson::JsonBody;
 use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus, Role};
 use raftmq_state_machine::GroupView;
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::{Outcome, success_with};
 use crate::stats::replication::{position_after, standbys_behind_ms};
 
@@ -22,8 +22,8 @@ use crate::stats::replication::{position_after, standbys_behind_ms};
 const TERMS_MAX: usize = 64;
 
 /// Reports replication status: the followers' lag on a leader, and the member's own progress on a follower.
-pub fn ha_status(core: &Core) -> Outcome {
-    let status = core.status.borrow().clone();
+pub fn ha_status(member: &Member) -> Outcome {
+    let status = member.status.borrow().clone();
     let leads = status.role == Role::Leader;
     let max_offset = status.last_position.0.cast_signed();
     let mut info = HaRuntimeInfo {
@@ -35,15 +35,15 @@ pub fn ha_status(core: &Core) -> Outcome {
         info.ha_connection_info = status
             .peers
             .iter()
-            .map(|peer| connection(&core.view, &core.config, &status, peer))
+            .map(|peer| connection(&member.view, &member.config, &status, peer))
             .collect();
         let in_sync = info.ha_connection_info.iter().filter(|peer| peer.in_sync).count();
         info.in_sync_slave_nums = i32::try_from(in_sync).unwrap_or(i32::MAX);
     } else {
-        let committed = position_after(&core.view, &status, status.commit);
+        let committed = position_after(&member.view, &status, status.commit);
         info.ha_client_runtime_info = HaClientInfo {
             activated: status.leader.is_some(),
-            master_addr: core.leader_elsewhere().unwrap_or_default(),
+            master_addr: member.leader_elsewhere().unwrap_or_default(),
             master_flush_offset: committed.0.cast_signed(),
             max_offset,
             ..HaClientInfo::default()
@@ -53,19 +53,19 @@ pub fn ha_status(core: &Core) -> Outcome {
 }
 
 /// What `doctor` needs to know of the group's members and its history, as a part of the runtime information.
-pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
-    let members = core.members();
+pub(super) fn members_info(member: &Member) -> BTreeMap<String, String> {
+    let members = member.members();
     let highest_id = members.addresses.keys().max().copied().unwrap_or(0);
     let mut info = BTreeMap::from([
         ("raftMembersVersion".to_owned(), members.version.to_string()),
-        ("raftHeard".to_owned(), MemberName::list(&core.replica.heard_peers())),
+        ("raftHeard".to_owned(), MemberName::list(&member.replica.heard_peers())),
         ("raftUnusedName".to_owned(), MemberName(highest_id.saturating_add(1)).to_string()),
     ]);
-    let stalled = core.progress.stalled_for().max(core.replica.figures().sync_pending_for());
+    let stalled = member.progress.stalled_for().max(member.replica.figures().sync_pending_for());
     if stalled.as_secs() > 0 {
         info.insert("raftStalledSeconds".to_owned(), stalled.as_secs().to_string());
     }
-    let lineage = core.replica.lineage();
+    let lineage = member.replica.lineage();
     if let Some(history) = &lineage.watch().borrow().history {
         info.insert("raftHistory".to_owned(), history.to_string());
     }
@@ -82,10 +82,10 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
         let standbys = members.standbys.iter().filter(|id| members.is_standby(**id));
         info.insert("raftStandbys".to_owned(), MemberName::list(standbys));
     }
-    for (id, behind_ms) in standbys_behind_ms(core) {
+    for (id, behind_ms) in standbys_behind_ms(member) {
         info.insert(format!("raftStandbyBehindMs.{}", MemberName(id)), behind_ms.to_string());
     }
-    let status = core.status.borrow().clone();
+    let status = member.status.borrow().clone();
     let yielding =
         status.peers.iter().filter(|peer| status.serving && peer.connected && !peer.may_lead);
     let yielding =
@@ -94,7 +94,7 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
         info.insert("raftUnfitToLead".to_owned(), MemberName::list(&yielding));
     }
     for id in members.members() {
-        let absent_s = core.replica.absence_of(id).as_secs();
+        let absent_s = member.replica.absence_of(id).as_secs();
         if absent_s > 0 {
             info.insert(format!("raftAbsentSeconds.{}", MemberName(id)), absent_s.to_string());
         }
@@ -124,16 +124,16 @@ fn connection(
 }
 
 /// The terms in the log, each with its range.
-pub fn epochs(core: &Core) -> Outcome {
-    let status = core.status.borrow().clone();
+pub fn epochs(member: &Member) -> Outcome {
+    let status = member.status.borrow().clone();
     let end = status.last_position;
     let mut found = Vec::new();
     let (first, mut last) = (status.first_index.0, status.last_index.0);
     let mut end_of_term = end;
     while last >= first && first > 0 && found.len() < TERMS_MAX {
-        let Some(term) = core.view.term_of(LogIndex(last))? else { break };
-        let begins = first_of_term(&core.view, first, last, term.0)?;
-        let Some(start) = core.view.position_of(LogIndex(begins)) else { break };
+        let Some(term) = member.view.term_of(LogIndex(last))? else { break };
+        let begins = first_of_term(&member.view, first, last, term.0)?;
+        let Some(start) = member.view.position_of(LogIndex(begins)) else { break };
         found.push(EpochEntry {
             epoch: term.0.cast_signed(),
             start_offset: start.0.cast_signed(),
@@ -143,11 +143,11 @@ pub fn epochs(core: &Core) -> Outcome {
         last = begins - 1;
     }
     found.reverse();
-    let broker_id = if core.serving() { 0 } else { core.config.follower_broker_id() };
+    let broker_id = if member.serving() { 0 } else { member.config.follower_broker_id() };
     let cache = EpochEntryCache {
         broker_id,
-        broker_name: core.config.broker_name.clone(),
-        cluster_name: core.config.broker_cluster_name.clone(),
+        broker_name: member.config.broker_name.clone(),
+        cluster_name: member.config.broker_cluster_name.clone(),
         epoch_list: found,
         max_offset: end.0.cast_signed(),
     };

@@ -6,9 +6,9 @@ use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::remains::Remains;
 use raftmq_state_machine::state::{Kind, SetRetired, level};
 
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::consume::Consuming;
 use crate::member::live_data::LiveDataKind;
+use crate::member::{Member, feature_level};
 use crate::policy::retirement::{self, closes_at_ms};
 use crate::request::answer::{Failure, Outcome, success, success_json};
 
@@ -16,39 +16,40 @@ use crate::request::answer::{Failure, Outcome, success, success_json};
 const SEND_LIMIT_MS: i64 = 3_000;
 
 /// Retires this group, or reverts its retirement.
-pub async fn set(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn set(member: &Member, command: &RemotingCommand) -> Outcome {
     let field = "retired";
     let is_retired = command.ext_fields.get_bool(field)?.ok_or(FieldError::Missing { field })?;
-    feature_level::require(core.view.level(), level::RETIREMENT, "retiring a broker group")?;
-    core.read_barrier().await?;
-    if is_retired != retirement::is_retired(&core.view) {
-        core.propose(Kind::SetRetired(SetRetired { is_retired }).into()).await?;
-        tracing::info!(broker = core.config.broker_name, is_retired, "retirement changed");
+    feature_level::require(member.view.level(), level::RETIREMENT, "retiring a broker group")?;
+    member.read_barrier().await?;
+    if is_retired != retirement::is_retired(&member.view) {
+        member.propose(Kind::SetRetired(SetRetired { is_retired }).into()).await?;
+        tracing::info!(broker = member.config.broker_name, is_retired, "retirement changed");
     }
-    core.registrar.register_now().await;
+    member.registrar.register_now().await;
     Ok(success())
 }
 
 /// Reports the data that would be lost if this group were removed.
-pub async fn remains(core: &Core) -> Outcome {
-    let now_ms = core.replica.now_ms();
-    core.consuming.commits.settled(None).await;
-    core.read_barrier().await?;
+pub async fn remains(consuming: &Consuming) -> Outcome {
+    let member = &consuming.member;
+    let now_ms = member.replica.now_ms();
+    consuming.commits.settled(None).await;
+    member.read_barrier().await?;
     // A message moves from a transaction or a timer to its topic, and on to a retry topic. If the state changes
     // meanwhile, a count may miss it, so each count that finds nothing is made twice.
-    let mut remains = count(core)?;
+    let mut remains = count(member)?;
     if remains.unconsumed + remains.waiting + remains.open_transactions == 0 {
-        remains = count(core)?;
+        remains = count(member)?;
     }
-    let closes_at_ms = closes_at_ms(&core.view, &core.config);
+    let closes_at_ms = closes_at_ms(&member.view, &member.config);
     remains.retired = closes_at_ms.is_some();
     remains.takes_sends_for_ms =
         closes_at_ms.map_or(0, |at_ms| (at_ms.saturating_add(SEND_LIMIT_MS) - now_ms).max(0));
     success_json(&remains)
 }
 
-fn count(core: &Core) -> Result<Remains, Failure> {
+fn count(member: &Member) -> Result<Remains, Failure> {
     let mut remains = Remains::default();
-    LiveDataKind::ALL.iter().try_for_each(|kind| kind.count(core, &mut remains))?;
+    LiveDataKind::ALL.iter().try_for_each(|kind| kind.count(member, &mut remains))?;
     Ok(remains)
 }

@@ -12,11 +12,10 @@ use raftmq_state_machine::state::{StoredSetting, StoredSettings, level};
 use tokio::time::Instant;
 
 use crate::access::audit;
-use crate::core::Core;
 use crate::duties::registration::name_server_list;
-use crate::member::feature_level;
 use crate::member::forward::lead_or_forward;
 use crate::member::settings::effective;
+use crate::member::{Member, feature_level};
 use crate::policy::settings::store_settings;
 use crate::request::answer::{Failure, Outcome, success};
 
@@ -33,39 +32,43 @@ struct Change {
 
 /// Changes settings of the group. Below the feature level for that, it changes those of this member.
 pub async fn update(
-    core: &Core,
+    member: &Member,
     command: &RemotingCommand,
     peer: SocketAddr,
     principal: &Principal,
 ) -> Outcome {
-    let in_effect = core.settings();
+    let in_effect = member.settings();
     let change = changed(in_effect, &command.body)?;
     if change.settings.merge_max_retention(in_effect) != change.settings {
         principal.may_delete_everywhere()?;
     }
-    if core.view.level() >= level::GROUP_SETTINGS || change.name_servers.is_some() {
-        return lead_or_forward(core, command, peer, Instant::now(), || store(core, &change)).await;
+    if member.view.level() >= level::GROUP_SETTINGS || change.name_servers.is_some() {
+        return lead_or_forward(member, command, peer, Instant::now(), || store(member, &change))
+            .await;
     }
     let (before, Change { settings: after, keys, .. }) = (in_effect, change);
-    core.live.set_own(after);
-    core.registrar.register_now().await;
+    member.live.set_own(after);
+    member.registrar.register_now().await;
     let text = |settings: GroupSettings| {
         Vec::from_iter(keys.iter().map(|key| format!("{key}={}", settings.texts()[key]))).join(" ")
     };
     tracing::warn!(
-        broker = core.config.broker_name,
+        broker = member.config.broker_name,
         change = text(after),
         "an operator changed settings of this member; they last until it exits; its config file is unchanged"
     );
-    let member = format!("settings of member {}", core.config.member_id());
-    audit::note(core, member, Some(text(before)), Some(text(after))).await;
+    let resource = format!("settings of member {}", member.config.member_id());
+    audit::note(member, resource, Some(text(before)), Some(text(after))).await;
     Ok(success())
 }
 
-async fn store(core: &Core, Change { settings: wanted, keys, name_servers }: &Change) -> Outcome {
-    feature_level::require(core.view.level(), level::GROUP_SETTINGS, "this change")?;
-    let _turn = core.live.turn.lock().await;
-    let (own, stored, wanted) = (core.live.own(), core.stored_settings(), wanted.texts());
+async fn store(
+    member: &Member,
+    Change { settings: wanted, keys, name_servers }: &Change,
+) -> Outcome {
+    feature_level::require(member.view.level(), level::GROUP_SETTINGS, "this change")?;
+    let _turn = member.live.turn.lock().await;
+    let (own, stored, wanted) = (member.live.own(), member.stored_settings(), wanted.texts());
     let setting = |key: &&'static str| {
         let file_value =
             stored.get(*key).map_or_else(|| own.texts()[key].clone(), |it| it.file_value.clone());
@@ -81,11 +84,11 @@ async fn store(core: &Core, Change { settings: wanted, keys, name_servers }: &Ch
     if let Some(addresses) = name_servers {
         settings.insert(
             name_server_list::KEY.to_owned(),
-            name_server_list::setting(core, addresses).await?,
+            name_server_list::setting(member, addresses).await?,
         );
     }
     let keys = Vec::from_iter(settings.keys().cloned());
-    store_settings(core, settings).await?;
+    store_settings(member, settings).await?;
     tracing::warn!(
         ?keys,
         "an operator changed settings of the group; the members' files are unchanged"

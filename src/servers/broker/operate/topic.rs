@@ -25,11 +25,11 @@ use serde_json::json;
 use tokio::sync::MutexGuard;
 
 use super::attributes::{self, Attributes};
-use crate::consume::backlog;
 use crate::consume::offsets::store_time_ms;
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::consume::{Consuming, backlog};
 use crate::member::topics::{is_system_topic, topic_table};
+use crate::member::{Member, feature_level};
+use crate::policy::WritePolicy;
 use crate::policy::retention_time::log_keeps_ms;
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::long_names::whole_topic;
@@ -43,24 +43,34 @@ const PERMISSION_MAX: i32 =
     permission::PRIORITY | permission::READ | permission::WRITE | permission::INHERIT;
 
 /// Creates a topic or changes its settings.
-pub async fn update(core: &Core, wanted: CreateTopicHeader, principal: &Principal) -> Outcome {
+pub async fn update(
+    policy: &WritePolicy,
+    wanted: CreateTopicHeader,
+    principal: &Principal,
+) -> Outcome {
+    let member = &policy.member;
     let turn = lock_rules_for(
-        core,
+        policy,
         [&*wanted.topic],
         wanted.attributes.as_deref().is_some_and(names_rule),
     )
     .await;
-    let (config, rules) = changed(&core.view, wanted)?;
-    check(core, &config, &rules, principal)?;
-    store(core, &config, rules).await?;
+    let (config, rules) = changed(&member.view, wanted)?;
+    check(member, &config, &rules, principal)?;
+    store(member, &config, rules).await?;
     drop(turn);
-    core.registrar.register_topics_now(&[config.topic_name.as_str().into()]).await;
+    member.registrar.register_topics_now(&[config.topic_name.as_str().into()]).await;
     Ok(success())
 }
 
 /// Creates topics or changes their settings. If one of them is invalid, none is stored. If leadership is lost
 /// meanwhile, some may have been stored, and the request can be repeated safely.
-pub async fn update_all(core: &Core, list: TopicConfigList, principal: &Principal) -> Outcome {
+pub async fn update_all(
+    policy: &WritePolicy,
+    list: TopicConfigList,
+    principal: &Principal,
+) -> Outcome {
+    let member = &policy.member;
     let count = list.topic_config_list.len();
     if count > LIST_MAX {
         let remark = format!("the request has {count} topics, but at most {LIST_MAX} are allowed");
@@ -70,24 +80,26 @@ pub async fn update_all(core: &Core, list: TopicConfigList, principal: &Principa
     let may_get_rules =
         wanted.iter().flat_map(|config| config.attributes.keys()).any(|key| names_rule(key));
     let turn =
-        lock_rules_for(core, wanted.iter().map(|config| &*config.topic_name), may_get_rules).await;
+        lock_rules_for(policy, wanted.iter().map(|config| &*config.topic_name), may_get_rules)
+            .await;
     let mut configs = Vec::with_capacity(count);
     for mut config in list.topic_config_list {
         let changes = std::mem::take(&mut config.attributes);
         config.attributes = attributes::changed_by_pairs(
             OF_TOPICS,
-            known_attributes(&core.view, &config.topic_name),
+            known_attributes(&member.view, &config.topic_name),
             &changes,
         )?;
         let rules = confirmed(&config, |key| changes.contains_key(&format!("+{key}")));
-        check(core, &config, &rules, principal)?;
+        check(member, &config, &rules, principal)?;
         configs.push((config, rules));
     }
-    try_join_all(configs.iter().map(|(config, rules)| store(core, config, rules.clone()))).await?;
+    try_join_all(configs.iter().map(|(config, rules)| store(member, config, rules.clone())))
+        .await?;
     drop(turn);
     let topics: Vec<Arc<str>> =
         configs.iter().map(|(topic, _)| topic.topic_name.as_str().into()).collect();
-    core.registrar.register_topics_now(&topics).await;
+    member.registrar.register_topics_now(&topics).await;
     Ok(success())
 }
 
@@ -97,13 +109,13 @@ fn names_rule(changes: &str) -> bool {
 
 /// Acquires the retention rule lock, if any of these topics has rules or may gain some.
 fn lock_rules_for<'a>(
-    core: &Core,
+    policy: &WritePolicy,
     topics: impl IntoIterator<Item = &'a str>,
     may_get_rules: bool,
 ) -> OptionFuture<impl Future<Output = MutexGuard<'_, ()>>> {
     let is_needed =
-        may_get_rules || topics.into_iter().any(|topic| core.view.rules(topic).is_some());
-    is_needed.then(|| core.kept_topics.turn.lock()).into()
+        may_get_rules || topics.into_iter().any(|topic| policy.member.view.rules(topic).is_some());
+    is_needed.then(|| policy.kept_topics.turn.lock()).into()
 }
 
 /// Returns the retention attributes that take effect now, because the request sets them explicitly.
@@ -115,8 +127,8 @@ fn confirmed(config: &TopicConfig, is_named: impl Fn(&str) -> bool) -> EnabledRu
     }
 }
 
-async fn store(core: &Core, config: &TopicConfig, rules: EnabledRules) -> Result<(), Failure> {
-    core.propose(Command::upsert_topic_with(config, rules)).await?;
+async fn store(member: &Member, config: &TopicConfig, rules: EnabledRules) -> Result<(), Failure> {
+    member.propose(Command::upsert_topic_with(config, rules)).await?;
     tracing::info!(
         topic = config.topic_name,
         perm = config.perm,
@@ -157,18 +169,18 @@ fn known_attributes(view: &GroupView, topic: &str) -> Attributes {
 
 /// Checks the settings of a topic whose mapping stays as it is, if it has one.
 fn check(
-    core: &Core,
+    member: &Member,
     config: &TopicConfig,
     given: &EnabledRules,
     principal: &Principal,
 ) -> Result<(), Failure> {
-    check_settings(core, config, given, principal)?;
-    match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
+    check_settings(member, config, given, principal)?;
+    match member.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
         Some(_) if config.has_priorities() => {
             Err(Failure::invalid("a static topic cannot have priorities"))
         }
         Some(mapping) => {
-            refuse_compaction_after_move(&core.view, config, mapping)?;
+            refuse_compaction_after_move(&member.view, config, mapping)?;
             mapping
                 .check(config.read_queue_nums.min(config.write_queue_nums))
                 .map_err(Failure::invalid)
@@ -199,17 +211,17 @@ pub fn refuse_compaction_after_move(
 
 /// Validates the settings common to ordinary and static topics.
 pub fn check_settings(
-    core: &Core,
+    member: &Member,
     config: &TopicConfig,
     given: &EnabledRules,
     principal: &Principal,
 ) -> Result<(), Failure> {
     refuse_system_topic(&config.topic_name, names::is_system_topic)?;
-    refuse_light_queue(&core.view, &config.topic_name)?;
-    check_dedup(&core.view, config)?;
-    check_retention(&core.view, config, given)?;
-    if keeps_less(core, config, given) {
-        principal.may_delete(&whole_topic(&core.view, &config.topic_name))?;
+    refuse_light_queue(&member.view, &config.topic_name)?;
+    check_dedup(&member.view, config)?;
+    check_retention(&member.view, config, given)?;
+    if keeps_less(member, config, given) {
+        principal.may_delete(&whole_topic(&member.view, &config.topic_name))?;
     }
     let (read_queue_nums, write_queue_nums) = (config.read_queue_nums, config.write_queue_nums);
     for (name, queue_nums) in
@@ -266,13 +278,13 @@ fn check_retention(
 }
 
 /// Returns whether a topic that exists would lose messages earlier with these settings.
-fn keeps_less(core: &Core, config: &TopicConfig, given: &EnabledRules) -> bool {
+fn keeps_less(member: &Member, config: &TopicConfig, given: &EnabledRules) -> bool {
     let (before, log_ms) =
-        (core.view.rules(&config.topic_name).unwrap_or_default(), log_keeps_ms(core));
+        (member.view.rules(&config.topic_name).unwrap_or_default(), log_keeps_ms(member));
     let reserve_ms =
         config.reserve_ms().filter(|_| given.confirms_reserve_time || before.reserve_ms.is_some());
     let is_shorter = reserve_ms.unwrap_or(log_ms) < before.reserve_ms.unwrap_or(log_ms);
-    core.view.topic(&config.topic_name).is_some()
+    member.view.topic(&config.topic_name).is_some()
         && (is_shorter || (before.is_compacted && !config.is_compacted()))
 }
 
@@ -296,21 +308,22 @@ fn refuse_light_queue(view: &GroupView, topic: &str) -> Result<(), Failure> {
 }
 
 /// Deletes a topic with its messages and the committed offsets of all groups.
-pub async fn delete(core: &Core, topic: &str) -> Outcome {
-    refuse_system_topic(topic, |topic| is_system_topic(&core.config, topic))?;
-    refuse_light_queue(&core.view, topic)?;
+pub async fn delete(consuming: &Consuming, topic: &str) -> Outcome {
+    let member = &consuming.member;
+    refuse_system_topic(topic, |topic| is_system_topic(&member.config, topic))?;
+    refuse_light_queue(&member.view, topic)?;
     // Flush buffered offset commits first, or they would apply to a recreated topic of this name.
-    core.consuming.commits.settled(None).await;
-    let groups = core.view.groups_of_topic(topic);
+    consuming.commits.settled(None).await;
+    let groups = member.view.groups_of_topic(topic);
     let retry_topics: Vec<_> =
-        groups.iter().filter_map(|group| pop_retry_topic(&core.view, group, topic)).collect();
+        groups.iter().filter_map(|group| pop_retry_topic(&member.view, group, topic)).collect();
     let popped = Vec::from_iter(groups.iter().map(|group| (&**group, topic)));
     let mut topics =
-        delete_with_retries(core, vec![Command::delete_topic(topic)], &retry_topics, &popped)
+        delete_with_retries(member, vec![Command::delete_topic(topic)], &retry_topics, &popped)
             .await?;
     topics.push(topic.into());
     tracing::info!(topic, "topic removed");
-    core.registrar.register_topics_now(&topics).await;
+    member.registrar.register_topics_now(&topics).await;
     Ok(success())
 }
 
@@ -328,7 +341,7 @@ pub(super) fn pop_retry_topic(view: &GroupView, group: &str, topic: &str) -> Opt
 /// Proposes `commands`, which drop the in-flight state of popped messages, and deletes their retry topics. Returns the
 /// retry topics that existed. `popped` lists each group with the topic that it pops.
 pub(super) async fn delete_with_retries(
-    core: &Core,
+    member: &Member,
     commands: Vec<Command>,
     retry_topics: &[Arc<str>],
     popped: &[(&str, &str)],
@@ -336,17 +349,17 @@ pub(super) async fn delete_with_retries(
     let (mut deleted, mut skipped) = (Vec::new(), Vec::new());
     // The second pass catches retry topics or retry messages created by entries that were still in flight.
     for mut commands in [commands, Vec::new()] {
-        let ends = ends_of_shared_retries(&core.view, popped, retry_topics);
+        let ends = ends_of_shared_retries(&member.view, popped, retry_topics);
         if ends != skipped && !ends.is_empty() {
             // An offset reset also drops the in-flight state of the retry messages that the group has popped.
             commands.push(Command::reset_offsets(ends.clone()));
             skipped = ends;
         }
         let mut existing = retry_topics.to_vec();
-        existing.retain(|topic| core.view.topic(topic).is_some());
+        existing.retain(|topic| member.view.topic(topic).is_some());
         let deletions = existing.iter().map(|topic| Command::delete_topic(topic));
         // All commands are proposed together, so that they share one entry.
-        let proposed: Vec<_> = deletions.chain(commands).map(|one| core.propose(one)).collect();
+        let proposed: Vec<_> = deletions.chain(commands).map(|one| member.propose(one)).collect();
         try_join_all(proposed).await?;
         deleted.extend(existing);
     }
@@ -379,14 +392,16 @@ fn ends_of_shared_retries(
 }
 
 /// The first and the next offset of each queue of a topic.
-pub async fn stats(core: &Core, topic: &str) -> Outcome {
-    core.read_barrier().await?;
-    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
-    let mut table =
-        TopicStatsTable { topic_put_tps: put_tps(&core.view, topic), ..TopicStatsTable::default() };
+pub async fn stats(member: &Member, topic: &str) -> Outcome {
+    member.read_barrier().await?;
+    let known = member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let mut table = TopicStatsTable {
+        topic_put_tps: put_tps(&member.view, topic),
+        ..TopicStatsTable::default()
+    };
     for queue_id in 0..known.config.queue_nums() {
-        let bounds = core.view.bounds(topic, queue_id)?;
-        let last_stored_ms = store_time_ms(&core.view, topic, queue_id, bounds.max - 1)?;
+        let bounds = member.view.bounds(topic, queue_id)?;
+        let last_stored_ms = store_time_ms(&member.view, topic, queue_id, bounds.max - 1)?;
         let offset = TopicOffset {
             last_update_timestamp: last_stored_ms.unwrap_or(0),
             max_offset: bounds.max,
@@ -395,7 +410,7 @@ pub async fn stats(core: &Core, topic: &str) -> Outcome {
         table
             .offset_table
             .0
-            .insert(message_queue(&core.view, &core.config, topic, queue_id), offset);
+            .insert(message_queue(&member.view, &member.config, topic, queue_id), offset);
     }
     Ok(success_with(table.encode()))
 }
@@ -424,10 +439,10 @@ pub fn one(view: &GroupView, topic: &str) -> Outcome {
     success_json(&config)
 }
 
-pub fn system_topics(core: &Core) -> Outcome {
-    let table = topic_table(&core.view).topic_config_table;
+pub fn system_topics(member: &Member) -> Outcome {
+    let table = topic_table(&member.view).topic_config_table;
     let topic_list =
-        table.into_keys().filter(|topic| is_system_topic(&core.config, topic)).collect();
+        table.into_keys().filter(|topic| is_system_topic(&member.config, topic)).collect();
     success_json(&TopicList { topic_list, ..TopicList::default() })
 }
 

@@ -7,9 +7,9 @@ use raftmq_net::remoting::header::QueryConsumeQueueHeader;
 use raftmq_protocol::body::{ConsumeQueueData, QueryConsumeQueueBody};
 use raftmq_protocol::fastjson::JsonBody;
 
+use crate::clients::Clients;
 use crate::clients::filter::Filter;
 use crate::clients::manager::SubscriptionLookup;
-use crate::core::Core;
 use crate::member::disk::LogDisk;
 use crate::member::topics::check_queue;
 use crate::request::answer::{Failure, Outcome, success, success_with};
@@ -37,20 +37,21 @@ pub fn delete_expired(disk: &LogDisk) -> Outcome {
 }
 
 /// Returns a queue's index entries from a given offset on.
-pub fn queue_units(core: &Core, asked: &QueryConsumeQueueHeader) -> Outcome {
+pub fn queue_units(clients: &Clients, asked: &QueryConsumeQueueHeader) -> Outcome {
+    let member = &clients.member;
     let (topic, queue_id, from) = (asked.topic.as_str(), asked.queue_id, asked.index);
     let count = asked.count.filter(|count| *count > 0).unwrap_or(UNITS);
-    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let known = member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     check_queue(queue_id, known.config.queue_nums(), topic)?;
     let group = asked.consumer_group.as_deref().filter(|group| !group.is_empty());
-    let subscription = match group.map(|group| core.clients.manager.subscription(group, topic)) {
+    let subscription = match group.map(|group| clients.manager.subscription(group, topic)) {
         Some(SubscriptionLookup::Found { subscription, .. }) => Some(subscription),
         _ => None,
     };
-    let (bounds, units) = core.view.units(topic, queue_id, from, count.min(UNITS_MAX))?;
+    let (bounds, units) = member.view.units(topic, queue_id, from, count.min(UNITS_MAX))?;
     let queue_data = units.into_iter().map(|unit| {
         let tags_code = i64::from(unit.tag_hash);
-        let record = || core.view.message_at(unit.position);
+        let record = || member.view.message_at(unit.position);
         let selects = |filter: &Filter| filter.selects(unit.tag_hash, record);
         ConsumeQueueData {
             eval: subscription

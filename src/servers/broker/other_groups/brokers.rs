@@ -9,7 +9,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::route::ClusterInfo;
 use tokio::time::{Duration, Instant};
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::registrar::Registrar;
 
 /// Timeout for asking one name server.
@@ -23,7 +23,7 @@ pub struct Brokers(tokio::sync::Mutex<Option<(Instant, Arc<[String]>)>>);
 
 impl Brokers {
     /// Returns the addresses of the other groups' brokers, cached briefly.
-    pub async fn addresses(&self, core: &Core) -> Arc<[String]> {
+    pub async fn addresses(&self, member: &Member) -> Arc<[String]> {
         let mut known = self.0.lock().await;
         if let Some((looked_up, addresses)) = &*known
             && looked_up.elapsed() < LOOK_UP_AGAIN_AFTER
@@ -31,7 +31,7 @@ impl Brokers {
             return addresses.clone();
         }
         let addresses: Arc<[String]> =
-            look_up(&core.config, &core.client, &core.registrar).await.into();
+            look_up(&member.config, &member.client, &member.registrar).await.into();
         *known = Some((Instant::now(), addresses.clone()));
         addresses
     }

@@ -8,7 +8,6 @@ use raftmq_protocol::code::{request, response};
 use tokio::time::{Duration, sleep};
 
 use super::OtherGroups;
-use crate::core::Core;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Minimum interval between searches. Registrations trigger them, and every new topic causes a registration.
@@ -16,16 +15,17 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 /// Queries the other groups after each registration with a name server that is unaware of gateways, until one of them
 /// has an MQTT or AMQP port.
-pub async fn discover(core: &Core) {
-    while !has_gateway_port(&core.config) && core.other_groups.gateway_group.lock().is_none() {
-        core.other_groups.discovery_is_due.notified().await;
-        let brokers = core.other_groups.brokers.addresses(core).await;
+pub async fn discover(other_groups: &OtherGroups) {
+    let member = &other_groups.member;
+    while !has_gateway_port(&member.config) && other_groups.gateway_group.lock().is_none() {
+        other_groups.discovery_is_due.notified().await;
+        let brokers = other_groups.brokers.addresses(member).await;
         let answers = join_all(
-            brokers.iter().map(|broker| name_if_serving(&core.other_groups, &core.client, broker)),
+            brokers.iter().map(|broker| name_if_serving(other_groups, &member.client, broker)),
         )
         .await;
         match answers.into_iter().flatten().next() {
-            Some(group) => *core.other_groups.gateway_group.lock() = Some(group),
+            Some(group) => *other_groups.gateway_group.lock() = Some(group),
             None => sleep(PAUSE).await,
         }
     }

@@ -7,8 +7,8 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant};
 
+use super::OtherGroups;
 use super::routes::route_of;
-use crate::core::Core;
 use crate::request::answer::{Failure, Outcome};
 
 /// For how long an address is used without asking a name server again.
@@ -22,29 +22,39 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(25);
 pub struct GroupAddresses(Mutex<BTreeMap<String, (Instant, String)>>);
 
 /// Sends a request to a broker group, possibly this one. The request keeps its user, whom that group authorizes.
-pub async fn ask(core: &Core, topic: &str, broker_name: &str, command: RemotingCommand) -> Outcome {
+pub async fn ask(
+    other_groups: &OtherGroups,
+    topic: &str,
+    broker_name: &str,
+    command: RemotingCommand,
+) -> Outcome {
     let unreached = |why: &dyn std::fmt::Display| {
         Failure::unavailable(format!(
             "{broker_name}, which has a part of the queue, {why}; try again"
         ))
     };
-    let address =
-        address(core, topic, broker_name).await.ok_or_else(|| unreached(&"is not in the route"))?;
+    let address = address(other_groups, topic, broker_name)
+        .await
+        .ok_or_else(|| unreached(&"is not in the route"))?;
     let is_pull = matches!(command.code, request::PULL_MESSAGE | request::LITE_PULL_MESSAGE);
-    let answer =
-        core.client.invoke(&address, command, if is_pull { PULL_TIMEOUT } else { TIMEOUT }).await;
+    let answer = other_groups
+        .member
+        .client
+        .invoke(&address, command, if is_pull { PULL_TIMEOUT } else { TIMEOUT })
+        .await;
     answer.map_err(|error| unreached(&format_args!("did not answer: {error}")))
 }
 
-async fn address(core: &Core, topic: &str, broker_name: &str) -> Option<String> {
-    if broker_name == core.config.broker_name {
-        return Some(core.identity.told_address.clone());
+async fn address(other_groups: &OtherGroups, topic: &str, broker_name: &str) -> Option<String> {
+    let member = &other_groups.member;
+    if broker_name == member.config.broker_name {
+        return Some(member.identity.told_address.clone());
     }
-    let known = core.other_groups.addresses.0.lock().get(broker_name).cloned();
+    let known = other_groups.addresses.0.lock().get(broker_name).cloned();
     if let Some((_, address)) = known.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
         return Some(address.clone());
     }
-    let mut brokers = route_of(&core.client, &core.registrar, topic)
+    let mut brokers = route_of(&member.client, &member.registrar, topic)
         .await
         .map(|route| route.broker_datas)
         .into_iter()
@@ -54,7 +64,7 @@ async fn address(core: &Core, topic: &str, broker_name: &str) -> Option<String> 
         .find(|it| it.broker_name == broker_name)
         .and_then(|it| it.broker_addrs.into_values().next());
     let address = routed.or(known.map(|(_, address)| address))?;
-    core.other_groups
+    other_groups
         .addresses
         .0
         .lock()

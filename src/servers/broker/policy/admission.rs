@@ -1,6 +1,6 @@
 //! Admission control for writes. Every rule matches exhaustively on every [`Origin`].
 //!
-//! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from [`Core::admit`].
+//! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from [`WritePolicy::admit`].
 
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_state_machine::NewMessage;
@@ -8,8 +8,7 @@ use raftmq_state_machine::NewMessage;
 use super::permissions::check_writable;
 use super::restored::check_restore_fence;
 use super::retirement::check_not_retired;
-use super::topic_rules;
-use crate::core::Core;
+use super::{WritePolicy, topic_rules};
 use crate::member::propose::WritePermit;
 use crate::request::answer::Failure;
 
@@ -109,19 +108,25 @@ impl Rule {
     }
 }
 
-impl Core {
+impl WritePolicy {
     /// Checks a write against all rules. It has a `send` if a client names a topic that exists.
     pub fn admit(&self, origin: Origin, send: Option<Sent<'_>>) -> Result<WritePermit, Failure> {
         let topic = send.map(|it| it.topic);
-        let retention_waits = self.disk.is_full() && self.disk.retention_waits();
+        let retention_waits = self.member.disk.is_full() && self.member.disk.retention_waits();
         for rule in Rule::ALL.into_iter().filter(|rule| rule.binds(origin, retention_waits)) {
             match rule {
                 Rule::Permission => {
-                    check_writable(self, topic, send.is_some_and(|it| it.is_oneway))
+                    check_writable(&self.member, topic, send.is_some_and(|it| it.is_oneway))
                 }
-                Rule::RestoreFence => check_restore_fence(&self.view, &self.config, &self.replica),
-                Rule::DiskWatermark => self.check_disk_space(),
-                Rule::Retirement => check_not_retired(self, topic.map_or("", |it| &it.topic_name)),
+                Rule::RestoreFence => check_restore_fence(
+                    &self.member.view,
+                    &self.member.config,
+                    &self.member.replica,
+                ),
+                Rule::DiskWatermark => self.member.check_disk_space(),
+                Rule::Retirement => {
+                    check_not_retired(&self.member, topic.map_or("", |it| &it.topic_name))
+                }
                 Rule::TopicPolicy => send.map_or(Ok(()), |it| topic_rules::check(self, origin, it)),
             }?;
         }

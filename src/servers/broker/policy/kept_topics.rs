@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use raft_log::Term;
 use raftmq_state_machine::KeyTable;
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::forward::no_leader;
 use crate::request::answer::Failure;
 
@@ -32,7 +32,7 @@ impl KeptTopics {
     /// body, if any.
     pub fn room_when_full(
         &self,
-        core: &Core,
+        member: &Member,
         topic: &str,
         queue_id: i32,
         properties: &[u8],
@@ -41,14 +41,14 @@ impl KeptTopics {
             return None;
         }
         let tables = self.tables.lock();
-        let table = tables.1.get(topic).filter(|table| is_full(core, table))?;
+        let table = tables.1.get(topic).filter(|table| is_full(member, table))?;
         Some(table.body_bytes(queue_id, properties))
     }
 
     /// Returns advice on freeing space in a compacted topic that is at its limit.
-    pub fn remedy(&self, core: &Core, topic: &str) -> &'static str {
+    pub fn remedy(&self, member: &Member, topic: &str) -> &'static str {
         let value_bytes = self.tables.lock().1.get(topic).map_or(0, KeyTable::value_bytes);
-        match value_bytes >= core.settings().compaction_live_bytes_max {
+        match value_bytes >= member.settings().compaction_live_bytes_max {
             true => "delete keys",
             false => "wait until retention has removed the tombstones",
         }
@@ -73,14 +73,14 @@ impl KeptTopics {
     /// made them stale.
     pub fn with_table<T>(
         &self,
-        core: &Core,
+        member: &Member,
         (topic, term): (&Arc<str>, Term),
         query: impl FnOnce(&mut KeyTable) -> T,
     ) -> Result<T, Failure> {
         let created =
-            core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?.created_position;
+            member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?.created_position;
         let mut tables = self.tables.lock();
-        if !core.leads_in(term) {
+        if !member.leads_in(term) {
             return Err(no_leader());
         }
         if tables.0 != term {
@@ -91,27 +91,27 @@ impl KeptTopics {
             *table = KeyTable::new(created);
         }
         let found = query(table);
-        self.is_any_full.fetch_or(is_full(core, table), Ordering::Relaxed);
+        self.is_any_full.fetch_or(is_full(member, table), Ordering::Relaxed);
         Ok(found)
     }
 
     /// Drops the tables that are no longer needed.
-    pub fn drop_unused_tables(&self, core: &Core) {
+    pub fn drop_unused_tables(&self, member: &Member) {
         let (term, tables) = &mut *self.tables.lock();
         let is_needed = |topic| {
-            core.leads_in(*term) && core.view.rules(topic).is_some_and(|it| it.is_compacted)
+            member.leads_in(*term) && member.view.rules(topic).is_some_and(|it| it.is_compacted)
         };
         let unneeded = Vec::from_iter(tables.keys().filter(|topic| !is_needed(topic)).cloned());
         for topic in unneeded {
             tables.remove(&topic);
         }
         self.is_any_full
-            .store(tables.values().any(|table| is_full(core, table)), Ordering::Relaxed);
+            .store(tables.values().any(|table| is_full(member, table)), Ordering::Relaxed);
     }
 }
 
-fn is_full(core: &Core, table: &KeyTable) -> bool {
-    let bytes_max = core.settings().compaction_live_bytes_max;
+fn is_full(member: &Member, table: &KeyTable) -> bool {
+    let bytes_max = member.settings().compaction_live_bytes_max;
     table.value_bytes() >= bytes_max
         || table.live_bytes() >= bytes_max.saturating_mul(WITH_TOMBSTONES_FACTOR)
 }

@@ -1,4 +1,9 @@
-//! The rules that every write must pass.
+//! The group's rules: what may be written, for how long it is kept, and how the settings change.
+
+use std::sync::Arc;
+
+use self::kept_topics::KeptTopics;
+use crate::member::Member;
 
 pub mod admission;
 pub mod defaults;
@@ -12,3 +17,16 @@ pub mod retention_time;
 pub mod retirement;
 pub mod settings;
 pub mod topic_rules;
+
+/// Admission control for writes: see [`WritePolicy::admit`].
+pub struct WritePolicy {
+    pub member: Arc<Member>,
+    /// The leader's bookkeeping for topics with compaction or their own retention.
+    pub kept_topics: KeptTopics,
+}
+
+impl WritePolicy {
+    pub fn new(member: Arc<Member>) -> WritePolicy {
+        WritePolicy { member, kept_topics: KeptTopics::default() }
+    }
+}

@@ -17,9 +17,8 @@ use raftmq_state_machine::state::{StoredSetting, StoredSettings, level};
 
 use super::retirement;
 use super::settings::store_settings;
-use crate::core::Core;
-use crate::member::feature_level;
 use crate::member::topics::is_system_topic;
+use crate::member::{Member, feature_level};
 use crate::request::answer::{Failure, Outcome, success};
 
 /// How long a stock client may use a route after it has changed: its period, and the timeout of its query.
@@ -47,8 +46,8 @@ pub enum ClosedBy {
 pub struct Permissions(i32);
 
 impl Permissions {
-    pub fn of(core: &Core) -> Permissions {
-        Permissions(core.settings().broker_permission & READ_WRITE)
+    pub fn of(member: &Member) -> Permissions {
+        Permissions(member.settings().broker_permission & READ_WRITE)
     }
 
     /// The permission in effect for a topic that has `perm`. As in RocketMQ, a closed group also lends no template.
@@ -63,8 +62,8 @@ impl Permissions {
     }
 
     /// Returns a function that gives the permission with which a topic is registered.
-    pub fn routed(self, core: &Core) -> impl Fn(&str, i32) -> i32 + use<> {
-        let is_retired = retirement::closes_route(&core.view);
+    pub fn routed(self, member: &Member) -> impl Fn(&str, i32) -> i32 + use<> {
+        let is_retired = retirement::closes_route(&member.view);
         move |topic, perm| self.effective(if is_retired(topic) { perm & !WRITE } else { perm })
     }
 
@@ -75,17 +74,20 @@ impl Permissions {
 }
 
 pub fn check_writable(
-    core: &Core,
+    member: &Member,
     topic: Option<&TopicConfig>,
     is_oneway: bool,
 ) -> Result<(), Failure> {
-    let mut closed_by = Permissions::of(core).closed_by(WRITE, topic);
-    if matches!(closed_by, Some(ClosedBy::Group)) && takes_late_send(core, WHOLE_GROUP, is_oneway) {
+    let mut closed_by = Permissions::of(member).closed_by(WRITE, topic);
+    if matches!(closed_by, Some(ClosedBy::Group)) && takes_late_send(member, WHOLE_GROUP, is_oneway)
+    {
         closed_by = Permissions(READ_WRITE).closed_by(WRITE, topic);
     }
     let closed = match (closed_by, topic) {
-        (Some(ClosedBy::Group), _) => format!("broker[{}]", core.identity.told_address),
-        (Some(ClosedBy::Topic), Some(it)) if !takes_late_send(core, &it.topic_name, is_oneway) => {
+        (Some(ClosedBy::Group), _) => format!("broker[{}]", member.identity.told_address),
+        (Some(ClosedBy::Topic), Some(it))
+            if !takes_late_send(member, &it.topic_name, is_oneway) =>
+        {
             format!("topic[{}]", it.topic_name)
         }
         _ => return Ok(()),
@@ -93,25 +95,25 @@ pub fn check_writable(
     Err(Failure::new(response::NO_PERMISSION, format!("the {closed} sending message is forbidden")))
 }
 
-fn takes_late_send(core: &Core, topic: &str, is_oneway: bool) -> bool {
-    let closed_at_ms = core.view.with_state(|state| match topic {
+fn takes_late_send(member: &Member, topic: &str, is_oneway: bool) -> bool {
+    let closed_at_ms = member.view.with_state(|state| match topic {
         WHOLE_GROUP => state.settings().get(CLOSED_AT)?.value.parse().ok(),
         _ => state.topics().get(topic)?.closed_at_ms,
     });
-    (is_oneway && closed_at_ms.is_some_and(|at_ms| is_recent(core, at_ms)))
-        || drains(core).contains_key(topic)
+    (is_oneway && closed_at_ms.is_some_and(|at_ms| is_recent(member, at_ms)))
+        || drains(member).contains_key(topic)
 }
 
 /// A time far ahead comes from a clock that has since been corrected.
-fn is_recent(core: &Core, at_ms: i64) -> bool {
-    (core.replica.now_ms() - at_ms).abs() < STALE_ROUTE_MS
+fn is_recent(member: &Member, at_ms: i64) -> bool {
+    (member.replica.now_ms() - at_ms).abs() < STALE_ROUTE_MS
 }
 
-fn drains(core: &Core) -> BTreeMap<String, i64> {
+fn drains(member: &Member) -> BTreeMap<String, i64> {
     let stored =
-        core.stored_settings().get(DRAINS).and_then(|it| serde_json::from_str(&it.value).ok());
+        member.stored_settings().get(DRAINS).and_then(|it| serde_json::from_str(&it.value).ok());
     let mut drains: BTreeMap<String, i64> = stored.unwrap_or_default();
-    drains.retain(|_, began_ms| is_recent(core, *began_ms));
+    drains.retain(|_, began_ms| is_recent(member, *began_ms));
     drains
 }
 
@@ -120,26 +122,26 @@ fn setting(key: &str, value: impl ToString) -> (String, StoredSetting) {
 }
 
 /// Adds the time to a change of settings that closes the group.
-pub fn note_closing(core: &Core, change: &mut StoredSettings) {
+pub fn note_closing(member: &Member, change: &mut StoredSettings) {
     let is_open =
         |it: &StoredSettings| it.get("brokerPermission")?.value.parse().ok().map(is_writable);
-    if (is_open(&core.stored_settings()), is_open(change)) == (Some(true), Some(false)) {
-        change.extend([setting(CLOSED_AT, core.replica.now_ms())]);
+    if (is_open(&member.stored_settings()), is_open(change)) == (Some(true), Some(false)) {
+        change.extend([setting(CLOSED_AT, member.replica.now_ms())]);
     }
 }
 
 /// Begins a drain, unless the group or topic is closed already. The response says how long the drain lasts.
-pub async fn drain(core: &Core, command: &RemotingCommand) -> Outcome {
-    feature_level::require(core.view.level(), level::CLOSING_TIMES, "a drain")?;
+pub async fn drain(member: &Member, command: &RemotingCommand) -> Outcome {
+    feature_level::require(member.view.level(), level::CLOSING_TIMES, "a drain")?;
     let topic =
         names::kept_topic(command.ext_fields.get("topic").unwrap_or(WHOLE_GROUP).to_owned());
-    let _turn = core.live.turn.lock().await;
-    core.read_barrier().await?;
+    let _turn = member.live.turn.lock().await;
+    member.read_barrier().await?;
     let perm = match &*topic {
-        WHOLE_GROUP => Permissions::of(core).0,
-        name => core.view.topic(name).ok_or_else(|| Failure::no_topic(name))?.config.perm,
+        WHOLE_GROUP => Permissions::of(member).0,
+        name => member.view.topic(name).ok_or_else(|| Failure::no_topic(name))?.config.perm,
     };
-    let (mut drains, now_ms) = (drains(core), core.replica.now_ms());
+    let (mut drains, now_ms) = (drains(member), member.replica.now_ms());
     if is_writable(perm) {
         drains.insert(topic.clone(), now_ms);
         if drains.len() > DRAINS_MAX {
@@ -147,7 +149,7 @@ pub async fn drain(core: &Core, command: &RemotingCommand) -> Outcome {
                 "{DRAINS_MAX} topics are draining; wait for them"
             )));
         }
-        store_settings(core, [setting(DRAINS, serde_json::json!(drains))].into()).await?;
+        store_settings(member, [setting(DRAINS, serde_json::json!(drains))].into()).await?;
     }
     Ok(success().with_ext(
         "waitMs",
@@ -156,10 +158,10 @@ pub async fn drain(core: &Core, command: &RemotingCommand) -> Outcome {
 }
 
 /// The first few of the users' topics that lack the bit `wanted`.
-pub fn closed_topics(core: &Core, wanted: i32) -> String {
-    core.view.with_state(|state| {
+pub fn closed_topics(member: &Member, wanted: i32) -> String {
+    member.view.with_state(|state| {
         let closed = state.topics().iter().filter(|(name, topic)| {
-            topic.config.perm & wanted == 0 && !is_system_topic(&core.config, name)
+            topic.config.perm & wanted == 0 && !is_system_topic(&member.config, name)
         });
         Vec::from_iter(closed.map(|(name, _)| &**name).take(LISTED_MAX)).join(", ")
     })

@@ -11,15 +11,15 @@ use raftmq_replication::ReplicaHandle;
 use raftmq_state_machine::state::{Command, Kind, MarkRestored, level};
 use raftmq_state_machine::{GroupView, Write};
 
-use crate::core::{Core, is_rehearsal};
+use crate::member::{Member, is_rehearsal};
 use crate::request::answer::Failure;
 
 /// How long after a restore an offset past a queue's end is assumed to predate the restore.
 const STALE_OFFSET_WINDOW_MS: i64 = 86_400_000;
 
 /// Returns whether this member may change the archive now.
-pub fn writes_archive(core: &Core) -> bool {
-    core.serving() && !is_rehearsal(&core.replica)
+pub fn writes_archive(member: &Member) -> bool {
+    member.serving() && !is_rehearsal(&member.replica)
 }
 
 /// Returns the no-op entry that starts the timer of the write fence after a restore, if the log lacks it.
@@ -73,10 +73,10 @@ pub fn offset_after_restore(
 
 /// Returns the store time up to which messages are older than `reserved_ms`. Those of a restored old moment count as
 /// stored at the restore.
-pub fn expired_until_ms(core: &Core, reserved_ms: i64) -> i64 {
-    let until_ms = core.replica.now_ms().saturating_sub(reserved_ms);
+pub fn expired_until_ms(member: &Member, reserved_ms: i64) -> i64 {
+    let until_ms = member.replica.now_ms().saturating_sub(reserved_ms);
     mistake!(ExpiresRestoredMoment => return until_ms);
-    let kept_from_ms = core.view.with_state(|state| {
+    let kept_from_ms = member.view.with_state(|state| {
         let restored_ms: i64 = state.settings().get(KEPT_FROM_MS)?.value.parse().ok()?;
         // The clock of the machine that ran the command may have been far ahead.
         Some(restored_ms.min(state.last_restore()?.resumed_ms.unwrap_or(i64::MAX)))
@@ -85,13 +85,13 @@ pub fn expired_until_ms(core: &Core, reserved_ms: i64) -> i64 {
 }
 
 /// Protects consumers after all members were set back to copies of their directories, as after a restore.
-pub async fn mark_set_back(core: &Core) -> Result<(), Failure> {
-    let is_marked = check_restore_fence(&core.view, &core.config, &core.replica).is_err();
-    if !is_marked && core.view.level() >= level::ARCHIVE {
-        core.propose(Kind::MarkRestored(MarkRestored {}).into()).await?;
+pub async fn mark_set_back(member: &Member) -> Result<(), Failure> {
+    let is_marked = check_restore_fence(&member.view, &member.config, &member.replica).is_err();
+    if !is_marked && member.view.level() >= level::ARCHIVE {
+        member.propose(Kind::MarkRestored(MarkRestored {}).into()).await?;
     }
-    if let Some(command) = entry_to_resume(&core.view) {
-        core.propose(command).await?;
+    if let Some(command) = entry_to_resume(&member.view) {
+        member.propose(command).await?;
     }
     Ok(())
 }

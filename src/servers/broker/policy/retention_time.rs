@@ -2,15 +2,15 @@
 
 use raftmq_config::TieredStorageLevel;
 
-use crate::core::Core;
+use crate::member::Member;
 
 const HOUR_MS: usize = 3_600_000;
 
 /// For how long the log keeps a message, in whichever tier.
-pub fn log_keeps_ms(core: &Core) -> i64 {
-    let settings = core.settings();
+pub fn log_keeps_ms(member: &Member) -> i64 {
+    let settings = member.settings();
     let tiered_hours = match u64::try_from(settings.tiered_store_file_reserved_time_hours) {
-        _ if !has_tiers(core) => 0,
+        _ if !has_tiers(member) => 0,
         Ok(hours @ 1..) => hours,
         _ => u64::MAX,
     };
@@ -23,10 +23,10 @@ pub fn reserved_ms(hours: u64) -> i64 {
 }
 
 /// Returns whether this member, as leader, keeps messages in the archive.
-pub fn has_tiers(core: &Core) -> bool {
-    match core.settings().tiered_storage_level {
+pub fn has_tiers(member: &Member) -> bool {
+    match member.settings().tiered_storage_level {
         TieredStorageLevel::NotInDisk => true,
         TieredStorageLevel::Disable => false,
-        TieredStorageLevel::AsSoFar => core.view.with_state(|state| !state.tiers().is_empty()),
+        TieredStorageLevel::AsSoFar => member.view.with_state(|state| !state.tiers().is_empty()),
     }
 }

@@ -10,7 +10,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_state_machine::GroupView;
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::Failure;
 
 /// Returns whether this group is retired.
@@ -25,11 +25,11 @@ pub fn closes_at_ms(view: &GroupView, config: &BrokerConfig) -> Option<i64> {
 }
 
 /// Rejects a producer's message if this group is retired.
-pub fn check_not_retired(core: &Core, topic: &str) -> Result<(), Failure> {
-    let is_closed =
-        closes_at_ms(&core.view, &core.config).is_some_and(|at_ms| core.replica.now_ms() >= at_ms);
+pub fn check_not_retired(member: &Member, topic: &str) -> Result<(), Failure> {
+    let is_closed = closes_at_ms(&member.view, &member.config)
+        .is_some_and(|at_ms| member.replica.now_ms() >= at_ms);
     if is_closed && !stays_open(topic) {
-        let name = &core.config.broker_name;
+        let name = &member.config.broker_name;
         let remark = format!("broker group {name} is retired: send to another one");
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }

@@ -6,9 +6,9 @@ use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::NewMessage;
 
+use super::WritePolicy;
 use super::admission::{Origin, Sent};
 use super::kept_topics::KeptTopics;
-use crate::core::Core;
 use crate::request::answer::Failure;
 
 /// The physical queue for a send. A client that does not know logical queues may name one that has moved away, and
@@ -42,9 +42,10 @@ pub fn free_space(
 }
 
 /// Checks messages against their topic's policy.
-pub fn check(core: &Core, origin: Origin, send: Sent<'_>) -> Result<(), Failure> {
+pub fn check(policy: &WritePolicy, origin: Origin, send: Sent<'_>) -> Result<(), Failure> {
+    let member = &policy.member;
     let (topic, Sent { queue_id, messages, waits, .. }) = (&*send.topic.topic_name, send);
-    let Some(rules) = core.view.rules(topic) else { return Ok(()) };
+    let Some(rules) = member.view.rules(topic) else { return Ok(()) };
     // As in RocketMQ, only gRPC checks the message type. Duplicates are found when the write is proposed.
     let TopicPolicy {
         is_compacted,
@@ -69,7 +70,7 @@ pub fn check(core: &Core, origin: Origin, send: Sent<'_>) -> Result<(), Failure>
             return illegal("Required message key is missing".to_owned());
         }
         let Some(body_bytes) =
-            core.kept_topics.room_when_full(core, topic, queue_id, &message.properties)
+            policy.kept_topics.room_when_full(member, topic, queue_id, &message.properties)
         else {
             continue;
         };
@@ -80,7 +81,7 @@ pub fn check(core: &Core, origin: Origin, send: Sent<'_>) -> Result<(), Failure>
             return illegal(format!(
                 "the newest messages of the keys of {topic} have reached compactionLiveBytesMax, so no key can be added \
                  or grow: {}, or raise the limit",
-                core.kept_topics.remedy(core, topic)
+                policy.kept_topics.remedy(member, topic)
             ));
         }
     }

@@ -16,7 +16,7 @@ use raftmq_state_machine::state::schedule_topic;
 use raftmq_state_machine::{Guard, NewMessage, Records, Write};
 
 use super::Producing;
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::Failure;
 
 /// A topic and queue: a message's destination, or the system queue that holds it until delivery.
@@ -48,13 +48,13 @@ pub fn level_of_queue(queue_id: i32) -> i32 {
 /// Levels above the highest count as the highest. If the message also has properties of a timed message, the level
 /// takes precedence. If the schedule topic does not exist yet, it is added to `create_topics`.
 pub fn park(
-    core: &Core,
+    member: &Member,
     destination: &TopicQueue,
     level: i32,
     message: &mut NewMessage,
     create_topics: &mut Vec<Arc<TopicConfig>>,
 ) -> TopicQueue {
-    let topic = match core.view.topic(names::SCHEDULE_TOPIC) {
+    let topic = match member.view.topic(names::SCHEDULE_TOPIC) {
         Some(known) => known.name.clone(),
         None => {
             // The first leader of a new group has not created the topic yet.
@@ -62,7 +62,7 @@ pub fn park(
             Arc::from(names::SCHEDULE_TOPIC)
         }
     };
-    let level = level.min(core.config.message_delay_level.max());
+    let level = level.min(member.config.message_delay_level.max());
     let replaced = [DELAY, REAL_TOPIC, REAL_QID, TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS];
     let mut properties = properties::without(&message.properties, &replaced);
     properties::append(&mut properties, DELAY, &level.to_string());

@@ -15,8 +15,7 @@ use raftmq_net::remoting::Request;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::send;
-use crate::core::Core;
+use super::{Producing, send};
 use crate::member::forward::{self, FORWARD_TIMEOUT, POLL_PERIOD, is_forwarded, no_leader};
 use crate::member::logical_queues::check_translated;
 use crate::request::answer::{refuse, respond};
@@ -82,18 +81,19 @@ impl Forwarding {
 }
 
 /// Forwards a send to the leader, or queues it until there is one.
-pub(super) fn submit(core: &Arc<Core>, request: Request, principal: Principal) {
-    let forwarding = &core.producing.forwarding;
+pub(super) fn submit(producing: &Arc<Producing>, request: Request, principal: Principal) {
+    let forwarding = &producing.forwarding;
     let send = forwarding.numbered(request, principal, Instant::now());
-    match core.leader_elsewhere().filter(|_| !forwarding.has_backlog()) {
-        Some(leader) => forward_to(core, &leader, send),
+    match producing.member.leader_elsewhere().filter(|_| !forwarding.has_backlog()) {
+        Some(leader) => forward_to(producing, &leader, send),
         None => forwarding.enqueue(send),
     }
 }
 
 /// Empties the queue whenever there is a leader, for as long as the broker runs.
-pub async fn run(core: Arc<Core>) {
-    let (forwarding, mut status) = (&core.producing.forwarding, core.status.clone());
+pub async fn run(producing: Arc<Producing>) {
+    let member = &producing.member;
+    let (forwarding, mut status) = (&producing.forwarding, member.status.clone());
     loop {
         if forwarding.was_refused.swap(false, Ordering::Relaxed) {
             sleep(POLL_PERIOD).await;
@@ -103,14 +103,14 @@ pub async fn run(core: Arc<Core>) {
             continue;
         };
         status.mark_unchanged();
-        let (serving, leader) = (core.serving(), core.leader_elsewhere());
+        let (serving, leader) = (member.serving(), member.leader_elsewhere());
         for send in sends.into_values() {
             match &leader {
                 _ if send.began.elapsed() >= forward::election_wait(&send.request.command) => {
                     refuse(send.request.responder, &no_leader());
                 }
-                _ if serving => store_here(&core, send),
-                Some(leader) => forward_to(&core, leader, send),
+                _ if serving => store_here(&producing, send),
+                Some(leader) => forward_to(&producing, leader, send),
                 None => forwarding.enqueue(send),
             }
         }
@@ -123,30 +123,30 @@ pub async fn run(core: Arc<Core>) {
     }
 }
 
-fn store_here(core: &Arc<Core>, Pending { request, principal, began, .. }: Pending) {
-    match check_translated(&core.view, &request.command) {
-        Ok(()) => send::store(core, request, || principal.clone(), Some(began)),
+fn store_here(producing: &Arc<Producing>, Pending { request, principal, began, .. }: Pending) {
+    match check_translated(&producing.member.view, &request.command) {
+        Ok(()) => send::store(producing, request, || principal.clone(), Some(began)),
         Err(failure) => refuse(request.responder, &failure),
     }
 }
 
-fn forward_to(core: &Arc<Core>, leader: &str, send: Pending) {
+fn forward_to(producing: &Arc<Producing>, leader: &str, send: Pending) {
     let Request { command, connection, .. } = &send.request;
     if is_forwarded(command) {
         return refuse(send.request.responder, &no_leader());
     }
-    core.stats.forwarded.count(1, 0);
+    producing.member.stats.forwarded.count(1, 0);
     // A one-way send needs a response too, so that it is tried again if the leader has changed.
     let forwarded = forward::with_answer(forward::marked(command, connection.peer_addr()));
     let left = FORWARD_TIMEOUT.saturating_sub(send.began.elapsed());
-    let (own, asked) = (Arc::clone(core), leader.to_owned());
-    core.client.invoke_with(leader, forwarded, left, move |answer| {
+    let (own, asked) = (Arc::clone(producing), leader.to_owned());
+    producing.member.client.invoke_with(leader, forwarded, left, move |answer| {
         match forward::outcome_of(&asked, answer) {
-            None => own.producing.forwarding.requeue(send),
-            Some(Err(failure)) if own.config.route_alias_enable => {
+            None => own.forwarding.requeue(send),
+            Some(Err(failure)) if own.member.config.route_alias_enable => {
                 tokio::spawn(async move {
                     let deadline = send.began + forward::election_wait(&send.request.command);
-                    forward::await_successor(&own, &asked, deadline).await;
+                    forward::await_successor(&own.member, &asked, deadline).await;
                     refuse(send.request.responder, &failure);
                 });
             }

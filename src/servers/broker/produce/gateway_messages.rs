@@ -1,20 +1,18 @@
 //! Checks the messages that producers address to clients of MQTT and AMQP.
 
 use raftmq_access::Principal;
-use raftmq_config::BrokerConfig;
 use raftmq_protocol::code::response;
 use raftmq_protocol::gateway::{Gateway, ROUTE_ROWS, Target};
 use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH};
-use raftmq_state_machine::{GroupView, NewMessage};
+use raftmq_state_machine::NewMessage;
 
-use crate::core::Core;
 use crate::other_groups::OtherGroups;
 use crate::other_groups::gateway_discovery::has_gateway_port;
 use crate::request::answer::Failure;
 
 /// Checks those of the messages sent to `topic` that carry an MQTT topic.
 pub fn check(
-    core: &Core,
+    other_groups: &OtherGroups,
     principal: &Principal,
     topic: &str,
     messages: &[NewMessage],
@@ -28,22 +26,22 @@ pub fn check(
         // Apache's MQTT proxy names light queues and reads them from every broker group, so any group may store its
         // messages.
         if properties::get(&message.properties, INNER_MULTI_DISPATCH).is_none() {
-            check_served_here(&core.view, &core.config, &core.other_groups)?;
+            check_served_here(other_groups)?;
         }
     }
     Ok(())
 }
 
 /// Rejects the send if only another group serves MQTT and AMQP, with a code that makes producers try another group.
-fn check_served_here(
-    view: &GroupView,
-    config: &BrokerConfig,
-    other_groups: &OtherGroups,
-) -> Result<(), Failure> {
+fn check_served_here(other_groups: &OtherGroups) -> Result<(), Failure> {
     let Some(other) = other_groups.gateway_group.lock().clone() else { return Ok(()) };
-    let has_routes =
-        |gateway| view.with_state(|state| state.rows(gateway).below(ROUTE_ROWS).next().is_some());
-    if has_gateway_port(config) || Gateway::ALL.into_iter().any(has_routes) {
+    let has_routes = |gateway| {
+        other_groups
+            .member
+            .view
+            .with_state(|state| state.rows(gateway).below(ROUTE_ROWS).next().is_some())
+    };
+    if has_gateway_port(&other_groups.member.config) || Gateway::ALL.into_iter().any(has_routes) {
         return Ok(());
     }
     let remark = format!(

@@ -8,8 +8,7 @@ use raftmq_protocol::{gateway, light_queue, lite_topic};
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{LightQueues, State, level};
 
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::member::{Member, feature_level};
 use crate::request::answer::Failure;
 
 /// Routes a message to its lite topic's light queue, and validates the light queues that it names. Like RocketMQ, a
@@ -18,13 +17,13 @@ use crate::request::answer::Failure;
 /// # Errors
 /// If the message cannot be added to the light queues that it names.
 pub fn prepare(
-    core: &Core,
+    member: &Member,
     topic: &str,
     config: &TopicConfig,
     message: &mut Bytes,
 ) -> Result<(), Failure> {
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
-    check_room_for_routes(&core.view, message).map_err(illegal)?;
+    check_room_for_routes(&member.view, message).map_err(illegal)?;
     let lite = config.has_lite_topics().then(|| properties::get(message, LITE_TOPIC)).flatten();
     let (what, needed, code) = match lite {
         Some(name) => {
@@ -33,7 +32,7 @@ pub fn prepare(
             *message = properties::with(message, INNER_MULTI_DISPATCH, &queue).freeze();
             (LITE_TOPIC, level::LITE_TOPICS, response::LMQ_QUOTA_EXCEEDED)
         }
-        None if core.view.has_light_queues() && light_queue::has_light_queues(topic) => {
+        None if member.view.has_light_queues() && light_queue::has_light_queues(topic) => {
             (INNER_MULTI_DISPATCH, level::LIGHT_QUEUES, response::SYSTEM_ERROR)
         }
         None => return Ok(()),
@@ -48,11 +47,11 @@ pub fn prepare(
             "{queue} belongs to a lite topic of another topic than {topic}"
         )));
     }
-    feature_level::require(core.view.level(), needed, &format!("a message with {what}"))?;
-    let queues_max = core.config.max_lmq_consume_queue_num;
+    feature_level::require(member.view.level(), needed, &format!("a message with {what}"))?;
+    let queues_max = member.config.max_lmq_consume_queue_num;
     let is_new =
         |known: &LightQueues, queue| known.get(queue).is_none() && !gateway::is_queue(queue);
-    let is_one_too_many = core.view.with_state(|state| {
+    let is_one_too_many = member.view.with_state(|state| {
         let known = state.light_queues();
         known.count() >= queues_max && queues.any(|queue| is_new(known, queue))
     });

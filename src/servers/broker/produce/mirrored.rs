@@ -15,9 +15,9 @@ use raftmq_state_machine::{GroupView, Guard, NewMessage, Records, TopicRef, Writ
 use smallvec::SmallVec;
 
 use super::light_queues;
-use crate::core::Core;
-use crate::member::feature_level;
 use crate::member::topics::check_queue;
+use crate::member::{Member, feature_level};
+use crate::policy::WritePolicy;
 use crate::policy::admission::{Origin, Sent};
 use crate::policy::message_size::check_body;
 use crate::request::answer::{Failure, Outcome, success};
@@ -33,36 +33,37 @@ struct Destination {
 }
 
 /// Returns the source offset up to which a queue has been mirrored (exclusive).
-pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome {
-    core.read_barrier().await?;
-    let Destination { topic, queue_id, origin } = destination(&core.view, command)?;
-    let offset = core.view.offset(&progress_name(&origin), &topic.name, queue_id);
+pub(crate) async fn progress(member: &Member, command: &RemotingCommand) -> Outcome {
+    member.read_barrier().await?;
+    let Destination { topic, queue_id, origin } = destination(&member.view, command)?;
+    let offset = member.view.offset(&progress_name(&origin), &topic.name, queue_id);
     Ok(success().with_ext("offset", offset.unwrap_or(0)))
 }
 
 /// Stores mirrored messages, if they start at the mirror's recorded progress.
-pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
-    let Destination { topic, queue_id, origin } = destination(&core.view, command)?;
-    let messages = messages(core, &topic, &command.body)?;
-    let permit = core.admit(
+pub(crate) async fn store(policy: &WritePolicy, command: &RemotingCommand) -> Outcome {
+    let member = &policy.member;
+    let Destination { topic, queue_id, origin } = destination(&member.view, command)?;
+    let messages = messages(member, &topic, &command.body)?;
+    let permit = policy.admit(
         Origin::Mirror,
         Some(Sent { queue_id, messages: &messages, ..Sent::to(&topic.config) }),
     )?;
     let count = messages.len() as i64;
     let span = span(command, count)?;
     let records = Records { topic: Arc::clone(&topic.name), queue_id, messages };
-    let end_before = core.view.max_offset(&topic.name, queue_id);
-    match core.write(permit, Write::new(Guard::Mirror { origin, span }, [records])).await {
+    let end_before = member.view.max_offset(&topic.name, queue_id);
+    match member.write(permit, Write::new(Guard::Mirror { origin, span }, [records])).await {
         Ok(_) => {
-            let first = end_before.max(core.view.first_offset(&topic.name, queue_id));
-            let are_alone = core.view.max_offset(&topic.name, queue_id) == first + count;
+            let first = end_before.max(member.view.first_offset(&topic.name, queue_id));
+            let are_alone = member.view.max_offset(&topic.name, queue_id) == first + count;
             Ok(if are_alone { success().with_ext("queueOffset", first) } else { success() })
         }
         Err(WriteError::Stale | WriteError::TopicNotFound) => Err(Failure::new(
             response::PULL_OFFSET_MOVED,
             "the queue is copied up to another offset, perhaps by a second mirror; ask for its progress",
         )),
-        Err(error) => Err(core.why_failed(error)),
+        Err(error) => Err(member.why_failed(error)),
     }
 }
 
@@ -97,7 +98,7 @@ fn span(command: &RemotingCommand, count: i64) -> Result<Range<i64>, Failure> {
 }
 
 fn messages(
-    core: &Core,
+    member: &Member,
     topic: &TopicRef,
     body: &Bytes,
 ) -> Result<SmallVec<[NewMessage; 1]>, Failure> {
@@ -111,11 +112,11 @@ fn messages(
         if !record.body_is_intact() {
             return Err(illegal("a body does not match its checksum; send it again".to_owned()));
         }
-        check_body(&core.view, &core.config, record.body.len())?;
-        let mut message = NewMessage::like(&record, body, core.identity.address);
+        check_body(&member.view, &member.config, record.body.len())?;
+        let mut message = NewMessage::like(&record, body, member.identity.address);
         // Clear this field, which is a position in the source cluster's log.
         message.prepared_transaction_offset = 0;
-        light_queues::prepare(core, &topic.name, &topic.config, &mut message.properties)?;
+        light_queues::prepare(member, &topic.name, &topic.config, &mut message.properties)?;
         messages.push(message);
     }
     Ok(messages)

@@ -16,39 +16,45 @@ pub mod send_back;
 pub mod timers;
 pub mod transactions;
 
-use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use raftmq_protocol::message_id::UniqueIdGenerator;
-
-use crate::member::pacing::ClientWrites;
+use crate::access::AccessControl;
+use crate::clients::Clients;
+use crate::member::Member;
+use crate::other_groups::OtherGroups;
+use crate::policy::WritePolicy;
 
 /// Shared state used only for storing messages.
 pub struct Producing {
+    pub member: Arc<Member>,
+    access: Arc<AccessControl>,
+    policy: Arc<WritePolicy>,
+    clients: Arc<Clients>,
+    other_groups: Arc<OtherGroups>,
     /// The sends that wait for a leader.
     forwarding: forwarding::Forwarding,
-    /// Creates unique keys for messages that arrive without one.
-    pub unique_ids: UniqueIdGenerator,
     /// The next queue for a delayed message whose destination may be any queue. The queue is chosen before the
     /// message waits.
     queue_turn: AtomicU32,
-    /// Serializes updates of timer progress, so that delivery and retention do not conflict.
-    pub timers_turn: tokio::sync::Mutex<()>,
-    /// The load by which the leader paces its own deliveries.
-    pub client_writes: ClientWrites,
 }
 
 impl Producing {
-    /// Creates the producer-side state of the broker at `address`.
-    pub fn new(address: SocketAddr) -> Producing {
-        let (process, port) = (raftmq_base::process::number(), u32::from(address.port()));
+    pub fn new(
+        member: Arc<Member>,
+        access: Arc<AccessControl>,
+        policy: Arc<WritePolicy>,
+        clients: Arc<Clients>,
+        other_groups: Arc<OtherGroups>,
+    ) -> Producing {
         Producing {
+            member,
+            access,
+            policy,
+            clients,
+            other_groups,
             forwarding: forwarding::Forwarding::default(),
-            unique_ids: UniqueIdGenerator::new(address.ip(), process, port),
             queue_turn: AtomicU32::new(0),
-            timers_turn: tokio::sync::Mutex::new(()),
-
-            client_writes: ClientWrites::default(),
         }
     }
 }

@@ -28,8 +28,8 @@ use raftmq_state_machine::state::{InputState, Pipeline, level};
 use raftmq_state_machine::{GroupView, Input, KeyQuery, NewMessage, deduplicates};
 
 use super::held_message::{self, SAME_ID_MAX};
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::access::AccessControl;
+use crate::member::{Member, feature_level};
 use crate::request::answer::Failure;
 use crate::request::long_names::whole_topic;
 
@@ -45,7 +45,7 @@ pub fn is_output(message: &NewMessage) -> bool {
 /// Processes the raftmq-specific message properties, and strips the send-only ones. Returns each message's input, or an
 /// empty list if no message is an output.
 pub fn take(
-    core: &Core,
+    access: &AccessControl,
     principal: &Principal,
     config: &TopicConfig,
     messages: &mut [NewMessage],
@@ -54,9 +54,9 @@ pub fn take(
     let holds_retries = names::is_retry_topic(topic) || names::is_dead_letter_topic(topic);
     let mut inputs = Vec::with_capacity(messages.len());
     for message in messages {
-        let input = input_of(core, principal, topic, &message.properties)?;
+        let input = input_of(access, principal, topic, &message.properties)?;
         if !holds_retries && properties::get(&message.properties, DEDUP_KEY).is_some() {
-            check_dedup_key(&core.view, config, input.is_some())?;
+            check_dedup_key(&access.member.view, config, input.is_some())?;
         }
         // Applications copy properties along, and those of an earlier delivery would name the wrong input.
         let removed = [INPUT, OUTPUT_OF, OUTPUT_NUMBER, FIRST_PLACE];
@@ -95,11 +95,12 @@ fn check_dedup_key(view: &GroupView, config: &TopicConfig, is_output: bool) -> R
 }
 
 fn input_of(
-    core: &Core,
+    access: &AccessControl,
     principal: &Principal,
     topic: &str,
     given: &[u8],
 ) -> Result<Option<Input>, Failure> {
+    let member = &access.member;
     let number = properties::get(given, OUTPUT_NUMBER);
     let name = match properties::get(given, OUTPUT_OF) {
         None if number.is_none() => return Ok(None),
@@ -113,24 +114,24 @@ fn input_of(
     if properties::get(given, TRAN_MSG).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         return Err(refused("a message in a transaction cannot be an output"));
     }
-    feature_level::require(core.view.level(), level::EXACTLY_ONCE, OUTPUT_OF)?;
+    feature_level::require(member.view.level(), level::EXACTLY_ONCE, OUTPUT_OF)?;
     let denied = |denied| {
-        core.stats.denied.count(1, 0);
+        member.stats.denied.count(1, 0);
         Failure::from(denied)
     };
     principal.may_consume_as(name.group).map_err(denied)?;
-    let stored = named_message(&core.view, &core.config, name)?;
-    core.check_reads(principal, &stored, Reading::Consumes)?;
-    let stored = first_message(&core.view, stored)?;
-    let first = first_place(core, &stored)?;
+    let stored = named_message(&member.view, &member.config, name)?;
+    access.check_reads(principal, &stored, Reading::Consumes)?;
+    let stored = first_message(&member.view, stored)?;
+    let first = first_place(member, &stored)?;
     principal
-        .may_read((first.topic, b""), Reading::Consumes, |kept| whole_topic(&core.view, kept))
+        .may_read((first.topic, b""), Reading::Consumes, |kept| whole_topic(&member.view, kept))
         .or_else(|lacked| {
             // Permission on a light queue covers its messages, but a retry copy's claim to a light queue is not
             // trusted.
             let is_own = RecordView::parse(&stored).is_ok_and(|record| record.topic == first.topic);
             if is_own {
-                core.check_reads(principal, &stored, Reading::Consumes)
+                access.check_reads(principal, &stored, Reading::Consumes)
             } else {
                 Err(denied(lacked))
             }
@@ -143,7 +144,7 @@ fn input_of(
         output_number: number.into(),
     };
     let input = Input { pipeline, offset: first.queue_offset, position: Position(first.position) };
-    check_known(core, &input)?;
+    check_known(member, &input)?;
     Ok(Some(input))
 }
 
@@ -212,25 +213,28 @@ fn first_message(view: &GroupView, stored: Bytes) -> Result<Bytes, Failure> {
     })
 }
 
-fn first_place<'a>(core: &'a Core, stored: &'a Bytes) -> Result<OriginalLocation<'a>, Failure> {
+fn first_place<'a>(member: &'a Member, stored: &'a Bytes) -> Result<OriginalLocation<'a>, Failure> {
     let record = RecordView::parse(stored).map_err(refused)?;
-    let here = &core.config.broker_name;
+    let here = &member.config.broker_name;
     let Some(text) = record.property(FIRST_PLACE).filter(|_| names::is_retry_topic(record.topic))
     else {
         return Ok(OriginalLocation::of(&record, here));
     };
     match OriginalLocation::parse(text) {
         Some(first) if first.broker_name == here => Ok(first),
-        Some(first) => Err(elsewhere(&core.config, first.broker_name)),
+        Some(first) => Err(elsewhere(&member.config, first.broker_name)),
         None => Err(refused(format!("the input's {FIRST_PLACE} cannot be read"))),
     }
 }
 
 /// Checks that the state still knows whether an input is done, and has space for its done marker.
-fn check_known(core: &Core, Input { pipeline, offset, position }: &Input) -> Result<(), Failure> {
+fn check_known(
+    member: &Member,
+    Input { pipeline, offset, position }: &Input,
+) -> Result<(), Failure> {
     let Pipeline { group, topic, queue_id, .. } = pipeline;
-    let bytes_max = core.settings().exactly_once_bytes_max;
-    core.view.with_state(|state| {
+    let bytes_max = member.settings().exactly_once_bytes_max;
+    member.view.with_state(|state| {
         if state.groups().get(group).is_none() {
             return Err(refused(format!("there is no consumer group {group}")));
         }

@@ -16,7 +16,7 @@ use raftmq_protocol::topic::permission;
 use raftmq_state_machine::state::TimerPlace;
 use raftmq_state_machine::{Advance, GroupView, Guard, KeyQuery, Write, WriteError};
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::policy::permissions::Permissions;
 use crate::request::answer::Failure;
 
@@ -42,14 +42,14 @@ pub fn handle(config: &BrokerConfig, properties: &[u8]) -> Option<String> {
 ///
 /// # Errors
 /// When the handle names no message that still waits, or recalls are not allowed.
-pub async fn recall(core: &Core, header: &RecallHeader) -> Result<String, Failure> {
-    let handle = check(core, header)?;
+pub async fn recall(member: &Member, header: &RecallHeader) -> Result<String, Failure> {
+    let handle = check(member, header)?;
     loop {
-        let waiting = find(&core.view, &handle)?;
+        let waiting = find(&member.view, &handle)?;
         if waiting.is_empty() {
             return Err(illegal("no message waits with this handle: it may have been delivered"));
         }
-        let (recalled, count) = core.view.with_state(|state| {
+        let (recalled, count) = member.view.with_state(|state| {
             let recalled = state.timers().recalled();
             (waiting.iter().all(|timer| recalled.contains(timer)), recalled.len())
         });
@@ -62,26 +62,26 @@ pub async fn recall(core: &Core, header: &RecallHeader) -> Result<String, Failur
             )));
         }
         let guard = Guard::Advance { advance: Advance::Recall(waiting), due_ms: 0 };
-        match core.change(Write::new(guard, [])).await {
+        match member.change(Write::new(guard, [])).await {
             Ok(_) => return Ok(handle.unique_key),
             // One of the timers was delivered or rewritten meanwhile.
-            Err(WriteError::Stale) => core.read_barrier().await?,
-            Err(error) => return Err(core.why_failed(error)),
+            Err(WriteError::Stale) => member.read_barrier().await?,
+            Err(error) => return Err(member.why_failed(error)),
         }
     }
 }
 
-fn check(core: &Core, header: &RecallHeader) -> Result<RecallHandle, Failure> {
-    if !core.config.recall_message_enable {
+fn check(member: &Member, header: &RecallHeader) -> Result<RecallHandle, Failure> {
+    if !member.config.recall_message_enable {
         let remark = "recall failed, operation is forbidden: recallMessageEnable is false";
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }
-    if !core.config.allow_recall_when_broker_not_writeable
-        && Permissions::of(core).closed_by(permission::WRITE, None).is_some()
+    if !member.config.allow_recall_when_broker_not_writeable
+        && Permissions::of(member).closed_by(permission::WRITE, None).is_some()
     {
         return Err(Failure::unavailable("recall failed, broker service not available"));
     }
-    if core.view.topic(&header.topic).is_none() {
+    if member.view.topic(&header.topic).is_none() {
         return Err(Failure::no_topic(&header.topic));
     }
     let handle =
@@ -89,10 +89,10 @@ fn check(core: &Core, header: &RecallHeader) -> Result<RecallHandle, Failure> {
     if handle.topic != header.topic {
         return Err(illegal("topic not match"));
     }
-    if handle.broker_name != core.config.broker_name {
+    if handle.broker_name != member.config.broker_name {
         return Err(illegal("the message waits on another broker"));
     }
-    if handle.due_ms <= core.replica.wall_clock_ms() {
+    if handle.due_ms <= member.replica.wall_clock_ms() {
         return Err(illegal("timestamp invalid: the message is due"));
     }
     Ok(handle)

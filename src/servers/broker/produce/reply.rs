@@ -16,9 +16,11 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::properties::{self, PUSH_REPLY_TIME, REPLY_TO_CLIENT};
 use tokio::time::{Duration, timeout};
 
+use super::Producing;
 use crate::clients::Clients;
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::forward::{self, is_forwarded};
+use crate::other_groups::OtherGroups;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// Timeout for the requesting client to take a reply. The replying client gives up after three seconds.
@@ -47,7 +49,7 @@ pub fn note_requester(clients: &Clients, sent: &Request, caller: &Caller) -> Res
 }
 
 /// Delivers a reply (324, 325) to the client that waits for it.
-pub async fn take(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> Outcome {
+pub async fn take(producing: &Producing, command: &RemotingCommand, peer: SocketAddr) -> Outcome {
     let header = SendHeader::decode(command.code, &command.ext_fields)?;
     let client_id = properties::get(header.properties.as_bytes(), REPLY_TO_CLIENT);
     let client_id = client_id.ok_or_else(|| {
@@ -55,12 +57,13 @@ pub async fn take(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> O
         Failure::new(response::SYSTEM_ERROR, remark)
     })?;
     let born_host = forward::born_host(command, peer);
-    let pushed = match core.clients.manager.channel_of(client_id) {
-        Some(channel) => push(core, command, &header, born_host, &channel).await,
+    let pushed = match producing.clients.manager.channel_of(client_id) {
+        Some(channel) => push(&producing.member, command, &header, born_host, &channel).await,
         None => Err("it is not connected".to_owned()),
     };
     let Err(reason) = pushed else { return Ok(taken(&header)) };
-    if !is_forwarded(command) && taken_elsewhere(core, command, born_host).await {
+    if !is_forwarded(command) && taken_elsewhere(&producing.other_groups, command, born_host).await
+    {
         return Ok(taken(&header));
     }
     let remark = format!("push reply message to <{client_id}> fail: {reason}");
@@ -77,13 +80,13 @@ fn taken(header: &SendHeader<'_>) -> RemotingCommand {
 
 /// Sends a reply to the requesting client.
 async fn push(
-    core: &Core,
+    member: &Member,
     command: &RemotingCommand,
     header: &SendHeader<'_>,
     born_host: SocketAddr,
     channel: &Connection,
 ) -> Result<(), String> {
-    let now_ms = core.replica.now_ms();
+    let now_ms = member.replica.now_ms();
     let properties =
         properties::with(header.properties.as_bytes(), PUSH_REPLY_TIME, &now_ms.to_string());
     let pushed = PushReplyHeader {
@@ -99,7 +102,7 @@ async fn push(
         reconsume_times: header.reconsume_times,
         unit_mode: header.unit_mode,
         born_host: born_host.to_string(),
-        store_host: core.identity.address.to_string(),
+        store_host: member.identity.address.to_string(),
         store_timestamp_ms: now_ms,
     };
     let mut ask = pushed.to_request();
@@ -112,14 +115,19 @@ async fn push(
 }
 
 /// Returns whether the requesting client has taken the reply from another broker.
-async fn taken_elsewhere(core: &Core, command: &RemotingCommand, born_host: SocketAddr) -> bool {
+async fn taken_elsewhere(
+    other_groups: &OtherGroups,
+    command: &RemotingCommand,
+    born_host: SocketAddr,
+) -> bool {
     let forwarded = forward::marked(command, born_host);
     let asks = async {
-        let mut brokers: BTreeSet<String> = core.members_elsewhere().into_iter().collect();
-        brokers.extend(core.other_groups.brokers.addresses(core).await.iter().cloned());
+        let mut brokers: BTreeSet<String> =
+            other_groups.member.members_elsewhere().into_iter().collect();
+        brokers.extend(other_groups.brokers.addresses(&other_groups.member).await.iter().cloned());
         let ask = |broker: String| {
             let forwarded = forwarded.clone();
-            async move { core.client.invoke(&broker, forwarded, ELSEWHERE_LIMIT).await }
+            async move { other_groups.member.client.invoke(&broker, forwarded, ELSEWHERE_LIMIT).await }
         };
         let mut answers: FuturesUnordered<_> = brokers.into_iter().map(ask).collect();
         while let Some(answer) = answers.next().await {

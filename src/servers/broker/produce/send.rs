@@ -27,11 +27,10 @@ use raftmq_state_machine::{Stored, WriteError, WriteOutcome, Written};
 use tokio::time::Instant;
 
 use self::check::{CheckedSend, check};
-use super::{forwarding, reply};
+use super::{Producing, forwarding, reply};
 use crate::access::auth::{self, Admitted};
-use crate::core::Core;
 use crate::member::logical_queues::{LogicalQueue, logical_queue};
-use crate::member::{forward, repair_wait};
+use crate::member::{Member, forward, repair_wait};
 use crate::request::answer::{Failure, refuse};
 
 /// A send request after its header was parsed.
@@ -49,13 +48,13 @@ struct SendRequest<'a> {
 
 impl<'a> SendRequest<'a> {
     fn read(
-        core: &Core,
+        member: &Member,
         command: &'a RemotingCommand,
         peer: SocketAddr,
     ) -> Result<SendRequest<'a>, Failure> {
         let header = SendHeader::decode(command.code, &command.ext_fields)?;
         let born_host = forward::born_host(command, peer);
-        let logical = core.view.has_rules().then(|| logical_queue(command)).flatten();
+        let logical = member.view.has_rules().then(|| logical_queue(command)).flatten();
         Ok(SendRequest {
             header,
             body: &command.body,
@@ -67,73 +66,73 @@ impl<'a> SendRequest<'a> {
 }
 
 /// Handles a send request.
-pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
-    if let Err(failure) = reply::note_requester(&core.clients, &request, &admitted.caller) {
+pub fn handle(producing: &Arc<Producing>, mut request: Request, admitted: &Admitted) {
+    if let Err(failure) = reply::note_requester(&producing.clients, &request, &admitted.caller) {
         return refuse(request.responder, &failure);
     }
     let code = request.command.code;
-    let principal = || admitted.principal(core, code);
-    if core.serving() && !core.producing.forwarding.has_backlog() {
-        store(core, request, principal, None);
+    let principal = || admitted.principal(&producing.access, code);
+    if producing.member.serving() && !producing.forwarding.has_backlog() {
+        store(producing, request, principal, None);
     } else {
         auth::sent_by(&mut request.command, admitted);
-        forwarding::submit(core, request, principal());
+        forwarding::submit(producing, request, principal());
     }
 }
 
 /// Checks a send on the leader, and proposes it. `began` is the arrival time of a send that has waited for a leader.
 pub(super) fn store(
-    core: &Arc<Core>,
+    producing: &Arc<Producing>,
     request: Request,
     principal: impl Fn() -> Principal,
     began: Option<Instant>,
 ) {
-    match check(core, &request, &principal) {
+    match check(producing, &request, &principal) {
         Err(failure) if failure.awaits_repair => {
             let (principal, began) = (principal(), began.unwrap_or_else(Instant::now));
-            let core = core.clone();
+            let producing = producing.clone();
             // On a task of its own, so that the later sends of the connection do not wait for the repair.
             tokio::spawn(async move {
-                let attempt = || ready(check(&core, &request, || principal.clone()));
+                let attempt = || ready(check(&producing, &request, || principal.clone()));
                 let checked = repair_wait::retry(attempt).await;
-                propose(&core, request, checked, Some(began));
+                propose(&producing, request, checked, Some(began));
             });
         }
-        checked => propose(core, request, checked, began),
+        checked => propose(producing, request, checked, began),
     }
 }
 
 /// Proposes a send that has passed its checks, and answers the request in any case.
 fn propose(
-    core: &Arc<Core>,
+    producing: &Arc<Producing>,
     request: Request,
     checked: Result<CheckedSend, Failure>,
     began: Option<Instant>,
 ) {
     let CheckedSend { permit, mut write, receipt } = match checked {
         Ok(checked) => checked,
-        Err(failure) => return fail(core, request, &failure),
+        Err(failure) => return fail(&producing.member, request, &failure),
     };
-    let own = core.clone();
+    let own = producing.clone();
     write.reply = Box::new(move |outcome| match stored(outcome) {
         Ok(stored) => request.responder.respond_with(response::SUCCESS, |fields| {
-            receipt.write(own.identity.address, &stored, fields);
+            receipt.write(own.member.identity.address, &stored, fields);
         }),
         Err(WriteError::Stale | WriteError::Refused(Refusal::NotLeader { .. })) => {
             // The sender was already authorized, so the retry needs no permission checks.
             let began = began.unwrap_or_else(Instant::now);
-            own.producing.forwarding.retry(request, Principal::UNRESTRICTED, began);
+            own.forwarding.retry(request, Principal::UNRESTRICTED, began);
         }
         Err(error) => {
-            let failure = failure_of(&own, error, &request.command);
-            fail(&own, request, &failure);
+            let failure = failure_of(&own.member, error, &request.command);
+            fail(&own.member, request, &failure);
         }
     });
-    core.submit(permit, write);
+    producing.member.submit(permit, write);
 }
 
-fn fail(core: &Core, request: Request, failure: &Failure) {
-    core.stats.put_failed.count(1, 0);
+fn fail(member: &Member, request: Request, failure: &Failure) {
+    member.stats.put_failed.count(1, 0);
     refuse(request.responder, failure);
 }
 
@@ -144,9 +143,9 @@ fn stored(outcome: WriteOutcome) -> Result<Stored, WriteError> {
     }
 }
 
-fn failure_of(core: &Core, error: WriteError, command: &RemotingCommand) -> Failure {
+fn failure_of(member: &Member, error: WriteError, command: &RemotingCommand) -> Failure {
     match (error, SendHeader::decode(command.code, &command.ext_fields)) {
         (WriteError::TopicNotFound, Ok(header)) => Failure::no_topic(header.topic),
-        (error, _) => core.why_failed(error),
+        (error, _) => member.why_failed(error),
     }
 }

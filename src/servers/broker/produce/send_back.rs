@@ -27,9 +27,9 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_state_machine::NewMessage;
 
 use super::delayed::{self, TopicQueue};
-use super::held_message;
+use super::{Producing, held_message};
 use crate::consume::retry_owner;
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::propose::WritePermit;
 use crate::policy::admission::{Origin, Sent};
 use crate::request::answer::Failure;
@@ -45,15 +45,16 @@ const ROOM_BYTES: usize = 2_048;
 
 /// Takes a message back and stores a copy for a later attempt, or in the dead letter topic.
 pub async fn take(
-    core: &Core,
+    producing: &Producing,
     header: &SendBackHeader,
     client_version: i32,
     principal: &Principal,
 ) -> Result<(), Failure> {
-    let group = core.group_or_create(&header.group).await?;
+    let member = &producing.member;
+    let group = member.group_or_create(&header.group).await?;
     let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;
     let bytes = held_message::find(
-        &core.view,
+        &member.view,
         &header.group,
         Position(position),
         header.origin_msg_id.as_deref(),
@@ -68,8 +69,8 @@ pub async fn take(
         // commit.
         return Err(not_there(header.offset));
     }
-    core.check_reads(principal, &bytes, Reading::Consumes)?;
-    if core.view.topic(record.topic).is_none_or(|topic| position < topic.created_position.0) {
+    producing.access.check_reads(principal, &bytes, Reading::Consumes)?;
+    if member.view.topic(record.topic).is_none_or(|topic| position < topic.created_position.0) {
         // The message's topic was deleted, and perhaps recreated.
         return Err(not_there(header.offset));
     }
@@ -88,8 +89,8 @@ pub async fn take(
         false => (names::retry_topic(&header.group), group.retry_queue_nums),
     };
     let (permit, destination, mut create_topics) =
-        destination(core, &names::kept_topic(topic), queues)?;
-    let mut message = again(core, &bytes, &record, origin_topic, dead);
+        destination(producing, &names::kept_topic(topic), queues)?;
+    let mut message = again(member, &bytes, &record, origin_topic, dead);
     retry_owner::mark(&mut message.properties, &destination.topic, &header.group);
     let place = if dead {
         destination
@@ -98,14 +99,15 @@ pub async fn take(
             0 => FIRST_LEVEL.saturating_add(record.reconsume_times),
             named => named,
         };
-        delayed::park(core, &destination, level, &mut message, &mut create_topics)
+        delayed::park(member, &destination, level, &mut message, &mut create_topics)
     };
     if message.properties.len() > PROPERTIES_BYTES_MAX {
         let remark = format!("its properties would exceed {PROPERTIES_BYTES_MAX} bytes");
         return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
     }
-    store(core, permit, place, create_topics, message).await?;
-    core.view
+    store(member, permit, place, create_topics, message).await?;
+    member
+        .view
         .traffic()
         .of_group(&header.group, origin_topic)
         .sent_back
@@ -128,26 +130,26 @@ fn attempts_max(header: &SendBackHeader, group: &SubscriptionGroupConfig, versio
 
 /// A queue of a retry or dead letter topic, and the topics that have to be created for it.
 fn destination(
-    core: &Core,
+    producing: &Producing,
     topic: &str,
     queues: i32,
 ) -> Result<(WritePermit, TopicQueue, Vec<Arc<TopicConfig>>), Failure> {
-    let (name, config, create) = match core.view.topic(topic) {
+    let (name, config, create) = match producing.member.view.topic(topic) {
         Some(known) => (known.name.clone(), known.config.clone(), false),
         None => {
             let config = TopicConfig::new(topic, queues, permission::READ_WRITE);
             (Arc::from(topic), Arc::new(config), true)
         }
     };
-    let permit = core.admit(Origin::Retry, Some(Sent::to(&config)))?;
-    let queue_id = delayed::any_queue(&core.producing, queues.min(config.write_queue_nums));
+    let permit = producing.policy.admit(Origin::Retry, Some(Sent::to(&config)))?;
+    let queue_id = delayed::any_queue(producing, queues.min(config.write_queue_nums));
     let create_topics = if create { vec![config] } else { Vec::new() };
     Ok((permit, TopicQueue { topic: name, queue_id }, create_topics))
 }
 
 /// The copy of the message for the next attempt, without its delay. `stored` holds the record.
 pub fn again(
-    core: &Core,
+    member: &Member,
     stored: &Bytes,
     record: &RecordView<'_>,
     origin_topic: &str,
@@ -184,25 +186,25 @@ pub fn again(
     }
     if !names::is_retry_topic(record.topic) && text.len() + ROOM_BYTES <= PROPERTIES_BYTES_MAX {
         // Record the original's location: it may be deleted by the time an exactly-once output refers to this copy.
-        let first = OriginalLocation::of(record, &core.config.broker_name);
+        let first = OriginalLocation::of(record, &member.config.broker_name);
         text = properties::with(&text, FIRST_PLACE, &first.to_string());
     }
     NewMessage {
         reconsume_times: record.reconsume_times.saturating_add(1),
         prepared_transaction_offset: 0,
         properties: text.freeze(),
-        ..NewMessage::like(record, stored, core.identity.address)
+        ..NewMessage::like(record, stored, member.identity.address)
     }
 }
 
 async fn store(
-    core: &Core,
+    member: &Member,
     permit: WritePermit,
     place: TopicQueue,
     create_topics: Vec<Arc<TopicConfig>>,
     message: NewMessage,
 ) -> Result<(), Failure> {
-    let outcome = core.write(permit, place.write(message, create_topics)).await;
+    let outcome = member.write(permit, place.write(message, create_topics)).await;
     mistake!(TakesBackUnknown => return Ok(()));
-    outcome.map(drop).map_err(|error| core.why_failed(error))
+    outcome.map(drop).map_err(|error| member.why_failed(error))
 }

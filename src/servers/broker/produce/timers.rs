@@ -18,8 +18,7 @@ use raftmq_state_machine::state::level;
 use raftmq_state_machine::{GroupView, NewMessage};
 
 use super::delayed::TopicQueue;
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::member::{Member, feature_level};
 use crate::request::answer::Failure;
 
 /// The time at which a message wants to be delivered; none if it has no such property. A message that was a timer
@@ -104,18 +103,18 @@ fn illegal(remark: String) -> Failure {
 const LEAD_MS_MIN: i64 = 10_000;
 
 /// Returns the time to which the log should be set back now.
-pub fn rewind_target_ms(core: &Core) -> Option<i64> {
+pub fn rewind_target_ms(member: &Member) -> Option<i64> {
     mistake!(KeepsTimeAhead => return None);
-    let to_ms = core.replica.confirmed_clock_ms()?;
-    let is_due = core.replica.now_ms() - to_ms >= LEAD_MS_MIN
-        && core.view.level() >= level::TIME_REWINDS
-        && core.view.with_state(|state| state.has_jumped_over(to_ms));
+    let to_ms = member.replica.confirmed_clock_ms()?;
+    let is_due = member.replica.now_ms() - to_ms >= LEAD_MS_MIN
+        && member.view.level() >= level::TIME_REWINDS
+        && member.view.with_state(|state| state.has_jumped_over(to_ms));
     is_due.then_some(to_ms)
 }
 
 /// Refuses a timer just before a rewind, because its entry would postpone it to the log's wrong time.
-pub fn refuse_before_rewind(core: &Core, at_ms: i64) -> Result<(), Failure> {
-    match at_ms <= core.replica.now_ms() && rewind_target_ms(core).is_some() {
+pub fn refuse_before_rewind(member: &Member, at_ms: i64) -> Result<(), Failure> {
+    match at_ms <= member.replica.now_ms() && rewind_target_ms(member).is_some() {
         true => Err(Failure::unavailable("the group's time is being corrected; send it again")),
         false => Ok(()),
     }

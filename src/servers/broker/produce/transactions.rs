@@ -33,10 +33,10 @@ use super::delayed::{self, TopicQueue};
 use super::held_message;
 use super::send::check::dedup_keys;
 use super::timers::{self, refuse_before_rewind};
-use crate::core::Core;
-use crate::member::feature_level;
 use crate::member::propose::WritePermit;
 use crate::member::topics::remaining_queue;
+use crate::member::{Member, feature_level};
+use crate::policy::WritePolicy;
 use crate::policy::admission::Origin;
 use crate::request::answer::Failure;
 use crate::request::long_names::whole_topic;
@@ -66,19 +66,19 @@ pub struct Half {
 /// # Errors
 /// When the group cannot open a transaction now.
 pub fn park(
-    core: &Core,
+    member: &Member,
     destination: &TopicQueue,
     sender_group: &str,
     message: &mut NewMessage,
     create_topics: &mut Vec<Arc<TopicConfig>>,
 ) -> Result<(TransactionChange, TopicQueue), Failure> {
-    if core.config.reject_transaction_message {
-        let address = &core.identity.told_address;
+    if member.config.reject_transaction_message {
+        let address = &member.identity.told_address;
         let remark = format!("the broker[{address}] sending transaction message is forbidden");
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }
-    feature_level::require(core.view.level(), level::TRANSACTIONS, "a transaction")?;
-    if core.view.with_state(|state| state.transactions().count()) >= OPEN_MAX {
+    feature_level::require(member.view.level(), level::TRANSACTIONS, "a transaction")?;
+    if member.view.with_state(|state| state.transactions().count()) >= OPEN_MAX {
         return Err(Failure::unavailable(format!(
             "{OPEN_MAX} transactions are open, which is the limit: commit or roll back some, then \
              send it again"
@@ -88,14 +88,14 @@ pub fn park(
     let producer_group = Arc::from(text(PGROUP).unwrap_or(sender_group));
     let seconds = text(CHECK_IMMUNITY_TIME_IN_SECONDS).and_then(|text| text.parse::<i64>().ok());
     let immunity_ms = seconds.filter(|seconds| *seconds >= 0).map(|s| s.saturating_mul(1000));
-    let check_after_ms = immunity_ms.unwrap_or(core.config.transaction_time_out_ms);
+    let check_after_ms = immunity_ms.unwrap_or(member.config.transaction_time_out_ms);
     let replaced = [REAL_TOPIC, REAL_QID, TRANSACTION_ID];
     let mut waiting = properties::without(&message.properties, &replaced);
     properties::append(&mut waiting, TRANSACTION_ID, text(UNIQ_KEY).unwrap_or_default());
     properties::append_destination(&mut waiting, &destination.topic, destination.queue_id);
     message.properties = waiting.freeze();
     message.sys_flag &= !sysflag::TRANSACTION_ROLLBACK;
-    let place = system_place(&core.view, TRANSACTION_HALF_TOPIC, create_topics);
+    let place = system_place(&member.view, TRANSACTION_HALF_TOPIC, create_topics);
     Ok((TransactionChange::Open { producer_group, check_after_ms, resumes: None }, place))
 }
 
@@ -104,10 +104,11 @@ pub fn park(
 /// # Errors
 /// When the transaction has already ended, with this or another outcome, or when the end cannot be written now.
 pub async fn end(
-    core: &Core,
+    policy: &WritePolicy,
     header: &EndTransactionHeader,
     principal: &Principal,
 ) -> Result<(), Failure> {
+    let member = &policy.member;
     let commits = match header.commit_or_rollback {
         // The producer does not know the outcome yet.
         0 => return Ok(()),
@@ -121,30 +122,30 @@ pub async fn end(
     };
     mistake!(CommitsRollbacks => let commits = true);
     let transaction = header.transaction;
-    let half = match named_half(&core.view, header) {
+    let half = match named_half(&member.view, header) {
         Ok(half) => half,
         Err(_) => {
             // A former leader does not know the transactions that its successor has opened.
-            core.read_barrier().await?;
-            named_half(&core.view, header)?
+            member.read_barrier().await?;
+            named_half(&member.view, header)?
         }
     };
     let record = half.parse()?;
-    principal.may_send(&destination(&core.view, &record))?;
+    principal.may_send(&destination(&member.view, &record))?;
     let message = if commits {
-        Some((committed(core, &half, &record)?, core.admit(Origin::Commit, None)?))
+        Some((committed(member, &half, &record)?, policy.admit(Origin::Commit, None)?))
     } else {
         None
     };
-    mistake!(CommitsBeforeEnding => let message = commit_apart(core, message).await?);
-    match propose(core, TransactionChange::End { transaction }, message).await? {
+    mistake!(CommitsBeforeEnding => let message = commit_apart(member, message).await?);
+    match propose(member, TransactionChange::End { transaction }, message).await? {
         true => {
-            let counted = if commits { &core.stats.committed } else { &core.stats.rolled_back };
+            let counted = if commits { &member.stats.committed } else { &member.stats.rolled_back };
             counted.count(1, 0);
             Ok(())
         }
         false => {
-            until_ended(core, transaction).await?;
+            until_ended(member, transaction).await?;
             Err(not_open(transaction))
         }
     }
@@ -169,10 +170,10 @@ fn named_half(view: &GroupView, header: &EndTransactionHeader) -> Result<Half, F
 }
 
 /// Waits until the entry in flight that ends a transaction is applied. A leader that is partitioned never commits it.
-async fn until_ended(core: &Core, transaction: i64) -> Result<(), Failure> {
-    let term = core.status.borrow().term;
-    while core.view.with_state(|state| state.transactions().get(transaction).is_some()) {
-        if !core.leads_in(term) {
+async fn until_ended(member: &Member, transaction: i64) -> Result<(), Failure> {
+    let term = member.status.borrow().term;
+    while member.view.with_state(|state| state.transactions().get(transaction).is_some()) {
+        if !member.leads_in(term) {
             return Err(Failure::unavailable("the leader changes: send the decision again"));
         }
         sleep(POLL_PERIOD).await;
@@ -185,19 +186,20 @@ async fn until_ended(core: &Core, transaction: i64) -> Result<(), Failure> {
 /// # Errors
 /// If the message is not from an abandoned transaction, or the transaction was already reopened.
 pub async fn resume(
-    core: &Core,
+    policy: &WritePolicy,
     header: &ResumeTransactionHeader,
     principal: &Principal,
 ) -> Result<(), Failure> {
+    let member = &policy.member;
     let id = OffsetMessageId::decode(&header.msg_id)
         .map_err(|error| Failure::invalid(error.to_string()))?;
-    let stored = held_message::stored_at(&core.view, id.offset)?;
+    let stored = held_message::stored_at(&member.view, id.offset)?;
     let record = RecordView::parse(&stored).map_err(|_| unreadable(id.offset))?;
     if record.topic != TRANSACTION_GIVEN_UP_TOPIC || !record.body_is_intact() {
         let remark = format!("message {id} is not one of {TRANSACTION_GIVEN_UP_TOPIC}");
         return Err(Failure::invalid(remark));
     }
-    principal.may_update(&destination(&core.view, &record))?;
+    principal.may_update(&destination(&member.view, &record))?;
     let change = TransactionChange::Open {
         producer_group: Arc::from(record.property(PGROUP).unwrap_or_default()),
         check_after_ms: 0,
@@ -207,10 +209,10 @@ pub async fn resume(
     let message = NewMessage {
         properties: again,
         prepared_transaction_offset: 0,
-        ..NewMessage::like(&record, &stored, core.identity.address)
+        ..NewMessage::like(&record, &stored, member.identity.address)
     };
-    let message = placed(&core.view, TRANSACTION_HALF_TOPIC, message);
-    match propose(core, change, Some((message, core.admit(Origin::Commit, None)?))).await? {
+    let message = placed(&member.view, TRANSACTION_HALF_TOPIC, message);
+    match propose(member, change, Some((message, policy.admit(Origin::Commit, None)?))).await? {
         true => Ok(()),
         false => Err(Failure::new(
             response::ILLEGAL_OPERATION,
@@ -238,31 +240,31 @@ pub fn half(view: &GroupView, transaction: i64) -> Result<Option<Half>, Failure>
 ///
 /// # Errors
 /// When the transaction has to stay open for now.
-pub async fn give_up(core: &Core, half: &Half) -> Result<(), Failure> {
+pub async fn give_up(member: &Member, half: &Half) -> Result<(), Failure> {
     let record = half.parse()?;
     let message = NewMessage {
         properties: half.checked(&record),
         prepared_transaction_offset: 0,
-        ..NewMessage::like(&record, &half.record, core.identity.address)
+        ..NewMessage::like(&record, &half.record, member.identity.address)
     };
-    let message = placed(&core.view, TRANSACTION_GIVEN_UP_TOPIC, message);
+    let message = placed(&member.view, TRANSACTION_GIVEN_UP_TOPIC, message);
     let change = TransactionChange::End { transaction: half.transaction };
-    propose(core, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
+    propose(member, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
 }
 
 /// Stores a half message again, because its part of the log is about to be removed. Its transaction stays open.
 ///
 /// # Errors
 /// When the message could not be stored.
-pub async fn keep(core: &Core, half: &Half) -> Result<(), Failure> {
+pub async fn keep(member: &Member, half: &Half) -> Result<(), Failure> {
     let record = half.parse()?;
     let message = NewMessage {
         prepared_transaction_offset: first_position(&record),
-        ..NewMessage::like(&record, &half.record, core.identity.address)
+        ..NewMessage::like(&record, &half.record, member.identity.address)
     };
-    let message = placed(&core.view, TRANSACTION_HALF_TOPIC, message);
+    let message = placed(&member.view, TRANSACTION_HALF_TOPIC, message);
     let change = TransactionChange::Keep { transaction: half.transaction };
-    propose(core, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
+    propose(member, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
 }
 
 impl Half {
@@ -297,10 +299,10 @@ pub fn first_position(record: &RecordView<'_>) -> i64 {
 
 /// The message in the form for consumers. As in RocketMQ, it keeps all properties: clients read the transaction's id
 /// only if the message still has the mark of a half message.
-fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write, Failure> {
+fn committed(member: &Member, half: &Half, record: &RecordView<'_>) -> Result<Write, Failure> {
     let (topic, queue_id) =
         properties::destination(record.properties).ok_or_else(|| unreadable(half.transaction))?;
-    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let known = member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     if first_position(record) < known.created_position.0.cast_signed() {
         let remark = format!(
             "topic {topic} was deleted since the transaction began: roll it back, and send the message again"
@@ -312,19 +314,19 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write,
         sys_flag: record.sys_flag & !sysflag::TRANSACTION_ROLLBACK | sysflag::TRANSACTION_COMMIT,
         prepared_transaction_offset: first_position(record),
         properties: half.checked(record),
-        ..NewMessage::like(record, &half.record, core.identity.address)
+        ..NewMessage::like(record, &half.record, member.identity.address)
     };
     let mut create_topics = Vec::new();
     let mut place = TopicQueue { topic, queue_id };
-    let now_ms = core.replica.wall_clock_ms();
+    let now_ms = member.replica.wall_clock_ms();
     let delay_level = record.property(DELAY).map_or(Ok(0), delayed::level)?;
     if delay_level > 0 {
-        place = delayed::park(core, &place, delay_level, &mut message, &mut create_topics);
+        place = delayed::park(member, &place, delay_level, &mut message, &mut create_topics);
     } else if let Some(due_ms) =
         timers::due_ms(record.properties, now_ms)?.filter(|at| *at > now_ms)
     {
-        refuse_before_rewind(core, due_ms)?;
-        place = timers::park(&core.view, &place, due_ms, &mut message, &mut create_topics);
+        refuse_before_rewind(member, due_ms)?;
+        place = timers::park(&member.view, &place, due_ms, &mut message, &mut create_topics);
     }
     // While the commit is in flight, a duplicate of the half message waits for it.
     let dedup = dedup_keys(&known.name, &known.config, std::slice::from_ref(&message), false);
@@ -336,29 +338,29 @@ type Message = Option<(Write, WritePermit)>;
 
 /// Injected bug for the simulation: commits a message while its transaction stays open.
 #[cfg(madsim)]
-async fn commit_apart(core: &Core, message: Message) -> Result<Message, Failure> {
+async fn commit_apart(member: &Member, message: Message) -> Result<Message, Failure> {
     let Some((write, permit)) = message else { return Ok(None) };
-    let outcome = core.write(permit, Write { dedup: None, ..write }).await;
+    let outcome = member.write(permit, Write { dedup: None, ..write }).await;
     outcome.map(|_| None).map_err(|error| Failure::unavailable(error.to_string()))
 }
 
 /// Proposes a change to a transaction. Returns false if the transaction was no longer open for it.
 async fn propose(
-    core: &Core,
+    member: &Member,
     change: TransactionChange,
     message: Message,
 ) -> Result<bool, Failure> {
     let guard = Guard::Transaction(change);
     let topic = message.as_ref().map(|(write, _)| write.records[0].topic.clone());
     let outcome = match message {
-        Some((write, permit)) => core.write(permit, Write { guard, ..write }).await,
-        None => core.change(Write::new(guard, [])).await,
+        Some((write, permit)) => member.write(permit, Write { guard, ..write }).await,
+        None => member.change(Write::new(guard, [])).await,
     };
     match outcome {
         Ok(_) => Ok(true),
         Err(WriteError::Stale) => Ok(false),
         Err(WriteError::TopicNotFound) => Err(Failure::no_topic(&topic.unwrap_or_default())),
-        Err(error) => Err(core.why_failed(error)),
+        Err(error) => Err(member.why_failed(error)),
     }
 }
 

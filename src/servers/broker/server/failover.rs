@@ -11,10 +11,12 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use crate::clients::drain;
 use crate::clients::shedding::{LeaderContact, sheds_clients};
-use crate::core::Core;
+use crate::clients::{Clients, drain};
+use crate::consume::Consuming;
 use crate::duties::registration::name_server_list;
+use crate::member::Member;
+use crate::parts::Parts;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 /// How long a deposed leader may be unresponsive before its pending requests fail and go to its successor. A live one
@@ -27,36 +29,38 @@ const CUT_OFF_AFTER_MIN: Duration = Duration::from_secs(3);
 const BALANCER_NOTICES_WITHIN: Duration = Duration::from_secs(2);
 
 /// The client address of the leader, which may be this member.
-fn leader_address(core: &Core) -> Option<String> {
-    let leads = core.status.borrow().leader == Some(core.config.raft_id());
-    if leads { Some(core.identity.told_address.clone()) } else { core.leader_elsewhere() }
+fn leader_address(member: &Member) -> Option<String> {
+    let leads = member.status.borrow().leader == Some(member.config.raft_id());
+    if leads { Some(member.identity.told_address.clone()) } else { member.leader_elsewhere() }
 }
 
 /// Tracks changes of the group's leader and name servers while the broker runs. `front_end` is its gRPC front end.
-pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
-    let election_timeout = Duration::from_millis(core.config.raft_election_timeout_ms);
+pub async fn follow_leader(parts: Arc<Parts>, front_end: Option<Arc<FrontEnd>>) {
+    let member = &parts.member;
+    let election_timeout = Duration::from_millis(member.config.raft_election_timeout_ms);
     let cut_off_after = (election_timeout * CUT_OFF_AFTER_ELECTIONS).max(CUT_OFF_AFTER_MIN);
     let gateway = front_end.as_deref().map(FrontEnd::gateway);
-    let (mut status, mut led_at) = (core.status.clone(), Instant::now());
+    let (mut status, mut led_at) = (member.status.clone(), Instant::now());
     let (mut known, mut last_leader, mut shedding_since) = (None, None::<String>, None);
     let mut forwarded_pulls = false;
     while !matches!(timeout(POLL_PERIOD, status.changed()).await, Ok(Err(_))) {
-        let name_servers = name_server_list::in_effect(&core);
-        if core.registrar.set_addresses(&name_servers) {
+        let name_servers = name_server_list::in_effect(member);
+        if member.registrar.set_addresses(&name_servers) {
             tracing::warn!(?name_servers, "the group's name servers have changed");
             gateway.inspect(|it| it.set_name_servers(&name_servers));
         }
         // A broker that is not a group member takes no part in Raft, and must rely on the name servers.
-        let is_member = core.is_member();
-        let leader = leader_address(&core).filter(|_| is_member);
+        let is_member = member.is_member();
+        let leader = leader_address(member).filter(|_| is_member);
         if leader != known {
             if let Some(gateway) = gateway {
-                gateway.set_leader(&core.config.broker_name, leader.as_deref());
+                gateway.set_leader(&member.config.broker_name, leader.as_deref());
             }
             if let Some(leader) = &leader
                 && let Some(former) = last_leader.replace(leader.clone()).filter(|it| it != leader)
             {
-                for client in gateway.map(|it| it.connections()).into_iter().chain([&core.client]) {
+                for client in gateway.map(|it| it.connections()).into_iter().chain([&member.client])
+                {
                     let ping = RemotingCommand::request(request::RAFT_STATUS);
                     client.probe(&former, ping, FORMER_LEADER_SILENCE_MAX);
                 }
@@ -66,42 +70,43 @@ pub async fn follow_leader(core: Arc<Core>, front_end: Option<Arc<FrontEnd>>) {
         if known.is_some() || !is_member {
             led_at = Instant::now();
         }
-        let LeaderContact { is_cut_off, expects_leader } = &core.leader_contact;
+        let LeaderContact { is_cut_off, expects_leader } = &parts.clients.leader_contact;
         is_cut_off.store(led_at.elapsed() >= cut_off_after, Ordering::Relaxed);
         let was_led = last_leader.is_some() && led_at.elapsed() < election_timeout / 2;
         expects_leader.store(was_led, Ordering::Relaxed);
-        forwarded_pulls = observe_progress(&core, forwarded_pulls);
-        shedding_since = sheds_clients(&core).then(|| shed(&core, shedding_since));
+        forwarded_pulls = observe_progress(&parts.consuming, forwarded_pulls);
+        shedding_since = sheds_clients(&parts.clients).then(|| shed(&parts, shedding_since));
     }
 }
 
 /// Samples this member's progress. Returns whether it forwards pulls now.
-fn observe_progress(core: &Core, forwarded_pulls: bool) -> bool {
-    let committed = if core.is_member() { core.replica.group_commit() } else { LogIndex(0) };
-    core.progress.observe(core.view.applied(), committed, Instant::now());
-    let forwards_pulls = core.forwards_pulls();
+fn observe_progress(consuming: &Consuming, forwarded_pulls: bool) -> bool {
+    let member = &consuming.member;
+    let committed = if member.is_member() { member.replica.group_commit() } else { LogIndex(0) };
+    member.progress.observe(member.view.applied(), committed, Instant::now());
+    let forwards_pulls = member.forwards_pulls();
     if forwards_pulls && !forwarded_pulls {
         tracing::warn!(
-            broker = core.config.broker_name,
+            broker = member.config.broker_name,
             "this member applies nothing while its group commits: check its disk; pulls go to the leader"
         );
-        core.consuming.release_waiting();
+        consuming.release_waiting();
     }
     forwards_pulls
 }
 
 /// Sheds remoting clients, so that they move to other members. Returns the time at which shedding began.
-fn shed(core: &Core, since: Option<Instant>) -> Instant {
+fn shed(parts: &Parts, since: Option<Instant>) -> Instant {
     let Some(since) = since else {
         tracing::warn!(
-            broker = core.config.broker_name,
+            broker = parts.member.config.broker_name,
             "this member knows no leader or stops; clients are sent away"
         );
-        core.consuming.release_waiting();
+        parts.consuming.release_waiting();
         return Instant::now();
     };
-    if core.group_address().is_some() && since.elapsed() >= BALANCER_NOTICES_WITHIN {
-        drain::connections(&core.clients, &core.drain)
+    if parts.member.group_address().is_some() && since.elapsed() >= BALANCER_NOTICES_WITHIN {
+        drain::connections(&parts.clients, &parts.clients.drain)
             .iter()
             .for_each(|connection| connection.close_with_reset());
     }
@@ -110,8 +115,8 @@ fn shed(core: &Core, since: Option<Instant>) -> Instant {
 
 /// Closes the gRPC port to clients while this member is partitioned, unless the front end still serves another group. A
 /// gRPC client moves to its next endpoint only when it gets no connection.
-pub async fn shed_grpc_clients(core: Arc<Core>, front_end: Arc<FrontEnd>) {
-    let is_cut_off = || core.leader_contact.is_cut_off.load(Ordering::Relaxed);
+pub async fn shed_grpc_clients(clients: Arc<Clients>, front_end: Arc<FrontEnd>) {
+    let is_cut_off = || clients.leader_contact.is_cut_off.load(Ordering::Relaxed);
     let back = async || {
         while is_cut_off() {
             sleep(POLL_PERIOD).await;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use raftmq_config::BrokerConfig;
 
-use crate::core::Core;
+use crate::member::Member;
 
 /// Logs each misconfiguration once. Runs concurrently with startup, because name resolution may be slow.
-pub async fn warn(core: Arc<Core>) {
-    for slip in slips(&core.config).await {
-        tracing::warn!(broker = core.config.broker_name, "{slip}");
+pub async fn warn(member: Arc<Member>) {
+    for slip in slips(&member.config).await {
+        tracing::warn!(broker = member.config.broker_name, "{slip}");
     }
 }
 

@@ -37,15 +37,15 @@ use raftmq_state_machine::GroupView;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::core::Core;
 use crate::duties::consistency::agreement::Distrust;
+use crate::parts::Parts;
 
 #[cfg(not(madsim))]
 use crate::stats::exporter::Exporter;
 
 /// A running member of a broker group.
 pub struct Broker {
-    pub(crate) core: Arc<Core>,
+    pub(crate) parts: Arc<Parts>,
     server: RemotingServer,
     /// The name server registration task; `None` once the broker has unregistered.
     registering: Option<JoinHandle<()>>,
@@ -59,46 +59,46 @@ pub struct Broker {
 
 impl Broker {
     pub(crate) fn config(&self) -> &BrokerConfig {
-        &self.core.config
+        &self.parts.member.config
     }
 
     /// The address for clients.
     pub fn address(&self) -> SocketAddr {
-        self.core.identity.address
+        self.parts.member.identity.address
     }
 
     /// This member's role in the Raft group, now and after every change.
     pub fn status(&self) -> watch::Receiver<ReplicaStatus> {
-        self.core.status.receiver()
+        self.parts.member.status.receiver()
     }
 
     /// The group's members, now and after every change.
     pub fn group_members(&self) -> watch::Receiver<Arc<GroupMembers>> {
-        self.core.replica.group_members()
+        self.parts.member.replica.group_members()
     }
 
     /// Returns whether this member is fenced, because another history of the group has superseded its own.
     pub fn is_fenced(&self) -> bool {
-        self.core.replica.lineage().is_fenced()
+        self.parts.member.replica.lineage().is_fenced()
     }
 
     /// Waits until this member's state is found to differ from the group's. The broker then has to be shut down,
     /// which hands leadership over, and started again with [`Broker::start_again`].
     pub async fn distrusted(&self) -> Distrust {
-        self.core.agreement.distrusted().await
+        self.parts.consistency.agreement.distrusted().await
     }
 
     /// The applied state of the group on this member.
     pub fn view(&self) -> &GroupView {
-        &self.core.view
+        &self.parts.member.view
     }
 
     /// Returns the "boot success" line that startup scripts wait for.
     pub fn boot_line(&self) -> String {
-        let config = &self.core.config;
+        let config = &self.parts.member.config;
         let mut line = format!(
             "The broker[{}, {}] boot success. serializeType=JSON",
-            config.broker_name, self.core.identity.told_address
+            config.broker_name, self.parts.member.identity.told_address
         );
         if !config.namesrv_addr.is_empty() {
             line.push_str(" and name server is ");

@@ -18,7 +18,7 @@ use raftmq_state_machine::{DedupLimits, Group, GroupOptions, StorageOptions};
 use super::disk_reserve;
 use super::effects::Effects;
 use crate::duties::consistency::agreement::Distrust;
-use crate::duties::storage::{Storage, check_key};
+use crate::duties::storage::{Backends, check_key};
 use crate::error::BrokerError;
 
 /// At or above this disk usage, a failed startup is retried after releasing the log's reserved space.
@@ -28,7 +28,7 @@ const FULL_PERCENT: u8 = 95;
 pub struct Store<D: Disk> {
     pub log: Log<SpreadDisk<D>>,
     pub group: Group,
-    pub storage: Storage,
+    pub backends: Backends,
     pub key_file: Arc<KeyFile<D>>,
 }
 
@@ -76,11 +76,11 @@ pub async fn open<H: Host>(
     };
     let key_file = Arc::new(KeyFile::open(host.disk(), config).map_err(unusable)?);
     let disk = config.log_disk(host).map_err(StartError::from)?;
-    let storage = Storage::new(config, key_file.keys(), disk.writable());
-    let dependencies = GroupDependencies { effects, storage: storage.options(&key_file) };
+    let backends = Backends::new(config, key_file.keys(), disk.writable());
+    let dependencies = GroupDependencies { effects, storage: backends.options(&key_file) };
     let (log, group) = open_whole(host, &disk, config, &dependencies, options, distrust).await?;
     key_file.store().map_err(unusable)?;
-    Ok(Store { log, group, storage, key_file })
+    Ok(Store { log, group, backends, key_file })
 }
 
 /// Opens the log and the data derived from it.

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use raftmq_replication::machine::{Refusal, name_of};
 use tokio::time::{Duration, sleep};
 
-use crate::core::Core;
 use crate::duties::config_adoption;
 use crate::duties::delivery::{revival, schedule, timers, transactions};
 use crate::duties::retention::kept_topics;
 use crate::duties::role::level_raise;
 use crate::gateways;
+use crate::member::Member;
+use crate::parts::Parts;
 use crate::policy::defaults::create_defaults;
 use crate::policy::restored::check_restore_fence;
 
@@ -49,9 +50,9 @@ impl SeenRole {
 }
 
 /// Reacts to changes of this member's role.
-pub async fn follow_role(core: Arc<Core>) {
-    let mut status = core.status.clone();
-    let mut members = core.replica.group_members();
+pub async fn follow_role(parts: Arc<Parts>) {
+    let mut status = parts.member.status.clone();
+    let mut members = parts.member.replica.group_members();
     let mut before = SeenRole { serving: false, leader: None, term: raft_log::Term(0) };
     loop {
         let now = {
@@ -63,37 +64,58 @@ pub async fn follow_role(core: Arc<Core>) {
             let change = now.change_since(before);
             if change.affects_routes {
                 tracing::info!(
-                    broker = core.config.broker_name, serving, leader = name_of(leader), %term, "role changed"
+                    broker = parts.member.config.broker_name, serving, leader = name_of(leader), %term, "role changed"
                 );
-                core.registrar.changed();
+                parts.member.registrar.changed();
             }
             if change.stepped_down {
                 // A member that leads again does not name itself as its successor.
                 let leader = leader.filter(|_| !serving);
-                core.consuming.on_step_down(&Refusal::NotLeader { leader });
+                parts.consuming.on_step_down(&Refusal::NotLeader { leader });
             }
             if change.began_serving {
                 // Only a leader can tell a consumer that its offset is beyond the end, before the queue grows past it.
-                core.consuming.long_polling.release_all();
-                tokio::spawn(level_raise::begin(core.clone(), term));
-                tokio::spawn(create_defaults(core.clone(), term));
-                tokio::spawn(config_adoption::adopt_files(core.clone(), term));
-                tokio::spawn(kept_topics::follow_keys(core.clone(), term));
-                tokio::spawn(after_restore_fence(core.clone(), term, kept_topics::expire));
-                tokio::spawn(after_restore_fence(core.clone(), term, schedule::deliver));
-                tokio::spawn(after_restore_fence(core.clone(), term, revival::revive));
-                tokio::spawn(after_restore_fence(core.clone(), term, timers::deliver));
-                tokio::spawn(after_restore_fence(core.clone(), term, transactions::check));
-                gateways::lead(&core, term);
+                parts.consuming.long_polling.release_all();
+                tokio::spawn(level_raise::begin(parts.member.clone(), term));
+                let own = parts.member.clone();
+                tokio::spawn(async move { create_defaults(&own, term).await });
+                tokio::spawn(config_adoption::adopt_files(parts.member.clone(), term));
+                tokio::spawn(kept_topics::follow_keys(parts.retention.clone(), term));
+                spawn_after_restore_fence(
+                    &parts.member,
+                    term,
+                    kept_topics::expire(parts.retention.clone(), term),
+                );
+                spawn_after_restore_fence(
+                    &parts.member,
+                    term,
+                    schedule::deliver(parts.policy.clone(), term),
+                );
+                spawn_after_restore_fence(
+                    &parts.member,
+                    term,
+                    revival::revive(parts.policy.clone(), term),
+                );
+                spawn_after_restore_fence(
+                    &parts.member,
+                    term,
+                    timers::deliver(parts.delivery.clone(), term),
+                );
+                spawn_after_restore_fence(
+                    &parts.member,
+                    term,
+                    transactions::check(parts.clients.clone(), term),
+                );
+                gateways::lead(&parts.gateways, term);
             }
-            core.gateways.role_changed();
+            parts.gateways.role_changed();
             before = now;
         }
         tokio::select! {
             biased;
-            Ok(()) = members.changed() => if !core.is_member() {
+            Ok(()) = members.changed() => if !parts.member.is_member() {
                 // This member was removed: release its parked pulls, so that the consumers' next pulls are forwarded.
-                core.consuming.release_waiting();
+                parts.consuming.release_waiting();
             },
             changed = status.changed() => if changed.is_err() {
                 return;
@@ -104,17 +126,20 @@ pub async fn follow_role(core: Arc<Core>) {
 
 /// Runs a leader task that adds or removes messages. Like producers, it first waits out the write fence after a
 /// restore.
-async fn after_restore_fence<F: Future<Output = ()>>(
-    core: Arc<Core>,
+fn spawn_after_restore_fence(
+    member: &Arc<Member>,
     term: raft_log::Term,
-    duty: impl FnOnce(Arc<Core>, raft_log::Term) -> F,
+    duty: impl Future<Output = ()> + Send + 'static,
 ) {
-    while check_restore_fence(&core.view, &core.config, &core.replica).is_err()
-        && core.leads_in(term)
-    {
-        sleep(FENCE_POLL_PERIOD).await;
-    }
-    duty(core, term).await;
+    let member = member.clone();
+    tokio::spawn(async move {
+        while check_restore_fence(&member.view, &member.config, &member.replica).is_err()
+            && member.leads_in(term)
+        {
+            sleep(FENCE_POLL_PERIOD).await;
+        }
+        duty.await;
+    });
 }
 
 #[cfg(test)]

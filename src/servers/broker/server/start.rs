@@ -17,6 +17,7 @@ use raftmq_net::remoting::{
     ServerOptions, ServerSecurity,
 };
 use raftmq_net::tls::Port;
+use raftmq_protocol::message_id::UniqueIdGenerator;
 use raftmq_replication::history::Founding;
 use raftmq_replication::{Listen, Replica, StartError};
 use raftmq_state_machine::Group;
@@ -28,33 +29,26 @@ use super::dispatch::Dispatcher;
 use super::effects::Effects;
 use super::secured::Secured;
 use super::{Broker, disk_reserve, failover, open, periodic, role_change};
-use crate::access::auth::{self, AccessControl};
-use crate::access::current_accounts;
-use crate::clients::drain::Drain;
-use crate::clients::shedding::LeaderContact;
-use crate::clients::{Clients, notify};
-use crate::consume::long_polling::LongPolling;
-use crate::consume::pop::lite::subscriptions::LiteSubscriptions;
-use crate::consume::pop::waiting::WaitingPops;
-use crate::consume::{Consuming, flush, pull};
-use crate::core::{Core, Identity};
+use crate::access::{auth, current_accounts};
+use crate::clients::notify;
+use crate::consume::{Waiters, flush, pull};
 use crate::duties::consistency::agreement::{Agreement, Distrust};
 use crate::duties::consistency::comparison;
 use crate::duties::registration::{aliases, history, name_servers};
-use crate::duties::retention::kept_topics::Rewrites;
 use crate::duties::role::{level_raise, preferred_leader};
 use crate::duties::{retention, storage};
 use crate::error::BrokerError;
-use crate::gateways;
-use crate::group_address::{self, GroupAddress};
+use crate::gateways::{self, Inboxes};
+use crate::group_address;
 use crate::member::counters::BrokerStats;
 use crate::member::disk::LogDisk;
+use crate::member::pacing::ClientWrites;
 use crate::member::progress::Progress;
 use crate::member::registrar::Registrar;
 use crate::member::settings::LiveSettings;
-use crate::other_groups::OtherGroups;
-use crate::policy::kept_topics::KeptTopics;
-use crate::produce::{Producing, forwarding};
+use crate::member::{Identity, Member};
+use crate::parts::{EarlyState, Parts};
+use crate::produce::forwarding;
 use crate::request::answer::{Failure, refuse};
 
 #[cfg(not(madsim))]
@@ -125,19 +119,12 @@ pub async fn start<H: Host>(
     {
         options.on_fatal = exit_report::before(&config, secured.servers.clone(), options.on_fatal);
     }
-    let long_polling = Arc::new(LongPolling::new(config.long_polling_requests_max));
-    let lite: Arc<LiteSubscriptions> = Arc::default();
-    let waiting_pops =
-        Arc::new(WaitingPops::new(config.max_pop_polling_size, config.pop_polling_size));
-    let registrar = Arc::new(Registrar::new(&config));
     let effects = Effects {
-        long_polling: long_polling.clone(),
-        waiting_pops: waiting_pops.clone(),
-        lite: lite.clone(),
-        gateways: Arc::default(),
-        registrar: registrar.clone(),
+        waiters: Waiters::new(&config),
+        inboxes: Inboxes::default(),
+        registrar: Arc::new(Registrar::new(&config)),
     };
-    let open::Store { mut log, group, storage, key_file } =
+    let open::Store { mut log, group, backends, key_file } =
         open::open(host, &config, &effects, &mut options, distrust).await?;
     #[cfg(not(madsim))]
     let floating_ip = match log.history_file().load() {
@@ -181,26 +168,22 @@ pub async fn start<H: Host>(
         metrics_address: None,
         started_at_ms: raftmq_base::clock::now_ms(),
         started_at: Instant::now(),
+        unique_ids: UniqueIdGenerator::new(
+            address.ip(),
+            raftmq_base::process::number(),
+            u32::from(address.port()),
+        ),
     };
     let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
     let security = Security { credentials, tls: secured.servers };
-    let core = Arc::new(Core {
-        access: AccessControl::new(&config),
+    let Effects { waiters, inboxes, registrar } = effects;
+    let member = Member {
         live,
         disks: replica.disks(),
         identity,
         view,
         replica,
-        agreement,
         status,
-        clients: Clients::new(),
-        gateways: effects.gateways,
-        admission: server.admission(),
-        producing: Producing::new(address),
-        consuming: Consuming::new(&config, host, long_polling, waiting_pops, lite),
-        kept_topics: KeptTopics::default(),
-        rewrites: Rewrites::default(),
-        other_groups: OtherGroups::default(),
         disk: LogDisk::new(host.disk_space()),
         client: RemotingClient::secured(
             ClientOptions { frame_bytes_max: frame_bytes_max(&config), ..ClientOptions::default() },
@@ -208,38 +191,38 @@ pub async fn start<H: Host>(
             None,
         ),
         registrar,
-        storage,
         stats: BrokerStats::new(raftmq_base::clock::now_ms()),
-        drain: Drain::default(),
-        leader_contact: LeaderContact::default(),
-        address: GroupAddress::default(),
         progress: Progress::new(config.raft_election_timeout_ms),
+        client_writes: ClientWrites::default(),
         stopping: watch::channel(false).0,
         config,
-    });
-    if handler.dispatcher.set(Dispatcher::new(core.clone())).is_err() {
+    };
+    let early = EarlyState { waiters, inboxes, backends, agreement, admission: server.admission() };
+    let parts = Arc::new(Parts::new(host, member, early));
+    if handler.dispatcher.set(Dispatcher::new(parts.clone())).is_err() {
         unreachable!("the dispatcher is set once, here");
     }
     #[cfg(not(madsim))]
     if let Some(exporter) = &exporter {
-        exporter.attach_broker(&core);
+        exporter.attach_broker(&parts);
     }
     let new_client = || RemotingClient::secured(ClientOptions::default(), security.clone(), None);
-    let registering = Some(tokio::spawn(name_servers::run(core.clone(), new_client())));
+    let registering =
+        Some(tokio::spawn(name_servers::run(parts.registration.clone(), new_client())));
     let mut tasks = Vec::from([
-        tokio::spawn(pull::answer_woken(core.clone())),
-        tokio::spawn(forwarding::run(core.clone())),
-        tokio::spawn(periodic::sweep(core.clone())),
-        tokio::spawn(notify::notify_consumers(core.clone())),
-        tokio::spawn(periodic::doubt_indexes(core.clone())),
-        tokio::spawn(flush::flush_commits(core.clone())),
-        tokio::spawn(role_change::follow_role(core.clone())),
-        tokio::spawn(history::allow(core.clone())),
-        tokio::spawn(comparison::keep(core.clone())),
-        tokio::spawn(preferred_leader::keep_preferred(core.clone())),
-        tokio::spawn(level_raise::raise_in_time(core.clone())),
+        tokio::spawn(pull::answer_woken(parts.consuming.clone())),
+        tokio::spawn(forwarding::run(parts.producing.clone())),
+        tokio::spawn(periodic::sweep(parts.clone())),
+        tokio::spawn(notify::notify_consumers(parts.clients.clone())),
+        tokio::spawn(periodic::doubt_indexes(parts.member.clone())),
+        tokio::spawn(flush::flush_commits(parts.consuming.clone())),
+        tokio::spawn(role_change::follow_role(parts.clone())),
+        tokio::spawn(history::allow(parts.storage.clone())),
+        tokio::spawn(comparison::keep(parts.consistency.clone())),
+        tokio::spawn(preferred_leader::keep_preferred(parts.leadership.clone())),
+        tokio::spawn(level_raise::raise_in_time(parts.member.clone())),
         tokio::spawn(retention::run(
-            core.clone(),
+            parts.retention.clone(),
             reader,
             host.disk_gauge(),
             disk_bytes,
@@ -250,43 +233,47 @@ pub async fn start<H: Host>(
     let front_end = grpc.as_ref().map(raftmq_grpc::Server::front);
     #[cfg(madsim)]
     let front_end = None;
-    tasks.push(tokio::spawn(failover::follow_leader(core.clone(), front_end.clone())));
-    tasks.extend(front_end.map(|it| tokio::spawn(failover::shed_grpc_clients(core.clone(), it))));
-    tasks.extend(storage::start(&core, archived, key_file));
-    tasks.extend(gateway_ports.serve(&core));
-    if core.access.authorizer.authenticates() {
-        tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
+    tasks.push(tokio::spawn(failover::follow_leader(parts.clone(), front_end.clone())));
+    tasks.extend(
+        front_end.map(|it| tokio::spawn(failover::shed_grpc_clients(parts.clients.clone(), it))),
+    );
+    tasks.extend(storage::start(&parts.storage, archived, key_file));
+    tasks.extend(gateway_ports.serve(&parts.gateways));
+    if parts.access.authorizer.authenticates() {
+        tasks.push(tokio::spawn(current_accounts::confirm(parts.access.clone())));
     }
     // The simulation has no console.
     if cfg!(not(madsim)) {
-        tasks.push(tokio::spawn(crate::stats::sample::copy_leader_timeline(core.clone())));
+        tasks.push(tokio::spawn(crate::stats::sample::copy_leader_timeline(parts.member.clone())));
     }
-    if core.config.route_alias_enable {
-        tasks.push(tokio::spawn(aliases::keep_registered(core.clone())));
+    if parts.member.config.route_alias_enable {
+        tasks.push(tokio::spawn(aliases::keep_registered(parts.member.clone())));
     }
-    if core.group_address().is_some() && core.config.group_address_check_enable {
-        tasks.push(tokio::spawn(group_address::check::run(core.clone(), security.clone())));
+    if parts.member.group_address().is_some() && parts.member.config.group_address_check_enable {
+        tasks.push(tokio::spawn(group_address::check::run(
+            parts.group_address.clone(),
+            security.clone(),
+        )));
     }
     #[cfg(not(madsim))]
-    tasks.extend(
-        floating_ip
-            .map(|it| tokio::spawn(group_address::hold::run(core.clone(), it, new_client()))),
-    );
+    tasks.extend(floating_ip.map(|it| {
+        tokio::spawn(group_address::hold::run(parts.group_address.clone(), it, new_client()))
+    }));
     // Opened last, after this broker has all its configured ports.
     #[cfg(not(madsim))]
-    vip_port::open(&core.config, &host.disk(), &server).await;
+    vip_port::open(&parts.member.config, &host.disk(), &server).await;
     #[cfg(not(madsim))]
-    tasks.push(tokio::spawn(loopback::warn(core.clone())));
-    auth::log_if_unauthenticated(&core.config, &core.access);
+    tasks.push(tokio::spawn(loopback::warn(parts.member.clone())));
+    auth::log_if_unauthenticated(&parts.access);
     tracing::info!(
-        broker = core.config.broker_name,
-        member = core.config.dleger_self_id,
-        address = core.identity.told_address,
-        applied = %core.view.applied(),
+        broker = parts.member.config.broker_name,
+        member = parts.member.config.dleger_self_id,
+        address = parts.member.identity.told_address,
+        applied = %parts.member.view.applied(),
         "broker started"
     );
     Ok(Broker {
-        core,
+        parts,
         server,
         registering,
         tasks,

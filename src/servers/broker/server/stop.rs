@@ -11,8 +11,8 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::Broker;
 use crate::clients::drain;
-use crate::core::Core;
 use crate::duties::registration::name_servers;
+use crate::parts::Parts;
 
 /// How long a stopping leader waits for offsets to be stored, in addition to the time for the handover.
 const SETTLE_LIMIT: Duration = Duration::from_secs(2);
@@ -23,26 +23,26 @@ const SUCCESSOR_POLL: Duration = Duration::from_millis(20);
 impl Broker {
     /// Stops the broker in an orderly way.
     pub async fn shutdown(self) {
-        hand_over(&self.core).await;
+        hand_over(&self.parts).await;
         self.close().await;
     }
 
     /// Same as [`Broker::shutdown`], but serves connected clients until they have a route without this member.
     #[doc(hidden)]
     pub async fn drain_and_shutdown(mut self) {
-        self.core.replica.give_up_leading().await;
-        hand_over(&self.core).await;
-        if !self.core.serving() {
+        self.parts.member.replica.give_up_leading().await;
+        hand_over(&self.parts).await;
+        if !self.parts.member.serving() {
             end(self.registering.take()).await;
-            name_servers::unregister(&self.core).await;
-            drain::wait(&self.core).await;
+            name_servers::unregister(&self.parts.member).await;
+            drain::wait(&self.parts.clients).await;
         }
         self.close().await;
     }
 
     async fn close(self) {
         let Broker {
-            core,
+            parts,
             server,
             registering,
             tasks,
@@ -55,20 +55,20 @@ impl Broker {
         if let Some(grpc) = grpc {
             grpc.shutdown().await;
         }
-        core.stopping.send_replace(true);
-        core.consuming.release_waiting();
-        core.gateways.stop().await;
+        parts.member.stopping.send_replace(true);
+        parts.consuming.release_waiting();
+        parts.gateways.stop().await;
         if registering.is_some() {
             // Stop the registration task first, so that no registration follows the unregistration.
             end(registering).await;
-            name_servers::unregister(&core).await;
+            name_servers::unregister(&parts.member).await;
         }
         server.shutdown().await;
-        core.replica.shutdown().await;
+        parts.member.replica.shutdown().await;
         end(tasks).await;
         #[cfg(not(madsim))]
         drop(exporter);
-        tracing::info!(broker = core.config.broker_name, "broker stopped");
+        tracing::info!(broker = parts.member.config.broker_name, "broker stopped");
     }
 }
 
@@ -81,15 +81,16 @@ async fn end(tasks: impl IntoIterator<Item = JoinHandle<()>>) {
 }
 
 /// Hands leadership to another member, and waits until clients can find that member.
-async fn hand_over(core: &Core) {
-    if !core.serving() {
+async fn hand_over(parts: &Parts) {
+    let member = &parts.member;
+    if !member.serving() {
         return;
     }
     let handover = async {
-        core.consuming.commits.settled(None).await;
-        core.replica.transfer_leader(None).await
+        parts.consuming.commits.settled(None).await;
+        member.replica.transfer_leader(None).await
     };
-    let limit = SETTLE_LIMIT + handover_limit(core.config.raft_election_timeout_ms);
+    let limit = SETTLE_LIMIT + handover_limit(member.config.raft_election_timeout_ms);
     match timeout(limit, handover).await {
         Ok(Ok(leader)) => tracing::info!(leader = %MemberName(leader), "leadership handed over"),
         Ok(Err(refusal)) => return tracing::warn!(%refusal, "stopping without a successor"),
@@ -97,10 +98,10 @@ async fn hand_over(core: &Core) {
     }
     let deadline = Instant::now() + SUCCESSOR_LIMIT;
     // A client that reconnects must not meet a closed port at the group's address.
-    _ = timeout(SUCCESSOR_LIMIT, core.address.released()).await;
+    _ = timeout(SUCCESSOR_LIMIT, parts.group_address.released()).await;
     loop {
-        core.registrar.register_now().await;
-        if core.registrar.leader_is_elsewhere() || Instant::now() >= deadline {
+        member.registrar.register_now().await;
+        if member.registrar.leader_is_elsewhere() || Instant::now() >= deadline {
             return;
         }
         sleep(SUCCESSOR_POLL).await;

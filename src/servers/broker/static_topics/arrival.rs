@@ -14,8 +14,7 @@ use raftmq_protocol::topic::TopicConfig;
 use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_state_machine::state::EnabledRules;
 
-use crate::core::Core;
-use crate::other_groups::queue_owners;
+use crate::other_groups::{OtherGroups, queue_owners};
 use crate::request::answer::Failure;
 
 /// A group from which a queue moves here.
@@ -26,7 +25,7 @@ pub struct Origin {
 
 /// Fetches the topic's settings from each group from which the new mapping moves a queue to this one.
 pub async fn origins(
-    core: &Core,
+    other_groups: &OtherGroups,
     mapping: &Mapping,
     earlier: Option<&Mapping>,
 ) -> Result<Vec<Origin>, Failure> {
@@ -43,7 +42,7 @@ pub async fn origins(
     for broker_name in broker_names {
         let ask =
             RemotingCommand::request(request::GET_TOPIC_CONFIG).with_ext("topic", &mapping.topic);
-        let answer = queue_owners::ask(core, &mapping.topic, &broker_name, ask).await?;
+        let answer = queue_owners::ask(other_groups, &mapping.topic, &broker_name, ask).await?;
         match TopicConfig::decode(&answer.body) {
             Ok(config) if answer.code == response::SUCCESS => {
                 origins.push(Origin { broker_name, config })

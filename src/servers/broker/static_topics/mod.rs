@@ -16,10 +16,11 @@ use raftmq_net::remoting::{RemotingCommand, Request};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::{IS_LOGICAL, Item};
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::forward::{self, no_leader};
 use crate::member::logical_queues::{LOGIC_OFFSET, LOGICAL_QUEUE, fields_of, named_queue};
-use crate::other_groups::queue_owners;
+use crate::other_groups::{OtherGroups, queue_owners};
+use crate::policy::WritePolicy;
 use crate::request::answer::{Failure, Outcome, respond};
 
 pub use self::mapping::shorten_lists;
@@ -28,6 +29,23 @@ pub use self::reset::{follows_a_move, reset_former_queues};
 /// Request field that counts the hops through a logical queue's previous owners.
 const PASSED_ON: &str = "raftPassedOn";
 const PASSED_ON_MAX: i32 = 3;
+
+/// What serving a logical queue needs.
+pub struct StaticTopics {
+    pub member: Arc<Member>,
+    policy: Arc<WritePolicy>,
+    other_groups: Arc<OtherGroups>,
+}
+
+impl StaticTopics {
+    pub fn new(
+        member: Arc<Member>,
+        policy: Arc<WritePolicy>,
+        other_groups: Arc<OtherGroups>,
+    ) -> StaticTopics {
+        StaticTopics { member, policy, other_groups }
+    }
+}
 
 /// A request for a logical queue.
 pub struct Logical {
@@ -41,10 +59,10 @@ fn is_send(code: i32) -> bool {
 
 /// Rewrites a request for a logical queue to address one of this group's physical queues. If rewriting is not enough,
 /// leaves the request unchanged for [`serve`].
-pub fn translate(core: &Core, command: &mut RemotingCommand) -> Option<Logical> {
-    let (rules, queue_id) = named_queue(&core.view, command)?;
+pub fn translate(member: &Member, command: &mut RemotingCommand) -> Option<Logical> {
+    let (rules, queue_id) = named_queue(&member.view, command)?;
     let mapping = rules.mapping.as_ref()?;
-    match mapping.led_items(queue_id).filter(|_| core.serving()) {
+    match mapping.led_items(queue_id).filter(|_| member.serving()) {
         Some([only]) if only.logic_offset == 0 => name_item(command, queue_id, only),
         Some([.., last]) if is_send(command.code) => name_item(command, queue_id, last),
         _ => return Some(Logical { topic: mapping.topic.clone(), queue_id }),
@@ -64,31 +82,37 @@ fn name_item(command: &mut RemotingCommand, logical_id: i32, item: &Item) {
 }
 
 /// Spawns a task to serve a request that [`translate`] could not rewrite.
-pub fn serve(core: &Arc<Core>, request: Request, logical: Logical) {
-    let core = core.clone();
+pub fn serve(static_topics: &Arc<StaticTopics>, request: Request, logical: Logical) {
+    let static_topics = static_topics.clone();
     let Request { command, connection, responder } = request;
     // The request may be held for long, so it must not keep the connection's read buffer.
     let command = forward::with_answer(command.detached());
     tokio::spawn(async move {
         let forwarded = match forward::is_forwarded(&command) {
-            true => (!core.serving()).then(|| Err(no_leader())),
-            false => forward::forward_pull(&core, &command, connection.peer_addr()).await,
+            true => (!static_topics.member.serving()).then(|| Err(no_leader())),
+            false => {
+                forward::forward_pull(&static_topics.member, &command, connection.peer_addr()).await
+            }
         };
         let outcome = match forwarded {
             Some(outcome) => outcome,
-            None => lead(&core, command, logical).await,
+            None => lead(&static_topics, command, logical).await,
         };
         respond(responder, outcome);
     });
 }
 
-async fn lead(core: &Core, mut command: RemotingCommand, logical: Logical) -> Outcome {
+async fn lead(
+    static_topics: &StaticTopics,
+    mut command: RemotingCommand,
+    logical: Logical,
+) -> Outcome {
     forward::unmark(&mut command);
-    let rules = core.view.rules(&logical.topic);
+    let rules = static_topics.member.view.rules(&logical.topic);
     let mapping = rules.as_ref().and_then(|rules| rules.mapping.as_ref());
     let mapping = mapping.ok_or_else(|| Failure::no_topic(&logical.topic))?;
     if let Some(items) = mapping.led_items(logical.queue_id) {
-        return moved::Queue { core, logical: &logical, items }.serve(command).await;
+        return moved::Queue { static_topics, logical: &logical, items }.serve(command).await;
     }
     // Forward to the new owner: clients learn of a move only at their next route refresh, whatever the response.
     let passed_on = command.ext_fields.get_i32(PASSED_ON)?.unwrap_or(0).max(0);
@@ -100,7 +124,7 @@ async fn lead(core: &Core, mut command: RemotingCommand, logical: Logical) -> Ou
         return Err(Failure::new(response::NOT_LEADER_FOR_QUEUE, remark));
     };
     queue_owners::ask(
-        core,
+        &static_topics.other_groups,
         &logical.topic,
         &next.broker_name,
         command.with_ext(PASSED_ON, passed_on + 1),

@@ -9,8 +9,7 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::Item;
 
-use super::{Logical, name_item};
-use crate::core::Core;
+use super::{Logical, StaticTopics, name_item};
 use crate::other_groups::queue_owners;
 use crate::request::answer::{Failure, Outcome, success};
 
@@ -23,7 +22,7 @@ const OFFSET_RESET: &str = "OFFSET_RESET";
 
 /// A logical queue that this group leads.
 pub(super) struct Queue<'a> {
-    pub(super) core: &'a Core,
+    pub(super) static_topics: &'a StaticTopics,
     pub(super) logical: &'a Logical,
     pub(super) items: &'a [Item],
 }
@@ -81,7 +80,13 @@ impl Queue<'_> {
 
     async fn ask(&self, item: &Item, mut command: RemotingCommand) -> Outcome {
         name_item(&mut command, self.logical.queue_id, item);
-        queue_owners::ask(self.core, &self.logical.topic, &item.broker_name, command).await
+        queue_owners::ask(
+            &self.static_topics.other_groups,
+            &self.logical.topic,
+            &item.broker_name,
+            command,
+        )
+        .await
     }
 
     /// Sends a request and returns a numeric response field, failing on an error response.

@@ -9,9 +9,8 @@ use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::response;
 use raftmq_protocol::static_topic::{Item, Mapping};
 
-use crate::core::Core;
 use crate::member::forward;
-use crate::other_groups::queue_owners;
+use crate::other_groups::{OtherGroups, queue_owners};
 use crate::request::answer::Failure;
 
 /// Returns whether a logical queue has moved to this physical queue of the group.
@@ -22,7 +21,7 @@ pub fn follows_a_move(mapping: &Mapping, queue_id: i32) -> bool {
 
 /// Repeats an offset reset in the predecessors of these physical queues, for the logical queues that this group leads.
 pub async fn reset_former_queues(
-    core: &Core,
+    other_groups: &OtherGroups,
     mapping: &Mapping,
     queue_ids: &[i32],
     reset: &RemotingCommand,
@@ -33,7 +32,9 @@ pub async fn reset_former_queues(
             && queue_ids.contains(&physical)
         {
             resets.extend(
-                former.iter().map(|item| reset_one(core, &mapping.topic, item, reset.clone())),
+                former
+                    .iter()
+                    .map(|item| reset_one(other_groups, &mapping.topic, item, reset.clone())),
             );
         }
     }
@@ -41,14 +42,14 @@ pub async fn reset_former_queues(
 }
 
 async fn reset_one(
-    core: &Core,
+    other_groups: &OtherGroups,
     topic: &str,
     item: &Item,
     mut reset: RemotingCommand,
 ) -> Result<(), Failure> {
     forward::unmark(&mut reset);
     let reset = reset.with_answer().with_ext("queueId", item.queue_id);
-    let answer = queue_owners::ask(core, topic, &item.broker_name, reset).await?;
+    let answer = queue_owners::ask(other_groups, topic, &item.broker_name, reset).await?;
     match answer.code {
         // A consumer group that the other broker group does not know has no backlog there.
         response::SUCCESS | response::SUBSCRIPTION_GROUP_NOT_EXIST => Ok(()),

@@ -17,10 +17,11 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::metrics;
+use crate::clients::Clients;
 use crate::clients::shedding::stays_ready_during_election;
-use crate::core::Core;
 use crate::error::BrokerError;
 use crate::monitoring::{self, Answer, Site};
+use crate::parts::Parts;
 
 const UNAVAILABLE: &str = "503 Service Unavailable";
 
@@ -34,7 +35,7 @@ pub struct Exporter {
 /// The content of the pages, once the broker has started.
 #[derive(Default)]
 struct Pages {
-    core: OnceLock<Arc<Core>>,
+    parts: OnceLock<Arc<Parts>>,
 }
 
 impl Exporter {
@@ -70,8 +71,8 @@ impl Exporter {
     }
 
     /// Attaches the broker whose metrics are exported.
-    pub fn attach_broker(&self, core: &Arc<Core>) {
-        let set = self.pages.core.set(Arc::clone(core));
+    pub fn attach_broker(&self, parts: &Arc<Parts>) {
+        let set = self.pages.parts.set(Arc::clone(parts));
         assert!(set.is_ok(), "an exporter serves one broker");
     }
 }
@@ -84,24 +85,28 @@ impl Drop for Exporter {
 
 impl Site for Pages {
     fn get(&self, path: &str) -> Option<Answer> {
-        let core = self.core.get();
-        match (path, core) {
+        let parts = self.parts.get();
+        match (path, parts) {
             ("/live", _) => Some(Answer::text("200 OK", "alive")),
             ("/metrics" | "/ready" | "/leader", None) => {
                 Some(Answer::text(UNAVAILABLE, "the broker is starting"))
             }
-            ("/ready", Some(core)) => Some(match unready(&core.status.borrow(), core) {
-                None => Answer::text("200 OK", "ready"),
-                Some(why) => Answer::text(UNAVAILABLE, why),
-            }),
-            ("/leader", Some(core)) => Some(match core.serving() && !core.is_stopping() {
-                true => Answer::text("200 OK", "leader"),
-                false => Answer::text(UNAVAILABLE, "this member does not lead"),
-            }),
-            ("/metrics", Some(core)) => Some(Answer {
+            ("/ready", Some(parts)) => {
+                Some(match unready(&parts.member.status.borrow(), &parts.clients) {
+                    None => Answer::text("200 OK", "ready"),
+                    Some(why) => Answer::text(UNAVAILABLE, why),
+                })
+            }
+            ("/leader", Some(parts)) => {
+                Some(match parts.member.serving() && !parts.member.is_stopping() {
+                    true => Answer::text("200 OK", "leader"),
+                    false => Answer::text(UNAVAILABLE, "this member does not lead"),
+                })
+            }
+            ("/metrics", Some(parts)) => Some(Answer {
                 status: "200 OK",
                 content_type: text::CONTENT_TYPE,
-                body: metrics::page(core),
+                body: metrics::page(parts),
             }),
             _ => None,
         }
@@ -113,21 +118,22 @@ impl Site for Pages {
 }
 
 /// Why clients should not be sent to this member; none if it is ready.
-fn unready(status: &ReplicaStatus, core: &Core) -> Option<&'static str> {
-    if core.is_stopping() || core.drain.has_begun() {
+fn unready(status: &ReplicaStatus, clients: &Clients) -> Option<&'static str> {
+    let member = &clients.member;
+    if member.is_stopping() || clients.drain.has_begun() {
         return Some("the broker is stopping");
     }
-    if !core.members().votes(status.member) {
+    if !member.members().votes(status.member) {
         return Some("this broker is not a voter of its group: see raftmq admin raftStatus");
     }
     match (status.role, status.leader) {
         (Role::Recovering, _) => {
             Some("this member may have lost votes or entries and is recovering")
         }
-        _ if !status.serving && core.progress.is_stalled() => {
+        _ if !status.serving && member.progress.is_stalled() => {
             Some("this member applies nothing while its group commits")
         }
-        _ if stays_ready_during_election(core) => None,
+        _ if stays_ready_during_election(clients) => None,
         (_, None) => Some("no leader is known"),
         (Role::Leader, _) if !status.serving => {
             Some("this member was elected and does not serve yet")

@@ -27,39 +27,43 @@ use raftmq_state_machine::{GroupView, Write};
 use super::replication::standbys_behind_ms;
 use crate::clients::Clients;
 use crate::clients::manager::Client;
+use crate::consume::Consuming;
 use crate::consume::backlog::{self, Progress};
-use crate::core::Core;
+use crate::group_address::GroupAddress;
+use crate::member::Member;
 use crate::member::topics::is_system_topic;
+use crate::parts::Parts;
 
 const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
 const FIRST_MESSAGE_SEARCH_BYTES: usize = 1 << 20;
 
 /// Renders all of a broker's metrics for Prometheus.
-pub fn page(core: &Core) -> String {
-    let config = &core.config;
+pub fn page(parts: &Parts) -> String {
+    let member = &parts.member;
+    let config = &member.config;
     let mut page = Page::new(&[
         ("cluster", &config.broker_cluster_name),
         ("node_type", "broker"),
         ("node_id", &config.broker_name),
     ]);
-    stored(&core.view, &core.config, &mut page);
-    handed_out(core, &mut page);
-    connections(&core.clients, &mut page);
-    lag(core, &mut page);
-    transactions(core, &mut page);
-    timers(core, &mut page);
-    broker(core, &mut page);
-    storage(core, &mut page);
+    stored(&member.view, &member.config, &mut page);
+    handed_out(member, &mut page);
+    connections(&parts.clients, &mut page);
+    lag(&parts.consuming, &mut page);
+    transactions(member, &mut page);
+    timers(member, &mut page);
+    broker(member, &mut page);
+    storage(member, &mut page);
     let own = [("member", config.dleger_self_id.as_str())];
-    requests(core, &own, &mut page);
-    raft(core, &own, &mut page);
-    peers(core, &own, &mut page);
-    dedup(&core.view, &own, &mut page);
-    pipelines::write(&core.view, &core.kept_topics, &own, &mut page);
-    gateways::write(&core.view, &core.gateways, &own, &mut page);
-    work(&core.replica, &own, &mut page);
-    archive::write(core, &own, &mut page);
+    requests(parts, &own, &mut page);
+    raft(&parts.group_address, &own, &mut page);
+    peers(member, &own, &mut page);
+    dedup(&member.view, &own, &mut page);
+    pipelines::write(&member.view, &parts.policy.kept_topics, &own, &mut page);
+    gateways::write(&parts.gateways, &own, &mut page);
+    work(&member.replica, &own, &mut page);
+    archive::write(&parts.storage, &own, &mut page);
     page.finish()
 }
 
@@ -123,8 +127,12 @@ fn stored(view: &GroupView, config: &BrokerConfig, page: &mut Page) {
 }
 
 /// The labels of a group in a topic.
-fn group_labels<'a>(core: &Core, group: &'a str, topic: &'a str) -> [(&'static str, &'a str); 4] {
-    let is_system = is_system_topic(&core.config, topic) || names::is_system_group(group);
+fn group_labels<'a>(
+    member: &Member,
+    group: &'a str,
+    topic: &'a str,
+) -> [(&'static str, &'a str); 4] {
+    let is_system = is_system_topic(&member.config, topic) || names::is_system_group(group);
     [
         ("consumer_group", group),
         ("topic", topic),
@@ -133,12 +141,12 @@ fn group_labels<'a>(core: &Core, group: &'a str, topic: &'a str) -> [(&'static s
     ]
 }
 
-fn handed_out(core: &Core, page: &mut Page) {
-    let groups = core.view.traffic().groups();
+fn handed_out(member: &Member, page: &mut Page) {
+    let groups = member.view.traffic().groups();
     let mut each = |name, help, figure: fn(&GroupTraffic) -> u64| {
         let mut family = page.family(name, Counter, help, &[]);
         for group in &groups {
-            family.sample(&group_labels(core, &group.group, &group.topic), figure(group));
+            family.sample(&group_labels(member, &group.group, &group.topic), figure(group));
         }
     };
     each("rocketmq_messages_out_total", "Messages returned to consumers.", |group| {
@@ -216,12 +224,13 @@ struct Lag {
     queueing_ms: i64,
 }
 
-fn lag(core: &Core, page: &mut Page) {
-    let lags = if core.serving() { lags(core) } else { Vec::new() };
+fn lag(consuming: &Consuming, page: &mut Page) {
+    let member = &consuming.member;
+    let lags = if member.serving() { lags(consuming) } else { Vec::new() };
     let mut each = |name, help, figure: fn(&Lag) -> i64| {
         let mut family = page.family(name, Gauge, help, &[]);
         for lag in &lags {
-            family.sample(&group_labels(core, &lag.group, &lag.topic), figure(lag));
+            family.sample(&group_labels(member, &lag.group, &lag.topic), figure(lag));
         }
     };
     let help = "Messages that a group has not consumed yet (leader only).";
@@ -234,33 +243,35 @@ fn lag(core: &Core, page: &mut Page) {
     each("rocketmq_consumer_ready_messages", help, |lag| (lag.messages - lag.in_flight).max(0));
     let help = "Age in milliseconds of the oldest undelivered message (leader only).";
     each("rocketmq_consumer_queueing_latency_milliseconds", help, |lag| lag.queueing_ms);
-    in_flight(core, page, &lags);
+    in_flight(member, page, &lags);
 }
 
-fn lags(core: &Core) -> Vec<Lag> {
-    let groups = core.view.with_state(|state| {
+fn lags(consuming: &Consuming) -> Vec<Lag> {
+    let member = &consuming.member;
+    let groups = member.view.with_state(|state| {
         let with_offsets = state.offsets().iter().map(|(group, ..)| Arc::clone(group));
         BTreeSet::from_iter(with_offsets)
     });
     let mut lags = Vec::new();
     for group in groups {
-        let topics = core.view.with_state(|state| backlog::topics_of(state, &group));
+        let topics = member.view.with_state(|state| backlog::topics_of(state, &group));
         // One series for each client of an MQTT proxy would be too many.
-        let topics = topics.into_iter().filter(|topic| !core.view.is_light_queue(topic));
-        lags.extend(topics.map(|topic| lag_in(core, Arc::clone(&group), topic)));
+        let topics = topics.into_iter().filter(|topic| !member.view.is_light_queue(topic));
+        lags.extend(topics.map(|topic| lag_in(consuming, Arc::clone(&group), topic)));
     }
     lags
 }
 
-fn lag_in(core: &Core, group: Arc<str>, topic: Arc<str>) -> Lag {
-    let queues = Progress::in_topic(&core.view, &group, &topic);
-    let now_ms = core.replica.now_ms();
+fn lag_in(consuming: &Consuming, group: Arc<str>, topic: Arc<str>) -> Lag {
+    let member = &consuming.member;
+    let queues = Progress::in_topic(&member.view, &group, &topic);
+    let now_ms = member.replica.now_ms();
     let (mut messages, mut in_flight, mut latency_ms, mut queueing_ms) = (0, 0, 0, 0);
     for (queue_id, progress) in queues.into_iter().filter(|(_, progress)| progress.lag() > 0) {
         messages += progress.lag();
-        let held = core.consuming.pulled.in_flight((&group, &topic), queue_id, progress);
+        let held = consuming.pulled.in_flight((&group, &topic), queue_id, progress);
         in_flight += held;
-        let age_ms = |offset| match core.view.store_time(&topic, queue_id, offset) {
+        let age_ms = |offset| match member.view.store_time(&topic, queue_id, offset) {
             Ok(Some(stored_ms)) => now_ms - stored_ms,
             _ => 0,
         };
@@ -273,7 +284,7 @@ fn lag_in(core: &Core, group: Arc<str>, topic: Arc<str>) -> Lag {
 }
 
 /// Reports each group's delivered but unacked messages. Lite topics report no lag, but do report these.
-fn in_flight(core: &Core, page: &mut Page, lags: &[Lag]) {
+fn in_flight(member: &Member, page: &mut Page, lags: &[Lag]) {
     let mut family = page.family(
         "rocketmq_consumer_inflight_messages",
         Gauge,
@@ -284,22 +295,22 @@ fn in_flight(core: &Core, page: &mut Page, lags: &[Lag]) {
     let mut counts: BTreeMap<_, _> = counted
         .map(|lag| ((Arc::clone(&lag.group), Arc::clone(&lag.topic)), lag.in_flight))
         .collect();
-    if core.serving() {
-        let popped = core.view.with_state(|state| Vec::from_iter(state.popped().queues()));
+    if member.serving() {
+        let popped = member.view.with_state(|state| Vec::from_iter(state.popped().queues()));
         for (queue, count) in
-            popped.into_iter().filter(|(it, _)| core.view.is_light_queue(&it.topic))
+            popped.into_iter().filter(|(it, _)| member.view.is_light_queue(&it.topic))
         {
             counts.insert((queue.group, queue.topic), i64::try_from(count).unwrap_or(i64::MAX));
         }
     }
     for ((group, topic), count) in &counts {
-        family.sample(&group_labels(core, group, topic), *count);
+        family.sample(&group_labels(member, group, topic), *count);
     }
 }
 
-fn transactions(core: &Core, page: &mut Page) {
-    let open: Vec<(String, usize)> = match core.serving() {
-        true => core.view.with_state(|state| {
+fn transactions(member: &Member, page: &mut Page) {
+    let open: Vec<(String, usize)> = match member.serving() {
+        true => member.view.with_state(|state| {
             let groups = state.transactions().groups();
             groups.map(|(group, count)| (group.to_string(), count)).collect()
         }),
@@ -312,10 +323,10 @@ fn transactions(core: &Core, page: &mut Page) {
     }
     let help = "Committed transactions (leader only).";
     page.family("rocketmq_commit_messages_total", Counter, help, &[])
-        .sample(&[], core.stats.committed.totals().messages);
+        .sample(&[], member.stats.committed.totals().messages);
     let help = "Transactions that were rolled back (leader only).";
     page.family("rocketmq_rollback_messages_total", Counter, help, &[])
-        .sample(&[], core.stats.rolled_back.totals().messages);
+        .sample(&[], member.stats.rolled_back.totals().messages);
 }
 
 fn dedup(view: &GroupView, own: Labels<'_>, page: &mut Page) {
@@ -329,13 +340,13 @@ fn dedup(view: &GroupView, own: Labels<'_>, page: &mut Page) {
     page.family("raftmq_dedup_window_seconds", Gauge, help, own).sample(&[], seconds);
 }
 
-fn timers(core: &Core, page: &mut Page) {
+fn timers(member: &Member, page: &mut Page) {
     let help = "Messages that wait for their delivery time (leader only).";
     let mut family = page.family("rocketmq_timing_messages", Gauge, help, &[]);
-    if core.serving() {
-        family.sample(&[], core.view.timers_waiting());
+    if member.serving() {
+        family.sample(&[], member.view.timers_waiting());
     }
-    let topics = core.view.traffic().topics();
+    let topics = member.view.traffic().topics();
     let mut each = |name, help, figure: fn(&TopicTraffic) -> &AtomicU64| {
         let mut family = page.family(name, Counter, help, &[]);
         for topic in &topics {
@@ -351,16 +362,16 @@ fn timers(core: &Core, page: &mut Page) {
     each("rocketmq_timer_dequeue_total", help, |topic| &topic.timers_delivered);
 }
 
-fn broker(core: &Core, page: &mut Page) {
+fn broker(member: &Member, page: &mut Page) {
     let mut gauge = |name, help, labels: Labels<'_>, value: i64| {
         page.family(name, Gauge, help, &[]).sample(labels, value);
     };
-    let waiting = i64::try_from(core.replica.waiting()).unwrap_or(i64::MAX);
+    let waiting = i64::try_from(member.replica.waiting()).unwrap_or(i64::MAX);
     let help = "Sends that wait to become part of a log entry.";
     gauge("rocketmq_processor_watermark", help, &[("processor", "send")], waiting);
     let help = "The broker's permission: 2 write, 4 read, 6 both.";
-    gauge("rocketmq_broker_permission", help, &[], core.settings().broker_permission.into());
-    let (topics, groups) = core
+    gauge("rocketmq_broker_permission", help, &[], member.settings().broker_permission.into());
+    let (topics, groups) = member
         .view
         .with_state(|state| (state.topics().iter().count(), state.groups().iter().count()));
     let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
@@ -368,12 +379,12 @@ fn broker(core: &Core, page: &mut Page) {
     gauge("rocketmq_consumer_group_number", "Consumer groups.", &[], number(groups));
 }
 
-fn storage(core: &Core, page: &mut Page) {
+fn storage(member: &Member, page: &mut Page) {
     let (first, last, applied) = {
-        let status = core.status.borrow();
+        let status = member.status.borrow();
         // The log's end is aligned for the next entry, and the end of the applied entry is not.
-        let is_applied = core.view.applied() >= status.last_index;
-        let applied = if is_applied { status.last_position } else { core.view.max_position() };
+        let is_applied = member.view.applied() >= status.last_index;
+        let applied = if is_applied { status.last_position } else { member.view.max_position() };
         (status.first_position.0, status.last_position.0, applied.0)
     };
     let labels = [("storage_type", "local"), ("storage_medium", "disk")];
@@ -386,28 +397,29 @@ fn storage(core: &Core, page: &mut Page) {
         .sample(&labels, last.saturating_sub(applied));
     let help = "Milliseconds since the oldest kept message was stored.";
     // Retention caches this time only on its first run after the first message.
-    let noted_ms = Some(core.disk.earliest_stored_ms()).filter(|it| *it > 0);
-    let oldest_ms = noted_ms
-        .or_else(|| core.view.stored_ms_from(core.view.min_position(), FIRST_MESSAGE_SEARCH_BYTES));
+    let noted_ms = Some(member.disk.earliest_stored_ms()).filter(|it| *it > 0);
+    let oldest_ms = noted_ms.or_else(|| {
+        member.view.stored_ms_from(member.view.min_position(), FIRST_MESSAGE_SEARCH_BYTES)
+    });
     for name in [
         "rocketmq_storage_message_reserve_time_milliseconds",
         "rocketmq_storage_message_reserve_time",
     ] {
         let mut family = page.family(name, Gauge, help, &[]);
         if let Some(oldest_ms) = oldest_ms {
-            family.sample(&labels, (core.replica.now_ms() - oldest_ms).max(0));
+            family.sample(&labels, (member.replica.now_ms() - oldest_ms).max(0));
         }
     }
     let help = "Used space of the disk in percent.";
-    let used = core.disk.used_percent();
+    let used = member.disk.used_percent();
     page.family("raftmq_disk_used_percent", Gauge, help, &[]).sample(&[], used);
     let help = "Removals of messages before their time, because no majority had room.";
-    let removals = core.disk.early_removals.load(Ordering::Relaxed);
+    let removals = member.disk.early_removals.load(Ordering::Relaxed);
     page.family("raftmq_early_removals_total", Counter, help, &[]).sample(&[], removals);
 }
 
-fn requests(core: &Core, own: Labels<'_>, page: &mut Page) {
-    let stats = &core.stats;
+fn requests(parts: &Parts, own: Labels<'_>, page: &mut Page) {
+    let stats = &parts.member.stats;
     let help = "Sends that were refused.";
     let refused = stats.put_failed.totals().messages;
     page.family("raftmq_sends_refused_total", Counter, help, own).sample(&[], refused);
@@ -416,12 +428,12 @@ fn requests(core: &Core, own: Labels<'_>, page: &mut Page) {
         .sample(&[("found", "false")], stats.get_missed.totals().messages);
     let help = "Pulls that wait for messages.";
     page.family("raftmq_pulls_parked", Gauge, help, own)
-        .sample(&[], core.consuming.long_polling.parked());
+        .sample(&[], parts.consuming.long_polling.parked());
     let help = "Pops that wait for messages.";
     page.family("raftmq_pops_parked", Gauge, help, own)
-        .sample(&[], core.consuming.popping.waiting.count());
+        .sample(&[], parts.consuming.popping.waiting.count());
     let help = "Client connections refused because the broker had no room for them.";
-    let refused = core.admission.refused();
+    let refused = parts.admission.refused();
     page.family("raftmq_clients_refused_total", Counter, help, own).sample(&[], refused);
     let help = "Requests forwarded to the leader.";
     let forwarded = stats.forwarded.totals().messages;
@@ -434,8 +446,9 @@ fn requests(core: &Core, own: Labels<'_>, page: &mut Page) {
     page.family("raftmq_messages_denied_total", Counter, help, own).sample(&[], denied);
 }
 
-fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
-    let status: ReplicaStatus = core.status.borrow().clone();
+fn raft(group_address: &GroupAddress, own: Labels<'_>, page: &mut Page) {
+    let member = &group_address.member;
+    let status: ReplicaStatus = member.status.borrow().clone();
     let mut family = page.family("raftmq_raft_role", Gauge, "1 for the member's role.", own);
     for (name, role) in [
         ("leader", Role::Leader),
@@ -454,10 +467,10 @@ fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
     let help = "Raft id of the leader that the member knows, 0 for none.";
     gauge("raftmq_raft_leader", help, status.leader.unwrap_or(0));
     let help = "The group's feature level, as far as the member has applied the log.";
-    gauge("raftmq_feature_level", help, core.view.level().into());
+    gauge("raftmq_feature_level", help, member.view.level().into());
     let help = "Highest feature level that the member's program knows.";
     gauge("raftmq_known_feature_level", help, LEVEL.into());
-    let applied = core.view.applied().0;
+    let applied = member.view.applied().0;
     gauge("raftmq_raft_last_index", "Index of the log's last entry.", status.last_index.0);
     gauge("raftmq_raft_commit_index", "Index known to be committed.", status.commit.0);
     gauge("raftmq_raft_applied_index", "Index applied.", applied);
@@ -467,25 +480,25 @@ fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
     let help = "Committed entries that are not applied yet.";
     gauge("raftmq_raft_apply_lag_entries", help, status.commit.0.saturating_sub(applied));
     let help = "Seconds for which the member has applied nothing while committed entries wait.";
-    gauge("raftmq_raft_stalled_seconds", help, core.progress.stalled_for().as_secs());
+    gauge("raftmq_raft_stalled_seconds", help, member.progress.stalled_for().as_secs());
     gauge(
         "raftmq_group_address_held",
         "1 if the member holds its group's address.",
-        core.address.is_held().into(),
+        group_address.is_held().into(),
     );
     let help = "1 if the group's address does not lead to this group alone, as the member sees it.";
-    gauge("raftmq_group_address_failing", help, core.address.is_failing().into());
+    gauge("raftmq_group_address_failing", help, group_address.is_failing().into());
     let help = "Seconds for which the present write or sync of the log has been running.";
     gauge(
         "raftmq_log_sync_pending_seconds",
         help,
-        core.replica.figures().sync_pending_for().as_secs(),
+        member.replica.figures().sync_pending_for().as_secs(),
     );
     let help = "Seconds that the machine's clock is ahead of what most members' clocks show.";
-    let ahead_ms = core.replica.clock_ahead_ms();
+    let ahead_ms = member.replica.clock_ahead_ms();
     #[allow(clippy::cast_precision_loss)]
     page.family("raftmq_clock_ahead_seconds", Gauge, help, own).sample(&[], ahead_ms as f64 / 1e3);
-    let figures = core.replica.figures();
+    let figures = member.replica.figures();
     let mut counter = |name, help, value: u64| {
         page.family(name, Counter, help, own).sample(&[], value);
     };
@@ -496,13 +509,13 @@ fn raft(core: &Core, own: Labels<'_>, page: &mut Page) {
     counter("raftmq_raft_leader_changes_total", help, figures.leader_changes());
 }
 
-fn peers(core: &Core, own: Labels<'_>, page: &mut Page) {
-    let status = core.status.borrow().clone();
+fn peers(member: &Member, own: Labels<'_>, page: &mut Page) {
+    let status = member.status.borrow().clone();
     let name = |id: u64| {
-        let known = core.config.dleger_peers.iter().find(|peer| peer.raft_id() == id);
+        let known = member.config.dleger_peers.iter().find(|peer| peer.raft_id() == id);
         known.map_or_else(|| MemberName(id).to_string(), |peer| peer.name.clone())
     };
-    let members = core.members();
+    let members = member.members();
     let learners = members.goal.difference(&members.voters).count();
     let help = "Members of the group, as far as this member knows.";
     let mut family = page.family("raftmq_raft_members", Gauge, help, own);
@@ -514,7 +527,7 @@ fn peers(core: &Core, own: Labels<'_>, page: &mut Page) {
     );
     let help = "Age of the oldest entry that a standby lacks, as far as the leader knows.";
     let mut family = page.family("raftmq_standby_behind_seconds", Gauge, help, own);
-    for (id, behind_ms) in standbys_behind_ms(core) {
+    for (id, behind_ms) in standbys_behind_ms(member) {
         family.sample(&[("peer", &name(id))], behind_ms as f64 / 1_000.0);
     }
     let help = "Entries that another member does not have yet, as far as the leader knows.";

@@ -14,20 +14,26 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::traffic::Traffic;
 
 use super::tables;
-use crate::core::Core;
+use crate::parts::Parts;
 use crate::request::answer::{Failure, Outcome, success_json};
 
 /// Selects the counter (messages or bytes) that a statistic's name refers to.
 type Figure = fn(Totals) -> u64;
 
 /// Returns a named statistic over the last minute, hour and day.
-pub fn view(core: &Core, asked: &StatsHeader) -> Outcome {
+pub fn view(parts: &Parts, asked: &StatsHeader) -> Outcome {
     let (name, key) = (asked.stats_name.as_str(), asked.stats_key.as_str());
-    if let Some(table) = tables::named(core, name, key) {
+    if let Some(table) = tables::named(parts, name, key) {
         return table;
     }
     let now_ms = raftmq_base::clock::now_ms();
-    let found = find(core.view.traffic(), &core.config.broker_cluster_name, name, key, now_ms);
+    let found = find(
+        parts.member.view.traffic(),
+        &parts.member.config.broker_cluster_name,
+        name,
+        key,
+        now_ms,
+    );
     match found {
         Some(data) => success_json(&data),
         None => {

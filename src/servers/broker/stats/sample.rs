@@ -10,27 +10,27 @@ use raftmq_protocol::requests::Query;
 use raftmq_state_machine::GroupView;
 
 use crate::consume::backlog::{self, Progress};
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::timeline::{POINTS_PER_LAGS, Reading};
 
 /// Adds a sample to the metric history; called every `SAMPLE_PERIOD_MS`.
-pub fn sample_timeline(core: &Core, now_ms: i64) {
-    let timeline = &core.stats.timeline;
+pub fn sample_timeline(member: &Member, now_ms: i64) {
+    let timeline = &member.stats.timeline;
     if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {
-        let groups = core.view.groups().0.into_iter();
+        let groups = member.view.groups().0.into_iter();
         let lags =
-            groups.map(|(group, _)| (Arc::clone(&group), lag_of(&core.view, &group))).collect();
+            groups.map(|(group, _)| (Arc::clone(&group), lag_of(&member.view, &group))).collect();
         timeline.lock().add_lags(now_ms, lags);
     }
-    let (traffic, status) = (core.view.traffic(), core.status.borrow().clone());
+    let (traffic, status) = (member.view.traffic(), member.status.borrow().clone());
     timeline.lock().add(Reading {
         at_ms: now_ms,
         stored: traffic.put.totals().messages,
         pulled: traffic.get.totals().messages,
-        commit_us: core.replica.figures().commit_us.snapshot(),
+        commit_us: member.replica.figures().commit_us.snapshot(),
         term: status.term.0,
         leader: status.leader,
-        is_leader: core.serving(),
+        is_leader: member.serving(),
     });
 }
 
@@ -43,17 +43,18 @@ pub(super) fn lag_of(view: &GroupView, group: &str) -> i64 {
 }
 
 /// Copies the leader's samples, so that the console's charts survive it.
-pub async fn copy_leader_timeline(core: Arc<Core>) {
+pub async fn copy_leader_timeline(member: Arc<Member>) {
     let period = Duration::from_millis(SAMPLE_PERIOD_MS.unsigned_abs());
     loop {
         tokio::time::sleep(period).await;
-        let Some(leader) = core.leader_elsewhere() else { continue };
-        let begin_ms = core.stats.timeline.lock().copied_until_ms();
+        let Some(leader) = member.leader_elsewhere() else { continue };
+        let begin_ms = member.stats.timeline.lock().copied_until_ms();
         let ask = RemotingCommand::request(request::VIEW_BROKER_STATS_DATA)
             .with_ext("statsName", Query::Timeline.name())
             .with_ext("statsKey", begin_ms);
-        if let Ok(answer) = core.client.invoke(&leader, ask, period).await {
-            core.stats
+        if let Ok(answer) = member.client.invoke(&leader, ask, period).await {
+            member
+                .stats
                 .timeline
                 .lock()
                 .copy(serde_json::from_slice(&answer.body).unwrap_or_default());

@@ -17,10 +17,11 @@ use super::sample::lag_of;
 use super::stored;
 use crate::clients::Clients;
 use crate::clients::heartbeat::client_connection;
-use crate::consume::stuck;
-use crate::core::Core;
+use crate::consume::{Consuming, stuck};
+use crate::member::Member;
 use crate::member::live_data::LiveDataKind;
 use crate::member::topics::is_system_topic;
+use crate::parts::Parts;
 use crate::policy::kept_topics::KeptTopics;
 use crate::request::answer::{Outcome, success_json};
 use crate::request::long_names::whole_topic;
@@ -29,37 +30,38 @@ use crate::request::long_names::whole_topic;
 const STUCK_MAX: usize = 100;
 
 /// The table of this name, if there is one.
-pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
+pub(super) fn named(parts: &Parts, name: &str, key: &str) -> Option<Outcome> {
+    let member = &parts.member;
     Some(match Query::named(name)? {
-        Query::Topics => success_json(&topics(core)),
-        Query::Groups => success_json(&groups(&core.view, &core.clients)),
-        Query::Clients => success_json(&clients(&core.view, &core.clients)),
-        Query::Inventory => inventory(core),
-        Query::Popped => success_json(&popped(&core.view)),
-        Query::Stages => success_json(&stages(&core.view)),
-        Query::Gateways => success_json(&core.gateways.reports()),
-        Query::Stuck => success_json(&stuck(core)),
-        Query::Unreadable => success_json(&stored::unreadable(&core.view, key)),
+        Query::Topics => success_json(&topics(member)),
+        Query::Groups => success_json(&groups(&parts.clients)),
+        Query::Clients => success_json(&clients(&parts.clients)),
+        Query::Inventory => inventory(member),
+        Query::Popped => success_json(&popped(&member.view)),
+        Query::Stages => success_json(&stages(&member.view)),
+        Query::Gateways => success_json(&parts.gateways.reports()),
+        Query::Stuck => success_json(&stuck(&parts.consuming)),
+        Query::Unreadable => success_json(&stored::unreadable(&member.view, key)),
         Query::TopicSize => {
-            topic_size(&core.view, &core.kept_topics, &names::kept_topic(key.to_owned()))
+            topic_size(&member.view, &parts.policy.kept_topics, &names::kept_topic(key.to_owned()))
         }
         Query::Timeline => {
-            let points = core.stats.timeline.lock().since(key.parse().unwrap_or(0));
+            let points = member.stats.timeline.lock().since(key.parse().unwrap_or(0));
             success_json(&points)
         }
         Query::LeaderTimeline => {
-            success_json(&core.stats.timeline.lock().of_leaders_since(key.parse().unwrap_or(0)))
+            success_json(&member.stats.timeline.lock().of_leaders_since(key.parse().unwrap_or(0)))
         }
-        Query::GroupTimeline => success_json(&core.stats.timeline.lock().of_group(key)),
+        Query::GroupTimeline => success_json(&member.stats.timeline.lock().of_group(key)),
     })
 }
 
 /// Lists each kind of live data, its size, and whether it blocks retention. Popped messages count as backlog.
-fn inventory(core: &Core) -> Outcome {
+fn inventory(member: &Member) -> Outcome {
     let mut rows = Vec::new();
     for kind in LiveDataKind::ALL {
-        let pins = core.disk.held_by() == Some(*kind);
-        rows.push((format!("{kind:?}"), kind.size(core)?, pins));
+        let pins = member.disk.held_by() == Some(*kind);
+        rows.push((format!("{kind:?}"), kind.size(member)?, pins));
     }
     success_json(&rows)
 }
@@ -89,22 +91,23 @@ fn topic_size(view: &GroupView, kept_topics: &KeptTopics, topic: &str) -> Outcom
 }
 
 /// Returns one row per topic: name, whether internal, queues, permission, messages since creation, messages per second.
-fn topics(core: &Core) -> Vec<impl Serialize> {
+fn topics(member: &Member) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
-    for topic in core.view.topics().0 {
+    for topic in member.view.topics().0 {
         let (name, config) = (&*topic.name, &topic.config);
-        let is_internal = is_system_topic(&core.config, name)
+        let is_internal = is_system_topic(&member.config, name)
             || names::is_retry_topic(name)
             || names::is_dead_letter_topic(name);
-        let whole = whole_topic(&core.view, name).into_owned();
-        let (queues, stored) = (config.queue_nums(), stored(&core.view, name));
-        rows.push((whole, is_internal, queues, config.perm, stored, put_tps(&core.view, name)));
+        let whole = whole_topic(&member.view, name).into_owned();
+        let (queues, stored) = (config.queue_nums(), stored(&member.view, name));
+        rows.push((whole, is_internal, queues, config.perm, stored, put_tps(&member.view, name)));
     }
     rows
 }
 
 /// Returns one row per group: name, whether internal, consumers, lag, messages per second, dead letters since creation.
-fn groups(view: &GroupView, clients: &Clients) -> Vec<impl Serialize> {
+fn groups(clients: &Clients) -> Vec<impl Serialize> {
+    let view = &clients.member.view;
     let mut rows = Vec::new();
     for (name, _) in view.groups().0 {
         let topics = view.topics_of_group(&name);
@@ -140,16 +143,16 @@ fn stages(view: &GroupView) -> BTreeSet<(String, String)> {
 }
 
 /// Returns one row per stuck queue: group, topic, queue, offset, and seconds stuck.
-fn stuck(core: &Core) -> Vec<impl Serialize> {
-    let rows = stuck::look(core).into_iter().take(STUCK_MAX).map(|(queue, offset, time)| {
-        let topic = whole_topic(&core.view, &queue.topic).into_owned();
+fn stuck(consuming: &Consuming) -> Vec<impl Serialize> {
+    let rows = stuck::look(consuming).into_iter().take(STUCK_MAX).map(|(queue, offset, time)| {
+        let topic = whole_topic(&consuming.member.view, &queue.topic).into_owned();
         (queue.group.to_string(), topic, queue.queue_id, offset, time.as_secs())
     });
     rows.collect()
 }
 
 /// Returns one row per client: id, `consumer` or `producer`, group, address, language, version.
-fn clients(view: &GroupView, clients: &Clients) -> Vec<impl Serialize> {
+fn clients(clients: &Clients) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
     let mut add = |kind: &'static str, group: &str, clients: Vec<ClientConnection>| {
         for ClientConnection { client_addr, client_id, language, version } in clients {
@@ -157,7 +160,7 @@ fn clients(view: &GroupView, clients: &Clients) -> Vec<impl Serialize> {
             rows.push((client_id, kind, group.to_owned(), client_addr, language, version));
         }
     };
-    for (group, _) in view.groups().0 {
+    for (group, _) in clients.member.view.groups().0 {
         add("consumer", &group, consumers(clients, &group));
     }
     for (group, members) in clients.manager.all_producers() {

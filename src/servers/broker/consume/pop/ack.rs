@@ -13,7 +13,8 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{AckedBatch, Command, POP_MESSAGES_MAX, State};
 
 use super::target::check_level;
-use crate::core::Core;
+use crate::consume::Consuming;
+use crate::member::Member;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// Maximum number of POP batches that one request may ack.
@@ -34,19 +35,19 @@ pub struct NamedMessage<'a> {
 
 impl NamedMessage<'_> {
     /// Validates the fields, and returns the message's location within its in-flight batch.
-    pub async fn place(&self, core: &Core) -> Result<AckedBatch, Failure> {
-        if let Ok(place) = self.known_place(core) {
+    pub async fn place(&self, member: &Member) -> Result<AckedBatch, Failure> {
+        if let Ok(place) = self.known_place(member) {
             return Ok(place);
         }
         // A deposed leader does not know the messages that its successor has delivered.
-        core.read_barrier().await?;
-        self.known_place(core)
+        member.read_barrier().await?;
+        self.known_place(member)
     }
 
-    fn known_place(&self, core: &Core) -> Result<AckedBatch, Failure> {
+    fn known_place(&self, member: &Member) -> Result<AckedBatch, Failure> {
         let NamedMessage { group, topic, queue_id, offset, extra_info } = *self;
         let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
-        let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+        let known = member.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
         let read_queues = known.config.read_queue_nums;
         if !(0..read_queues).contains(&queue_id) {
             let remark =
@@ -55,9 +56,9 @@ impl NamedMessage<'_> {
         }
         let handle =
             ReceiptHandle::parse(extra_info).map_err(|error| illegal(error.to_string()))?;
-        let bounds = core.view.bounds(topic, queue_id)?;
+        let bounds = member.view.bounds(topic, queue_id)?;
         let is_in_flight = |state: &State| state.popped().has_message(topic, queue_id, offset);
-        if !(bounds.min..=bounds.max).contains(&offset) && !core.view.with_state(is_in_flight) {
+        if !(bounds.min..=bounds.max).contains(&offset) && !member.view.with_state(is_in_flight) {
             let (min, max) = (bounds.min, bounds.max);
             let remark = format!(
                 "offset is illegal, key:{topic}@{queue_id}, commit:{offset}, store:{min}~{max}"
@@ -97,8 +98,9 @@ pub fn follow_renewals(view: &GroupView, message: &mut AckedBatch) -> bool {
 }
 
 /// Acks one message. The response flags an ack that came after the visibility timeout, and so may have had no effect.
-pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcome {
-    check_level(&core.view)?;
+pub async fn one(consuming: &Consuming, asked: &AckHeader, may_be_renewed: bool) -> Outcome {
+    let member = &consuming.member;
+    check_level(&member.view)?;
     let named = NamedMessage {
         group: &asked.consumer_group,
         topic: &asked.topic,
@@ -106,19 +108,20 @@ pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcom
         offset: asked.offset,
         extra_info: &asked.extra_info,
     };
-    let mut message = named.place(core).await?;
-    let is_leased = may_be_renewed && follow_renewals(&core.view, &mut message);
-    acknowledge(core, vec![message]).await?;
+    let mut message = named.place(member).await?;
+    let is_leased = may_be_renewed && follow_renewals(&member.view, &mut message);
+    acknowledge(consuming, vec![message]).await?;
     let is_late = !is_leased
         && ReceiptHandle::parse(&asked.extra_info).is_ok_and(|handle| {
-            handle.pop_time_ms.saturating_add(handle.invisible_ms) <= core.replica.now_ms()
+            handle.pop_time_ms.saturating_add(handle.invisible_ms) <= member.replica.now_ms()
         });
     Ok(if is_late { success().with_ext(IS_LATE, true) } else { success() })
 }
 
 /// Acks a batch of messages, skipping those that cannot be in flight.
-pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
-    check_level(&core.view)?;
+pub async fn many(consuming: &Consuming, body: &BatchAckBody) -> Result<(), Failure> {
+    let member = &consuming.member;
+    check_level(&member.view)?;
     if body.acks.is_empty() {
         return Err(Failure::new(response::NO_MESSAGE, "the request names no message"));
     }
@@ -128,14 +131,14 @@ pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
         return Err(Failure::invalid(remark));
     }
     let places =
-        || body.acks.iter().map(|ack| place(&core.view, ack)).collect::<Result<Vec<_>, _>>();
+        || body.acks.iter().map(|ack| place(&member.view, ack)).collect::<Result<Vec<_>, _>>();
     let mut batches = places()?;
     if batches.iter().any(Option::is_none) {
         // A former leader does not know the topics that its successor has created.
-        core.read_barrier().await?;
+        member.read_barrier().await?;
         batches = places()?;
     }
-    acknowledge(core, batches.into_iter().flatten().collect()).await
+    acknowledge(consuming, batches.into_iter().flatten().collect()).await
 }
 
 fn place(view: &GroupView, ack: &BatchAck) -> Result<Option<AckedBatch>, Failure> {
@@ -159,7 +162,8 @@ fn place(view: &GroupView, ack: &BatchAck) -> Result<Option<AckedBatch>, Failure
     }))
 }
 
-async fn acknowledge(core: &Core, batches: Vec<AckedBatch>) -> Result<(), Failure> {
+async fn acknowledge(consuming: &Consuming, batches: Vec<AckedBatch>) -> Result<(), Failure> {
+    let member = &consuming.member;
     if batches.is_empty() {
         return Ok(());
     }
@@ -168,18 +172,18 @@ async fn acknowledge(core: &Core, batches: Vec<AckedBatch>) -> Result<(), Failur
         let AckedBatch { group, topic, queue_id, .. } = batch;
         let popped = state.popped();
         popped.in_order(group, topic, *queue_id).is_some()
-            || popped.message_count(group, topic, *queue_id) >= core.config.pop_in_flight_max
+            || popped.message_count(group, topic, *queue_id) >= member.config.pop_in_flight_max
     };
-    let blocked: Vec<_> = core.view.with_state(|state| {
+    let blocked: Vec<_> = member.view.with_state(|state| {
         let blocked = batches.iter().filter(|batch| is_blocked(state, batch));
         blocked.map(|batch| (batch.group.clone(), batch.topic.clone())).collect()
     });
     // This member may be a stale leader, so the ack is proposed even if the message is not in flight here.
-    let proposed = core.propose(Command::ack_messages(batches));
+    let proposed = member.propose(Command::ack_messages(batches));
     mistake!(AnswersAckEarly => return Ok(()));
     proposed.await?;
     for (group, topic) in blocked {
-        core.consuming.popping.wake(&group, &topic);
+        consuming.popping.wake(&group, &topic);
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use raftmq_state_machine::state::{BatchId, ChangeInvisibleTime, Kind};
 
 use super::ack::{NamedMessage, follow_renewals};
 use super::target::check_level;
-use crate::core::Core;
+use crate::consume::Consuming;
 use crate::request::answer::Failure;
 
 /// The fields that change in a message's new receipt handle.
@@ -27,11 +27,12 @@ pub struct Changed {
 
 /// Makes a message in flight visible again after `invisible_ms` from now.
 pub async fn change(
-    core: &Core,
+    consuming: &Consuming,
     asked: &ChangeInvisibleTimeHeader,
     may_be_renewed: bool,
 ) -> Result<Changed, Failure> {
-    check_level(&core.view)?;
+    let member = &consuming.member;
+    check_level(&member.view)?;
     if asked.invisible_ms < 0 {
         let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
         return Err(Failure::invalid(remark));
@@ -39,17 +40,17 @@ pub async fn change(
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let (offset, extra_info) = (asked.offset, &*asked.extra_info);
     let mut message =
-        NamedMessage { group, topic, queue_id, offset, extra_info }.place(core).await?;
+        NamedMessage { group, topic, queue_id, offset, extra_info }.place(member).await?;
     if may_be_renewed {
-        follow_renewals(&core.view, &mut message);
+        follow_renewals(&member.view, &mut message);
     }
-    let (id, now_ms, invisible_ms) = (message.id(), core.replica.now_ms(), asked.invisible_ms);
+    let (id, now_ms, invisible_ms) = (message.id(), member.replica.now_ms(), asked.invisible_ms);
     // Strictly later than the previous pop time, so that no two batches of the queue have the same id.
     let pop_time_ms = now_ms.max(id.pop_time_ms.saturating_add(1));
     let change = ChangeInvisibleTime { message: Some(message), pop_time_ms, invisible_ms };
-    core.propose(Kind::ChangeInvisibleTime(change).into()).await?;
+    member.propose(Kind::ChangeInvisibleTime(change).into()).await?;
     let own = BatchId { pop_time_ms, start_offset: offset };
-    let (is_alone, is_in_order) = core.view.with_state(|state| {
+    let (is_alone, is_in_order) = member.view.with_state(|state| {
         let in_order = state.popped().in_order(group, topic, queue_id);
         let is_in_order = in_order.is_some_and(|popped| {
             popped.id.pop_time_ms == id.pop_time_ms && popped.is_in_flight(offset)
@@ -61,7 +62,7 @@ pub async fn change(
     }
     if is_in_order {
         // The message keeps its pop time. The queue may unblock earlier than the waiting POPs expect.
-        core.consuming.popping.wake(group, topic);
+        consuming.popping.wake(group, topic);
         let invisible_ms = pop_time_ms.saturating_add(invisible_ms) - id.pop_time_ms;
         return Ok(Changed { pop_time_ms: id.pop_time_ms, invisible_ms, in_order: true });
     }

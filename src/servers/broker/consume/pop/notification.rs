@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 use super::receive::own_copies;
 use super::target::{Target, message_count};
 use super::waiting::Interest;
-use crate::core::Core;
+use crate::consume::Consuming;
 use crate::member::forward::pop_hold;
 use crate::request::answer::Failure;
 
@@ -26,20 +26,21 @@ pub struct Notice {
 
 /// Waits until there are messages for a group, for as long as the consumer asks.
 pub async fn wait(
-    core: &Core,
+    consuming: &Consuming,
     asked: &NotificationHeader,
     gone: impl Future<Output = ()>,
 ) -> Result<Notice, Failure> {
+    let member = &consuming.member;
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let target = Target { group, topic, queue_id, in_order: asked.order };
-    target.check(core).await?;
+    target.check(member).await?;
     let deadline = Instant::now() + pop_hold(asked.poll_ms);
     let mut gone = pin!(gone);
     loop {
         let interest = Interest { takes: false, ..target.interest() };
-        let waiting = core.consuming.popping.waiting.enter(interest);
-        let has_message = target.rest(core) > 0;
-        let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
+        let waiting = consuming.popping.waiting.enter(interest);
+        let has_message = target.rest(member) > 0;
+        let is_over = Instant::now() >= deadline || member.is_stopping() || !member.serving();
         let Some(waiting) = waiting.filter(|_| !has_message && !is_over) else {
             return Ok(Notice { has_message, is_full: !has_message && !is_over });
         };
@@ -47,7 +48,7 @@ pub async fn wait(
             biased;
             () = &mut gone => return Ok(Notice { has_message: false, is_full: false }),
             // Woken or timed out, the loop checks once more.
-            _ = timeout(target.patience(core, deadline), waiting.woken()) => {}
+            _ = timeout(target.patience(member, deadline), waiting.woken()) => {}
         }
     }
 }
@@ -62,33 +63,34 @@ pub struct Peeked {
 
 /// Returns a group's next messages without consuming them.
 pub async fn peek(
-    core: &Core,
+    consuming: &Consuming,
     asked: &PeekHeader,
     principal: &Principal,
 ) -> Result<Peeked, Failure> {
+    let member = &consuming.member;
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let target = Target { group, topic, queue_id, in_order: false };
-    target.check(core).await?;
+    target.check(member).await?;
     let mut left = message_count(asked.max_msg_nums)?;
     let mut records = Vec::new();
-    for (kind, topic, queue_id) in target.queues_in_turn(core).iter() {
+    for (kind, topic, queue_id) in target.queues_in_turn(consuming).iter() {
         if left == 0 {
             break;
         }
-        let min = core.view.min_offset(topic, queue_id)?;
-        let begin = core.view.offset(group, topic, queue_id).unwrap_or(min).max(min);
-        let limits = FetchLimits::of_pull(left, core.config.max_transfer_bytes);
-        let fetched = core.view.fetch(topic, queue_id, begin, limits, None)?;
+        let min = member.view.min_offset(topic, queue_id)?;
+        let begin = member.view.offset(group, topic, queue_id).unwrap_or(min).max(min);
+        let limits = FetchLimits::of_pull(left, member.config.max_transfer_bytes);
+        let fetched = member.view.fetch(topic, queue_id, begin, limits, None)?;
         left -= fetched.message_count;
         let own = own_copies((group, target.topic), kind, fetched.records);
-        records.push(core.readable(principal, target.topic, own)?);
+        records.push(consuming.access.readable(principal, target.topic, own)?);
     }
-    Ok(Peeked { rest: target.rest(core), records })
+    Ok(Peeked { rest: target.rest(member), records })
 }
 
 /// The number of pops that wait for the messages of a group.
-pub async fn polling(core: &Core, asked: &PollingInfoHeader) -> Result<usize, Failure> {
+pub async fn polling(consuming: &Consuming, asked: &PollingInfoHeader) -> Result<usize, Failure> {
     let PollingInfoHeader { consumer_group: group, topic, queue_id } = asked;
-    Target { group, topic, queue_id: *queue_id, in_order: false }.check(core).await?;
-    Ok(core.consuming.popping.waiting.count_for(group, topic, *queue_id))
+    Target { group, topic, queue_id: *queue_id, in_order: false }.check(&consuming.member).await?;
+    Ok(consuming.popping.waiting.count_for(group, topic, *queue_id))
 }

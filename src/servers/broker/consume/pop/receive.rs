@@ -29,8 +29,7 @@ use crate::clients::filter::{Filter, check_allowed};
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
 use crate::consume::offsets::initial_offset;
-use crate::consume::{paced_fetch, retry_owner};
-use crate::core::Core;
+use crate::consume::{Consuming, paced_fetch, retry_owner};
 use crate::member::disk::LogDisk;
 use crate::member::forward::pop_hold;
 use crate::request::answer::Failure;
@@ -86,23 +85,24 @@ struct ClaimedQueue<'a> {
 
 /// Pops messages. If there are none, long-polls for the requested time, or until the consumer is `gone`.
 pub async fn pop(
-    core: &Core,
+    consuming: &Consuming,
     asked: &PopHeader,
     principal: &Principal,
     gone: impl Future<Output = ()>,
 ) -> Result<Popped, Failure> {
+    let member = &consuming.member;
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let target = Target { group, topic, queue_id, in_order: asked.order };
-    target.check(core).await?;
-    if core.view.is_light_queue(topic) {
+    target.check(member).await?;
+    if member.view.is_light_queue(topic) {
         let remark = format!(
             "{topic} is a light queue: messages can only be pulled from it, or popped as a lite topic"
         );
         return Err(Failure::invalid(remark));
     }
-    let (filter, count) = (check(&core.config, asked)?, message_count(asked.max_msg_nums)?);
+    let (filter, count) = (check(&member.config, asked)?, message_count(asked.max_msg_nums)?);
     let (waiting_pops, deadline) =
-        (&core.consuming.popping.waiting, Instant::now() + pop_hold(asked.poll_ms));
+        (&consuming.popping.waiting, Instant::now() + pop_hold(asked.poll_ms));
     let (mut gone, mut reader) = (pin!(gone), Reader::Waits);
     loop {
         let waiting = waiting_pops.enter(target.interest());
@@ -110,13 +110,13 @@ pub async fn pop(
             asked,
             principal,
             filter: &filter,
-            pop_time_ms: core.replica.now_ms(),
+            pop_time_ms: member.replica.now_ms(),
             reader,
         };
-        let (mut popped, next) = try_pop(core, target, &checked, count).await?;
-        let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
+        let (mut popped, next) = try_pop(consuming, target, &checked, count).await?;
+        let is_over = Instant::now() >= deadline || member.is_stopping() || !member.serving();
         match next {
-            Next::NotBefore(turn) if !core.is_stopping() => {
+            Next::NotBefore(turn) if !member.is_stopping() => {
                 // Deregister while throttled, so that new messages wake another POP.
                 drop(waiting);
                 tokio::select! {
@@ -129,7 +129,7 @@ pub async fn pop(
             }
             Next::TryAgain if !is_over => {
                 // The topic or the group may be gone.
-                target.check(core).await?;
+                target.check(member).await?;
                 continue;
             }
             _ => {}
@@ -148,29 +148,29 @@ pub async fn pop(
             biased;
             () = &mut gone => return Ok(popped),
             // Woken or timed out, the loop scans once more.
-            _ = timeout(target.patience(core, deadline), waiting.woken()) => {}
+            _ = timeout(target.patience(member, deadline), waiting.woken()) => {}
         }
     }
 }
 
 /// Pops the messages available now, if any, without long polling.
 async fn try_pop(
-    core: &Core,
+    consuming: &Consuming,
     target: Target<'_>,
     checked: &CheckedPop<'_>,
     left: usize,
 ) -> Result<(Popped, Next), Failure> {
-    let queues = target.queues_in_turn(core);
+    let queues = target.queues_in_turn(consuming);
     let queues = queues.iter().map(|(kind, topic, queue_id)| {
         let (group, topic) = (target.group.to_owned(), topic.to_owned());
         (kind, OffsetKey { group, topic, queue_id })
     });
-    let (handed_out, mut next) = take_from(core, checked, queues, left).await?;
+    let (handed_out, mut next) = take_from(consuming, checked, queues, left).await?;
     let (queues, records) = handed_out.into_iter().unzip();
     let popped = Popped {
         pop_time_ms: checked.pop_time_ms,
         invisible_ms: checked.asked.invisible_ms,
-        rest: target.rest(core),
+        rest: target.rest(&consuming.member),
         queues,
         records,
         in_order: target.in_order,
@@ -184,12 +184,12 @@ async fn try_pop(
 
 /// Pops the messages available now from `queues`, in that order.
 pub(super) async fn take_from(
-    core: &Core,
+    consuming: &Consuming,
     checked: &CheckedPop<'_>,
     queues: impl Iterator<Item = (PoppedTopic, OffsetKey)>,
     mut left: usize,
 ) -> Result<(Vec<(PoppedOffsets, Bytes)>, Next), Failure> {
-    let (mut taken, mut bytes_left) = (Vec::new(), core.config.max_transfer_bytes);
+    let (mut taken, mut bytes_left) = (Vec::new(), consuming.member.config.max_transfer_bytes);
     let (mut next, mut damage) = (Next::Settled, None);
     for (kind, key) in queues {
         if left == 0 || bytes_left == 0 {
@@ -197,7 +197,7 @@ pub(super) async fn take_from(
         }
         let limits = FetchLimits::of_pull(left, bytes_left);
         let reader = if taken.is_empty() { checked.reader } else { Reader::CannotWait };
-        let found = match take(core, checked, kind, key, limits, reader).await {
+        let found = match take(consuming, checked, kind, key, limits, reader).await {
             // The other queues do not wait for the repair.
             Err(failure) if failure.awaits_repair => {
                 damage = Some(failure);
@@ -225,7 +225,7 @@ pub(super) async fn take_from(
     if let Some(failure) = damage.filter(|_| !has_proposed && matches!(next, Next::Settled)) {
         return Err(failure);
     }
-    let handed_out = hand_out(core, taken).await?;
+    let handed_out = hand_out(consuming, taken).await?;
     if has_proposed && handed_out.is_empty() {
         next = Next::TryAgain;
     }
@@ -248,19 +248,20 @@ fn check(config: &BrokerConfig, asked: &PopHeader) -> Result<Filter, Failure> {
 /// Claims a queue and selects its next messages. Returns `None` if there is nothing to do or another POP holds the
 /// claim. If the disk read is throttled, returns the time to retry at.
 async fn take<'a>(
-    core: &'a Core,
+    consuming: &'a Consuming,
     checked: &CheckedPop<'_>,
     kind: PoppedTopic,
     key: OffsetKey,
     limits: FetchLimits,
     reader: Reader,
 ) -> Result<Result<Option<ClaimedQueue<'a>>, Instant>, Failure> {
-    let claimed = core.consuming.popping.claims.claim(key);
+    let member = &consuming.member;
+    let claimed = consuming.popping.claims.claim(key);
     let Some((claim, forecast)) = claimed else { return Ok(Ok(None)) };
     let OffsetKey { group, topic, queue_id } = &claim.key;
-    if core.consuming.commits.unsettled(&claim.key) {
+    if consuming.commits.unsettled(&claim.key) {
         // The group has just consumed by pull: wait until its pending offset commit is applied.
-        core.consuming.commits.settled(Some(&claim.key)).await;
+        consuming.commits.settled(Some(&claim.key)).await;
     }
     let attempt_id =
         checked.asked.order.then(|| checked.asked.attempt_id.clone().unwrap_or_default());
@@ -273,21 +274,21 @@ async fn take<'a>(
         });
         let proposed = forecast.map_or(0, |forecast| forecast.messages);
         let in_flight = state.popped().message_count(group, topic, *queue_id) + proposed;
-        (offset, is_blocked || in_flight >= core.config.pop_in_flight_max)
+        (offset, is_blocked || in_flight >= member.config.pop_in_flight_max)
     };
-    let (applied, is_blocked) = core.view.with_state(standing);
+    let (applied, is_blocked) = member.view.with_state(standing);
     if is_blocked {
         return Ok(Ok(None));
     }
     let committed = forecast.map(|forecast| forecast.offset).or(applied);
-    let bounds = core.view.bounds(topic, *queue_id)?;
+    let bounds = member.view.bounds(topic, *queue_id)?;
     let begin = match committed {
         Some(offset) => offset.clamp(bounds.min, bounds.max),
         None if kind == PoppedTopic::Retry || checked.asked.init_mode != INIT_AT_END => bounds.min,
-        None => initial_offset(&core.view, &core.consuming, &claim.key)?.unwrap_or(bounds.max),
+        None => initial_offset(consuming, &claim.key)?.unwrap_or(bounds.max),
     };
     let place = (&**topic, *queue_id, begin);
-    let fetched = match paced_fetch::fetch(core, place, limits, checked.filter, reader)? {
+    let fetched = match paced_fetch::fetch(consuming, place, limits, checked.filter, reader)? {
         Ok(fetched) => fetched,
         Err(turn) => return Ok(Err(turn)),
     };
@@ -295,7 +296,8 @@ async fn take<'a>(
         FetchStatus::Found => {
             let named = (&*checked.asked.consumer_group, &*checked.asked.topic);
             let own = own_copies(named, kind, fetched.records);
-            let own = match core.readable(checked.principal, &checked.asked.topic, own) {
+            let own = match consuming.access.readable(checked.principal, &checked.asked.topic, own)
+            {
                 // A denied retry stays, and does not block the topic's own queues.
                 Err(_) if kind == PoppedTopic::Retry => return Ok(Ok(None)),
                 own => own?,
@@ -305,7 +307,7 @@ async fn take<'a>(
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
         _ => (Bytes::new(), begin),
     };
-    if is_about_to_be_deleted(&core.disk, &records) {
+    if is_about_to_be_deleted(&member.disk, &records) {
         return Ok(Ok(None));
     }
     let offsets = offsets(&records, topic);
@@ -331,7 +333,7 @@ async fn take<'a>(
     let offsets = PoppedOffsets { topic: kind, queue_id, start_offset, offsets, attempts };
     let records = match kind {
         PoppedTopic::Normal => records,
-        PoppedTopic::Retry => renamed(&core.config, &records, &checked.asked.topic, &pop),
+        PoppedTopic::Retry => renamed(&member.config, &records, &checked.asked.topic, &pop),
     };
     Ok(Ok(Some(ClaimedQueue { claim, pop, offsets, records, has_more: until < bounds.max })))
 }
@@ -413,21 +415,22 @@ fn renamed(config: &BrokerConfig, stored: &Bytes, topic: &str, pop: &PopMessages
 
 /// Records the deliveries in the log. Returns the messages that are now in flight.
 async fn hand_out(
-    core: &Core,
+    consuming: &Consuming,
     mut taken: Vec<ClaimedQueue<'_>>,
 ) -> Result<Vec<(PoppedOffsets, Bytes)>, Failure> {
+    let member = &consuming.member;
     // All commands are proposed together, so that they share one entry.
     let proposed: Vec<_> = taken
         .iter_mut()
         .map(|ClaimedQueue { claim, pop, has_more, .. }| {
-            let outcome = core.propose(Kind::PopMessages(pop.clone()).into());
+            let outcome = member.propose(Kind::PopMessages(pop.clone()).into());
             // An ordered POP keeps its claim: whether the next one may proceed is known only once the entry is applied.
             if pop.attempt_id.is_none() {
                 claim.proposed(pop.until, pop.distances.len());
                 // Wake the next POP now, so that it can share the entry. Woken after the commit, each would need its
                 // own fsync.
                 if *has_more {
-                    core.consuming.popping.waiting.wake_one(&pop.group, &pop.topic);
+                    consuming.popping.waiting.wake_one(&pop.group, &pop.topic);
                 }
             }
             outcome
@@ -446,7 +449,7 @@ async fn hand_out(
         let OffsetKey { group, topic, queue_id } = &claim.key;
         let id = BatchId { pop_time_ms: pop.pop_time_ms, start_offset: pop.start_offset };
         // A pull consumer or an operator may have changed the group's offset meanwhile.
-        let is_in_flight = core.view.with_state(|state| {
+        let is_in_flight = member.view.with_state(|state| {
             let in_order = state.popped().in_order(group, topic, *queue_id);
             if let Some(popped) = in_order.filter(|popped| popped.id == id) {
                 offsets.attempts = popped.attempts().map(|(_, attempts)| attempts).collect();
@@ -458,7 +461,7 @@ async fn hand_out(
             continue;
         }
         if is_in_flight {
-            let traffic = core.view.traffic();
+            let traffic = member.view.traffic();
             let (messages, bytes) = (offsets.offsets.len(), records.len());
             let counted_topic = lite_topic::parts(topic).map_or(&**topic, |(parent, _)| parent);
             traffic.handed_out(&traffic.of_group(group, counted_topic), messages, bytes);

@@ -10,9 +10,9 @@ use raftmq_state_machine::state::{POP_MESSAGES_MAX, PoppedInOrder, level};
 use tokio::time::{Duration, Instant};
 
 use super::waiting::Interest;
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::consume::Consuming;
 use crate::member::topics::check_queue;
+use crate::member::{Member, feature_level};
 use crate::policy::permissions::{ClosedBy, Permissions};
 use crate::request::answer::Failure;
 
@@ -45,15 +45,15 @@ impl<'a> Target<'a> {
     }
 
     /// Checks that the group may consume from this target.
-    pub async fn check(self, core: &Core) -> Result<(), Failure> {
-        check_level(&core.view)?;
+    pub async fn check(self, member: &Member) -> Result<(), Failure> {
+        check_level(&member.view)?;
         let Target { group, topic, queue_id, .. } = self;
         let forbidden = |remark| Failure::new(response::NO_PERMISSION, remark);
-        let known = core.view.topic(topic);
-        let closed_by =
-            Permissions::of(core).closed_by(permission::READ, known.as_ref().map(|it| &*it.config));
+        let known = member.view.topic(topic);
+        let closed_by = Permissions::of(member)
+            .closed_by(permission::READ, known.as_ref().map(|it| &*it.config));
         if let Some(ClosedBy::Group) = closed_by {
-            let address = &core.identity.told_address;
+            let address = &member.identity.told_address;
             return Err(forbidden(format!("the broker[{address}] pop message is forbidden")));
         }
         let known = known.ok_or_else(|| Failure::no_topic(topic))?;
@@ -63,24 +63,25 @@ impl<'a> Target<'a> {
         if queue_id >= 0 {
             check_queue(queue_id, known.config.read_queue_nums, topic)?;
         }
-        if !core.group_or_create(group).await?.consume_enable {
+        if !member.group_or_create(group).await?.consume_enable {
             return Err(forbidden(format!("subscription group no permission, {group}")));
         }
         Ok(())
     }
 
     /// Returns the queues for the next POP to scan: by priority, or in an order that rotates between calls.
-    pub fn queues_in_turn(self, core: &Core) -> Queues<'a> {
-        self.queues(core, core.consuming.popping.next_turn())
+    pub fn queues_in_turn(self, consuming: &Consuming) -> Queues<'a> {
+        self.queues(&consuming.member, consuming.popping.next_turn())
     }
 
-    fn queues(self, core: &Core, turn: u32) -> Queues<'a> {
-        let percent = || core.view.group(self.group).map_or(100, |group| group.priority_percent());
+    fn queues(self, member: &Member, turn: u32) -> Queues<'a> {
+        let percent =
+            || member.view.group(self.group).map_or(100, |group| group.priority_percent());
         let has_priorities =
-            core.view.topic(self.topic).is_some_and(|known| known.config.has_priorities())
+            member.view.topic(self.topic).is_some_and(|known| known.config.has_priorities())
                 && spread(turn, PRIORITY_STEP, 100) < percent();
         let all = |kind: PoppedTopic, topic: &str| {
-            let queues = core.view.topic(topic).map_or(0, |known| known.config.read_queue_nums);
+            let queues = member.view.topic(topic).map_or(0, |known| known.config.read_queue_nums);
             if has_priorities {
                 return (0..queues).rev().map(|queue_id| (kind, queue_id)).collect();
             }
@@ -104,14 +105,14 @@ impl<'a> Target<'a> {
 
     /// Returns how long an empty poll waits if nothing arrives: until its deadline, or until the visibility timeout
     /// that blocks an ordered queue expires.
-    pub fn patience(self, core: &Core, deadline: Instant) -> Duration {
+    pub fn patience(self, member: &Member, deadline: Instant) -> Duration {
         let left = deadline.saturating_duration_since(Instant::now());
         if !self.in_order {
             return left;
         }
-        let now_ms = core.replica.now_ms();
-        let queues = self.queues(core, 0);
-        let next_ms = core.view.with_state(|state| {
+        let now_ms = member.replica.now_ms();
+        let queues = self.queues(member, 0);
+        let next_ms = member.view.with_state(|state| {
             let in_order = queues.iter().filter_map(|(_, topic, queue_id)| {
                 state.popped().in_order(self.group, topic, queue_id)
             });
@@ -122,10 +123,10 @@ impl<'a> Target<'a> {
     }
 
     /// Returns the number of messages available to the group, excluding queues blocked by an unacked ordered message.
-    pub fn rest(self, core: &Core) -> i64 {
-        let now_ms = core.replica.now_ms();
-        let queues = self.queues(core, 0);
-        core.view.with_state(|state| {
+    pub fn rest(self, member: &Member) -> i64 {
+        let now_ms = member.replica.now_ms();
+        let queues = self.queues(member, 0);
+        member.view.with_state(|state| {
             let rest = |(_, topic, queue_id): (PoppedTopic, &str, i32)| {
                 let in_order = state.popped().in_order(self.group, topic, queue_id);
                 if in_order.is_some_and(|popped| popped.visible_at_ms() > now_ms) {

@@ -26,10 +26,10 @@ use self::serve::Step;
 use super::catch_up::Reader;
 use super::commits::OffsetKey;
 use super::parked_pull::Pull;
-use super::{offsets, pull_filter};
+use super::{Consuming, offsets, pull_filter};
 use crate::clients::filter::Filter;
-use crate::core::Core;
 use crate::group_address::check_staying;
+use crate::member::Member;
 use crate::member::forward::{forward_pull, is_forwarded, no_leader};
 use crate::member::logical_queues::check_translated;
 use crate::member::topics::check_queue;
@@ -51,58 +51,61 @@ const FORBIDDEN_BY_GROUP: i32 = 2;
 const FORBIDDEN_BY_TOPIC: i32 = 3;
 
 /// Handles a pull request.
-pub fn handle(core: &Arc<Core>, request: Request, principal: Principal) {
-    if let Err(failure) = check_translated(&core.view, &request.command).and(check_staying(core)) {
+pub fn handle(consuming: &Arc<Consuming>, request: Request, principal: Principal) {
+    let member = &consuming.member;
+    if let Err(failure) = check_translated(&member.view, &request.command)
+        .and(check_staying(&consuming.group_address))
+    {
         return refuse(request.responder, &failure);
     }
-    let leads = core.serving();
+    let leads = member.serving();
     // The sender wants the leader's answer. A former leader may lag behind it, and a member that was just elected may
     // not have applied its log yet.
     if !leads && is_forwarded(&request.command) {
         return refuse(request.responder, &no_leader());
     }
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
-    match header.and_then(|header| check(core, &header, request.command.language)) {
-        Ok(checked) if !leads && needs_leader(core, &checked) => {
-            refused(core, request, principal, no_leader(), leads);
+    match header.and_then(|header| check(consuming, &header, request.command.language)) {
+        Ok(checked) if !leads && needs_leader(member, &checked) => {
+            refused(consuming, request, principal, no_leader(), leads);
         }
         Ok(mut checked) => {
             let connection_id = request.connection.id();
             let reset = checked.reset.take();
             let put = match &reset {
                 Some((key, offset)) => {
-                    core.consuming.reset_notices.heard(key, connection_id, *offset);
+                    consuming.reset_notices.heard(key, connection_id, *offset);
                     Some(*offset)
                 }
-                None => missed_reset(core, &checked, connection_id),
+                None => missed_reset(consuming, &checked, connection_id),
             };
             if put.is_some() {
                 checked.commit = None;
             }
-            let pull = checked.into_pull(core, request, principal);
+            let pull = checked.into_pull(consuming, request, principal);
             let step = match (put, reset) {
                 (None, _) => Step::Fetch,
                 (Some(offset), Some((key, _))) if offset == pull.requested_offset => {
-                    core.consuming.commits.take_reset(key, offset);
+                    consuming.commits.take_reset(key, offset);
                     Step::Fetch
                 }
-                (Some(offset), _) => serve::redirect_to_reset(core, &pull, offset),
+                (Some(offset), _) => serve::redirect_to_reset(member, &pull, offset),
             };
-            serve::run(core, pull, step);
+            serve::run(consuming, pull, step);
         }
-        Err(failure) => refused(core, request, principal, failure, leads),
+        Err(failure) => refused(consuming, request, principal, failure, leads),
     }
 }
 
 /// Returns whether a follower has to forward this valid pull.
-fn needs_leader(core: &Core, checked: &CheckedPull) -> bool {
+fn needs_leader(member: &Member, checked: &CheckedPull) -> bool {
     // Only the leader can record that the group has seen its offset reset.
     checked.reset.is_some()
         // A removed or stalled member gets no more messages, and clients may keep its address for half a minute.
-        || !core.is_member()
-        || core.forwards_pulls()
+        || !member.is_member()
+        || member.forwards_pulls()
         // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
-        || lacks_carried(&core.view, &checked.topic)
+        || lacks_carried(&member.view, &checked.topic)
 }
 
 fn lacks_carried(view: &GroupView, topic: &str) -> bool {
@@ -110,15 +113,14 @@ fn lacks_carried(view: &GroupView, topic: &str) -> bool {
 }
 
 /// Returns the group's current offset, if this consumer may have missed an offset reset.
-fn missed_reset(core: &Core, checked: &CheckedPull, connection_id: u64) -> Option<i64> {
-    if core.consuming.reset_notices.is_empty() || !core.serving() {
+fn missed_reset(consuming: &Consuming, checked: &CheckedPull, connection_id: u64) -> Option<i64> {
+    if consuming.reset_notices.is_empty() || !consuming.member.serving() {
         return None;
     }
     let (group, topic) = (checked.traffic.group.to_string(), checked.topic.clone());
     let key = OffsetKey { group, topic, queue_id: checked.queue_id };
-    let committed =
-        offsets::missed_reset(&core.view, &core.consuming, &key, connection_id, checked.offset);
-    core.consuming.reset_notices.heard(&key, connection_id, committed.unwrap_or(checked.offset));
+    let committed = offsets::missed_reset(consuming, &key, connection_id, checked.offset);
+    consuming.reset_notices.heard(&key, connection_id, committed.unwrap_or(checked.offset));
     committed
 }
 
@@ -126,7 +128,7 @@ fn missed_reset(core: &Core, checked: &CheckedPull, connection_id: u64) -> Optio
 ///
 /// `leads` is the role in which the pull was validated. Reading it again could forward a pull a second time.
 fn refused(
-    core: &Arc<Core>,
+    consuming: &Arc<Consuming>,
     request: Request,
     principal: Principal,
     failure: Failure,
@@ -144,24 +146,28 @@ fn refused(
     let group = request.command.ext_fields.get("consumerGroup").unwrap_or_default().to_owned();
     let may_succeed = match leads {
         true => {
-            failure.code == response::SUBSCRIPTION_GROUP_NOT_EXIST && core.accepts_group(&group)
+            failure.code == response::SUBSCRIPTION_GROUP_NOT_EXIST
+                && consuming.member.accepts_group(&group)
         }
         false => unknown_here,
     };
     if !may_succeed {
         return refuse(request.responder, &failure);
     }
-    let core = core.clone();
+    let consuming = consuming.clone();
     // The request may be held for long, so it must not keep the connection's read buffer.
     let request = Request { command: request.command.detached(), ..request };
     tokio::spawn(async move {
         let outcome = match leads {
-            true => core.group_or_create(&group).await.err().map(Err),
-            false => forward_pull(&core, &request.command, request.connection.peer_addr()).await,
+            true => consuming.member.group_or_create(&group).await.err().map(Err),
+            false => {
+                forward_pull(&consuming.member, &request.command, request.connection.peer_addr())
+                    .await
+            }
         };
         match outcome {
             Some(outcome) => respond(request.responder, outcome),
-            None => handle(&core, request, principal),
+            None => handle(&consuming, request, principal),
         }
     });
 }
@@ -183,12 +189,14 @@ struct CheckedPull {
 }
 
 impl CheckedPull {
-    fn into_pull(self, core: &Core, request: Request, principal: Principal) -> Pull {
+    fn into_pull(self, consuming: &Consuming, request: Request, principal: Principal) -> Pull {
         if let Some((key, offset)) = self.commit
-            && core.serving()
+            && consuming.member.serving()
         {
-            let known = |key: &OffsetKey| core.view.offset(&key.group, &key.topic, key.queue_id);
-            core.consuming.commits.commit_by_pull(key, offset, known);
+            let known = |key: &OffsetKey| {
+                consuming.member.view.offset(&key.group, &key.topic, key.queue_id)
+            };
+            consuming.commits.commit_by_pull(key, offset, known);
         }
         Pull {
             responder: request.responder,
@@ -213,18 +221,25 @@ fn forbidden(by: i32, remark: String) -> Failure {
     Failure { forbidden_type: Some(by), ..Failure::new(response::NO_PERMISSION, remark) }
 }
 
-fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<CheckedPull, Failure> {
+fn check(
+    consuming: &Consuming,
+    header: &PullHeader<'_>,
+    language: Language,
+) -> Result<CheckedPull, Failure> {
+    let member = &consuming.member;
     let PullHeader { consumer_group: group, topic, queue_id, sys_flag, .. } = *header;
-    let topic_ref = core.view.topic(topic);
-    let closed_by =
-        Permissions::of(core).closed_by(permission::READ, topic_ref.as_ref().map(|it| &*it.config));
+    let topic_ref = member.view.topic(topic);
+    let closed_by = Permissions::of(member)
+        .closed_by(permission::READ, topic_ref.as_ref().map(|it| &*it.config));
     if let Some(ClosedBy::Group) = closed_by {
         let remark =
-            format!("the broker[{}] pulling message is forbidden", core.identity.told_address);
+            format!("the broker[{}] pulling message is forbidden", member.identity.told_address);
         return Err(forbidden(FORBIDDEN_BY_BROKER, remark));
     }
-    let (group_config, reset) =
-        core.view.group_in_queue(group, topic, queue_id).ok_or_else(|| Failure::no_group(group))?;
+    let (group_config, reset) = member
+        .view
+        .group_in_queue(group, topic, queue_id)
+        .ok_or_else(|| Failure::no_group(group))?;
     if !group_config.consume_enable {
         let remark = format!("subscription group no permission, {group}");
         return Err(forbidden(FORBIDDEN_BY_GROUP, remark));
@@ -236,26 +251,31 @@ fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Che
         return Err(forbidden(FORBIDDEN_BY_TOPIC, remark));
     }
     check_queue(queue_id, topic_config.read_queue_nums, topic)?;
-    let filter = pull_filter::of(core, header, language, group_config.consume_broadcast_enable)?;
+    let filter = pull_filter::of(
+        &consuming.clients,
+        header,
+        language,
+        group_config.consume_broadcast_enable,
+    )?;
     let commits = sys_flag & FLAG_COMMIT_OFFSET != 0 && header.commit_offset >= 0;
     let key = || OffsetKey { group: group.to_owned(), topic: topic.to_owned(), queue_id };
     // There may be very many light queues, so they share their counters.
-    let is_light = core.view.is_light_queue(topic);
+    let is_light = member.view.is_light_queue(topic);
     let counted_topic = if is_light { light_queue::PREFIX } else { topic };
     Ok(CheckedPull {
         topic: topic.to_owned(),
         queue_id,
         offset: header.queue_offset,
-        limits: limits(&core.config, header.max_msg_nums, header.max_msg_bytes),
+        limits: limits(&member.config, header.max_msg_nums, header.max_msg_bytes),
         filter,
-        hold: hold(core, header),
+        hold: hold(member, header),
         commit: commits.then(|| (key(), header.commit_offset)),
         topic_sys_flag: topic_config.topic_sys_flag,
         group_sys_flag: group_config.group_sys_flag,
-        traffic: core.view.traffic().of_group(group, counted_topic),
+        traffic: member.view.traffic().of_group(group, counted_topic),
         reset: reset.and_then(|_| {
             let key = key();
-            offsets::pending_reset(&core.view, &core.consuming, &key).map(|offset| (key, offset))
+            offsets::pending_reset(consuming, &key).map(|offset| (key, offset))
         }),
     })
 }
@@ -267,14 +287,14 @@ fn limits(config: &BrokerConfig, messages: i32, bytes: Option<i32>) -> FetchLimi
     FetchLimits::of_pull(messages, asked.unwrap_or(bytes_max).min(bytes_max))
 }
 
-fn hold(core: &Core, header: &PullHeader<'_>) -> Option<Duration> {
+fn hold(member: &Member, header: &PullHeader<'_>) -> Option<Duration> {
     if header.sys_flag & FLAG_SUSPEND == 0 {
         return None;
     }
-    Some(if core.settings().long_polling_enable {
+    Some(if member.settings().long_polling_enable {
         let asked_ms = u64::try_from(header.suspend_timeout_ms).unwrap_or(0);
         Duration::from_millis(asked_ms).min(HOLD_MAX)
     } else {
-        Duration::from_millis(core.config.short_polling_time_ms)
+        Duration::from_millis(member.config.short_polling_time_ms)
     })
 }

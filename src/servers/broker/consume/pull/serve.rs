@@ -14,15 +14,15 @@ use raftmq_protocol::record;
 use raftmq_state_machine::{FetchLimits, FetchResult, FetchStatus, GroupView};
 use tokio::time::{Instant, sleep_until};
 
+use crate::clients::Clients;
 use crate::clients::filter::Filter;
 use crate::clients::shedding::sheds_clients;
 use crate::consume::catch_up::Reader;
 use crate::consume::long_polling::{Parked, Reason, Woken};
 use crate::consume::parked_pull::Pull;
-use crate::consume::{offsets, paced_fetch};
-use crate::core::Core;
-use crate::group_address::check_staying;
-use crate::member::repair_wait;
+use crate::consume::{Consuming, offsets, paced_fetch};
+use crate::group_address::{GroupAddress, check_staying};
+use crate::member::{Member, repair_wait};
 use crate::policy::restored::offset_after_restore;
 use crate::request::answer::{Failure, refuse};
 use crate::request::long_names;
@@ -67,59 +67,65 @@ enum Read {
 }
 
 /// Advances a pull until it is answered or has to wait.
-pub(super) fn run(core: &Arc<Core>, mut pull: Pull, mut step: Step) {
+pub(super) fn run(consuming: &Arc<Consuming>, mut pull: Pull, mut step: Step) {
     loop {
         step = match step {
-            Step::Fetch if pull.responder.is_congested() => retry_immediately(core, &pull),
+            Step::Fetch if pull.responder.is_congested() => {
+                retry_immediately(&consuming.member, &pull)
+            }
             Step::Fetch => match pull.responder.room() {
-                Some(bytes) => after_read(core, read(core, &pull, bytes), &mut pull),
+                Some(bytes) => {
+                    after_read(&consuming.clients, read(consuming, &pull, bytes), &mut pull)
+                }
                 None => Step::Await(Event::Room),
             },
-            Step::FetchLast => after_parking(core, &mut pull),
+            Step::FetchLast => after_parking(&consuming.group_address, &mut pull),
             Step::Park(deadline) => {
-                let Some(rejected) = park(core, pull, deadline) else { return };
+                let Some(rejected) = park(consuming, pull, deadline) else { return };
                 pull = rejected;
                 Step::FetchLast
             }
             Step::Await(event) => {
-                let core = core.clone();
+                let consuming = consuming.clone();
                 tokio::spawn(async move {
-                    let step = after_event(&core, event, &mut pull).await;
-                    run(&core, pull, step);
+                    let step = after_event(&consuming, event, &mut pull).await;
+                    run(&consuming, pull, step);
                 });
                 return;
             }
-            Step::Respond(code, fetched) => return respond(core, pull, code, &fetched),
+            Step::Respond(code, fetched) => return respond(consuming, pull, code, &fetched),
             Step::Fail(failure) => return refuse(pull.responder, &failure),
         };
     }
 }
 
 /// Answers woken pulls, or parks them again.
-pub async fn answer_woken(core: Arc<Core>) {
+pub async fn answer_woken(consuming: Arc<Consuming>) {
     loop {
-        for Woken { parked, reason } in core.consuming.long_polling.woken().await {
+        for Woken { parked, reason } in consuming.long_polling.woken().await {
             let step = match reason {
                 Reason::Arrived => Step::Fetch,
                 Reason::Deadline | Reason::Released => Step::FetchLast,
             };
-            run(&core, parked.pull, step);
+            run(&consuming, parked.pull, step);
         }
     }
 }
 
-fn after_read(core: &Core, read: Result<Read, Failure>, pull: &mut Pull) -> Step {
+fn after_read(clients: &Clients, read: Result<Read, Failure>, pull: &mut Pull) -> Step {
     let fetched = match read {
         Err(failure) if failure.awaits_repair => return Step::Await(Event::Repair),
         Err(failure) => return Step::Fail(failure),
         Ok(Read::Response(code, fetched)) => return Step::Respond(code, fetched),
         Ok(Read::Throttled(turn)) => return Step::Await(Event::Turn(turn)),
         // After an empty response the consumer would pull here again at once.
-        Ok(_) if pull.deadline.is_some() && sheds_clients(core) => {
+        Ok(_) if pull.deadline.is_some() && sheds_clients(clients) => {
             let remark = "this member is cut off or stopping; pull at another";
             return Step::Fail(Failure::unavailable(remark));
         }
-        Ok(Read::BeyondEnd(_)) if core.serving() => return Step::Await(Event::Leadership),
+        Ok(Read::BeyondEnd(_)) if clients.member.serving() => {
+            return Step::Await(Event::Leadership);
+        }
         Ok(Read::BeyondEnd(fetched)) => fetched,
         Ok(Read::AtEnd(fetched)) => {
             // Do not rescan messages that the filter has rejected.
@@ -128,27 +134,31 @@ fn after_read(core: &Core, read: Result<Read, Failure>, pull: &mut Pull) -> Step
         }
     };
     match pull.deadline {
-        Some(deadline) if !core.is_stopping() => Step::Park(deadline),
+        Some(deadline) if !clients.member.is_stopping() => Step::Park(deadline),
         _ => no_messages(pull, fetched),
     }
 }
 
-fn after_parking(core: &Core, pull: &mut Pull) -> Step {
+fn after_parking(group_address: &GroupAddress, pull: &mut Pull) -> Step {
     pull.deadline = None;
-    match check_staying(core) {
+    match check_staying(group_address) {
         Err(failure) => Step::Fail(failure),
-        Ok(()) if core.view.topic(&pull.topic).is_none() && core.serving() => {
+        Ok(())
+            if group_address.member.view.topic(&pull.topic).is_none()
+                && group_address.member.serving() =>
+        {
             Step::Fail(Failure::no_topic(&pull.topic))
         }
         Ok(()) => Step::Fetch,
     }
 }
 
-async fn after_event(core: &Core, event: Event, pull: &mut Pull) -> Step {
+async fn after_event(consuming: &Consuming, event: Event, pull: &mut Pull) -> Step {
+    let member = &consuming.member;
     match event {
         Event::Room => {
             if pull.responder.until_room().await.is_none() {
-                return retry_immediately(core, pull);
+                return retry_immediately(member, pull);
             }
         }
         Event::Turn(turn) => {
@@ -158,30 +168,30 @@ async fn after_event(core: &Core, event: Event, pull: &mut Pull) -> Step {
         Event::Repair => {
             pull.reader = Reader::HasWaited;
             // Only a probe: the memory available for the response is known only after the wait.
-            let probe = || ready(read(core, pull, usize::MAX).map(drop));
+            let probe = || ready(read(consuming, pull, usize::MAX).map(drop));
             if let Err(failure) = repair_wait::retry(probe).await {
                 return Step::Fail(failure);
             }
         }
         Event::Leadership => {
-            let leads = core.read_barrier().await.is_ok();
+            let leads = member.read_barrier().await.is_ok();
             pull.deadline = None;
-            return match read(core, pull, usize::MAX) {
-                Ok(Read::BeyondEnd(fetched)) if leads => offset_moved(core, pull, fetched),
+            return match read(consuming, pull, usize::MAX) {
+                Ok(Read::BeyondEnd(fetched)) if leads => offset_moved(member, pull, fetched),
                 Ok(Read::BeyondEnd(fetched)) => no_messages(pull, fetched),
-                other => after_read(core, other, pull),
+                other => after_read(&consuming.clients, other, pull),
             };
         }
     }
-    match offsets::pending_reset(&core.view, &core.consuming, &pull.key()) {
+    match offsets::pending_reset(consuming, &pull.key()) {
         // An operator has reset the group meanwhile. The client learns the new offset with its next pull.
-        Some(offset) if offset != pull.requested_offset => retry_immediately(core, pull),
+        Some(offset) if offset != pull.requested_offset => retry_immediately(member, pull),
         _ => Step::Fetch,
     }
 }
 
 /// Searches for messages of up to `bytes_max` bytes, but returns at least one message.
-fn read(core: &Core, pull: &Pull, bytes_max: usize) -> Result<Read, Failure> {
+fn read(consuming: &Consuming, pull: &Pull, bytes_max: usize) -> Result<Read, Failure> {
     let Pull { topic, queue_id, offset, limits, .. } = pull;
     let scanned = match &pull.filter {
         Filter::Properties(_) => EXAMINED_MAX,
@@ -189,12 +199,13 @@ fn read(core: &Core, pull: &Pull, bytes_max: usize) -> Result<Read, Failure> {
     };
     let limits = FetchLimits { bytes: limits.bytes.min(bytes_max), scanned, ..*limits };
     let place = (&**topic, *queue_id, *offset);
-    let mut fetched = match paced_fetch::fetch(core, place, limits, &pull.filter, pull.reader)? {
+    let mut fetched = match paced_fetch::fetch(consuming, place, limits, &pull.filter, pull.reader)?
+    {
         Ok(fetched) => fetched,
         Err(turn) => return Ok(Read::Throttled(turn)),
     };
     if fetched.status == FetchStatus::Found && pull.principal.checks_each_message_of(topic) {
-        fetched.records = core.readable(&pull.principal, topic, fetched.records)?;
+        fetched.records = consuming.access.readable(&pull.principal, topic, fetched.records)?;
         fetched.message_count = record::records(&fetched.records).count();
         if fetched.message_count == 0 {
             fetched.status = FetchStatus::NoMatchedMessage;
@@ -222,41 +233,41 @@ fn read(core: &Core, pull: &Pull, bytes_max: usize) -> Result<Read, Failure> {
 }
 
 /// Parks a pull, or returns it if no more pulls are accepted.
-fn park(core: &Core, pull: Pull, deadline: Instant) -> Option<Pull> {
+fn park(consuming: &Consuming, pull: Pull, deadline: Instant) -> Option<Pull> {
     let (topic, queue_id, offset) = (pull.topic.clone(), pull.queue_id, pull.offset);
     let connection_id = pull.connection_id;
     let parked = Parked { topic: topic.clone(), queue_id, offset, deadline, connection_id, pull };
-    if let Err(rejected) = core.consuming.long_polling.park(parked) {
+    if let Err(rejected) = consuming.long_polling.park(parked) {
         return Some(rejected.pull);
     }
     // A message may have arrived before the pull was parked, without waking it.
-    let max_offset = core.view.max_offset(&topic, queue_id);
+    let max_offset = consuming.member.view.max_offset(&topic, queue_id);
     if max_offset > offset {
-        core.consuming.long_polling.arrived(&topic, queue_id, max_offset);
-    } else if max_offset < offset && core.serving() {
+        consuming.long_polling.arrived(&topic, queue_id, max_offset);
+    } else if max_offset < offset && consuming.member.serving() {
         // This member has begun to lead meanwhile.
-        core.consuming.long_polling.release_all();
+        consuming.long_polling.release_all();
     }
     None
 }
 
 /// An empty response, so that no more messages are buffered for a client that parks many pulls and does not read the
 /// responses.
-fn retry_immediately(core: &Core, pull: &Pull) -> Step {
-    let later = without_messages(&core.view, pull, FetchStatus::NoMatchedMessage, pull.offset);
+fn retry_immediately(member: &Member, pull: &Pull) -> Step {
+    let later = without_messages(&member.view, pull, FetchStatus::NoMatchedMessage, pull.offset);
     Step::Respond(response::PULL_RETRY_IMMEDIATELY, later)
 }
 
 /// Redirects a consumer to the offset to which an operator reset its group.
-pub(super) fn redirect_to_reset(core: &Core, pull: &Pull, offset: i64) -> Step {
-    let moved = without_messages(&core.view, pull, FetchStatus::OffsetReset, offset);
+pub(super) fn redirect_to_reset(member: &Member, pull: &Pull, offset: i64) -> Step {
+    let moved = without_messages(&member.view, pull, FetchStatus::OffsetReset, offset);
     Step::Respond(response::PULL_OFFSET_MOVED, moved)
 }
 
-fn offset_moved(core: &Core, pull: &Pull, mut fetched: FetchResult) -> Step {
+fn offset_moved(member: &Member, pull: &Pull, mut fetched: FetchResult) -> Step {
     let Pull { traffic, topic, queue_id, .. } = pull;
     let restored =
-        offset_after_restore(&core.view, &core.replica, &traffic.group, topic, *queue_id);
+        offset_after_restore(&member.view, &member.replica, &traffic.group, topic, *queue_id);
     fetched.next_begin_offset = restored.unwrap_or(fetched.next_begin_offset);
     Step::Respond(response::PULL_OFFSET_MOVED, fetched)
 }
@@ -285,15 +296,16 @@ fn without_messages(view: &GroupView, pull: &Pull, status: FetchStatus, next: i6
     }
 }
 
-fn respond(core: &Core, pull: Pull, code: i32, fetched: &FetchResult) {
-    let stats = &core.stats;
+fn respond(consuming: &Consuming, pull: Pull, code: i32, fetched: &FetchResult) {
+    let member = &consuming.member;
+    let stats = &member.stats;
     let records;
     let bodies = if code == response::SUCCESS {
         stats.get_found.count(1, 0);
         let (messages, bytes) = (fetched.message_count, fetched.records.len());
-        core.view.traffic().handed_out(&pull.traffic, messages, bytes);
-        if core.serving() {
-            core.consuming.pulled.note(&pull.traffic, pull.queue_id, fetched.next_begin_offset);
+        member.view.traffic().handed_out(&pull.traffic, messages, bytes);
+        if member.serving() {
+            consuming.pulled.note(&pull.traffic, pull.queue_id, fetched.next_begin_offset);
         }
         records = long_names::retried(&pull.topic, &fetched.records);
         std::slice::from_ref(&records)

@@ -21,8 +21,9 @@ use raftmq_state_machine::store::checkpoint::StateDigest;
 use raftmq_state_machine::{GroupView, Verdict};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
+use super::Consistency;
 use super::agreement::{Agreement, Distrust};
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::{Failure, Outcome, success};
 
 /// If no member reports another state, a new leader waits at most this long for a majority to confirm its own. The
@@ -76,19 +77,21 @@ enum ComparisonResult {
 }
 
 /// Compares states while the broker runs, until this member's state is found to be wrong.
-pub async fn keep(core: Arc<Core>) {
-    let agreement = &core.agreement;
-    let (mut marked, mut questioned) = (core.view.marked(), agreement.questioned.subscribe());
+pub async fn keep(consistency: Arc<Consistency>) {
+    let member = &consistency.member;
+    let agreement = &consistency.agreement;
+    let (mut marked, mut questioned) = (member.view.marked(), agreement.questioned.subscribe());
     loop {
         let trusted = match agreement.unconfirmed_term() {
-            Some(term) => confirm(&core, term).await,
+            Some(term) => confirm(&consistency, term).await,
             None => {
                 let index = (*marked.borrow_and_update()).max(*questioned.borrow_and_update());
-                index.0 <= agreement.agreed.load(Ordering::Acquire) || poll(&core, index).await
+                index.0 <= agreement.agreed.load(Ordering::Acquire)
+                    || poll(&consistency, index).await
             }
         };
         if !trusted {
-            return give_up(&core.view, &core.config, &core.agreement);
+            return give_up(&member.view, &member.config, &consistency.agreement);
         }
         let changed = tokio::select! {
             changed = marked.changed() => changed,
@@ -113,26 +116,27 @@ fn give_up(view: &GroupView, config: &BrokerConfig, agreement: &Agreement) {
 }
 
 /// Confirms the state of a new leader while it leads in that term. Returns false if it must not lead.
-async fn confirm(core: &Core, term: Term) -> bool {
-    let agreement = &core.agreement;
+async fn confirm(consistency: &Consistency, term: Term) -> bool {
+    let member = &consistency.member;
+    let agreement = &consistency.agreement;
     let since = Instant::now();
     let mut warned = false;
     while agreement.unconfirmed_term() == Some(term) {
-        if !core.registrar.allows_leading() {
+        if !member.registrar.allows_leading() {
             sleep(REGISTRATION_POLL).await;
             continue;
         }
         // The term's opening digest is missing only if a later snapshot replaced the state.
-        let opening = core.view.newest_term().filter(|mark| mark.term == term);
-        let index = opening.map_or(core.view.applied(), |mark| mark.index);
-        match compare_states(core, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
+        let opening = member.view.newest_term().filter(|mark| mark.term == term);
+        let index = opening.map_or(member.view.applied(), |mark| mark.index);
+        match compare_states(member, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
             ComparisonResult::Odd => return false,
             // The other member has rebuilt its state and it still differs, so this member's state is wrong.
             ComparisonResult::Disputed { rebuilt: true, .. } if !agreement.rebuilt => return false,
             ComparisonResult::Disputed { .. } => {
                 if !std::mem::replace(&mut warned, true) {
                     tracing::error!(
-                        broker = core.config.broker_name, %term,
+                        broker = member.config.broker_name, %term,
                         "elected, but another member has a different state, and only a majority \
                          can decide which one is right: start the missing members"
                     );
@@ -144,7 +148,7 @@ async fn confirm(core: &Core, term: Term) -> bool {
             }
             ComparisonResult::Unheard => {
                 tracing::warn!(
-                    broker = core.config.broker_name, %term,
+                    broker = member.config.broker_name, %term,
                     "serving without a comparison, because no other member said whether this \
                      member's state is right"
                 );
@@ -160,25 +164,25 @@ async fn confirm(core: &Core, term: Term) -> bool {
 }
 
 /// Compares the members' states at a log index. Returns false if this member's state is wrong.
-async fn poll(core: &Core, index: LogIndex) -> bool {
-    match compare_states(core, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
-        ComparisonResult::Agreed => core.agreement.agree(index),
+async fn poll(consistency: &Consistency, index: LogIndex) -> bool {
+    match compare_states(&consistency.member, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
+        ComparisonResult::Agreed => consistency.agreement.agree(index),
         ComparisonResult::Unheard => {}
         ComparisonResult::Odd => return false,
         ComparisonResult::Disputed { rebuilt, leader } => {
             // A leader does not stop because of a member that may be wrong itself, unless that member has rebuilt
             // its state.
-            let leads = core.agreement.role.borrow().serving;
-            return core.agreement.rebuilt || !if leads { rebuilt } else { leader };
+            let leads = consistency.agreement.role.borrow().serving;
+            return consistency.agreement.rebuilt || !if leads { rebuilt } else { leader };
         }
     }
     true
 }
 
 /// Queries the other members' states at a log index, until the responses are conclusive or the deadline passes.
-async fn compare_states(core: &Core, index: LogIndex, until: Instant) -> ComparisonResult {
-    let own = core.view.verdict(index);
-    let (group, peers) = (core.members(), core.status.borrow().peers.clone());
+async fn compare_states(member: &Member, index: LogIndex, until: Instant) -> ComparisonResult {
+    let own = member.view.verdict(index);
+    let (group, peers) = (member.members(), member.status.borrow().peers.clone());
     let members = group.voters.len();
     // A standby compares itself with the voters, but its own state never counts as a vote.
     let others = peers
@@ -186,7 +190,7 @@ async fn compare_states(core: &Core, index: LogIndex, until: Instant) -> Compari
         .filter(|peer| !group.is_standby(peer.id))
         .filter_map(|peer| peer.client_addr);
     let mut asked: FuturesUnordered<_> =
-        others.map(|address| ask(&core.client, address, index, own)).collect();
+        others.map(|address| ask(&member.client, address, index, own)).collect();
     let mut answers = Vec::new();
     loop {
         let judgement = judgement(own, &answers, members);
@@ -260,12 +264,13 @@ async fn ask(
 }
 
 /// Serves another member's state comparison request, once the requested entry is applied here.
-pub async fn answer(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn answer(consistency: &Consistency, command: &RemotingCommand) -> Outcome {
+    let member = &consistency.member;
     let index = LogIndex(number(command, INDEX)?.ok_or(FieldError::Missing { field: INDEX })?);
     let theirs = taken(command)?;
     let applied = async {
-        let (mut marked, mut role) = (core.view.marked(), core.agreement.role.clone());
-        while core.view.verdict(index) == Verdict::Unknown && core.view.applied() <= index {
+        let (mut marked, mut role) = (member.view.marked(), consistency.agreement.role.clone());
+        while member.view.verdict(index) == Verdict::Unknown && member.view.applied() <= index {
             // An error means that this broker is ending.
             let ended = tokio::select! {
                 changed = marked.changed() => changed.is_err(),
@@ -278,9 +283,9 @@ pub async fn answer(core: &Core, command: &RemotingCommand) -> Outcome {
     };
     // On timeout, the response reports the state as unknown.
     let _ = timeout(ANSWERED_WITHIN, applied).await;
-    let own = core.view.verdict(index);
+    let own = member.view.verdict(index);
     if differs(own, theirs) {
-        core.agreement.questioned.send_if_modified(|questioned| {
+        consistency.agreement.questioned.send_if_modified(|questioned| {
             let newer = *questioned < index;
             *questioned = index.max(*questioned);
             newer
@@ -288,8 +293,8 @@ pub async fn answer(core: &Core, command: &RemotingCommand) -> Outcome {
     }
     let mut answer = success();
     put(&mut answer, own);
-    answer.ext_fields.insert(REBUILT, core.agreement.rebuilt);
-    answer.ext_fields.insert(LEADS, core.agreement.role.borrow().serving);
+    answer.ext_fields.insert(REBUILT, consistency.agreement.rebuilt);
+    answer.ext_fields.insert(LEADS, consistency.agreement.role.borrow().serving);
     Ok(answer)
 }
 

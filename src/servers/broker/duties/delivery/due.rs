@@ -13,7 +13,7 @@ use raftmq_state_machine::{
 };
 use tokio::time::Duration;
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::propose::WritePermit;
 use crate::member::repair_wait::PAUSE_STUCK;
 use crate::member::topics::remaining_queue;
@@ -35,13 +35,13 @@ impl DueBatch {
     ///
     /// The message is stored as it was sent. As in RocketMQ, it keeps its properties about the delay, which no code
     /// reads again.
-    pub fn add(&mut self, core: &Core, record: &RecordView<'_>, stored: &Bytes) {
+    pub fn add(&mut self, member: &Member, record: &RecordView<'_>, stored: &Bytes) {
         let Some((topic, queue_id)) = destination(record) else {
             let position = record.physical_offset;
             tracing::error!(position, "a delayed message without destination is discarded");
             return;
         };
-        let (topic, queue_id) = match core.view.topic(topic) {
+        let (topic, queue_id) = match member.view.topic(topic) {
             Some(known) => (known.name.clone(), remaining_queue(&known.config, queue_id)),
             None => (topic.into(), queue_id),
         };
@@ -50,7 +50,7 @@ impl DueBatch {
             self.messages.push(Records { topic, queue_id, messages: Default::default() });
             self.messages.len() - 1
         });
-        let message = NewMessage::that_waited(record, stored, core.identity.address);
+        let message = NewMessage::that_waited(record, stored, member.identity.address);
         self.messages[at].messages.push(message);
     }
 }
@@ -58,14 +58,14 @@ impl DueBatch {
 /// Delivers messages and records the progress `advance` in one entry. `due_ms` is the last message's due time. Proposes
 /// immediately; if the write failed or its outcome is unknown, the future yields the backoff before a retry.
 pub fn deliver(
-    core: &Core,
+    member: &Member,
     permit: WritePermit,
     messages: Vec<Records>,
     advance: Advance,
     due_ms: i64,
 ) -> impl Future<Output = Result<(), Duration>> + use<> {
     let waited = advance.to_string();
-    let asked = core.write(permit, Write::new(Guard::Advance { advance, due_ms }, messages));
+    let asked = member.write(permit, Write::new(Guard::Advance { advance, due_ms }, messages));
     async move { outcome_of(asked.await, &waited) }
 }
 

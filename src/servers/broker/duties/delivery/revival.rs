@@ -24,10 +24,11 @@ use tokio::time::{Duration, sleep};
 
 use super::due::{self, is_intact};
 use crate::consume::retry_owner;
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::pacing::Pacer;
 use crate::member::propose::WritePermit;
 use crate::member::repair_wait::{PAUSE_STUCK, pause_after};
+use crate::policy::WritePolicy;
 use crate::policy::admission::Origin;
 use crate::produce::send_back;
 
@@ -40,10 +41,11 @@ const QUEUES: i32 = 1;
 const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
 
 /// Redelivers timed-out messages while this member leads in `term`.
-pub async fn revive(core: Arc<Core>, term: Term) {
-    let mut pacer = Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, 1);
-    while core.leads_in(term) {
-        let pause = poll(&core, pacer.entry_bytes()).await;
+pub async fn revive(policy: Arc<WritePolicy>, term: Term) {
+    let member = &policy.member;
+    let mut pacer = Pacer::new(&member.client_writes, member.config.raft_entry_bytes_max, 1);
+    while member.leads_in(term) {
+        let pause = poll(&policy, pacer.entry_bytes()).await;
         sleep(pause).await;
     }
 }
@@ -61,40 +63,41 @@ struct Revived {
     stuck: Option<StoreError>,
 }
 
-async fn poll(core: &Core, bytes_max: usize) -> Duration {
-    let now_ms = core.replica.now_ms();
+async fn poll(policy: &WritePolicy, bytes_max: usize) -> Duration {
+    let member = &policy.member;
+    let now_ms = member.replica.now_ms();
     let until_ms = now_ms;
     mistake!(RevivesEarly => let until_ms = now_ms + 2_000);
     let (visible, next_ms) =
-        core.view.with_state(|state| state.popped().visible_again(until_ms, BATCHES_AT_ONCE));
+        member.view.with_state(|state| state.popped().visible_again(until_ms, BATCHES_AT_ONCE));
     if visible.is_empty() {
         let left_ms = next_ms.map_or(i64::MAX, |next_ms| next_ms.saturating_sub(now_ms).max(1));
         return POLL_PERIOD.min(Duration::from_millis(left_ms.cast_unsigned()));
     }
-    let Ok(permit) = core.admit(Origin::Redelivery, None) else { return POLL_PERIOD };
+    let Ok(permit) = policy.admit(Origin::Redelivery, None) else { return POLL_PERIOD };
     let mut revived = Revived { bytes_max, ..Revived::default() };
     for batch in visible {
-        if !revived.add_batch(core, batch) {
+        if !revived.add_batch(member, batch) {
             break;
         }
     }
     let pause = revived.stuck.as_ref().map(|error| pause_after(error, "popped messages"));
     match revived.batches.is_empty() {
         true => pause.unwrap_or(PAUSE_STUCK),
-        false => propose(core, permit, revived, now_ms).await,
+        false => propose(member, permit, revived, now_ms).await,
     }
 }
 
 impl Revived {
     /// Adds the messages of a batch. Returns false if the entry is full.
-    fn add_batch(&mut self, core: &Core, batch: AckedBatch) -> bool {
+    fn add_batch(&mut self, member: &Member, batch: AckedBatch) -> bool {
         let mut added = Vec::with_capacity(batch.distances.len());
         let mut has_room = true;
         for distance in &batch.distances {
             let offset = batch.start_offset + i64::from(*distance);
-            match fetch(&core.view, &batch, offset) {
+            match fetch(&member.view, &batch, offset) {
                 Ok(Some(stored)) => {
-                    has_room = self.add(core, &batch, &stored);
+                    has_room = self.add(member, &batch, &stored);
                     if !has_room {
                         break;
                     }
@@ -114,7 +117,7 @@ impl Revived {
     }
 
     /// Adds a message's retry copy. Returns false if the entry is full.
-    fn add(&mut self, core: &Core, batch: &AckedBatch, stored: &Bytes) -> bool {
+    fn add(&mut self, member: &Member, batch: &AckedBatch, stored: &Bytes) -> bool {
         let Ok(record) = RecordView::parse(stored) else { return true };
         // The topic names appear twice in the copy.
         let bytes = stored.len() + 2 * (batch.group.len() + batch.topic.len());
@@ -122,7 +125,7 @@ impl Revived {
             return false;
         }
         self.bytes += bytes;
-        let group = core.view.group(&batch.group);
+        let group = member.view.group(&batch.group);
         let is_dead = group.is_some_and(|group| record.reconsume_times >= group.retry_max_times);
         let is_again = names::is_retry_topic(&batch.topic);
         let origin_topic = match is_again {
@@ -134,7 +137,7 @@ impl Revived {
             (false, true) => batch.topic.clone(),
             (false, false) => names::kept_topic(names::pop_retry_topic(&batch.group, &batch.topic)),
         };
-        let mut copy = send_back::again(core, stored, &record, origin_topic, is_dead);
+        let mut copy = send_back::again(member, stored, &record, origin_topic, is_dead);
         if record.property(FIRST_POP_TIME).is_none() {
             let first_ms = batch.pop_time_ms.to_string();
             copy.properties =
@@ -170,7 +173,7 @@ fn fetch(view: &GroupView, batch: &AckedBatch, offset: i64) -> Result<Option<Byt
     Err(StoreError::Damaged { position: Position(position) })
 }
 
-async fn propose(core: &Core, permit: WritePermit, revived: Revived, due_ms: i64) -> Duration {
+async fn propose(member: &Member, permit: WritePermit, revived: Revived, due_ms: i64) -> Duration {
     let Revived { batches, copies, lost, .. } = revived;
     let config = |topic: &String| TopicConfig::new(topic, QUEUES, permission::READ_WRITE);
     let create_topics = copies.keys().map(|topic| Arc::new(config(topic))).collect();
@@ -181,7 +184,7 @@ async fn propose(core: &Core, permit: WritePermit, revived: Revived, due_ms: i64
     };
     let messages: Vec<Records> = copies.into_iter().map(due).collect();
     let advance = Advance::Revival(Revival { batches, create_topics });
-    if let Err(pause) = due::deliver(core, permit, messages, advance, due_ms).await {
+    if let Err(pause) = due::deliver(member, permit, messages, advance, due_ms).await {
         return pause;
     }
     if lost > 0 {

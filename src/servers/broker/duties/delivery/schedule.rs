@@ -19,10 +19,11 @@ use raftmq_state_machine::{Advance, Boundary, FetchLimits, FetchStatus};
 use tokio::time::{Duration, Instant, sleep};
 
 use super::due::{self, DueBatch, destination, is_intact};
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::pacing::Pacer;
 use crate::member::propose::WritePermit;
 use crate::member::repair_wait::pause_after;
+use crate::policy::WritePolicy;
 use crate::policy::admission::Origin;
 use crate::produce::delayed::level_of_queue;
 
@@ -59,19 +60,20 @@ struct Batch {
 }
 
 /// Delivers delayed messages while this member leads in `term`.
-pub async fn deliver(core: Arc<Core>, term: Term) {
-    let shortest_ms = core.config.message_delay_level.shortest_ms().cast_unsigned();
+pub async fn deliver(policy: Arc<WritePolicy>, term: Term) {
+    let member = &policy.member;
+    let shortest_ms = member.config.message_delay_level.shortest_ms().cast_unsigned();
     let period = POLL_PERIOD.min(Duration::from_millis(shortest_ms / 2));
     let mut levels: Vec<Level> = Vec::new();
-    let mut pacer = Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, 1);
+    let mut pacer = Pacer::new(&member.client_writes, member.config.raft_entry_bytes_max, 1);
     let mut rewound_ms = None;
-    while core.leads_in(term) {
-        let last_ms = core.view.with_state(|state| state.time_rewinds().last_ms());
+    while member.leads_in(term) {
+        let last_ms = member.view.with_state(|state| state.time_rewinds().last_ms());
         if std::mem::replace(&mut rewound_ms, last_ms) != last_ms {
             // The cached due times are from before the correction.
             levels.clear();
         }
-        let queues = core.view.with_state(|state| {
+        let queues = member.view.with_state(|state| {
             state.topics().get(SCHEDULE_TOPIC).map_or(0, |topic| topic.queues.as_slice().len())
         });
         for queue_id in levels.len()..queues {
@@ -86,11 +88,11 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
                 continue;
             }
             level.rests_until = None;
-            match poll(&core, level, bytes_max).await {
+            match poll(&policy, level, bytes_max).await {
                 Polled::Again => wait = Duration::ZERO,
                 Polled::Wait(None) => {}
                 Polled::Wait(Some(due_ms)) => {
-                    let left_ms = due_ms.saturating_sub(core.replica.now_ms()).max(0);
+                    let left_ms = due_ms.saturating_sub(member.replica.now_ms()).max(0);
                     wait = wait.min(Duration::from_millis(left_ms.cast_unsigned()));
                 }
                 Polled::Rest(pause) => {
@@ -103,20 +105,23 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     }
 }
 
-async fn poll(core: &Core, level: &mut Level, bytes_max: usize) -> Polled {
-    let next = core.view.schedule_next(level.queue_id);
-    if next >= core.view.max_offset(SCHEDULE_TOPIC, level.queue_id) {
+async fn poll(policy: &WritePolicy, level: &mut Level, bytes_max: usize) -> Polled {
+    let member = &policy.member;
+    let next = member.view.schedule_next(level.queue_id);
+    if next >= member.view.max_offset(SCHEDULE_TOPIC, level.queue_id) {
         return Polled::Wait(None);
     }
     if let Some((offset, due_ms)) = level.head
         && offset == next
-        && due_ms > core.replica.now_ms()
+        && due_ms > member.replica.now_ms()
     {
         return Polled::Wait(Some(due_ms));
     }
-    let Ok(permit) = core.admit(Origin::Redelivery, None) else { return Polled::Rest(POLL_PERIOD) };
-    match due(core, level, next, bytes_max) {
-        Ok(Some(batch)) => deliver_batch(core, permit, level.queue_id, next, batch).await,
+    let Ok(permit) = policy.admit(Origin::Redelivery, None) else {
+        return Polled::Rest(POLL_PERIOD);
+    };
+    match due(member, level, next, bytes_max) {
+        Ok(Some(batch)) => deliver_batch(member, permit, level.queue_id, next, batch).await,
         Ok(None) => Polled::Wait(level.head.map(|(_, due_ms)| due_ms)),
         Err(error) => {
             let delay_level = level_of_queue(level.queue_id);
@@ -127,13 +132,13 @@ async fn poll(core: &Core, level: &mut Level, bytes_max: usize) -> Polled {
 
 /// Returns a delay level's due messages from offset `next` on, and caches the head's due time.
 fn due(
-    core: &Core,
+    member: &Member,
     level: &mut Level,
     next: i64,
     bytes_max: usize,
 ) -> Result<Option<Batch>, StoreError> {
-    let (view, queue_id) = (&core.view, level.queue_id);
-    let delay_ms = core.config.message_delay_level.delay_ms(level_of_queue(queue_id));
+    let (view, queue_id) = (&member.view, level.queue_id);
+    let delay_ms = member.config.message_delay_level.delay_ms(level_of_queue(queue_id));
     mistake!(DeliversEarly => let delay_ms = delay_ms / 2);
     let Some(stored_ms) = view.store_time(SCHEDULE_TOPIC, queue_id, next)? else {
         let until = view.min_offset(SCHEDULE_TOPIC, queue_id)?;
@@ -150,7 +155,7 @@ fn due(
         );
         return Ok(Some(Batch { due: DueBatch::default(), until, due_ms: 0 }));
     };
-    let now_ms = core.replica.now_ms();
+    let now_ms = member.replica.now_ms();
     level.head = Some((next, stored_ms.saturating_add(delay_ms)));
     if stored_ms.saturating_add(delay_ms) > now_ms {
         return Ok(None);
@@ -173,12 +178,12 @@ fn due(
         // Retention has removed the messages in the meantime.
         return Ok(None);
     }
-    batch(core, &fetched.records, next, now_ms - delay_ms, delay_ms, bytes_max)
+    batch(member, &fetched.records, next, now_ms - delay_ms, delay_ms, bytes_max)
 }
 
 /// Groups by destination those of a delay level's fetched records that were stored by `stored_until_ms`.
 fn batch(
-    core: &Core,
+    member: &Member,
     stretch: &Bytes,
     next: i64,
     stored_until_ms: i64,
@@ -197,11 +202,11 @@ fn batch(
                 return Err(StoreError::Damaged { position });
             }
             Err(error) => {
-                let (position, message) = (core.view.min_position(), error.to_string());
+                let (position, message) = (member.view.min_position(), error.to_string());
                 return Err(StoreError::Record { position, message });
             }
         };
-        let stored_ms = core.view.corrected_store_ms(&record);
+        let stored_ms = member.view.corrected_store_ms(&record);
         if stored_ms > stored_until_ms {
             break;
         }
@@ -212,21 +217,27 @@ fn batch(
         }
         batch.until += 1;
         batch.due_ms = stored_ms + delay_ms;
-        batch.due.add(core, &record, stretch);
+        batch.due.add(member, &record, stretch);
     }
     Ok((batch.until > next).then_some(batch))
 }
 
 async fn deliver_batch(
-    core: &Core,
+    member: &Member,
     permit: WritePermit,
     queue_id: i32,
     from: i64,
     batch: Batch,
 ) -> Polled {
     let Batch { due, until, due_ms } = batch;
-    match due::deliver(core, permit, due.messages, Advance::Level { queue_id, from, until }, due_ms)
-        .await
+    match due::deliver(
+        member,
+        permit,
+        due.messages,
+        Advance::Level { queue_id, from, until },
+        due_ms,
+    )
+    .await
     {
         Ok(()) => {
             tracing::debug!(
@@ -236,7 +247,7 @@ async fn deliver_batch(
                 "delayed messages delivered"
             );
             mistake!(DeliversBeforeAdvance => drop(
-                core.propose(raftmq_state_machine::state::Command::advance_schedule(queue_id, from, until)).await
+                member.propose(raftmq_state_machine::state::Command::advance_schedule(queue_id, from, until)).await
             ));
             Polled::Again
         }

@@ -8,30 +8,31 @@ use raftmq_state_machine::state::{Command, RewindTime};
 use raftmq_state_machine::{Guard, Write};
 
 use super::timer_rewrite;
-use crate::core::Core;
+use crate::member::Member;
 use crate::produce::timers::rewind_target_ms;
 
 /// Sets the log's time back. The caller holds the timer lock.
 ///
 /// # Errors
 /// Why that has to be tried again.
-pub async fn rewind(core: &Core, to_ms: i64) -> Result<(), String> {
+pub async fn rewind(member: &Member, to_ms: i64) -> Result<(), String> {
     // A barrier, after which no delivery is in flight.
-    core.propose(Command::retain(Position(0))).await.map_err(|error| error.to_string())?;
-    let progress = || core.view.with_state(|state| state.timers().progress());
-    let (delivered, end) = (progress().delivered, core.view.max_position());
+    member.propose(Command::retain(Position(0))).await.map_err(|error| error.to_string())?;
+    let progress = || member.view.with_state(|state| state.timers().progress());
+    let (delivered, end) = (progress().delivered, member.view.max_position());
     // The cursor can go back only if no delivered timer lies among the pending ones.
     if delivered.due_ms > to_ms {
-        timer_rewrite::rewrite_below(core, end, u64::MAX).await?;
+        timer_rewrite::rewrite_below(member, end, u64::MAX).await?;
     }
-    let (timers, from_ms) = (progress(), core.replica.now_ms());
+    let (timers, from_ms) = (progress(), member.replica.now_ms());
     let to_ms =
-        rewind_target_ms(core).filter(|now_ms| *now_ms >= to_ms && timers.delivered == delivered);
+        rewind_target_ms(member).filter(|now_ms| *now_ms >= to_ms && timers.delivered == delivered);
     let rewind = RewindTime {
         to_ms: to_ms.ok_or("the clocks have changed again")?,
         timers_rolled_to: end.0,
     };
-    core.change(Write::new(Guard::Rewind { rewind, timers }, []))
+    member
+        .change(Write::new(Guard::Rewind { rewind, timers }, []))
         .await
         .map_err(|error| error.to_string())?;
     let by_ms = from_ms - rewind.to_ms;

@@ -12,9 +12,10 @@ use raftmq_state_machine::{
     Advance, GroupView, Guard, NewMessage, OldTimers, Records, TimersAdvance, WaitingTimer, Write,
 };
 
+use super::Delivery;
 use super::timers::{fetch, may_wait, recalled_until};
-use crate::core::{Core, Identity};
 use crate::member::propose::WritePermit;
+use crate::member::{Identity, Member};
 
 /// Maximum number of timers that are looked up at once. They take about 10 MB.
 const LOOKED_UP_MAX: usize = 1 << 17;
@@ -24,14 +25,15 @@ const TIMERS_AT_ONCE: usize = 4_096;
 const EIGHTHS_MAX: u64 = 7;
 
 /// Rewrites the pending timers below `position`. Returns whether the log may now be deleted up to there.
-pub async fn keep_below(core: &Core, position: Position) -> bool {
-    if !may_wait(&core.view) {
+pub async fn keep_below(delivery: &Delivery, position: Position) -> bool {
+    let member = &delivery.member;
+    if !may_wait(&member.view) {
         return true;
     }
     // Pause timer delivery, which would otherwise keep advancing the progress marker.
-    let _turn = core.producing.timers_turn.lock().await;
-    let log_bytes = core.view.max_position().0 - core.view.local_position().0;
-    let kept = rewrite_below(core, position, log_bytes / 8 * EIGHTHS_MAX).await;
+    let _turn = delivery.timers_turn.lock().await;
+    let log_bytes = member.view.max_position().0 - member.view.local_position().0;
+    let kept = rewrite_below(member, position, log_bytes / 8 * EIGHTHS_MAX).await;
     if let Err(reason) = &kept {
         tracing::warn!(%position, reason, "retention is blocked by pending timers");
     }
@@ -39,9 +41,13 @@ pub async fn keep_below(core: &Core, position: Position) -> bool {
 }
 
 /// Rewrites the pending timers below `position`, unless all timers exceed `bytes_max`. The caller holds the timer lock.
-pub async fn rewrite_below(core: &Core, position: Position, bytes_max: u64) -> Result<(), String> {
+pub async fn rewrite_below(
+    member: &Member,
+    position: Position,
+    bytes_max: u64,
+) -> Result<(), String> {
     loop {
-        let found = core.view.timers_below(position, LOOKED_UP_MAX).await;
+        let found = member.view.timers_below(position, LOOKED_UP_MAX).await;
         let old = found.map_err(|error| error.to_string())?;
         if old.timers.is_empty() {
             return Ok(());
@@ -51,7 +57,7 @@ pub async fn rewrite_below(core: &Core, position: Position, bytes_max: u64) -> R
         }
         let are_all = old.are_all;
         let count = old.timers.len();
-        store_again(core, position, old).await?;
+        store_again(member, position, old).await?;
         tracing::info!(count, "timers were stored again");
         if are_all {
             return Ok(());
@@ -59,20 +65,20 @@ pub async fn rewrite_below(core: &Core, position: Position, bytes_max: u64) -> R
     }
 }
 
-async fn store_again(core: &Core, position: Position, old: OldTimers) -> Result<(), String> {
+async fn store_again(member: &Member, position: Position, old: OldTimers) -> Result<(), String> {
     let OldTimers { mut read, timers, are_all, .. } = old;
     let mut rest = &timers[..];
     while !rest.is_empty() {
-        let recalled = recalled_until(&core.view, i64::MAX);
+        let recalled = recalled_until(&member.view, i64::MAX);
         let mut advance = TimersAdvance { read, until: read.progress, left: 0, recalled: 0 };
         let (mut messages, mut bytes) = (Vec::new(), 0);
         for timer in rest.iter().take(TIMERS_AT_ONCE) {
             if recalled.contains(&timer.place) {
                 advance.recalled += 1;
             } else {
-                let (copy, more) =
-                    copy(&core.view, &core.identity, timer).map_err(|error| error.to_string())?;
-                if bytes > 0 && bytes + more > core.config.raft_entry_bytes_max {
+                let (copy, more) = copy(&member.view, &member.identity, timer)
+                    .map_err(|error| error.to_string())?;
+                if bytes > 0 && bytes + more > member.config.raft_entry_bytes_max {
                     break;
                 }
                 bytes += more;
@@ -88,7 +94,8 @@ async fn store_again(core: &Core, position: Position, old: OldTimers) -> Result<
         };
         advance.until = TimerProgress { rolled_to, ..read.progress };
         let guard = Guard::Advance { advance: Advance::Timers(advance), due_ms: 0 };
-        core.write(WritePermit::ACCEPTED, Write::new(guard, messages))
+        member
+            .write(WritePermit::ACCEPTED, Write::new(guard, messages))
             .await
             .map_err(|error| error.to_string())?;
         read.progress = advance.until;

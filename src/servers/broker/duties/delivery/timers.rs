@@ -24,11 +24,12 @@ use raftmq_state_machine::{
 use tokio::time::{Duration, sleep, timeout};
 
 use super::due::{self, DueBatch, destination, is_intact};
-use super::time_rewind;
-use crate::core::Core;
+use super::{Delivery, time_rewind};
+use crate::member::Member;
 use crate::member::pacing::Pacer;
 use crate::member::propose::WritePermit;
 use crate::member::repair_wait::{PAUSE_STUCK, pause_after};
+use crate::policy::WritePolicy;
 use crate::policy::admission::Origin;
 use crate::produce::timers::rewind_target_ms;
 
@@ -45,20 +46,21 @@ const DELIVERIES_A_TURN: usize = 64;
 const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
 
 /// Delivers timers while this member leads in that term.
-pub async fn deliver(core: Arc<Core>, term: Term) {
+pub async fn deliver(delivery: Arc<Delivery>, term: Term) {
+    let member = &delivery.member;
     let mut timeline = Timeline::default();
     let mut pacer =
-        Pacer::new(&core.producing.client_writes, core.config.raft_entry_bytes_max, IN_FLIGHT_MAX);
-    while core.leads_in(term) {
+        Pacer::new(&member.client_writes, member.config.raft_entry_bytes_max, IN_FLIGHT_MAX);
+    while member.leads_in(term) {
         let pause = {
-            let _turn = core.producing.timers_turn.lock().await;
-            if let Some(to_ms) = rewind_target_ms(&core) {
-                match time_rewind::rewind(&core, to_ms).await {
+            let _turn = delivery.timers_turn.lock().await;
+            if let Some(to_ms) = rewind_target_ms(member) {
+                match time_rewind::rewind(member, to_ms).await {
                     Ok(()) => timeline = Timeline::default(),
                     Err(reason) => tracing::debug!(reason, "the group's time is set back later"),
                 }
             }
-            take_turn(&core, &mut timeline, &mut pacer).await
+            take_turn(&delivery.policy, &mut timeline, &mut pacer).await
         };
         sleep(pause).await;
     }
@@ -71,7 +73,11 @@ pub fn may_wait(view: &GroupView) -> bool {
 }
 
 /// Delivers due timers until none are left or the lock should be yielded. Returns the delay before the next round.
-async fn take_turn(core: &Core, timeline: &mut Timeline, pacer: &mut Pacer<'_>) -> Duration {
+async fn take_turn(
+    policy: &WritePolicy,
+    timeline: &mut Timeline,
+    pacer: &mut Pacer<'_>,
+) -> Duration {
     let mut in_flight = FuturesOrdered::new();
     // The delivery cursor as of the last entry in flight.
     let mut progress = None;
@@ -79,11 +85,11 @@ async fn take_turn(core: &Core, timeline: &mut Timeline, pacer: &mut Pacer<'_>) 
     loop {
         let mut pause = None;
         if in_flight.len() < IN_FLIGHT_MAX && deliveries < DELIVERIES_A_TURN {
-            match poll(core, timeline, progress, pacer.entry_bytes()).await {
+            match poll(policy, timeline, progress, pacer.entry_bytes()).await {
                 Ok(due) => {
                     progress = Some(due.advance.until);
                     let is_cut_short = due.is_cut_short;
-                    in_flight.push_back(deliver_due(core, due));
+                    in_flight.push_back(deliver_due(&policy.member, due));
                     deliveries += 1;
                     if is_cut_short {
                         // More timers are due. Let this thread serve the Raft task and the sockets first.
@@ -112,19 +118,20 @@ async fn take_turn(core: &Core, timeline: &mut Timeline, pacer: &mut Pacer<'_>) 
 /// Returns the due timers for the next entry, or else the delay before the next poll. `progress` is the delivery cursor
 /// as of the last entry in flight.
 async fn poll(
-    core: &Core,
+    policy: &WritePolicy,
     timeline: &mut Timeline,
     progress: Option<TimerProgress>,
     bytes_max: usize,
 ) -> Result<Due, Duration> {
-    if !may_wait(&core.view) {
+    let member = &policy.member;
+    if !may_wait(&member.view) {
         return Err(POLL_PERIOD);
     }
-    let permit = core.admit(Origin::Timer, None).map_err(|_| POLL_PERIOD)?;
-    let now_ms = core.replica.wall_clock_ms();
-    let due = timeline.read(&core.view, now_ms).await.and_then(|read| {
+    let permit = policy.admit(Origin::Timer, None).map_err(|_| POLL_PERIOD)?;
+    let now_ms = member.replica.wall_clock_ms();
+    let due = timeline.read(&member.view, now_ms).await.and_then(|read| {
         let progress = progress.unwrap_or(read.progress);
-        due(core, permit, timeline, &TimersRead { progress, ..read }, now_ms, bytes_max)
+        due(member, permit, timeline, &TimersRead { progress, ..read }, now_ms, bytes_max)
     });
     match due {
         Ok(Next::Due(due)) => Ok(due),
@@ -155,7 +162,7 @@ struct Due {
 /// The due timers for one entry, in the order of delivery. They do not go past a timer that was stored and is not
 /// applied yet.
 fn due(
-    core: &Core,
+    member: &Member,
     permit: WritePermit,
     timeline: &Timeline,
     read: &TimersRead,
@@ -164,14 +171,14 @@ fn due(
 ) -> Result<Next, StoreError> {
     mistake!(DeliversTimersEarly => let now_ms = now_ms + 2_000);
     let waiting = || timeline.timers_behind(read.progress.delivered);
-    let until_ms = now_ms.min(core.view.may_deliver_until(read));
+    let until_ms = now_ms.min(member.view.may_deliver_until(read));
     let Some(first) = waiting().next() else { return Ok(Next::NotBefore(i64::MAX)) };
     let first_ms = first.place.due_ms;
     if first_ms > until_ms {
         let next_ms = if first_ms > now_ms { first_ms } else { now_ms + APPLIED_SOON_MS };
         return Ok(Next::NotBefore(next_ms));
     }
-    let recalled = recalled_until(&core.view, until_ms);
+    let recalled = recalled_until(&member.view, until_ms);
     let mut due = Due {
         permit,
         batch: DueBatch::default(),
@@ -184,7 +191,7 @@ fn due(
         if recalled.contains(&timer.place) {
             due.advance.recalled += 1;
         } else {
-            match add(core, &mut due.batch, &mut bytes, bytes_max, &timer) {
+            match add(member, &mut due.batch, &mut bytes, bytes_max, &timer) {
                 Ok(true) => {}
                 Err(error) if due.advance.left == 0 => return Err(error),
                 // The timers before a damaged one are delivered without waiting for its repair.
@@ -208,13 +215,13 @@ pub fn recalled_until(view: &GroupView, due_ms: i64) -> BTreeSet<TimerPlace> {
 
 /// Adds a timer's message to the batch. Returns false if the entry is full.
 fn add(
-    core: &Core,
+    member: &Member,
     batch: &mut DueBatch,
     bytes: &mut usize,
     bytes_max: usize,
     timer: &WaitingTimer,
 ) -> Result<bool, StoreError> {
-    let stored = fetch(&core.view, timer)?;
+    let stored = fetch(&member.view, timer)?;
     let damaged = || StoreError::Damaged { position: timer.place.position };
     let record = RecordView::parse(&stored).map_err(|_| damaged())?;
     // The name of the destination may be longer than that of the timer topic.
@@ -223,7 +230,7 @@ fn add(
         return Ok(false);
     }
     *bytes += more;
-    batch.add(core, &record, &stored);
+    batch.add(member, &record, &stored);
     Ok(true)
 }
 
@@ -243,7 +250,7 @@ pub fn fetch(view: &GroupView, timer: &WaitingTimer) -> Result<Bytes, StoreError
 
 /// Proposes a delivery at once. The future returns the pause before the next attempt if it was refused.
 fn deliver_due(
-    core: &Core,
+    member: &Member,
     Due { permit, batch, advance, .. }: Due,
 ) -> impl Future<Output = Result<(), Duration>> + '_ {
     let due_ms = advance.until.delivered.due_ms;
@@ -251,13 +258,13 @@ fn deliver_due(
     mistake!(DeliversTimersEarly => let due_ms = 0);
     let by_queue = batch.messages.iter().map(|due| (Arc::clone(&due.topic), due.messages.len()));
     let by_queue: Vec<_> = by_queue.collect();
-    let delivered = due::deliver(core, permit, batch.messages, Advance::Timers(advance), due_ms);
+    let delivered = due::deliver(member, permit, batch.messages, Advance::Timers(advance), due_ms);
     async move {
         delivered.await?;
-        core.stats.timers_delivered.count(count, 0);
+        member.stats.timers_delivered.count(count, 0);
         for (topic, count) in by_queue {
-            if core.view.topic(&topic).is_some() {
-                let traffic = core.view.traffic().of_topic(&topic);
+            if member.view.topic(&topic).is_some() {
+                let traffic = member.view.traffic().of_topic(&topic);
                 traffic.timers_delivered.fetch_add(count as u64, Ordering::Relaxed);
             }
         }

@@ -25,10 +25,10 @@ use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::{GroupView, Guard, TransactionChange, Write, WriteError};
 use tokio::time::{Duration, sleep};
 
+use crate::clients::Clients;
 use crate::clients::manager::Client;
-use crate::core::Core;
 use crate::member::forward::{HOP, is_forwarded};
-use crate::member::repair_wait;
+use crate::member::{Member, repair_wait};
 use crate::produce::transactions::{self, Half, first_position};
 use crate::request::answer::{Failure, Outcome, success};
 use crate::request::fields::header;
@@ -49,34 +49,37 @@ const KEPT_AT_ONCE: usize = 64;
 type RemoteProducers = BTreeMap<(Arc<str>, String), Option<String>>;
 
 /// Checks open transactions while this member leads in that term.
-pub async fn check(core: Arc<Core>, term: Term) {
+pub async fn check(clients: Arc<Clients>, term: Term) {
+    let member = &clients.member;
     let mut turn = 0;
-    while core.leads_in(term) {
-        let now_ms = core.replica.now_ms();
+    while member.leads_in(term) {
+        let now_ms = member.replica.now_ms();
         mistake!(ChecksByOwnClock => let now_ms = raftmq_base::clock::now_ms());
-        let (due, _) = core.view.with_state(|state| state.transactions().due(now_ms, AT_ONCE));
+        let (due, _) = member.view.with_state(|state| state.transactions().due(now_ms, AT_ONCE));
         let pause = match due.is_empty() {
             true => POLL_PERIOD,
-            false => poll(&core, due, &mut turn).await,
+            false => poll(&clients, due, &mut turn).await,
         };
         sleep(pause).await;
     }
 }
 
 /// Checks due transactions with their producers, or abandons them. Returns the delay before the next round.
-async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
-    let checks_max = core.config.transaction_check_max;
+async fn poll(clients: &Clients, due: Vec<i64>, turn: &mut usize) -> Duration {
+    let member = &clients.member;
+    let checks_max = member.config.transaction_check_max;
     // Skip corrupt half messages: their check cannot be sent, so it must not count.
     let (damaged, due): (Vec<i64>, Vec<i64>) = due.into_iter().partition(|transaction| {
-        transactions::half(&core.view, *transaction).is_err_and(|failure| failure.awaits_repair)
+        transactions::half(&member.view, *transaction).is_err_and(|failure| failure.awaits_repair)
     });
-    let (exhausted, due): (Vec<i64>, Vec<i64>) = core.view.with_state(|state| {
+    let (exhausted, due): (Vec<i64>, Vec<i64>) = member.view.with_state(|state| {
         let checks = |transaction: &i64| {
             state.transactions().get(*transaction).map_or(0, |open| open.checks)
         };
         due.into_iter().partition(|transaction| checks(transaction) >= checks_max)
     });
-    let ended = join_all(exhausted.into_iter().map(|transaction| give_up(core, transaction))).await;
+    let ended =
+        join_all(exhausted.into_iter().map(|transaction| give_up(member, transaction))).await;
     let mut pause = if ended.contains(&false) { PAUSE_STUCK } else { Duration::ZERO };
     if !damaged.is_empty() {
         pause = pause.max(POLL_PERIOD);
@@ -86,9 +89,9 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     }
     let change = TransactionChange::Check {
         transactions: due.clone(),
-        check_after_ms: core.config.transaction_check_interval_ms,
+        check_after_ms: member.config.transaction_check_interval_ms,
     };
-    match core.change(Write::new(Guard::Transaction(change), [])).await {
+    match member.change(Write::new(Guard::Transaction(change), [])).await {
         Ok(_) => {}
         // All of these transactions have ended or were checked meanwhile.
         Err(WriteError::Stale) => return pause,
@@ -99,8 +102,8 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     }
     let mut elsewhere = RemoteProducers::new();
     for transaction in due {
-        let asked = match read_half(&core.view, transaction).await {
-            Ok(Some(half)) => ask(core, &half, turn, &mut elsewhere).await,
+        let asked = match read_half(&member.view, transaction).await {
+            Ok(Some(half)) => ask(clients, &half, turn, &mut elsewhere).await,
             Ok(None) => Ok(()),
             Err(failure) => Err(failure),
         };
@@ -118,9 +121,9 @@ async fn read_half(view: &GroupView, transaction: i64) -> Result<Option<Half>, F
 }
 
 /// Abandons a transaction that has exhausted its checks. Returns whether it has ended.
-async fn give_up(core: &Core, transaction: i64) -> bool {
-    let given_up = match read_half(&core.view, transaction).await {
-        Ok(Some(half)) => transactions::give_up(core, &half).await.map(|()| {
+async fn give_up(member: &Member, transaction: i64) -> bool {
+    let given_up = match read_half(&member.view, transaction).await {
+        Ok(Some(half)) => transactions::give_up(member, &half).await.map(|()| {
             let (group, checks) = (&half.open.producer_group, half.open.checks);
             tracing::warn!(
                 %group, transaction, checks,
@@ -140,27 +143,27 @@ async fn give_up(core: &Core, transaction: i64) -> bool {
 
 /// Asks one producer of the group for the outcome of a transaction.
 async fn ask(
-    core: &Core,
+    clients: &Clients,
     half: &Half,
     turn: &mut usize,
     elsewhere: &mut RemoteProducers,
 ) -> Result<(), Failure> {
-    let question = question(&core.config, half)?;
+    let question = question(&clients.member.config, half)?;
     let group = &half.open.producer_group;
     *turn = turn.wrapping_add(1);
-    if ask_here(core, group, &question, *turn) {
+    if ask_here(clients, group, &question, *turn) {
         return Ok(());
     }
     let key = (group.clone(), topic_of(&question).to_owned());
     let members = match elsewhere.get(&key) {
         Some(known) => known.iter().cloned().collect(),
-        None => core.members_elsewhere(),
+        None => clients.member.members_elsewhere(),
     };
     let mut passed_on = question;
     passed_on.ext_fields.insert(HOP, 1);
     passed_on.ext_fields.insert("producerGroup", &**group);
     for member in members {
-        let answer = core.client.invoke(&member, passed_on.clone(), PEER_LIMIT).await;
+        let answer = clients.member.client.invoke(&member, passed_on.clone(), PEER_LIMIT).await;
         if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
             elsewhere.insert(key, Some(member));
             return Ok(());
@@ -177,7 +180,7 @@ async fn ask(
 }
 
 /// Asks a producer that is connected to this member, on behalf of the leader (39).
-pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
+pub fn pass_on(clients: &Clients, command: &RemotingCommand) -> Outcome {
     if !is_forwarded(command) {
         let remark = format!(" request type {} not supported", command.code);
         return Err(Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark));
@@ -187,7 +190,7 @@ pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
     let question = RemotingCommand { body: command.body.clone(), ..asked.to_request() };
     // The round-robin index can be any number that differs between transactions.
     let turn = asked.transaction.unsigned_abs() as usize;
-    if ask_here(core, &group, &question, turn) {
+    if ask_here(clients, &group, &question, turn) {
         return Ok(success());
     }
     let remark = format!("no producer of group {group} is connected here");
@@ -195,14 +198,14 @@ pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
 }
 
 /// Sends the check to a locally connected producer, chosen round-robin by `turn`. Returns whether there is one.
-fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -> bool {
+fn ask_here(clients: &Clients, group: &str, question: &RemotingCommand, turn: usize) -> bool {
     let (topic, mut producers) =
-        (whole_topic(&core.view, topic_of(question)), core.clients.manager.producers(group));
+        (whole_topic(&clients.member.view, topic_of(question)), clients.manager.producers(group));
     // Any client can claim a producer group, and the check contains the message, so authorize the producer. A front
     // end's groups are named after topics, for which it has already checked permissions.
-    producers.retain(|Client { channel, .. }| match core.clients.front_ends.has(channel.id()) {
+    producers.retain(|Client { channel, .. }| match clients.front_ends.has(channel.id()) {
         true => topic == group,
-        false => core
+        false => clients
             .principal_on(channel, request::END_TRANSACTION)
             .is_some_and(|principal| principal.may_send(&topic).is_ok()),
     });
@@ -244,23 +247,27 @@ fn question(config: &BrokerConfig, half: &Half) -> Result<RemotingCommand, Failu
 
 /// Rewrites the half messages of open transactions below `position`. Returns whether the log may now be deleted up to
 /// there. Rewrites none if together they exceed `bytes_max`.
-pub async fn keep_below(core: &Core, position: Position, bytes_max: u64) -> bool {
-    let kept = keep_all_below(core, position, bytes_max).await;
+pub async fn keep_below(member: &Member, position: Position, bytes_max: u64) -> bool {
+    let kept = keep_all_below(member, position, bytes_max).await;
     if let Err(Failure { remark: reason, .. }) = &kept {
         tracing::warn!(%position, reason, "retention is blocked by open transactions");
     }
     kept.is_ok()
 }
 
-async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Result<(), Failure> {
+async fn keep_all_below(
+    member: &Member,
+    position: Position,
+    bytes_max: u64,
+) -> Result<(), Failure> {
     let below: Vec<i64> =
-        core.view.with_state(|state| state.transactions().below(position).collect());
+        member.view.with_state(|state| state.transactions().below(position).collect());
     if below.is_empty() {
         return Ok(());
     }
     let mut bytes = 0;
     for some in below.chunks(KEPT_AT_ONCE) {
-        bytes += read_halves(&core.view, some)
+        bytes += read_halves(&member.view, some)
             .await?
             .iter()
             .map(|half| half.record.len() as u64)
@@ -273,8 +280,8 @@ async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Resu
         tokio::task::yield_now().await;
     }
     for some in below.chunks(KEPT_AT_ONCE) {
-        let halves = read_halves(&core.view, some).await?;
-        let stored = join_all(halves.iter().map(|half| transactions::keep(core, half))).await;
+        let halves = read_halves(&member.view, some).await?;
+        let stored = join_all(halves.iter().map(|half| transactions::keep(member, half))).await;
         stored.into_iter().collect::<Result<(), Failure>>()?;
     }
     tracing::info!(count = below.len(), "half messages of open transactions were stored again");

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::core::Core;
+use crate::member::Member;
 
 /// Returns the addresses of the followers that get an alias. A disconnected follower would only delay sends.
-pub fn addresses(core: &Core) -> Vec<String> {
-    let (members, status) = (core.members(), core.status.borrow());
+pub fn addresses(member: &Member) -> Vec<String> {
+    let (members, status) = (member.members(), member.status.borrow());
     let has_aliases =
-        status.serving && core.config.route_alias_enable && core.group_address().is_none();
+        status.serving && member.config.route_alias_enable && member.group_address().is_none();
     let reached = status
         .peers
         .iter()
@@ -17,13 +17,13 @@ pub fn addresses(core: &Core) -> Vec<String> {
 }
 
 /// Re-registers with the name servers whenever the set of followers with an alias changes.
-pub async fn keep_registered(core: Arc<Core>) {
-    let (mut status, mut told) = (core.status.clone(), Vec::new());
+pub async fn keep_registered(member: Arc<Member>) {
+    let (mut status, mut told) = (member.status.clone(), Vec::new());
     while status.changed().await.is_ok() {
-        let wanted = addresses(&core);
+        let wanted = addresses(&member);
         if wanted != told {
             told = wanted;
-            core.registrar.changed();
+            member.registrar.changed();
         }
     }
 }

@@ -14,7 +14,8 @@ use raftmq_state_machine::Write;
 use raftmq_state_machine::state::level;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
-use crate::core::Core;
+use crate::duties::storage::Storage;
+use crate::member::Member;
 use crate::member::registrar::{NAME_SERVER_WAIT, Registrar};
 use crate::policy::restored::mark_set_back;
 
@@ -31,17 +32,18 @@ const LEVEL_PERIOD: Duration = Duration::from_secs(1);
 
 /// Allows a new member to bootstrap its group once no sign of an existing group can be expected. Later allows a group
 /// created by an earlier release to get a history id.
-pub async fn allow(core: Arc<Core>) {
-    let (started, lineage) = (Instant::now(), core.replica.lineage());
+pub async fn allow(storage: Arc<Storage>) {
+    let member = &storage.member;
+    let (started, lineage) = (Instant::now(), member.replica.lineage());
     // Name servers that stay silent must not keep a new cluster from starting.
-    let _ = timeout(NAME_SERVER_WAIT, core.registrar.first_answers()).await;
-    if lineage.founding() == Founding::Waits && !core.config.is_standalone() {
-        core.registrar.sure_answers().await;
+    let _ = timeout(NAME_SERVER_WAIT, member.registrar.first_answers()).await;
+    if lineage.founding() == Founding::Waits && !member.config.is_standalone() {
+        member.registrar.sure_answers().await;
     }
-    if core.config.dleger_peers.len() < ENOUGH_FOUNDERS && !core.config.is_standalone() {
+    if member.config.dleger_peers.len() < ENOUGH_FOUNDERS && !member.config.is_standalone() {
         sleep_until(started + UNKNOWN_MEMBER_WAIT).await;
     }
-    if lineage.founding() == Founding::Waits && is_in_archive(&core).await {
+    if lineage.founding() == Founding::Waits && is_in_archive(&storage).await {
         tracing::warn!(
             "the archive has runs of this group, so this empty member founds no new one. It waits for the other \
              members, or for one from raftmq restore. If the group is new, stop it and run raftmq init"
@@ -49,17 +51,17 @@ pub async fn allow(core: Arc<Core>) {
         lineage.set_founding(Founding::Forbidden);
     }
     lineage.set_founding(Founding::Allowed);
-    while core.view.level() < level::HISTORY {
+    while member.view.level() < level::HISTORY {
         sleep(LEVEL_PERIOD).await;
     }
     lineage.allow_naming();
 }
 
 /// Returns whether this member is empty although its group has archived a log.
-async fn is_in_archive(core: &Core) -> bool {
+async fn is_in_archive(storage: &Storage) -> bool {
     mistake!(FoundsDespiteArchive => return false);
-    let is_empty = core.status.borrow().last_index.0 == 0;
-    let Some((archive, _)) = core.storage.archive.as_ref().filter(|_| is_empty) else {
+    let is_empty = storage.member.status.borrow().last_index.0 == 0;
+    let Some((archive, _)) = storage.archive.as_ref().filter(|_| is_empty) else {
         return false;
     };
     matches!(timeout(ARCHIVE_WAIT, archive.runs()).await, Ok(Ok(runs)) if !runs.is_empty())
@@ -102,18 +104,18 @@ pub(super) fn learn_listed(
 /// Returns the higher term reported by a name server, if a quorum still confirms this leader afterwards. Raft rules
 /// that out, unless the whole group was rolled back to backups.
 pub(super) async fn set_back_from(
-    core: &Core,
+    member: &Member,
     answer: &RemotingCommand,
     term: Term,
 ) -> Option<i64> {
     let highest = answer.ext_fields.get_i64(HIGHEST_TERM).ok()??;
-    let is_confirmed = core.leads_in(term)
-        && core.read_barrier().await.is_ok()
-        && core.leads_in(term)
-        && mark_set_back(core).await.is_ok();
-    (is_confirmed && core.leads_in(term)).then(|| {
+    let is_confirmed = member.leads_in(term)
+        && member.read_barrier().await.is_ok()
+        && member.leads_in(term)
+        && mark_set_back(member).await.is_ok();
+    (is_confirmed && member.leads_in(term)).then(|| {
         tracing::warn!(
-            broker = core.config.broker_name, %term, highest,
+            broker = member.config.broker_name, %term, highest,
             "a name server knows a higher term than a majority of the members: the group was set \
              back, and what it acknowledged since then is lost"
         );

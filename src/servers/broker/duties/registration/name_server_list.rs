@@ -10,7 +10,7 @@ use raftmq_protocol::code::{request, response};
 use raftmq_state_machine::state::StoredSetting;
 use tokio::time::Duration;
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::settings::files_of_other_voters;
 use crate::request::answer::Failure;
 
@@ -27,10 +27,10 @@ pub fn of_file(config: &BrokerConfig) -> String {
 }
 
 /// The name servers with which this member should register.
-pub fn in_effect(core: &Core) -> Vec<String> {
-    match core.stored_settings().get(KEY).filter(|it| replaces(it, &of_file(&core.config))) {
+pub fn in_effect(member: &Member) -> Vec<String> {
+    match member.stored_settings().get(KEY).filter(|it| replaces(it, &of_file(&member.config))) {
         Some(setting) => setting.value.split(';').map(str::to_owned).collect(),
-        None => core.config.namesrv_addr.clone(),
+        None => member.config.namesrv_addr.clone(),
     }
 }
 
@@ -39,15 +39,16 @@ fn replaces(setting: &StoredSetting, file: &str) -> bool {
 }
 
 /// Returns whether a name server list is stored but overrides none of these config file lists.
-pub fn is_outdated<'a>(core: &Core, mut files: impl Iterator<Item = &'a String>) -> bool {
-    core.stored_settings()
+pub fn is_outdated<'a>(member: &Member, mut files: impl Iterator<Item = &'a String>) -> bool {
+    member
+        .stored_settings()
         .get(KEY)
         .is_some_and(|it| !it.value.is_empty() && !files.any(|file| replaces(it, file)))
 }
 
 /// Builds the setting for a new name server list. Rejects a list with no live name server, which would remove the group
 /// from all routes.
-pub async fn setting(core: &Core, addresses: &[String]) -> Result<StoredSetting, Failure> {
+pub async fn setting(member: &Member, addresses: &[String]) -> Result<StoredSetting, Failure> {
     if addresses.len() > NAME_SERVERS_MAX {
         return Err(Failure::invalid(format!(
             "{KEY} may have at most {NAME_SERVERS_MAX} addresses"
@@ -55,14 +56,15 @@ pub async fn setting(core: &Core, addresses: &[String]) -> Result<StoredSetting,
     }
     let probe = RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO);
     let asked = Vec::from_iter(
-        addresses.iter().map(|at| core.client.invoke(at, probe.clone(), PROBE_TIMEOUT)),
+        addresses.iter().map(|at| member.client.invoke(at, probe.clone(), PROBE_TIMEOUT)),
     );
     if !join_all(asked).await.iter().flatten().any(|answer| answer.code == response::SUCCESS) {
         return Err(Failure::invalid(format!(
             "no name server of this {KEY} answers: check the addresses, or start one"
         )));
     }
-    let others = files_of_other_voters(core).await.into_iter().filter_map(|file| file?.remove(KEY));
-    let file_value = Vec::from_iter(others.chain([of_file(&core.config)])).join(" ");
+    let others =
+        files_of_other_voters(member).await.into_iter().filter_map(|file| file?.remove(KEY));
+    let file_value = Vec::from_iter(others.chain([of_file(&member.config)])).join(" ");
     Ok(StoredSetting { value: addresses.join(";"), file_value })
 }

@@ -18,8 +18,9 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, broadcast};
 use tokio::time::{Duration, sleep};
 
+use super::Registration;
 use super::register::{RegistrationError, RegistrationState, broker_id, identified, tell};
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::registrar::{NameServer, NameServerState};
 use crate::other_groups::gateway_discovery;
 
@@ -33,14 +34,17 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Keeps this broker registered until it stops. Heartbeats use a separate client, because a timeout resets the
 /// connection, and a name server drops a broker whose registration connection closes.
-pub async fn run(core: Arc<Core>, heartbeats: RemotingClient) {
-    let (mut list, mut before) = (core.registrar.name_servers.subscribe(), Vec::new());
+pub async fn run(registration: Arc<Registration>, heartbeats: RemotingClient) {
+    let (mut list, mut before) =
+        (registration.member.registrar.name_servers.subscribe(), Vec::new());
     loop {
         let all = list.borrow_and_update().clone();
         before.retain(|address| all.iter().all(|(listed, _)| listed != address));
-        let leaving =
-            Vec::from_iter(before.iter().map(|address: &String| unregister_at(&core, address)));
-        let informing = Vec::from_iter(all.iter().map(|it| keep_informed(&core, &heartbeats, it)));
+        let leaving = Vec::from_iter(
+            before.iter().map(|address: &String| unregister_at(&registration.member, address)),
+        );
+        let informing =
+            Vec::from_iter(all.iter().map(|it| keep_informed(&registration, &heartbeats, it)));
         let changed = async {
             join_all(leaving).await;
             _ = list.changed().await;
@@ -54,24 +58,37 @@ pub async fn run(core: Arc<Core>, heartbeats: RemotingClient) {
     }
 }
 
-async fn keep_informed(core: &Arc<Core>, heartbeats: &RemotingClient, name_server: &NameServer) {
+async fn keep_informed(
+    registration: &Arc<Registration>,
+    heartbeats: &RemotingClient,
+    name_server: &NameServer,
+) {
     let forgotten = Notify::new();
-    let beating = send_heartbeats(core, heartbeats, &name_server.0, &forgotten);
-    let registering = keep_registered(core.clone(), name_server, &forgotten);
-    join3(registering, beating, gateway_discovery::discover(core)).await;
+    let beating = send_heartbeats(&registration.member, heartbeats, &name_server.0, &forgotten);
+    let registering = keep_registered(registration.clone(), name_server, &forgotten);
+    join3(registering, beating, gateway_discovery::discover(&registration.other_groups)).await;
 }
 
-async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, forgotten: &Notify) {
+async fn send_heartbeats(
+    member: &Member,
+    client: &RemotingClient,
+    address: &str,
+    forgotten: &Notify,
+) {
     mistake!(RegistersAfterPausesOnly => return);
     loop {
         sleep(HEARTBEAT_PERIOD).await;
-        if !core.registrar.heartbeats.lock().contains_key(address) || !is_routed(core) {
+        if !member.registrar.heartbeats.lock().contains_key(address) || !is_routed(member) {
             continue;
         }
-        let heartbeat =
-            identified(&core.config, &core.identity, request::BROKER_HEARTBEAT, broker_id(core));
+        let heartbeat = identified(
+            &member.config,
+            &member.identity,
+            request::BROKER_HEARTBEAT,
+            broker_id(member),
+        );
         let answer = client.invoke(address, heartbeat, HEARTBEAT_TIMEOUT).await;
-        if let Some(is_answered) = core.registrar.heartbeats.lock().get_mut(address) {
+        if let Some(is_answered) = member.registrar.heartbeats.lock().get_mut(address) {
             *is_answered = answer.is_ok();
         }
         if answer.is_ok_and(|answer| answer.ext_fields.get(IS_UNKNOWN).is_some()) {
@@ -81,34 +98,39 @@ async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, fo
 }
 
 /// Unregisters this broker from every name server.
-pub async fn unregister(core: &Core) {
-    let addresses = core.registrar.addresses();
-    join_all(addresses.iter().map(|address| unregister_at(core, address))).await;
+pub async fn unregister(member: &Member) {
+    let addresses = member.registrar.addresses();
+    join_all(addresses.iter().map(|address| unregister_at(member, address))).await;
 }
 
-async fn unregister_at(core: &Core, address: &str) {
+async fn unregister_at(member: &Member, address: &str) {
     let command =
-        identified(&core.config, &core.identity, request::UNREGISTER_BROKER, broker_id(core));
-    if let Err(error) = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await {
+        identified(&member.config, &member.identity, request::UNREGISTER_BROKER, broker_id(member));
+    if let Err(error) = member.client.invoke(address, command, UNREGISTER_TIMEOUT).await {
         tracing::debug!(name_server = address, %error, "not unregistered");
     }
 }
 
-async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgotten: &Notify) {
-    let mut wanted = core.registrar.wanted.subscribe();
-    let mut closed = core.client.subscribe_closed();
+async fn keep_registered(
+    registration: Arc<Registration>,
+    (address, known): &NameServer,
+    forgotten: &Notify,
+) {
+    let member = &registration.member;
+    let mut wanted = member.registrar.wanted.subscribe();
+    let mut closed = member.client.subscribe_closed();
     let mut retry = RETRY_MIN;
     let mut failing = false;
     let mut told = RegistrationState::default();
-    let mut members = core.replica.group_members();
-    let mut history = core.replica.lineage().watch();
+    let mut members = member.replica.group_members();
+    let mut history = member.replica.lineage().watch();
     loop {
         if history.borrow_and_update().fenced_by.is_some() {
-            return report_fenced(&core, address).await;
+            return report_fenced(member, address).await;
         }
         members.mark_unchanged();
-        if !is_routed(&core) {
-            unregister_at(&core, address).await;
+        if !is_routed(member) {
+            unregister_at(member, address).await;
             told = RegistrationState::default();
             tokio::select! {
                 biased;
@@ -118,7 +140,7 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
             continue;
         }
         let number = *wanted.borrow_and_update();
-        let outcome = tell(&core, address, &mut told, number).await;
+        let outcome = tell(&registration, address, &mut told, number).await;
         if let Err(RegistrationError { reason: error, .. }) = &outcome
             && !failing
         {
@@ -127,22 +149,22 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
             tracing::info!(name_server = address, "registered again");
         }
         failing = outcome.is_err();
-        let pause = if failing { retry } else { told.due_in(&core) };
+        let pause = if failing { retry } else { told.due_in(member) };
         retry = if failing { (retry * 2).min(RETRY_MAX) } else { RETRY_MIN };
         let (leader, rival) = match outcome {
             Ok(leader) => (leader, None),
             Err(untold) => (None, untold.rival),
         };
         known.send_replace(NameServerState { tried: number, answered: !failing, leader, rival });
-        if let Some(rival) = core.registrar.rival() {
-            core.replica.lineage().yield_to(rival);
+        if let Some(rival) = member.registrar.rival() {
+            member.replica.lineage().yield_to(rival);
         }
         tokio::select! {
             biased;
             // Polled first, so that a stream of changes cannot starve the disconnect event.
             () = closed_to(&mut closed, address), if !failing => told = RegistrationState::default(),
             () = forgotten.notified() => told = RegistrationState::default(),
-            // The sender belongs to `core`, so this does not fail.
+            // The sender belongs to the member, so this does not fail.
             _ = wanted.changed() => {}
             _ = members.changed() => {}
             _ = history.changed() => told = RegistrationState::default(),
@@ -152,20 +174,20 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
 }
 
 /// Unregisters this fenced broker permanently, and reports that periodically so that `doctor` can show it.
-async fn report_fenced(core: &Core, address: &str) {
-    unregister_at(core, address).await;
+async fn report_fenced(member: &Member, address: &str) {
+    unregister_at(member, address).await;
     loop {
         let command = identified(
-            &core.config,
-            &core.identity,
+            &member.config,
+            &member.identity,
             request::REPORT_FENCED_BROKER,
-            broker_id(core),
+            broker_id(member),
         );
         // RocketMQ's name server does not know the request, and nothing depends on it.
-        if let Ok(answer) = core.client.invoke(address, command, UNREGISTER_TIMEOUT).await {
-            super::history::learn_listed(&core.replica, &answer);
+        if let Ok(answer) = member.client.invoke(address, command, UNREGISTER_TIMEOUT).await {
+            super::history::learn_listed(&member.replica, &answer);
         }
-        sleep(Duration::from_millis(core.config.register_name_server_period_ms)).await;
+        sleep(Duration::from_millis(member.config.register_name_server_period_ms)).await;
     }
 }
 
@@ -183,6 +205,6 @@ async fn closed_to(closed: &mut broadcast::Receiver<String>, address: &str) {
 
 /// Returns whether routes should list this broker. A non-member receives no messages, and a standby is at a remote
 /// site.
-fn is_routed(core: &Core) -> bool {
-    core.is_member() && !core.members().is_standby(core.config.raft_id())
+fn is_routed(member: &Member) -> bool {
+    member.is_member() && !member.members().is_standby(member.config.raft_id())
 }

@@ -27,9 +27,9 @@ use raftmq_protocol::{alias, group_address};
 use raftmq_state_machine::GroupView;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::{aliases, history};
-use crate::core::{Core, Identity};
+use super::{Registration, aliases, history};
 use crate::member::topics::topic_table;
+use crate::member::{Identity, Member};
 use crate::other_groups::gateway_discovery::has_gateway_port;
 use crate::policy::permissions::Permissions;
 use crate::request::long_names::whole_topic;
@@ -63,8 +63,8 @@ pub struct RegistrationState {
 
 impl RegistrationState {
     /// The time until the name server needs the next registration.
-    pub fn due_in(&self, core: &Core) -> Duration {
-        let period = Duration::from_millis(core.config.register_name_server_period_ms);
+    pub fn due_in(&self, member: &Member) -> Duration {
+        let period = Duration::from_millis(member.config.register_name_server_period_ms);
         mistake!(RegistersAfterPausesOnly => return period);
         self.registered.map_or(Duration::ZERO, |at| period.saturating_sub(at.elapsed()))
     }
@@ -97,12 +97,12 @@ enum Topics {
 /// Sends a name server the changes that it does not know. Returns the leader that the name server knows, if it is
 /// another member.
 pub async fn tell(
-    core: &Arc<Core>,
+    registration: &Arc<Registration>,
     address: &str,
     told: &mut RegistrationState,
     change: u64,
 ) -> Result<Option<String>, RegistrationError> {
-    let outcome = send_changes(core, address, told, change).await;
+    let outcome = send_changes(registration, address, told, change).await;
     match &outcome {
         Ok(leader) => {
             told.change = change;
@@ -114,39 +114,40 @@ pub async fn tell(
 }
 
 async fn send_changes(
-    core: &Arc<Core>,
+    registration: &Arc<Registration>,
     address: &str,
     told: &mut RegistrationState,
     change: u64,
 ) -> Result<Option<String>, RegistrationError> {
-    if told.as_master && !core.serving() {
+    let member = &registration.member;
+    if told.as_master && !member.serving() {
         // Without a successor in time, the routes rightly show that the group has no leader.
-        let _ = timeout(SUCCESSOR_WAIT, successor_is_listed(core, address)).await;
+        let _ = timeout(SUCCESSOR_WAIT, successor_is_listed(member, address)).await;
     }
-    let count = core.view.topic_count();
+    let count = member.view.topic_count();
     let is_short = count <= threshold!(ListedTopics, LISTED_MAX);
-    let serving = core.serving();
-    let is_due = told.due_in(core).is_zero();
+    let serving = member.serving();
+    let is_due = told.due_in(member).is_zero();
     if !is_short
         && told.change < change
         && !is_due
-        && let Some(topics) = core.registrar.topics_since(told.change)
+        && let Some(topics) = member.registrar.topics_since(told.change)
         // Only the leader sends topics.
-        && (!serving || announce(core, address, &topics).await?)
+        && (!serving || announce(member, address, &topics).await?)
     {
         return Ok(told.leader.clone());
     }
     told.registered = Some(Instant::now());
     told.as_master = serving;
     if is_short {
-        return register(core, address, Topics::All).await;
+        return register(registration, address, Topics::All).await;
     }
-    let version = Permissions::of(core).routed_version(core.view.topics_version());
+    let version = Permissions::of(member).routed_version(member.view.topics_version());
     let is_known =
         told.list.is_some_and(|(known, at)| known == version && at.elapsed() < WHOLE_LIST_PERIOD);
     if !serving || (is_known && !told.needs_lists) {
-        let leader = register(core, address, Topics::Same(version)).await?;
-        if !serving || has_topics(&core.config, &core.client, address).await? {
+        let leader = register(registration, address, Topics::Same(version)).await?;
+        if !serving || has_topics(&member.config, &member.client, address).await? {
             return Ok(leader);
         }
         told.needs_lists = true;
@@ -154,11 +155,11 @@ async fn send_changes(
     if count > threshold!(PlainTopics, PLAIN_MAX) && told.list.is_none() {
         // Clients wait for the new leader, and its list takes a moment. So the leader registers without the list
         // first.
-        register(core, address, Topics::Later).await?;
+        register(registration, address, Topics::Later).await?;
     }
-    let leader = register(core, address, Topics::All).await?;
+    let leader = register(registration, address, Topics::All).await?;
     if count > threshold!(PlainTopics, PLAIN_MAX) {
-        announce(core, address, &flagged(&core.view)).await?;
+        announce(member, address, &flagged(&member.view)).await?;
     }
     told.list = Some((version, Instant::now()));
     Ok(leader)
@@ -166,12 +167,12 @@ async fn send_changes(
 
 /// Waits until another member has id 0. A client that got a route without a master would keep it for 30 s, whereas a
 /// former leader forwards its requests.
-async fn successor_is_listed(core: &Core, address: &str) {
+async fn successor_is_listed(member: &Member, address: &str) {
     let is_own = |route: TopicRouteData| {
-        route.broker_datas.iter().any(|group| group.master() == Some(&core.identity.told_address))
+        route.broker_datas.iter().any(|group| group.master() == Some(&member.identity.told_address))
     };
-    while !core.serving()
-        && common_route(&core.config, &core.client, address).await.is_ok_and(is_own)
+    while !member.serving()
+        && common_route(&member.config, &member.client, address).await.is_ok_and(is_own)
     {
         sleep(SUCCESSOR_POLL).await;
     }
@@ -216,24 +217,28 @@ fn is_static(view: &GroupView, topic: &str) -> bool {
 
 /// Registers topics incrementally. Returns false if a full registration is needed: a topic was deleted, has a mapping
 /// or must have no aliases, or the name server does not support such requests.
-async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Result<bool, String> {
-    let known: Vec<_> = topics.iter().map_while(|topic| core.view.topic(topic)).collect();
-    if known.len() < topics.len() || topics.iter().any(|topic| is_static(&core.view, topic)) {
+async fn announce(
+    member: &Member,
+    address: &str,
+    topics: &BTreeSet<Arc<str>>,
+) -> Result<bool, String> {
+    let known: Vec<_> = topics.iter().map_while(|topic| member.view.topic(topic)).collect();
+    if known.len() < topics.len() || topics.iter().any(|topic| is_static(&member.view, topic)) {
         return Ok(false);
     }
-    if core.config.route_alias_enable && !known.iter().all(|it| alias::suits(&it.config)) {
+    if member.config.route_alias_enable && !known.iter().all(|it| alias::suits(&it.config)) {
         return Ok(false);
     }
-    let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
-    let routed = Permissions::of(core).routed(core);
+    let limit = Duration::from_millis(member.config.register_broker_timeout_ms);
+    let routed = Permissions::of(member).routed(member);
     let asked = known.iter().map(|topic| {
-        let mut queues = QueueData::of(&topic.config, &core.config.broker_name);
+        let mut queues = QueueData::of(&topic.config, &member.config.broker_name);
         queues.perm = routed(&topic.name, queues.perm);
         let route = TopicRouteData { queue_datas: vec![queues], ..TopicRouteData::default() };
         let mut command = RemotingCommand::request(request::REGISTER_TOPIC_IN_NAMESRV);
-        command.ext_fields.insert("topic", whole_topic(&core.view, &topic.name).as_ref());
+        command.ext_fields.insert("topic", whole_topic(&member.view, &topic.name).as_ref());
         command.body = route.encode();
-        core.client.invoke(address, command, limit)
+        member.client.invoke(address, command, limit)
     });
     for answer in join_all(asked).await {
         if answer.map_err(|error| error.to_string())?.code != response::SUCCESS {
@@ -244,49 +249,52 @@ async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Re
 }
 
 async fn register(
-    core: &Arc<Core>,
+    registration: &Arc<Registration>,
     address: &str,
     topics: Topics,
 ) -> Result<Option<String>, RegistrationError> {
-    let term = core.status.borrow().term;
+    let member = &registration.member;
+    let term = member.status.borrow().term;
     let mut command =
-        identified(&core.config, &core.identity, request::REGISTER_BROKER, broker_id(core));
+        identified(&member.config, &member.identity, request::REGISTER_BROKER, broker_id(member));
     let compressed =
-        topics == Topics::All && core.view.topic_count() > threshold!(PlainTopics, PLAIN_MAX);
+        topics == Topics::All && member.view.topic_count() > threshold!(PlainTopics, PLAIN_MAX);
     let fields = &mut command.ext_fields;
-    fields.insert("haServerAddr", &core.identity.told_address);
+    fields.insert("haServerAddr", &member.identity.told_address);
     fields.insert("compressed", compressed);
     fields.insert("bodyCrc32", 0);
     fields.insert("raftTerm", term.0);
-    fields.insert(NAME_SERVERS, core.registrar.addresses().len() as u64);
-    if let Some(address) = core.group_address().filter(|_| !core.address.is_another_groups()) {
+    fields.insert(NAME_SERVERS, member.registrar.addresses().len() as u64);
+    if let Some(address) =
+        member.group_address().filter(|_| !registration.group_address.is_another_groups())
+    {
         fields.insert(group_address::ADDRESS, address);
-        if !core.config.group_address_only {
-            fields.insert(group_address::LEADER_ID, core.config.follower_broker_id());
+        if !member.config.group_address_only {
+            fields.insert(group_address::LEADER_ID, member.config.follower_broker_id());
         }
     }
-    if has_gateway_port(&core.config) {
+    if has_gateway_port(&member.config) {
         fields.insert(SERVES_GATEWAYS, true);
     }
-    let aliases = aliases::addresses(core);
+    let aliases = aliases::addresses(member);
     if !aliases.is_empty() {
         fields.insert(alias::ADDRESSES, aliases.join(",").as_str());
     }
-    let has_history = history::describe(&core.replica, &mut command);
+    let has_history = history::describe(&member.replica, &mut command);
     command.body = match topics {
         Topics::Later => Bytes::new(),
         Topics::Same(version) => version_of_list(version).encode(),
-        Topics::All => list(core, compressed).await?,
+        Topics::All => list(member, compressed).await?,
     };
-    let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
+    let limit = Duration::from_millis(member.config.register_broker_timeout_ms);
     let invoke = async |command| {
-        core.client.invoke(address, command, limit).await.map_err(|error| error.to_string())
+        member.client.invoke(address, command, limit).await.map_err(|error| error.to_string())
     };
     let mut answer = invoke(command.clone()).await?;
-    if has_history && let Some(highest) = history::set_back_from(core, &answer, term).await {
+    if has_history && let Some(highest) = history::set_back_from(member, &answer, term).await {
         answer = invoke(command.with_ext(SET_BACK_FROM, highest)).await?;
     }
-    let rival = history::learn(&core.replica, &core.registrar, &answer);
+    let rival = history::learn(&member.replica, &member.registrar, &answer);
     if answer.code != response::SUCCESS {
         let remark = answer.remark.unwrap_or_default();
         return Err(RegistrationError {
@@ -295,11 +303,11 @@ async fn register(
         });
     }
     if let Some(group) = answer.ext_fields.get(GATEWAY_GROUP) {
-        *core.other_groups.gateway_group.lock() = Some(group.to_owned());
+        *registration.other_groups.gateway_group.lock() = Some(group.to_owned());
     } else if answer.ext_fields.get(TAKES_HEARTBEATS).is_none() {
-        core.other_groups.discovery_is_due.notify_one();
+        registration.other_groups.discovery_is_due.notify_one();
     }
-    let mut heartbeats = core.registrar.heartbeats.lock();
+    let mut heartbeats = member.registrar.heartbeats.lock();
     match answer.ext_fields.get(TAKES_HEARTBEATS) {
         Some(_) => heartbeats.insert(address.to_owned(), true),
         None => heartbeats.remove(address),
@@ -315,15 +323,15 @@ fn version_of_list(data_version: DataVersion) -> RegisterBrokerBody {
 
 // In a simulation `spawn_blocking` runs inline, and is marked as deprecated.
 #[cfg_attr(madsim, allow(deprecated))]
-async fn list(core: &Arc<Core>, compressed: bool) -> Result<Bytes, String> {
-    let is_short = core.view.topic_count() <= threshold!(ListedTopics, LISTED_MAX);
-    let core = Arc::clone(core);
+async fn list(member: &Arc<Member>, compressed: bool) -> Result<Bytes, String> {
+    let is_short = member.view.topic_count() <= threshold!(ListedTopics, LISTED_MAX);
+    let member = Arc::clone(member);
     let encode = move || {
-        let mut topic_config_serialize_wrapper = topic_table(&core.view);
+        let mut topic_config_serialize_wrapper = topic_table(&member.view);
         // Read the permissions after the topic table, so that the table's version is never newer than they are.
-        let permissions = Permissions::of(&core);
+        let permissions = Permissions::of(&member);
         let (routed, version) =
-            (permissions.routed(&core), &mut topic_config_serialize_wrapper.data_version);
+            (permissions.routed(&member), &mut topic_config_serialize_wrapper.data_version);
         *version = permissions.routed_version(*version);
         for (name, config) in &mut topic_config_serialize_wrapper.topic_config_table {
             config.perm = routed(name, config.perm);
@@ -340,8 +348,8 @@ async fn list(core: &Arc<Core>, compressed: bool) -> Result<Bytes, String> {
 }
 
 /// The broker id under which this member registers at present.
-pub fn broker_id(core: &Core) -> i64 {
-    if core.serving() { MASTER_ID } else { core.config.follower_broker_id() }
+pub fn broker_id(member: &Member) -> i64 {
+    if member.serving() { MASTER_ID } else { member.config.follower_broker_id() }
 }
 
 /// A request that contains the identity of this broker.

@@ -9,26 +9,26 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, Kind, level};
 use tokio::time::Duration;
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::audit_record::{Change, Operator};
 
 /// How long an absent member counts as having room. A machine reboots in this time.
 const ABSENT_WAIT: Duration = Duration::from_secs(300);
 
 /// Returns the usage of the fullest disk in the majority with the most room.
-pub(super) fn majority_used_percent(core: &Core) -> u8 {
-    let own = core.disk.used_percent();
-    mistake!(RemovesForOneDisk => return own.max(core.disks.borrow().needed_used_percent));
-    let disk_of = |id: &u64| match *id == core.config.raft_id() {
+pub(super) fn majority_used_percent(member: &Member) -> u8 {
+    let own = member.disk.used_percent();
+    mistake!(RemovesForOneDisk => return own.max(member.disks.borrow().needed_used_percent));
+    let disk_of = |id: &u64| match *id == member.config.raft_id() {
         true => (own, Duration::ZERO),
-        false => (core.replica.disk_use_of(*id), core.replica.absence_of(*id)),
+        false => (member.replica.disk_use_of(*id), member.replica.absence_of(*id)),
     };
-    of_majority(core.members().voters.iter().map(disk_of))
+    of_majority(member.members().voters.iter().map(disk_of))
 }
 
 /// Returns whether no majority is below `diskSpaceCleanForciblyRatio`.
-pub(super) fn lacks_room(core: &Core) -> bool {
-    majority_used_percent(core) >= core.settings().disk_space_clean_forcibly_ratio
+pub(super) fn lacks_room(member: &Member) -> bool {
+    majority_used_percent(member) >= member.settings().disk_space_clean_forcibly_ratio
 }
 
 /// Takes each voter's last reported usage, and for how long it has been absent.
@@ -69,14 +69,18 @@ pub(super) fn unread_by(view: &GroupView, position: Position) -> String {
 }
 
 /// Returns the audit record of an early removal, if the group's feature level has an audit log.
-pub(super) fn audit_command(core: &Core, position: Position, unread_by: &str) -> Option<Command> {
+pub(super) fn audit_command(
+    member: &Member,
+    position: Position,
+    unread_by: &str,
+) -> Option<Command> {
     let change = Change {
         resource: "log".to_owned(),
-        before: Some(format!("begins={}", core.view.min_position())),
+        before: Some(format!("begins={}", member.view.min_position())),
         after: Some(format!("begins={position} unreadBy={unread_by}")),
     };
-    let record = Operator::of_broker(core.identity.address, "EARLY_REMOVAL").record(change);
-    (core.view.level() >= level::AUDIT).then(|| Kind::NoteChange(record).into())
+    let record = Operator::of_broker(member.identity.address, "EARLY_REMOVAL").record(change);
+    (member.view.level() >= level::AUDIT).then(|| Kind::NoteChange(record).into())
 }
 
 #[cfg(test)]

@@ -10,9 +10,10 @@ use raftmq_protocol::remains::Remains;
 use raftmq_state_machine::state::{Command, level};
 use tokio::sync::MutexGuard;
 
-use super::{kept_topics, pins, unarchived, waiting_queues};
-use crate::core::Core;
+use super::{Retention, kept_topics, pins, unarchived, waiting_queues};
 use crate::duties::delivery::{timer_rewrite, transactions};
+use crate::duties::storage::Storage;
+use crate::member::Member;
 use crate::member::live_data::LiveDataKind;
 use crate::request::answer::Failure;
 
@@ -21,13 +22,16 @@ const KEPT_PER_REMOVED: u64 = 4;
 
 impl LiveDataKind {
     /// Returns the position of this kind's oldest message that cannot be rewritten, and so pins the log.
-    pub fn pinned_from(self, core: &Core) -> Option<Position> {
+    pub fn pinned_from(self, storage: &Storage) -> Option<Position> {
+        let member = &storage.member;
         match self {
-            Self::AmqpQueues | Self::Delayed if core.view.level() >= level::CARRIED_QUEUES => None,
-            Self::AmqpQueues => pins::first_queued(&core.view),
-            Self::Unarchived => unarchived::pinned_from(core),
-            Self::Delayed => pins::first_delayed(&core.view),
-            Self::Popped => pins::first_in_flight(&core.view, &core.replica),
+            Self::AmqpQueues | Self::Delayed if member.view.level() >= level::CARRIED_QUEUES => {
+                None
+            }
+            Self::AmqpQueues => pins::first_queued(&member.view),
+            Self::Unarchived => unarchived::pinned_from(storage),
+            Self::Delayed => pins::first_delayed(&member.view),
+            Self::Popped => pins::first_in_flight(&member.view, &member.replica),
             Self::KeptTopics
             | Self::Transactions
             | Self::Timers
@@ -41,30 +45,34 @@ impl LiveDataKind {
     /// while the guards are held.
     pub async fn release_below<'a>(
         self,
-        core: &'a Core,
+        retention: &'a Retention,
         position: Position,
         guards: &mut Vec<MutexGuard<'a, ()>>,
     ) -> Option<Position> {
+        let member = &retention.member;
         match self {
-            Self::AmqpQueues => waiting_queues::carry_amqp_below(core, position).await,
-            Self::Delayed => waiting_queues::carry_delayed_below(core, position).await,
+            Self::AmqpQueues => waiting_queues::carry_amqp_below(retention, position).await,
+            Self::Delayed => waiting_queues::carry_delayed_below(retention, position).await,
             Self::KeptTopics => {
-                let (reached, turn) = kept_topics::carry_below(core, position).await?;
+                let (reached, turn) = kept_topics::carry_below(retention, position).await?;
                 guards.push(turn);
                 Some(reached)
             }
             Self::Transactions => {
-                let removed_bytes = position.0.saturating_sub(core.view.local_position().0);
-                let bytes_max =
-                    core.check_disk_space().map_or(removed_bytes / KEPT_PER_REMOVED, |()| u64::MAX);
-                transactions::keep_below(core, position, bytes_max).await.then_some(position)
+                let removed_bytes = position.0.saturating_sub(member.view.local_position().0);
+                let bytes_max = member
+                    .check_disk_space()
+                    .map_or(removed_bytes / KEPT_PER_REMOVED, |()| u64::MAX);
+                transactions::keep_below(member, position, bytes_max).await.then_some(position)
             }
-            Self::Timers => timer_rewrite::keep_below(core, position).await.then_some(position),
+            Self::Timers => {
+                timer_rewrite::keep_below(&retention.delivery, position).await.then_some(position)
+            }
             Self::Popped => {
-                core.disk.note_leaving_below(core.disk.leaving_below().max(position));
+                member.disk.note_leaving_below(member.disk.leaving_below().max(position));
                 // A barrier: this entry removes nothing, and is applied after the pops that were proposed until now.
-                core.propose(Command::retain(core.view.min_position())).await.ok()?;
-                pins::first_in_flight(&core.view, &core.replica)
+                member.propose(Command::retain(member.view.min_position())).await.ok()?;
+                pins::first_in_flight(&member.view, &member.replica)
                     .is_none_or(|first| first >= position)
                     .then_some(position)
             }
@@ -75,29 +83,29 @@ impl LiveDataKind {
     }
 
     /// Adds to `remains` the data of this kind that would be lost if the group were removed.
-    pub fn count(self, core: &Core, remains: &mut Remains) -> Result<(), Failure> {
+    pub fn count(self, member: &Member, remains: &mut Remains) -> Result<(), Failure> {
         match self {
-            Self::AmqpQueues => counts::amqp_queues(&core.view, remains),
-            Self::KeptTopics => counts::kept_topics(core, remains)?,
+            Self::AmqpQueues => counts::amqp_queues(&member.view, remains),
+            Self::KeptTopics => counts::kept_topics(member, remains)?,
             Self::Transactions => {
                 remains.open_transactions =
-                    core.view.with_state(|it| it.transactions().count()) as i64
+                    member.view.with_state(|it| it.transactions().count()) as i64
             }
-            Self::Timers => remains.waiting += core.view.timers_waiting().cast_signed(),
-            Self::Delayed => counts::delayed(&core.view, remains),
+            Self::Timers => remains.waiting += member.view.timers_waiting().cast_signed(),
+            Self::Delayed => counts::delayed(&member.view, remains),
             // These messages are counted in their consumer groups' backlogs.
             Self::Popped | Self::Unarchived => {}
-            Self::Backlogs => counts::backlogs(&core.view, &core.config, remains)?,
-            Self::LogicalQueues => counts::logical_queues(&core.view, remains),
-            Self::MqttState => counts::mqtt_state(&core.view, remains),
+            Self::Backlogs => counts::backlogs(&member.view, &member.config, remains)?,
+            Self::LogicalQueues => counts::logical_queues(&member.view, remains),
+            Self::MqttState => counts::mqtt_state(&member.view, remains),
         }
         Ok(())
     }
 
     /// Returns the number of messages, transactions, queues or sessions of this kind.
-    pub fn size(self, core: &Core) -> Result<i64, Failure> {
+    pub fn size(self, member: &Member) -> Result<i64, Failure> {
         let mut it = Remains::default();
-        self.count(core, &mut it)?;
+        self.count(member, &mut it)?;
         Ok(it.unconsumed + it.unread + it.waiting + it.open_transactions + it.kept)
     }
 }

@@ -16,11 +16,12 @@ use raftmq_state_machine::{Boundary, Carried, GroupView, Guard, Keeps, KeyTable,
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
+use super::Retention;
 use super::pins::unacked_blocking_expiry;
 use crate::consume::catch_up::CatchUp;
-use crate::core::Core;
 use crate::member::propose::WritePermit;
-use crate::member::repair_wait;
+use crate::member::{Member, repair_wait};
+use crate::policy::WritePolicy;
 use crate::policy::restored::expired_until_ms;
 use crate::policy::retention_time::reserved_ms;
 use crate::request::answer::Failure;
@@ -51,27 +52,30 @@ pub(super) fn queue_ids(view: &GroupView, topic: &str) -> std::ops::Range<i32> {
 }
 
 /// Reads the keys of compacted topics while this member leads in that term.
-pub async fn follow_keys(core: Arc<Core>, term: Term) {
-    while core.leads_in(term) {
-        for (topic, _) in core.view.all_rules().iter().filter(|(_, rules)| rules.is_compacted) {
-            if let Err(failure) = read_keys(&core, topic, term).await {
+pub async fn follow_keys(retention: Arc<Retention>, term: Term) {
+    let member = &retention.member;
+    while member.leads_in(term) {
+        for (topic, _) in member.view.all_rules().iter().filter(|(_, rules)| rules.is_compacted) {
+            if let Err(failure) = read_keys(&retention, topic, term).await {
                 tracing::debug!(%topic, failure.remark, "keys are read again later");
             }
         }
         sleep(READ_PERIOD).await;
-        core.kept_topics.drop_unused_tables(&core);
+        retention.policy.kept_topics.drop_unused_tables(member);
     }
-    core.kept_topics.drop_unused_tables(&core);
+    retention.policy.kept_topics.drop_unused_tables(member);
 }
 
 /// Updates a topic's key table to the current end of each queue.
-async fn read_keys(core: &Core, topic: &Arc<str>, term: Term) -> Result<(), Failure> {
-    for queue_id in queue_ids(&core.view, topic) {
-        let until = core.view.max_offset(topic, queue_id);
-        let read_on = |table: &mut KeyTable| table.read_on(&core.view, (topic, queue_id), until);
-        let step = || Ok(core.kept_topics.with_table(core, (topic, term), read_on)??);
+async fn read_keys(retention: &Retention, topic: &Arc<str>, term: Term) -> Result<(), Failure> {
+    let member = &retention.member;
+    for queue_id in queue_ids(&member.view, topic) {
+        let until = member.view.max_offset(topic, queue_id);
+        let read_on = |table: &mut KeyTable| table.read_on(&member.view, (topic, queue_id), until);
+        let step =
+            || Ok(retention.policy.kept_topics.with_table(member, (topic, term), read_on)??);
         while let Some(bytes) = repair_wait::retry(|| ready(step())).await? {
-            pace(&core.view, &core.consuming.catch_up, bytes).await;
+            pace(&member.view, &retention.catch_up, bytes).await;
         }
     }
     Ok(())
@@ -89,39 +93,46 @@ async fn pace(view: &GroupView, turns: &CatchUp, bytes: usize) {
 
 /// Expires messages past their topic's retention time, and drops the empty physical queues of static topics, while this
 /// member leads in `term`.
-pub async fn expire(core: Arc<Core>, term: Term) {
-    while core.leads_in(term) {
-        for (topic, rules) in core.view.all_rules() {
-            let mut outcome = expire_topic(&core, &topic).await;
+pub async fn expire(retention: Arc<Retention>, term: Term) {
+    let member = &retention.member;
+    while member.leads_in(term) {
+        for (topic, rules) in member.view.all_rules() {
+            let mut outcome = expire_topic(&retention.policy, &topic).await;
             if rules.mapping.is_some() {
-                outcome = outcome.and(static_topics::shorten_lists(&core, &topic).await);
+                outcome = outcome
+                    .and(static_topics::shorten_lists(&retention.static_topics, &topic).await);
             }
             if let Err(failure) = outcome {
                 tracing::debug!(%topic, failure.remark, "topic retention will be retried");
             }
         }
-        sleep(Duration::from_millis(core.config.clean_resource_interval_ms)).await;
+        sleep(Duration::from_millis(member.config.clean_resource_interval_ms)).await;
     }
 }
 
-async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
-    let _turn = core.kept_topics.turn.lock().await;
-    let (known, rules) = (core.view.topic(topic), core.view.rules(topic));
+async fn expire_topic(policy: &WritePolicy, topic: &str) -> Result<(), Failure> {
+    let member = &policy.member;
+    let _turn = policy.kept_topics.turn.lock().await;
+    let (known, rules) = (member.view.topic(topic), member.view.rules(topic));
     let Some((known, reserve_ms)) = known.zip(rules.and_then(|rules| rules.reserve_ms)) else {
         return Ok(());
     };
-    let now_ms = core.replica.now_ms();
-    let oldest_ms = expired_until_ms(core, reserve_ms);
+    let now_ms = member.replica.now_ms();
+    let oldest_ms = expired_until_ms(member, reserve_ms);
     let (mut offsets, mut popped) = (BTreeMap::new(), None);
-    for queue_id in queue_ids(&core.view, topic) {
-        let min = core.view.min_offset(topic, queue_id)?;
-        if core.view.store_time(topic, queue_id, min)?.is_none_or(|first_ms| first_ms >= oldest_ms)
+    for queue_id in queue_ids(&member.view, topic) {
+        let min = member.view.min_offset(topic, queue_id)?;
+        if member
+            .view
+            .store_time(topic, queue_id, min)?
+            .is_none_or(|first_ms| first_ms >= oldest_ms)
         {
             continue;
         }
-        let first_young = core.view.offset_by_time(topic, queue_id, oldest_ms, Boundary::Lower)?;
+        let first_young =
+            member.view.offset_by_time(topic, queue_id, oldest_ms, Boundary::Lower)?;
         let popped = popped.get_or_insert_with(|| {
-            core.view.with_state(|state| unacked_blocking_expiry(state, now_ms))
+            member.view.with_state(|state| unacked_blocking_expiry(state, now_ms))
         });
         let popped = popped.get(&(topic.to_owned(), queue_id)).into_iter().flatten().copied();
         let first = popped.filter(|offset| *offset >= min).fold(first_young, i64::min);
@@ -130,15 +141,15 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
     if !offsets.is_empty() {
         let expire =
             Expire { topic: topic.to_owned(), created_position: known.created_position.0, offsets };
-        core.propose(Kind::Expire(expire).into()).await?;
+        member.propose(Kind::Expire(expire).into()).await?;
     }
     Ok(())
 }
 
 /// Returns the topics that are compacted, or have a longer retention than the log.
-pub(super) fn long_lived_topics(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
-    let log_ms = reserved_ms(core.settings().file_reserved_time_hours);
-    let mut topics = core.view.all_rules();
+pub(super) fn long_lived_topics(member: &Member) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
+    let log_ms = reserved_ms(member.settings().file_reserved_time_hours);
+    let mut topics = member.view.all_rules();
     topics.retain(|_, rules| rules.is_compacted || rules.reserve_ms.is_some_and(|ms| ms > log_ms));
     topics
 }
@@ -146,26 +157,27 @@ pub(super) fn long_lived_topics(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRule
 /// Rewrites the live messages below `position`. Returns the position up to which the log may be deleted while the guard
 /// is held. Stops early after rewriting a segment's worth, because a full disk has no space for more.
 pub async fn carry_below(
-    core: &Core,
+    retention: &Retention,
     position: Position,
 ) -> Option<(Position, MutexGuard<'_, ()>)> {
+    let member = &retention.member;
     let carried = async {
-        mistake!(RetainsBeforeCarry => return Ok((position, core.kept_topics.turn.lock().await)));
+        mistake!(RetainsBeforeCarry => return Ok((position, retention.policy.kept_topics.turn.lock().await)));
         let (term, segment_bytes) =
-            (core.status.borrow().term, core.config.mapped_file_size_commit_log);
-        check_carry_frees_space(core, 0)?;
-        let (mut reached, mut bytes) = (core.view.min_position(), 0);
+            (member.status.borrow().term, member.config.mapped_file_size_commit_log);
+        check_carry_frees_space(&retention.policy, 0)?;
+        let (mut reached, mut bytes) = (member.view.min_position(), 0);
         while reached < position && bytes < segment_bytes {
             reached = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
-            bytes += carry_topics(core, reached, term).await?;
+            bytes += carry_topics(retention, reached, term).await?;
         }
-        let turn = core.kept_topics.turn.lock().await;
+        let turn = retention.policy.kept_topics.turn.lock().await;
         // Second pass under the lock: a topic may have gained a retention rule meanwhile.
-        carry_topics(core, reached, term).await?;
+        carry_topics(retention, reached, term).await?;
         Ok::<_, Failure>((reached.min(position), turn))
     };
     let tell = |failure: &Failure| {
-        if !failure.not_leader && core.rewrites.warned.lock().is_due("carry".to_owned()) {
+        if !failure.not_leader && retention.rewrites.warned.lock().is_due("carry".to_owned()) {
             tracing::warn!(%position, reason = failure.remark, "retention is blocked by long-lived topics");
         }
     };
@@ -174,13 +186,17 @@ pub async fn carry_below(
 
 /// Fails if rewriting would free almost no space, because the topics' rewritten messages plus `other_bytes` fill most
 /// of the log.
-pub(super) fn check_carry_frees_space(core: &Core, other_bytes: u64) -> Result<(), Failure> {
-    let live = core.kept_topics.sizes();
-    let kept_bytes = long_lived_topics(core).into_keys().map(|topic| {
-        let carried = core.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
+pub(super) fn check_carry_frees_space(
+    policy: &WritePolicy,
+    other_bytes: u64,
+) -> Result<(), Failure> {
+    let member = &policy.member;
+    let live = policy.kept_topics.sizes();
+    let kept_bytes = long_lived_topics(member).into_keys().map(|topic| {
+        let carried = member.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
         live.get(&topic).map_or(carried, |(_, live_bytes)| carried.min(*live_bytes))
     });
-    let log_bytes = core.view.max_position().0.saturating_sub(core.view.min_position().0);
+    let log_bytes = member.view.max_position().0.saturating_sub(member.view.min_position().0);
     match (other_bytes + kept_bytes.sum::<u64>()) / EIGHTHS_MAX > log_bytes / 8 {
         true => Err(Failure::unavailable(
             "live messages fill the log; if the disk fills, shorten reserve.time or delete keys",
@@ -190,16 +206,20 @@ pub(super) fn check_carry_frees_space(core: &Core, other_bytes: u64) -> Result<(
 }
 
 /// Rewrites the live messages below `below` for all long-lived topics. Returns the bytes rewritten.
-async fn carry_topics(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
+async fn carry_topics(retention: &Retention, below: Position, term: Term) -> Result<u64, Failure> {
     let mut bytes = 0;
-    for (topic, rules) in long_lived_topics(core) {
+    for (topic, rules) in long_lived_topics(&retention.member) {
         if rules.is_compacted {
-            read_keys(core, &topic, term).await?;
+            read_keys(retention, &topic, term).await?;
         }
-        for queue_id in queue_ids(&core.view, &topic) {
-            bytes +=
-                carry_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
-                    .await?;
+        for queue_id in queue_ids(&retention.member.view, &topic) {
+            bytes += carry_queue(
+                retention,
+                (&topic, queue_id),
+                rules.is_compacted.then_some(term),
+                below,
+            )
+            .await?;
         }
     }
     Ok(bytes)
@@ -207,28 +227,31 @@ async fn carry_topics(core: &Core, below: Position, term: Term) -> Result<u64, F
 
 /// Rewrites one queue's live messages. `compacted_in` is the term of the key table, if the topic is compacted.
 async fn carry_queue(
-    core: &Core,
+    retention: &Retention,
     (topic, queue_id): (&Arc<str>, i32),
     compacted_in: Option<Term>,
     below: Position,
 ) -> Result<u64, Failure> {
+    let member = &retention.member;
     let deleted_before_ms =
-        core.replica.now_ms().saturating_sub(core.settings().compaction_deletion_reserved_ms);
+        member.replica.now_ms().saturating_sub(member.settings().compaction_deletion_reserved_ms);
     let read = |offset| {
         let next =
-            |keeps: Keeps<'_>| core.view.next_carried((topic, queue_id), offset, below, keeps);
+            |keeps: Keeps<'_>| member.view.next_carried((topic, queue_id), offset, below, keeps);
         let Some(term) = compacted_in else { return Ok(next(Keeps::All)?) };
         let newest = |table: &mut KeyTable| next(Keeps::Newest { table, deleted_before_ms });
-        Ok(core.kept_topics.with_table(core, (topic, term), newest)??)
+        Ok(retention.policy.kept_topics.with_table(member, (topic, term), newest)??)
     };
     let (mut offset, mut all_bytes) = (0, 0);
     while let Some(mut carried) = repair_wait::retry(|| ready(read(offset))).await? {
         let deleted = std::mem::take(&mut carried.deleted);
         (offset, all_bytes) = (carried.until, all_bytes + carried.bytes as u64);
-        store(core, carried).await?;
+        store(retention, carried).await?;
         if let Some(term) = compacted_in {
-            core.kept_topics
-                .with_table(core, (topic, term), |table| table.forget(queue_id, &deleted))?;
+            retention
+                .policy
+                .kept_topics
+                .with_table(member, (topic, term), |table| table.forget(queue_id, &deleted))?;
         }
     }
     Ok(all_bytes)
@@ -236,13 +259,16 @@ async fn carry_queue(
 
 /// Appends one entry of rewritten messages, then throttles.
 pub(super) async fn store(
-    core: &Core,
+    retention: &Retention,
     Carried { part, read_bytes, .. }: Carried,
 ) -> Result<(), Failure> {
+    let member = &retention.member;
     let write = Write::new(Guard::Carry(Box::new(part)), []);
-    core.write(WritePermit::ACCEPTED, write).await.map_err(|error| core.why_failed(error))?;
-    let turns =
-        core.rewrites.turns.get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
-    pace(&core.view, turns, read_bytes).await;
+    member.write(WritePermit::ACCEPTED, write).await.map_err(|error| member.why_failed(error))?;
+    let turns = retention
+        .rewrites
+        .turns
+        .get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
+    pace(&member.view, turns, read_bytes).await;
     Ok(())
 }

@@ -35,12 +35,17 @@ use raftmq_state_machine::{GroupView, SegmentAge, Write};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
+use self::kept_topics::Rewrites;
 use self::removal::Removal;
-use crate::core::Core;
+use crate::consume::catch_up::CatchUp;
+use crate::duties::delivery::Delivery;
 use crate::duties::storage::Storage;
+use crate::member::Member;
 use crate::member::disk::LogDisk;
+use crate::policy::WritePolicy;
 use crate::policy::restored::expired_until_ms;
 use crate::policy::retention_time::{has_tiers, reserved_ms};
+use crate::static_topics::StaticTopics;
 
 /// Maximum number of segments that one entry removes. The next entry follows soon.
 const SEGMENTS_AT_ONCE: usize = 10;
@@ -65,6 +70,39 @@ const FULL_POLL_PERIOD: Duration = Duration::from_secs(1);
 /// Number of check intervals after a deletion until the followers, which poll at the same rate, have reported their new
 /// disk usage.
 const POLLS_UNTIL_HEARD: u32 = 3;
+
+/// The parts that hold live data or store it elsewhere, which retention must consult.
+pub struct Retention {
+    pub member: Arc<Member>,
+    policy: Arc<WritePolicy>,
+    storage: Arc<Storage>,
+    delivery: Arc<Delivery>,
+    static_topics: Arc<StaticTopics>,
+    /// The consumers' limit on reads, which also covers reading the keys of compacted topics.
+    catch_up: Arc<CatchUp>,
+    rewrites: Rewrites,
+}
+
+impl Retention {
+    pub fn new(
+        member: Arc<Member>,
+        policy: Arc<WritePolicy>,
+        storage: Arc<Storage>,
+        delivery: Arc<Delivery>,
+        static_topics: Arc<StaticTopics>,
+        catch_up: Arc<CatchUp>,
+    ) -> Retention {
+        Retention {
+            member,
+            policy,
+            storage,
+            delivery,
+            static_topics,
+            catch_up,
+            rewrites: Rewrites::default(),
+        }
+    }
+}
 
 /// The fullest of the disks needed for a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,44 +134,44 @@ impl FullestDisk {
 
 /// Watches the disk on every member. While this member leads, it also proposes the removal of messages.
 pub async fn run<D: Disk>(
-    core: Arc<Core>,
+    retention: Arc<Retention>,
     log: LogReader<D>,
     used_percent: impl Fn(&Path) -> u8,
     disk_bytes: Option<u64>,
     hour_of_day: impl Fn(i64) -> u8,
 ) {
-    let period = Duration::from_millis(core.config.clean_resource_interval_ms);
-    core.replica.set_full_percent(core.config.disk_space_warning_level_ratio);
-    let mut disks = core.replica.disks();
+    let member = &retention.member;
+    let period = Duration::from_millis(member.config.clean_resource_interval_ms);
+    member.replica.set_full_percent(member.config.disk_space_warning_level_ratio);
+    let mut disks = member.replica.disks();
     let (mut asked, mut throttle) = (false, LogThrottle::default());
     let mut given_up: Option<Instant> = None;
     let note_use = || {
         // If the log cannot write, the disk counts as full, whatever the file system reports.
-        let used =
-            if log.has_space() { own_use(&core.config, &core.storage, &used_percent) } else { 100 };
-        core.replica.note_disk_use(used);
-        core.disk.note_use(used, used >= core.config.disk_space_warning_level_ratio);
+        let used = if log.has_space() { own_use(&retention.storage, &used_percent) } else { 100 };
+        member.replica.note_disk_use(used);
+        member.disk.note_use(used, used >= member.config.disk_space_warning_level_ratio);
         used
     };
     loop {
         let used = note_use();
-        let full_percent = core.settings().disk_space_clean_forcibly_ratio;
+        let full_percent = member.settings().disk_space_clean_forcibly_ratio;
         log.set_ahead_at_rest_bytes(idle_preallocation_bytes(disk_bytes, used));
-        log.set_spare_segments_max(spare_segments_max(&core.config, &core.disk, disk_bytes));
+        log.set_spare_segments_max(spare_segments_max(&member.config, &member.disk, disk_bytes));
         let needed = disks.borrow_and_update().needed_used_percent;
         let log_bytes = log.tail().0.saturating_sub(log.first_position().0);
         let fullest = FullestDisk::of((used, disk_bytes), needed, log_bytes);
         // Segments that are still being deleted count as used.
         let is_settled = given_up.is_none_or(|at| at.elapsed() >= fullest.settles_after(period));
-        let is_time =
-            asked || core.config.delete_when.contains(hour_of_day(core.replica.wall_clock_ms()));
-        let first = core.view.min_position().min(log.first_position());
-        core.disk.note_earliest(core.view.stored_ms_from(first, TIME_SEARCH_BYTES));
-        let is_tiered = has_tiers(&core);
+        let is_time = asked
+            || member.config.delete_when.contains(hour_of_day(member.replica.wall_clock_ms()));
+        let first = member.view.min_position().min(log.first_position());
+        member.disk.note_earliest(member.view.stored_ms_from(first, TIME_SEARCH_BYTES));
+        let is_tiered = has_tiers(member);
         let mut removal = pin!(async {
             match is_tiered {
-                true => is_settled && tiered::poll(&core, &log, fullest, is_time).await,
-                false => is_settled && poll(&core, &log, fullest, is_time).await,
+                true => is_settled && tiered::poll(&retention, &log, fullest, is_time).await,
+                false => is_settled && poll(&retention, &log, fullest, is_time).await,
             }
         });
         // The disk goes on filling while segments are read back from a slow archive.
@@ -141,13 +179,13 @@ pub async fn run<D: Disk>(
             tokio::select! {
             biased;
             has_removed = &mut removal => break has_removed,
-            () = sleep(FULL_POLL_PERIOD), if core.storage.has_archive() => note_use(),
+            () = sleep(FULL_POLL_PERIOD), if retention.storage.has_archive() => note_use(),
             };
         };
         if has_removed {
             given_up = Some(Instant::now());
         }
-        if let Some(held_by) = core
+        if let Some(held_by) = member
             .disk
             .held_by()
             .map(|kind| kind.remedy())
@@ -158,17 +196,17 @@ pub async fn run<D: Disk>(
                 "the oldest segment stays for {held_by}"
             );
         }
-        let room_bytes = match core.config.tiered_store_local_bytes_max {
+        let room_bytes = match member.config.tiered_store_local_bytes_max {
             bytes_max @ 1.. if is_tiered => bytes_max.min(free_bytes(disk_bytes, used)),
             _ => free_bytes(disk_bytes, used),
         };
-        let is_filling = used < core.config.disk_space_warning_level_ratio;
+        let is_filling = used < member.config.disk_space_warning_level_ratio;
         let is_full = fullest.used_percent >= full_percent;
         let pause = if is_full { period.min(FULL_POLL_PERIOD) } else { period };
         asked = tokio::select! {
             biased;
-            () = core.disk.retention_asked() => true,
-            () = filled(&core.replica, log.tail(), room_bytes), if is_filling => false,
+            () = member.disk.retention_asked() => true,
+            () = filled(&member.replica, log.tail(), room_bytes), if is_filling => false,
             () = filled_elsewhere(&mut disks, full_percent), if !is_full => false,
             () = sleep(pause) => false,
         };
@@ -177,7 +215,8 @@ pub async fn run<D: Disk>(
 
 /// How full this member's disk is. Of several disks the emptiest counts, because it gets the next segment. The one with
 /// the indexes counts too when it is so full that sends are refused.
-fn own_use(config: &BrokerConfig, storage: &Storage, used_percent: impl Fn(&Path) -> u8) -> u8 {
+fn own_use(storage: &Storage, used_percent: impl Fn(&Path) -> u8) -> u8 {
+    let config = &storage.member.config;
     let root = used_percent(&config.store_path_root_dir);
     let Some(emptiest) = storage.writable.iter().map(|dir| used_percent(dir)).min() else {
         return root.max(used_percent(&config.store_path_dledger_commit_log));
@@ -188,13 +227,14 @@ fn own_use(config: &BrokerConfig, storage: &Storage, used_percent: impl Fn(&Path
 
 /// Maximum number of segments to remove at once. On a disk that is too full, segments are removed whatever their age,
 /// so only as many as bring the use below the limit.
-fn segments_at_once(core: &Core, used_percent: u8, disk_bytes: Option<u64>) -> usize {
-    let too_much = (used_percent + 1).checked_sub(core.settings().disk_space_clean_forcibly_ratio);
+fn segments_at_once(member: &Member, used_percent: u8, disk_bytes: Option<u64>) -> usize {
+    let too_much =
+        (used_percent + 1).checked_sub(member.settings().disk_space_clean_forcibly_ratio);
     let (Some(too_much), Some(disk_bytes)) = (too_much, disk_bytes) else {
         return SEGMENTS_AT_ONCE;
     };
     let bytes = disk_bytes / 100 * u64::from(too_much);
-    let segments = bytes.div_ceil(core.config.mapped_file_size_commit_log);
+    let segments = bytes.div_ceil(member.config.mapped_file_size_commit_log);
     usize::try_from(segments).unwrap_or(SEGMENTS_AT_ONCE).clamp(1, SEGMENTS_AT_ONCE)
 }
 
@@ -238,43 +278,44 @@ async fn filled_elsewhere(disks: &mut watch::Receiver<GroupDisks>, forced_percen
 
 /// Checks age and disks. Returns whether messages were removed.
 async fn poll<D: Disk>(
-    core: &Core,
+    retention: &Retention,
     log: &LogReader<D>,
     fullest: FullestDisk,
     is_time: bool,
 ) -> bool {
-    let Some((removal, position)) = choose(core, log, fullest, is_time) else {
-        core.disk.note_retention(false, None);
-        core.disk.note_leaving_below(Position(0));
+    let member = &retention.member;
+    let Some((removal, position)) = choose(member, log, fullest, is_time) else {
+        member.disk.note_retention(false, None);
+        member.disk.note_leaving_below(Position(0));
         return false;
     };
-    let Some(position) = removal.below(core, log, position).await else { return false };
+    let Some(position) = removal.below(retention, log, position).await else { return false };
     tracing::info!(%position, fullest.used_percent, "messages below this position were deleted");
     true
 }
 
 /// Chooses the position below which the leader may delete the log, if any.
 fn choose<D: Disk>(
-    core: &Core,
+    member: &Member,
     log: &LogReader<D>,
     fullest: FullestDisk,
     is_time: bool,
 ) -> Option<(Removal, Position)> {
-    let (settings, lacks_room) = (core.settings(), early::lacks_room(core));
+    let (settings, lacks_room) = (member.settings(), early::lacks_room(member));
     let is_due =
-        is_time || lacks_room || fullest.used_percent >= core.config.disk_max_used_space_ratio;
-    if !core.serving() || !is_due {
+        is_time || lacks_room || fullest.used_percent >= member.config.disk_max_used_space_ratio;
+    if !member.serving() || !is_due {
         return None;
     }
-    let segments = full_segments(&core.view, &core.config, log);
-    let oldest_ms = expired_until_ms(core, reserved_ms(settings.file_reserved_time_hours));
+    let segments = full_segments(&member.view, &member.config, log);
+    let oldest_ms = expired_until_ms(member, reserved_ms(settings.file_reserved_time_hours));
     let end_of =
         |count: usize| segments.iter().take(count).next_back().map_or(Position(0), |it| it.end);
     let expired_below = end_of(segments.iter().take_while(|it| it.newest_ms <= oldest_ms).count());
     let is_forced = lacks_room && settings.clean_file_forcibly_enable;
-    let needed = segments_at_once(core, early::majority_used_percent(core), fullest.disk_bytes);
+    let needed = segments_at_once(member, early::majority_used_percent(member), fullest.disk_bytes);
     let wanted = if is_forced { end_of(needed).max(expired_below) } else { expired_below };
-    (wanted > core.view.min_position())
+    (wanted > member.view.min_position())
         .then_some((Removal::Delete { is_forced, expired_below }, wanted))
 }
 

@@ -7,9 +7,9 @@ use raftmq_state_machine::Write;
 use raftmq_state_machine::state::{Command, Kind, Tier};
 use tokio::sync::MutexGuard;
 
-use super::{early, unarchived};
-use crate::core::Core;
+use super::{Retention, early, unarchived};
 use crate::duties::storage::{UploadProgress, read_back};
+use crate::member::Member;
 use crate::member::live_data::{LiveDataKind, RequiredTier};
 
 /// What happens to the segments.
@@ -37,13 +37,16 @@ impl Removal {
     /// removed.
     pub(super) async fn below<D: Disk>(
         self,
-        core: &Core,
+        retention: &Retention,
         log: &LogReader<D>,
         wanted: Position,
     ) -> Option<Position> {
+        let member = &retention.member;
         let threatened =
             Vec::from_iter(LiveDataKind::ALL.iter().copied().filter(|it| self.threatens(*it)));
-        let pin = |kind: &LiveDataKind| Some((log.segment_start(kind.pinned_from(core)?), *kind));
+        let pin = |kind: &LiveDataKind| {
+            Some((log.segment_start(kind.pinned_from(&retention.storage)?), *kind))
+        };
         let mut pins =
             Vec::from_iter(threatened.iter().filter_map(pin).filter(|(at, _)| *at < wanted));
         pins.sort_by_key(|(at, _)| *at);
@@ -53,61 +56,66 @@ impl Removal {
             }
             _ => Position(0),
         };
-        core.disk.note_leaving_below(closed_below);
+        member.disk.note_leaving_below(closed_below);
         let outcome = match pins.first() {
-            Some((at, kind)) if *at <= self.begin(core) => Err(*kind),
-            first => self.remove(core, log, &threatened, first.map_or(wanted, |(at, _)| *at)).await,
+            Some((at, kind)) if *at <= self.begin(member) => Err(*kind),
+            first => {
+                self.remove(retention, log, &threatened, first.map_or(wanted, |(at, _)| *at)).await
+            }
         };
         let obstacle = outcome.err();
         // If something other than unacked POPs keeps the segments, let POPs read from them again.
         let stays = obstacle.is_some_and(|kind| !kind.drains_when_closed());
-        core.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
+        member.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
         if !matches!(self, Removal::Expire) {
             let waits = pins
                 .iter()
                 .map(|(_, kind)| *kind)
                 .chain(obstacle)
                 .any(LiveDataKind::leaves_by_redelivery);
-            core.disk.note_retention(waits, obstacle.filter(|_| core.serving()));
+            member.disk.note_retention(waits, obstacle.filter(|_| member.serving()));
         }
         outcome.ok()?
     }
 
-    fn begin(&self, core: &Core) -> Position {
+    fn begin(&self, member: &Member) -> Position {
         match self {
-            Removal::Offload { .. } => core.view.local_position(),
-            Removal::Delete { .. } | Removal::Expire => core.view.min_position(),
+            Removal::Offload { .. } => member.view.local_position(),
+            Removal::Delete { .. } | Removal::Expire => member.view.min_position(),
         }
     }
 
     /// Relocates live data and proposes the removal. The error is the kind of data that could not be moved.
     async fn remove<D: Disk>(
         &self,
-        core: &Core,
+        retention: &Retention,
         log: &LogReader<D>,
         threatened: &[LiveDataKind],
         mut position: Position,
     ) -> Result<Option<Position>, LiveDataKind> {
+        let member = &retention.member;
         let is_archived = match self {
             Removal::Offload { .. } => true,
-            Removal::Delete { .. } => unarchived::holds(core),
+            Removal::Delete { .. } => unarchived::holds(member),
             Removal::Expire => false,
         };
         if is_archived {
             // Release first and drop the guards: pinned segments are then not read back, and no lock is held during
             // archive I/O.
-            position = release(core, threatened, position).await?.0;
+            position = release(retention, threatened, position).await?.0;
             position = match self {
-                Removal::Offload { written } => read_back(core, log, written, position).await,
+                Removal::Offload { written } => {
+                    read_back(&retention.storage, log, written, position).await
+                }
                 Removal::Delete { .. } | Removal::Expire => {
-                    unarchived::verified_until(core, log, position).await
+                    unarchived::verified_until(&retention.storage, log, position).await
                 }
             };
-            if position <= self.begin(core) {
+            if position <= self.begin(member) {
                 return Ok(None);
             }
         }
-        let (position, _guards) = release(core, threatened, position).await?;
+        let (position, _guards) = release(retention, threatened, position).await?;
         let command: Command = match self {
             Removal::Offload { written } => {
                 Kind::Offload(Tier { until: position.0, run: written.run.clone() }).into()
@@ -117,22 +125,22 @@ impl Removal {
         let is_early =
             matches!(self, Removal::Delete { expired_below, .. } if position > *expired_below);
         // Rewrites and the archive may have taken long enough for somebody to free space.
-        if is_early && !early::lacks_room(core) {
+        if is_early && !early::lacks_room(member) {
             return Ok(None);
         }
-        let unread_by = is_early.then(|| early::unread_by(&core.view, position));
+        let unread_by = is_early.then(|| early::unread_by(&member.view, position));
         let mut write = Write::from(command);
         write
             .commands
-            .extend(unread_by.as_ref().and_then(|it| early::audit_command(core, position, it)));
-        if let Err(error) = core.change(write).await {
+            .extend(unread_by.as_ref().and_then(|it| early::audit_command(member, position, it)));
+        if let Err(error) = member.change(write).await {
             tracing::debug!(%error, "retention is tried again later");
             return Ok(None);
         }
         if let Some(unread_by) = unread_by {
-            core.disk.early_removals.fetch_add(1, Ordering::Relaxed);
+            member.disk.early_removals.fetch_add(1, Ordering::Relaxed);
             tracing::warn!(
-                broker = core.config.broker_name, %position, unread_by,
+                broker = member.config.broker_name, %position, unread_by,
                 "the disks are too full: messages below this position were deleted before fileReservedTime was over; \
                  enlarge the disks, or lower fileReservedTime"
             );
@@ -144,13 +152,13 @@ impl Removal {
 /// Moves live data out of the log below `position`. Returns the position reached, which stays valid while the guards
 /// are held.
 async fn release<'a>(
-    core: &'a Core,
+    retention: &'a Retention,
     threatened: &[LiveDataKind],
     mut position: Position,
 ) -> Result<(Position, Vec<MutexGuard<'a, ()>>), LiveDataKind> {
     let mut guards = Vec::new();
     for kind in threatened {
-        let reached = kind.release_below(core, position, &mut guards).await.ok_or(*kind)?;
+        let reached = kind.release_below(retention, position, &mut guards).await.ok_or(*kind)?;
         assert!(reached <= position, "earlier kinds of data were released only this far");
         position = reached;
     }

@@ -13,9 +13,10 @@ use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_state_machine::Keeps;
 use raftmq_state_machine::state::{LIGHT_QUEUE_ID, State, level};
 
+use super::Retention;
 use super::kept_topics::{check_carry_frees_space, queue_ids, store};
-use crate::core::Core;
 use crate::member::repair_wait;
+use crate::policy::WritePolicy;
 use crate::request::answer::Failure;
 
 /// The copies from one segment may take the log size divided by this, or one segment if that is more; a disk under
@@ -65,15 +66,16 @@ impl Queue {
 }
 
 /// Rewrites unacked AMQP messages below `position`; see [`carry_below`].
-pub async fn carry_amqp_below(core: &Core, position: Position) -> Option<Position> {
+pub async fn carry_amqp_below(retention: &Retention, position: Position) -> Option<Position> {
     mistake!(RemovesQueued => return Some(position));
-    let queues = core.view.with_state(Queue::of_amqp);
-    carry_below(core, &queues, core.view.min_position()..position, u64::MAX).await
+    let queues = retention.member.view.with_state(Queue::of_amqp);
+    carry_below(retention, &queues, retention.member.view.min_position()..position, u64::MAX).await
 }
 
 /// Rewrites pending delayed messages below `position`; see [`carry_below`].
-pub async fn carry_delayed_below(core: &Core, position: Position) -> Option<Position> {
-    let (view, first) = (&core.view, core.view.local_position());
+pub async fn carry_delayed_below(retention: &Retention, position: Position) -> Option<Position> {
+    let member = &retention.member;
+    let (view, first) = (&member.view, member.view.local_position());
     let level = |queue_id| {
         let first_offset = view.schedule_next(queue_id);
         (first_offset < view.max_offset(SCHEDULE_TOPIC, queue_id)).then(|| Queue {
@@ -83,28 +85,31 @@ pub async fn carry_delayed_below(core: &Core, position: Position) -> Option<Posi
             deliveries: Deliveries::new(first_offset),
         })
     };
-    let levels = Vec::from_iter(queue_ids(&core.view, SCHEDULE_TOPIC).filter_map(level));
+    let levels = Vec::from_iter(queue_ids(&member.view, SCHEDULE_TOPIC).filter_map(level));
     let bytes_max = view.max_position().0.saturating_sub(first.0) / LOG_PER_DELAYED;
-    carry_below(core, &levels, first..position, bytes_max).await
+    carry_below(retention, &levels, first..position, bytes_max).await
 }
 
 /// Rewrites the queues' pending messages in a log range, stopping after a segment's worth. Returns the position up to
 /// which the log may be deleted. `bytes_max` bounds all rewritten messages of these queues.
 async fn carry_below(
-    core: &Core,
+    retention: &Retention,
     queues: &[Queue],
     Range { start: first, end: position }: Range<Position>,
     bytes_max: u64,
 ) -> Option<Position> {
-    if queues.is_empty() || position <= first || core.view.level() < level::CARRIED_QUEUES {
+    if queues.is_empty()
+        || position <= first
+        || retention.member.view.level() < level::CARRIED_QUEUES
+    {
         // Below this feature level, the queues pin their segments instead.
         return Some(position);
     }
-    let segment_bytes = core.config.mapped_file_size_commit_log;
+    let segment_bytes = retention.member.config.mapped_file_size_commit_log;
     let (mut reached, mut bytes) = (first, 0);
     while reached < position && bytes < segment_bytes {
         let below = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
-        match carry_segment(core, queues, below, bytes_max).await {
+        match carry_segment(retention, queues, below, bytes_max).await {
             Ok(more) => (reached, bytes) = (below, bytes + more),
             Err(failure) => {
                 tracing::debug!(%below, failure.remark, "pending messages not rewritten");
@@ -117,7 +122,7 @@ async fn carry_below(
 
 /// Rewrites one segment's pending messages. Returns the bytes rewritten.
 async fn carry_segment(
-    core: &Core,
+    retention: &Retention,
     queues: &[Queue],
     below: Position,
     bytes_max: u64,
@@ -126,16 +131,21 @@ async fn carry_segment(
     for queue in queues {
         let read = |offset| {
             let keeps = Keeps::Offsets(&|at| queue.is_unsettled(at));
-            Ok(core.view.next_carried((&queue.name, queue.queue_id), offset, below, keeps)?)
+            Ok(retention.member.view.next_carried(
+                (&queue.name, queue.queue_id),
+                offset,
+                below,
+                keeps,
+            )?)
         };
         let mut offset = queue.first_offset;
         while let Some(carried) = repair_wait::retry(|| ready(read(offset))).await? {
             // Check the space only at the first pending message: a segment without any can always be deleted.
             if !std::mem::replace(&mut has_room, true) {
-                check_room(core, queues, below, bytes_max)?;
+                check_room(&retention.policy, queues, below, bytes_max)?;
             }
             (offset, bytes) = (carried.until, bytes + carried.bytes as u64);
-            store(core, carried).await?;
+            store(retention, carried).await?;
         }
     }
     if bytes > 0 {
@@ -145,15 +155,16 @@ async fn carry_segment(
 }
 
 fn check_room(
-    core: &Core,
+    policy: &WritePolicy,
     queues: &[Queue],
     below: Position,
     bytes_max: u64,
 ) -> Result<(), Failure> {
-    let view = &core.view;
+    let member = &policy.member;
+    let view = &member.view;
     let carried_bytes =
         view.with_state(|state| queues.iter().map(|queue| queue.carried_bytes(state)).sum());
-    check_carry_frees_space(core, carried_bytes)?;
+    check_carry_frees_space(policy, carried_bytes)?;
     let mut bytes = 0;
     for queue in queues {
         bytes +=
@@ -163,8 +174,8 @@ fn check_room(
     }
     let log_bytes = view.max_position().0.saturating_sub(view.local_position().0);
     // On a full disk, the copies must not take more space than the segment that they free.
-    let spare_bytes = core.check_disk_space().map_or(0, |()| log_bytes / LOG_PER_COPIES);
-    if bytes > spare_bytes.max(core.config.mapped_file_size_commit_log)
+    let spare_bytes = member.check_disk_space().map_or(0, |()| log_bytes / LOG_PER_COPIES);
+    if bytes > spare_bytes.max(member.config.mapped_file_size_commit_log)
         || carried_bytes + bytes > bytes_max
     {
         return Err(Failure::unavailable(format!("their copies would take {bytes} bytes")));

@@ -7,7 +7,7 @@ use raftmq_net::remoting::ExtFields;
 use raftmq_protocol::liveness::{NAME_SERVERS, NAME_SERVERS_REACHED};
 use raftmq_replication::Role;
 
-use crate::core::Core;
+use super::Leadership;
 use crate::group_address::{self, Reach};
 use crate::member::disk::DISK_IS_FULL;
 use crate::member::settings::LACKS_ARCHIVE;
@@ -53,20 +53,21 @@ pub(super) struct Candidate {
 }
 
 /// Adds this member's report to a response.
-pub fn describe(core: &Core, fields: &mut ExtFields) {
-    let is_absent = core.is_stopping()
-        || core.drain.has_begun()
-        || core.status.borrow().role == Role::Recovering;
-    fields.insert(IS_STALLED, is_absent || core.progress.is_stalled());
-    fields.insert(LACKS_ADDRESS, group_address::is_lacking(core));
+pub fn describe(leadership: &Leadership, fields: &mut ExtFields) {
+    let member = &leadership.member;
+    let is_absent = member.is_stopping()
+        || leadership.clients.drain.has_begun()
+        || member.status.borrow().role == Role::Recovering;
+    fields.insert(IS_STALLED, is_absent || member.progress.is_stalled());
+    fields.insert(LACKS_ADDRESS, group_address::is_lacking(member));
     // A follower must do better than a leader, so that a gateway that fails or returns for all moves nothing.
-    let tolerated = if core.serving() { Reach::Fair } else { Reach::Good };
-    fields.insert(MISSES_GATEWAY, core.address.reach() > tolerated);
-    fields.insert(NAME_SERVERS, core.registrar.addresses().len() as u64);
-    fields.insert(NAME_SERVERS_REACHED, core.registrar.reached() as u64);
-    fields.insert(LACKS_ARCHIVE, core.lacks_archive());
-    fields.insert(DISK_IS_FULL, core.disk.is_full());
-    let preferred = Vec::from_iter(core.config.preferred_raft_ids().iter().map(u64::to_string));
+    let tolerated = if member.serving() { Reach::Fair } else { Reach::Good };
+    fields.insert(MISSES_GATEWAY, leadership.group_address.reach() > tolerated);
+    fields.insert(NAME_SERVERS, member.registrar.addresses().len() as u64);
+    fields.insert(NAME_SERVERS_REACHED, member.registrar.reached() as u64);
+    fields.insert(LACKS_ARCHIVE, member.lacks_archive());
+    fields.insert(DISK_IS_FULL, member.disk.is_full());
+    let preferred = Vec::from_iter(member.config.preferred_raft_ids().iter().map(u64::to_string));
     fields.insert(PREFERRED, preferred.join(",").as_str());
 }
 

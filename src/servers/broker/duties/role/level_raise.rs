@@ -21,7 +21,7 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, LEVEL};
 use tokio::time::{Duration, Instant, interval, sleep};
 
-use crate::core::Core;
+use crate::member::Member;
 use crate::request::answer::{Failure, Outcome, success};
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
@@ -36,39 +36,39 @@ fn all_connected(status: &ReplicaStatus) -> bool {
 }
 
 /// Raises the feature level once all members have supported a higher one for the configured time.
-pub async fn raise_in_time(core: Arc<Core>) {
-    let wait = Duration::from_millis(core.config.feature_level_raise_after_ms);
+pub async fn raise_in_time(member: Arc<Member>) {
+    let wait = Duration::from_millis(member.config.feature_level_raise_after_ms);
     if wait.is_zero() {
         return;
     }
     let mut looks = interval(POLL_PERIOD);
     // Every member measures the time, so that a new leader need not start from zero.
     let mut known = (0, Instant::now());
-    while core.view.level() < LEVEL {
+    while member.view.level() < LEVEL {
         let now = looks.tick().await;
         let (level, may_raise) = {
-            let status = core.status.borrow();
+            let status = member.status.borrow();
             (known_by_all(&status), status.serving && all_connected(&status))
         };
         if level != known.0 {
             known = (level, now);
         }
-        if may_raise && level > core.view.level() && now.duration_since(known.1) >= wait {
+        if may_raise && level > member.view.level() && now.duration_since(known.1) >= wait {
             // If the proposal is refused, the next check repeats it.
-            let _ = raise(&core, level).await;
+            let _ = raise(&member, level).await;
         }
     }
 }
 
 /// Raises a new group to the highest level that its members know, as soon as all of them are connected. Every leader
 /// does this, until one has succeeded.
-pub async fn begin(core: Arc<Core>, term: Term) {
+pub async fn begin(member: Arc<Member>, term: Term) {
     let leads = |status: &ReplicaStatus| status.serving && status.term == term;
     mistake!(RaisesInFirstTermOnly => if term.0 > 1 { return });
     let can_rise = |status: &ReplicaStatus| all_connected(status) && known_by_all(status) > 0;
-    let mut status = core.status.clone();
-    while core.leads_in(term) {
-        match core.view.is_new() {
+    let mut status = member.status.clone();
+    while member.leads_in(term) {
+        match member.view.is_new() {
             Ok(true) => break,
             Ok(false) => return,
             Err(error) => tracing::warn!(%error, "it is not known yet whether the group is new"),
@@ -81,16 +81,16 @@ pub async fn begin(core: Arc<Core>, term: Term) {
             _ => return,
         };
         let level = threshold!(FoundingLevel, level as usize) as u32;
-        if core.view.level() > 0 || raise(&core, level).await.is_ok() {
+        if member.view.level() > 0 || raise(&member, level).await.is_ok() {
             return;
         }
         sleep(POLL_PERIOD).await;
     }
 }
 
-async fn raise(core: &Core, level: u32) -> Result<(), Refusal> {
-    let broker = &core.config.broker_name;
-    let outcome = core.propose(Command::raise_level(level)).await;
+async fn raise(member: &Member, level: u32) -> Result<(), Refusal> {
+    let broker = &member.config.broker_name;
+    let outcome = member.propose(Command::raise_level(level)).await;
     match &outcome {
         Ok(()) => tracing::info!(broker, level, "feature level raised"),
         Err(refusal) => tracing::warn!(broker, level, %refusal, "feature level not raised"),
@@ -99,16 +99,16 @@ async fn raise(core: &Core, level: u32) -> Result<(), Refusal> {
 }
 
 /// Raises the level at once on an operator's request.
-pub async fn raise_on_request(core: &Core) -> Outcome {
-    let status = core.status.borrow().clone();
-    if core.view.level() < LEVEL {
-        if let Some(reason) = obstacle(&core.view, &core.config, &status) {
+pub async fn raise_on_request(member: &Member) -> Outcome {
+    let status = member.status.borrow().clone();
+    if member.view.level() < LEVEL {
+        if let Some(reason) = obstacle(&member.view, &member.config, &status) {
             return Err(Failure::new(response::SYSTEM_ERROR, reason));
         }
-        raise(core, known_by_all(&status)).await?;
+        raise(member, known_by_all(&status)).await?;
     }
     let mut answer = success();
-    answer.ext_fields.insert("level", core.view.level());
+    answer.ext_fields.insert("level", member.view.level());
     Ok(answer)
 }
 

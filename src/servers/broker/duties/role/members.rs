@@ -13,27 +13,26 @@ use raftmq_replication::{ChangeError, MemberName, Reconfiguration};
 use raftmq_state_machine::state::level;
 
 use crate::access::audit;
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::member::{Member, feature_level};
 use crate::request::answer::{Failure, Outcome, success};
 
 /// Begins the change. The field `add` has the form of `dLegerPeers`; `remove` and `voters` have names with semicolons.
-pub async fn change_on_request(core: &Core, command: &RemotingCommand) -> Outcome {
+pub async fn change_on_request(member: &Member, command: &RemotingCommand) -> Outcome {
     match command.code {
         request::CHANGE_MEMBERS => {
-            feature_level::require(core.view.level(), level::MEMBERSHIP, "a change of members")?
+            feature_level::require(member.view.level(), level::MEMBERSHIP, "a change of members")?
         }
-        _ => feature_level::require(core.view.level(), level::STANDBYS, "a standby")?,
+        _ => feature_level::require(member.view.level(), level::STANDBYS, "a standby")?,
     }
     let change = parse(command).map_err(Failure::invalid)?;
-    let before = core.members();
-    let after = core.replica.reconfigure(change).await.map_err(|error| match error {
-        ChangeError::Refused(refusal) => core.why_failed(refusal.into()),
+    let before = member.members();
+    let after = member.replica.reconfigure(change).await.map_err(|error| match error {
+        ChangeError::Refused(refusal) => member.why_failed(refusal.into()),
         ChangeError::Unfit(reason) => Failure::invalid(reason),
     })?;
     let (old, new) = (goal_text(&before), goal_text(&after));
     if old != new {
-        audit::note(core, format!("Members:{}", core.config.broker_name), Some(old), Some(new))
+        audit::note(member, format!("Members:{}", member.config.broker_name), Some(old), Some(new))
             .await;
     }
     let mut answer = success();

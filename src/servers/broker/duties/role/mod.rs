@@ -1,6 +1,29 @@
-//! This member's role in its group: the tasks that follow it, leadership transfers, membership and the feature level.
+//! This member's role in its group: leadership transfers, membership and the feature level.
+
+use std::sync::Arc;
+
+use crate::clients::Clients;
+use crate::group_address::GroupAddress;
+use crate::member::Member;
 
 pub mod candidate;
 pub mod level_raise;
 pub mod members;
 pub mod preferred_leader;
+
+/// The parts that decide whether this member is fit to lead.
+pub struct Leadership {
+    pub member: Arc<Member>,
+    clients: Arc<Clients>,
+    group_address: Arc<GroupAddress>,
+}
+
+impl Leadership {
+    pub fn new(
+        member: Arc<Member>,
+        clients: Arc<Clients>,
+        group_address: Arc<GroupAddress>,
+    ) -> Leadership {
+        Leadership { member, clients, group_address }
+    }
+}

@@ -12,8 +12,8 @@ use raftmq_protocol::code::request;
 use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus};
 use tokio::time::{Duration, Instant, timeout};
 
+use super::Leadership;
 use super::candidate::{self, Candidate, Handicap};
-use crate::core::Core;
 use crate::group_address::{self, Reach};
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
@@ -42,45 +42,49 @@ impl Backoff {
 }
 
 /// Checks once a second whether leadership should be transferred.
-pub async fn keep_preferred(core: Arc<Core>) {
+pub async fn keep_preferred(leadership: Arc<Leadership>) {
     let mut fit = (None, 0);
     let mut backoff = Backoff::default();
     loop {
-        _ = timeout(POLL_PERIOD, core.address.reach_fell.notified()).await;
-        let found =
-            if core.is_stopping() || !core.serving() { None } else { successor(&core).await };
+        _ = timeout(POLL_PERIOD, leadership.group_address.reach_fell.notified()).await;
+        let found = if leadership.member.is_stopping() || !leadership.member.serving() {
+            None
+        } else {
+            successor(&leadership).await
+        };
         let candidate = found.map(|(id, ..)| id);
         fit = if candidate == fit.0 { (candidate, fit.1 + 1) } else { (candidate, 1) };
         let Some((member, is_urgent, handicap)) = found else { continue };
-        let may_be_load =
-            is_urgent && core.address.reach() != Reach::Silent && !group_address::is_lacking(&core);
+        let may_be_load = is_urgent
+            && leadership.group_address.reach() != Reach::Silent
+            && !group_address::is_lacking(&leadership.member);
         if may_be_load && fit.1 < backoff.polls() || !is_urgent && fit.1 < FIT_POLLS {
             continue;
         }
         fit = (None, 0);
         tracing::info!(
-            broker = core.config.broker_name,
+            broker = leadership.member.config.broker_name,
             ?handicap,
             "another member is preferred or fitter to lead"
         );
-        match core.replica.transfer_leader(Some(member)).await {
+        match leadership.member.replica.transfer_leader(Some(member)).await {
             Ok(leader) => {
                 if may_be_load {
                     backoff.handed_over();
                 }
                 tracing::info!(
-                    broker = core.config.broker_name, leader = %MemberName(leader),
-                    name_servers_reached = core.registrar.reached(), "preferred leader leads"
+                    broker = leadership.member.config.broker_name, leader = %MemberName(leader),
+                    name_servers_reached = leadership.member.registrar.reached(), "preferred leader leads"
                 );
             }
             // The handover's own messages are lost on such a link.
-            Err(_) if is_urgent && core.address.reach() >= Reach::Lossy => {
+            Err(_) if is_urgent && leadership.group_address.reach() >= Reach::Lossy => {
                 backoff.handed_over();
-                core.replica.resign().await;
+                leadership.member.replica.resign().await;
             }
             Err(refusal) => {
                 tracing::info!(
-                    broker = core.config.broker_name, member = %MemberName(member), %refusal,
+                    broker = leadership.member.config.broker_name, member = %MemberName(member), %refusal,
                     "preferred leader does not lead yet"
                 );
             }
@@ -89,24 +93,28 @@ pub async fn keep_preferred(core: Arc<Core>) {
 }
 
 /// Returns the member that should lead instead, whether clients are waiting for that, and this member's handicap.
-async fn successor(core: &Core) -> Option<(u64, bool, Handicap)> {
+async fn successor(leadership: &Leadership) -> Option<(u64, bool, Handicap)> {
+    let member = &leadership.member;
     let (status, members, mut report) =
-        (core.status.borrow().clone(), core.members(), ExtFields::default());
-    candidate::describe(core, &mut report);
+        (member.status.borrow().clone(), member.members(), ExtFields::default());
+    candidate::describe(leadership, &mut report);
     let own = Candidate::read(status.member, &report, &report);
     if own.handicap == Handicap::default() && better_leader(&status, &own.preferred).is_none() {
         return None;
     }
     let is_willing =
-        |peer: &PeerStatus| can_take_over(&status, peer) && !core.replica.is_fuller(peer.id);
+        |peer: &PeerStatus| can_take_over(&status, peer) && !member.replica.is_fuller(peer.id);
     // A member whose disk was slow or is full still serves more than a leader that serves nobody.
     let is_last_resort = |peer: &PeerStatus| {
         own.handicap.is_outage() && members.votes(peer.id) && status.reaches(peer)
     };
     let ask = async |peer: &PeerStatus| {
         let question = RemotingCommand::request(request::RAFT_STATUS);
-        let answer =
-            core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await.ok()?;
+        let answer = member
+            .client
+            .invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT)
+            .await
+            .ok()?;
         let other = Candidate::read(peer.id, &answer.ext_fields, &report);
         (is_willing(peer) || other.handicap.ends_outage_of(own.handicap)).then_some(other)
     };
@@ -119,7 +127,7 @@ async fn successor(core: &Core) -> Option<(u64, bool, Handicap)> {
     let next = own.successor(&others)?;
     let is_urgent = next.handicap.ends_outage_of(own.handicap);
     if is_urgent {
-        tracing::warn!(broker = core.config.broker_name, handicap = ?own.handicap, "this leader cannot serve");
+        tracing::warn!(broker = member.config.broker_name, handicap = ?own.handicap, "this leader cannot serve");
     }
     Some((next.id, is_urgent, own.handicap))
 }

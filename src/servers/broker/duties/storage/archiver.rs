@@ -16,8 +16,8 @@ use raftmq_state_machine::state::Command;
 use raftmq_state_machine::store_timestamp_ms;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{Failure, UploadProgress, identity, note};
-use crate::core::{Core, is_rehearsal};
+use super::{Failure, Storage, UploadProgress, identity, note};
+use crate::member::is_rehearsal;
 use crate::policy::restored::writes_archive;
 use crate::policy::retention_time::{has_tiers, reserved_ms};
 
@@ -32,7 +32,7 @@ const INTERVALS_PER_LOOK: u32 = 5;
 const SEEN_RUNS_MAX: usize = 8;
 
 struct Archiver<'a, D: Disk> {
-    core: &'a Core,
+    storage: &'a Storage,
     archive: &'a Archive,
     log: &'a LogReader<D>,
     snapshots: &'a SnapshotStore<D>,
@@ -41,17 +41,23 @@ struct Archiver<'a, D: Disk> {
 
 /// Runs the archiver for the broker's lifetime.
 pub(super) async fn run<D: Disk>(
-    core: Arc<Core>,
+    storage: Arc<Storage>,
     archive: Archive,
     (log, snapshots): (LogReader<D>, SnapshotStore<D>),
 ) {
-    let interval = Duration::from_millis(core.config.archive_interval_ms);
-    let archiver =
-        Archiver { core: &core, archive: &archive, log: &log, snapshots: &snapshots, interval };
-    let mut role = core.status.clone();
+    let member = &storage.member;
+    let interval = Duration::from_millis(member.config.archive_interval_ms);
+    let archiver = Archiver {
+        storage: &storage,
+        archive: &archive,
+        log: &log,
+        snapshots: &snapshots,
+        interval,
+    };
+    let mut role = member.status.clone();
     loop {
         let ReplicaStatus { term, serving: serves, .. } = *role.borrow();
-        let outcome = match core.leads_in(term) && !is_rehearsal(&core.replica) {
+        let outcome = match member.leads_in(term) && !is_rehearsal(&member.replica) {
             true => archiver.lead(term).await,
             // A hanging object store must not keep a new leader from reporting the archive's lag.
             false => tokio::select! {
@@ -60,10 +66,10 @@ pub(super) async fn run<D: Disk>(
                 looked = archiver.look() => looked,
             },
         };
-        let (serves, leads) = (core.serving(), writes_archive(&core));
-        let is_urgent = outcome.is_err() || has_tiers(&core);
+        let (serves, leads) = (member.serving(), writes_archive(member));
+        let is_urgent = outcome.is_err() || has_tiers(member);
         {
-            let mut status = core.storage.status.lock();
+            let mut status = storage.status.lock();
             status.failures += u64::from(outcome.is_err());
             let failure = outcome.err().map(|error| error.to_string());
             note(&mut status.archive_failure, failure, "the archive fails");
@@ -90,24 +96,26 @@ impl<D: Disk> Archiver<'_, D> {
         let listed = self.archive.runs().await;
         let newest =
             listed.iter().flatten().rev().take(SEEN_RUNS_MAX).map(|run| run.name().to_owned());
-        self.core.storage.status.lock().seen_runs = newest.collect();
-        if listed?.is_empty() && identity::is_expected(self.core) {
+        self.storage.status.lock().seen_runs = newest.collect();
+        if listed?.is_empty() && identity::is_expected(self.storage) {
             identity::check(self.archive).await?;
         }
-        self.core.storage.status.lock().seen_at = Some(Instant::now());
+        self.storage.status.lock().seen_at = Some(Instant::now());
         Ok(())
     }
 
     /// Uploads the log until the term ends or an error occurs.
     async fn lead(&self, term: Term) -> Result<(), Failure> {
-        let core = self.core;
-        core.storage.status.lock().complete_at.get_or_insert_with(Instant::now);
-        let history: Option<History> = core.replica.lineage().watch().borrow().history.clone();
+        let storage = self.storage;
+        storage.status.lock().complete_at.get_or_insert_with(Instant::now);
+        let history: Option<History> =
+            storage.member.replica.lineage().watch().borrow().history.clone();
         let history = history.ok_or(
             "the group has no history id yet: upgrade all members, then run raftmq admin raiseFeatureLevel",
         )?;
-        identity::attach(core, self.archive, &history).await?;
-        let is_directory = matches!(core.config.archive_location(), Some(Location::Directory(_)));
+        identity::attach(storage, self.archive, &history).await?;
+        let is_directory =
+            matches!(storage.member.config.archive_location(), Some(Location::Directory(_)));
         let mut check_due = Instant::now();
         let Some(mut writer) = self.writer(&history, term).await? else { return Ok(()) };
         let mut present = GroupMetadata {
@@ -116,13 +124,14 @@ impl<D: Disk> Archiver<'_, D> {
         };
         let (mut end, mut due) = (Position(writer.written().blocks_end), Instant::now());
         loop {
-            let (began, applied) = (Instant::now(), core.view.applied());
-            if !core.leads_in(term) {
+            let (began, applied) = (Instant::now(), storage.member.view.applied());
+            if !storage.member.leads_in(term) {
                 return Ok(());
             }
-            present.members_version = core.members().version;
-            present.former_keys = core.storage.keys.wrapped();
-            present.tiers = core
+            present.members_version = storage.member.members().version;
+            present.former_keys = storage.keys.wrapped();
+            present.tiers = storage
+                .member
                 .view
                 .with_state(|state| state.tiers().iter().map(|it| it.run.clone()).collect());
             while writer.next_index() <= applied.0 && !writer.is_full() {
@@ -141,12 +150,12 @@ impl<D: Disk> Archiver<'_, D> {
                 writer.write(&present).await?;
                 due = began + self.interval;
                 if began >= check_due {
-                    identity::attach(core, self.archive, &history).await?;
+                    identity::attach(storage, self.archive, &history).await?;
                     writer.check_tail().await?;
                     self.drop_lost_tier().await?;
                     self.look().await?;
                     // Clear the read-back error: retention reports it again if it still has segments to verify.
-                    core.storage.status.lock().read_back_failure = None;
+                    storage.status.lock().read_back_failure = None;
                     check_due = began + INTERVALS_PER_CHECK * self.interval;
                 }
                 self.publish(&writer, end, is_complete.then_some(began));
@@ -159,11 +168,11 @@ impl<D: Disk> Archiver<'_, D> {
 
     /// Drops the oldest tier if an operator has declared its run lost. No new member could index it.
     async fn drop_lost_tier(&self) -> Result<(), Failure> {
-        let oldest = self.core.view.with_state(|state| state.tiers().first().cloned());
+        let oldest = self.storage.member.view.with_state(|state| state.tiers().first().cloned());
         if let Some(tier) = oldest
             && self.archive.run(&tier.run).is_lost().await?
         {
-            self.core.propose(Command::retain(Position(tier.until))).await?;
+            self.storage.member.propose(Command::retain(Position(tier.until))).await?;
             tracing::warn!(
                 tier.run,
                 tier.until,
@@ -175,26 +184,28 @@ impl<D: Disk> Archiver<'_, D> {
 
     /// Resumes or starts an archive run. Returns `None` while a new group has nothing to archive.
     async fn writer(&self, history: &History, term: Term) -> Result<Option<Writer>, Failure> {
-        let core = self.core;
+        let storage = self.storage;
         let crc_at = |index| self.log.chain_crc_at(LogIndex(index));
         let runs = self.archive.runs().await?;
         if let Some(writer) = Archive::resume(&runs, history, term.0, crc_at).await? {
             return Ok(Some(writer));
         }
         // Confirm leadership: a deposed leader finds an archive run ahead of its log, and must not start another.
-        core.read_barrier().await.map_err(|failure| failure.remark)?;
+        storage.member.read_barrier().await.map_err(|failure| failure.remark)?;
         let start = self.log.start();
         let whole_from = match start.position {
-            Position(0) => core.view.stored_ms_from(start.position, READ_BYTES).map(|ms| (1, ms)),
+            Position(0) => {
+                storage.member.view.stored_ms_from(start.position, READ_BYTES).map(|ms| (1, ms))
+            }
             _ => Some((
-                core.view.applied().0,
-                core.view.with_state(|it| it.last_store_timestamp_ms()),
+                storage.member.view.applied().0,
+                storage.member.view.with_state(|it| it.last_store_timestamp_ms()),
             )),
         };
         let Some((index, stored_ms)) = whole_from else { return Ok(None) };
-        let log = (core.config.mapped_file_size_commit_log, start);
-        let (whole_from, now_ms) = (Moment { index, stored_ms }, core.replica.now_ms());
-        let from = (whole_from, core.view.applied().0);
+        let log = (storage.member.config.mapped_file_size_commit_log, start);
+        let (whole_from, now_ms) = (Moment { index, stored_ms }, storage.member.replica.now_ms());
+        let from = (whole_from, storage.member.view.applied().0);
         let writer = self.archive.begin(&runs, (history, term.0), log, from, now_ms);
         tracing::info!(run = writer.run().name(), position = %start.position, "a run of the archive begins");
         Ok(Some(writer))
@@ -215,7 +226,7 @@ impl<D: Disk> Archiver<'_, D> {
         entries: &[StoredEntry],
         present: &mut GroupMetadata,
     ) -> Result<(), Failure> {
-        let keys = &self.core.storage.keys;
+        let keys = &self.storage.keys;
         for entry in entries {
             if entry.position == Position(0) {
                 writer.push_point(StateFacts::default(), None);
@@ -249,7 +260,7 @@ impl<D: Disk> Archiver<'_, D> {
         let manifest = writer.written();
         let segments = Position(manifest.first_position)
             ..self.log.segment_start(Position(manifest.blocks_end));
-        let mut status = self.core.storage.status.lock();
+        let mut status = self.storage.status.lock();
         if status.written.as_ref().is_none_or(|it| it.run != writer.run().name()) {
             status.written_since = Some(Instant::now());
         }
@@ -265,19 +276,20 @@ impl<D: Disk> Archiver<'_, D> {
 }
 
 /// Periodically prunes, on the leader, the restore points older than `archiveReservedTime`.
-pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
+pub(super) async fn prune_in_time(storage: Arc<Storage>, archive: Archive) {
+    let member = &storage.member;
     let hour = Duration::from_millis(reserved_ms(1).unsigned_abs());
     // Prune soon after startup, so that members that restart often still prune.
     let mut pause = hour / 12;
     loop {
         sleep(std::mem::replace(&mut pause, hour)).await;
-        let reserved_ms = reserved_ms(core.settings().archive_reserved_time_hours.unsigned_abs());
+        let reserved_ms = reserved_ms(member.settings().archive_reserved_time_hours.unsigned_abs());
         mistake!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
         if reserved_ms > 0
-            && writes_archive(&core)
-            && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await
+            && writes_archive(member)
+            && let Err(error) = archive.prune(member.replica.now_ms() - reserved_ms).await
         {
-            core.storage.status.lock().failures += 1;
+            storage.status.lock().failures += 1;
             tracing::warn!(%error, "the archive is not pruned; that is tried again in an hour");
         }
     }

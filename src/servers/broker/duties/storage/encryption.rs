@@ -12,9 +12,8 @@ use raftmq_state_machine::state::{Command, level};
 use tokio::time::{Duration, sleep};
 
 use super::members::query_peer_lists;
-use super::note;
 use super::report::KNOWN_KEYS;
-use crate::core::Core;
+use super::{Storage, note};
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// Maximum number of entries at the log's tail that are searched for a payload. Each election adds an empty entry.
@@ -34,47 +33,49 @@ pub fn check_key<D: Disk>(log: &LogReader<D>, keys: &Keys) -> Result<(), KeyErro
 /// Polls the key file and rotates the key, for the broker's lifetime.
 // In a simulation `spawn_blocking` runs inline and is marked as deprecated.
 #[cfg_attr(madsim, allow(deprecated))]
-pub(super) async fn run<D: Disk>(core: Arc<Core>, file: Arc<KeyFile<D>>) {
+pub(super) async fn run<D: Disk>(storage: Arc<Storage>, file: Arc<KeyFile<D>>) {
     loop {
         let read = Arc::clone(&file);
         let read =
             tokio::task::spawn_blocking(move || read.read().and_then(|()| read.store())).await;
         let failure = read.ok().and_then(Result::err).map(|error| error.to_string());
         note(
-            &mut core.storage.status.lock().key_file_failure,
+            &mut storage.status.lock().key_file_failure,
             failure,
             "the key file cannot be reloaded",
         );
-        let in_use = core.view.with_state(|state| state.seal());
+        let in_use = storage.member.view.with_state(|state| state.seal());
         let obstacle = match file.seal() {
-            Some(seal) if core.serving() && in_use != Some(seal) => switch(&core, seal).await.err(),
+            Some(seal) if storage.member.serving() && in_use != Some(seal) => {
+                switch(&storage, seal).await.err()
+            }
             _ => None,
         };
         let what = "the group does not encrypt as this leader is configured";
-        note(&mut core.storage.status.lock().key_obstacle, obstacle, what);
+        note(&mut storage.status.lock().key_obstacle, obstacle, what);
         sleep(POLL_PERIOD).await;
     }
 }
 
-async fn switch(core: &Core, seal: Seal) -> Result<(), String> {
-    if core.view.level() < level::ENCRYPTION {
+async fn switch(storage: &Storage, seal: Seal) -> Result<(), String> {
+    if storage.member.view.level() < level::ENCRYPTION {
         return Err(format!("the group is below feature level {}", level::ENCRYPTION));
     }
-    let is_retired = core.storage.keys.is_retired(seal.key);
+    let is_retired = storage.keys.is_retired(seal.key);
     mistake!(ReturnsToRetiredKey => let is_retired = false);
     if is_retired {
         return Err(format!("key {} is retired, and is never used again", seal.key));
     }
-    let answers = query_peer_lists(core, KNOWN_KEYS, &seal.key.to_string()).await;
+    let answers = query_peer_lists(&storage.member, KNOWN_KEYS, &seal.key.to_string()).await;
     mistake!(EncryptsUnasked => let answers = answers.into_iter().take(0).collect());
     match answers.iter().find(|(_, knows)| *knows != Some(true)) {
         Some((member, Some(_))) => return Err(format!("{member} lacks key {}", seal.key)),
         Some((member, None)) => return Err(format!("{member} does not answer")),
         None => {}
     }
-    core.view.encrypt_with(seal);
+    storage.member.view.encrypt_with(seal);
     // A no-op entry that records the new key, so that the next leader continues with it.
-    if core.propose(Command::retain(raft_log::Position(0))).await.is_ok() {
+    if storage.member.propose(Command::retain(raft_log::Position(0))).await.is_ok() {
         tracing::info!(key = %seal.key, cipher = seal.cipher.name(), "active encryption key set");
     }
     Ok(())

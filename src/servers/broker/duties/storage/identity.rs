@@ -12,8 +12,8 @@ use raftmq_config::BrokerConfig;
 use raftmq_config::group::ARCHIVE_SEEN_AT;
 use raftmq_state_machine::state::{StoredSetting, level};
 
-use super::Failure;
-use crate::core::Core;
+use super::{Failure, Storage};
+use crate::member::Member;
 use crate::policy::settings::store_settings;
 
 const LOCATIONS_MAX: usize = 16;
@@ -31,28 +31,29 @@ pub(super) async fn check(archive: &Archive) -> Result<(), Failure> {
 
 /// Like [`check`], for a leader: also records its history in the archive, and may initialize a new archive.
 pub(super) async fn attach(
-    core: &Core,
+    storage: &Storage,
     archive: &Archive,
     history: &History,
 ) -> Result<(), Failure> {
+    let member = &storage.member;
     match checked(archive.identity().await)? {
         Ok(Some(writer)) if writer.id == history.id => {}
-        Err(ArchiveError::Missing(_)) if !may_begin(core, archive).await? => {
+        Err(ArchiveError::Missing(_)) if !may_begin(storage, archive).await? => {
             return Err(ABSENT.into());
         }
         _ => archive.set_identity(Some(history)).await?,
     }
-    core.storage.status.lock().is_attached = true;
-    if !locations(core).contains(&own_location(&core.config))
-        && core.view.level() >= level::GROUP_SETTINGS
+    storage.status.lock().is_attached = true;
+    if !locations(member).contains(&own_location(&member.config))
+        && member.view.level() >= level::GROUP_SETTINGS
     {
-        let _turn = core.live.turn.lock().await;
+        let _turn = member.live.turn.lock().await;
         let all = Vec::from_iter(
-            [own_location(&core.config)].into_iter().chain(locations(core)).take(LOCATIONS_MAX),
+            [own_location(&member.config)].into_iter().chain(locations(member)).take(LOCATIONS_MAX),
         );
         let setting = StoredSetting { value: history.to_string(), file_value: all.join("\n") };
         if let Err(refusal) =
-            store_settings(core, [(ARCHIVE_SEEN_AT.to_owned(), setting)].into()).await
+            store_settings(member, [(ARCHIVE_SEEN_AT.to_owned(), setting)].into()).await
         {
             tracing::debug!(%refusal, "the archive's location is stored at the next check");
         }
@@ -61,25 +62,26 @@ pub(super) async fn attach(
 }
 
 /// Returns whether the group has seen its archive at this member's location.
-pub(super) fn is_expected(core: &Core) -> bool {
-    let is_attached = core.storage.status.lock().is_attached;
-    is_attached || locations(core).contains(&own_location(&core.config))
+pub(super) fn is_expected(storage: &Storage) -> bool {
+    let is_attached = storage.status.lock().is_attached;
+    is_attached || locations(&storage.member).contains(&own_location(&storage.member.config))
 }
 
 /// Returns whether a missing identity object may be created. An earlier version's archive has none, but holds the runs
 /// with the offloaded segments.
-async fn may_begin(core: &Core, archive: &Archive) -> Result<bool, ArchiveError> {
+async fn may_begin(storage: &Storage, archive: &Archive) -> Result<bool, ArchiveError> {
     mistake!(TakesEmptyForArchive => return Ok(true));
-    match core.view.with_state(|state| state.tiers().last().cloned()) {
-        _ if is_expected(core) => Ok(false),
+    match storage.member.view.with_state(|state| state.tiers().last().cloned()) {
+        _ if is_expected(storage) => Ok(false),
         Some(tier) => Ok(archive.runs().await?.iter().any(|run| run.name() == tier.run)),
         None => Ok(true),
     }
 }
 
-fn locations(core: &Core) -> Vec<String> {
-    let history = core.replica.lineage().watch().borrow().history.as_ref().map(History::to_string);
-    let settings = core.stored_settings();
+fn locations(member: &Member) -> Vec<String> {
+    let history =
+        member.replica.lineage().watch().borrow().history.as_ref().map(History::to_string);
+    let settings = member.stored_settings();
     let setting = settings.get(ARCHIVE_SEEN_AT).filter(|it| Some(&it.value) == history.as_ref());
     setting.into_iter().flat_map(|it| it.file_value.lines()).map(str::to_owned).collect()
 }

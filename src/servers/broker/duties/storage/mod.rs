@@ -26,7 +26,7 @@ use raftmq_state_machine::store::tiered::ArchivedLog;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::core::Core;
+use crate::member::Member;
 
 pub use self::encryption::check_key;
 pub use self::members::archive_visibility_problem;
@@ -37,6 +37,7 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// State shared by a broker's storage tasks.
 pub struct Storage {
+    pub member: Arc<Member>,
     pub keys: Arc<Keys>,
     pub archive: Option<(Archive, Arc<Cache>)>,
     /// The directories that get new segments; empty if the log has only one directory.
@@ -111,24 +112,23 @@ impl ArchivedLog for Cache {
     }
 }
 
-impl Storage {
-    /// Creates the storage state without contacting the archive.
-    pub fn new(config: &BrokerConfig, keys: &Arc<Keys>, writable: &[PathBuf]) -> Storage {
+/// The keys, the archive and the log's directories. They exist before the state machine, which reads through them.
+pub struct Backends {
+    keys: Arc<Keys>,
+    archive: Option<(Archive, Arc<Cache>)>,
+    writable: Vec<PathBuf>,
+}
+
+impl Backends {
+    /// Prepares the backends without contacting the archive.
+    pub fn new(config: &BrokerConfig, keys: &Arc<Keys>, writable: &[PathBuf]) -> Backends {
         let archive = config.archive_location().map(|location| {
             let archive = config.archive_at(&location);
             let bytes_max = config.tiered_store_cache_bytes;
             let segment_bytes = config.mapped_file_size_commit_log;
             (archive.clone(), Arc::new(Cache(BlockCache::new(archive, segment_bytes, bytes_max))))
         });
-        let mut unused = config.directories().writable;
-        unused.retain(|dir| !writable.is_empty() && !writable.contains(dir));
-        let (keys, writable) = (Arc::clone(keys), writable.to_vec());
-        Storage { keys, archive, writable, unused, status: Mutex::default() }
-    }
-
-    /// Returns whether an archive is configured.
-    pub fn has_archive(&self) -> bool {
-        self.archive.is_some()
+        Backends { keys: Arc::clone(keys), archive, writable: writable.to_vec() }
     }
 
     /// Returns the keys and archive access that the engine needs.
@@ -142,26 +142,39 @@ impl Storage {
     }
 }
 
+impl Storage {
+    pub fn new(member: Arc<Member>, Backends { keys, archive, writable }: Backends) -> Storage {
+        let mut unused = member.config.directories().writable;
+        unused.retain(|dir| !writable.is_empty() && !writable.contains(dir));
+        Storage { member, keys, archive, writable, unused, status: Mutex::default() }
+    }
+
+    /// Returns whether an archive is configured.
+    pub fn has_archive(&self) -> bool {
+        self.archive.is_some()
+    }
+}
+
 /// Starts the tasks of the features that are configured.
 pub fn start<D: Disk, K: Disk>(
-    core: &Arc<Core>,
+    storage: &Arc<Storage>,
     log: (LogReader<D>, SnapshotStore<D>),
     key_file: Arc<KeyFile<K>>,
 ) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::new();
-    if let Some((archive, cache)) = core.storage.archive.clone() {
-        if core.config.archive_scrub_bytes_per_second > 0 {
-            tasks.push(tokio::spawn(scrub::run(core.clone(), archive.clone(), log.0.clone())));
+    if let Some((archive, cache)) = storage.archive.clone() {
+        if storage.member.config.archive_scrub_bytes_per_second > 0 {
+            tasks.push(tokio::spawn(scrub::run(storage.clone(), archive.clone(), log.0.clone())));
         }
         tasks.extend([
-            tokio::spawn(archiver::run(core.clone(), archive.clone(), log)),
-            tokio::spawn(archiver::prune_in_time(core.clone(), archive.clone())),
-            tokio::spawn(reindex::run(core.clone(), archive)),
+            tokio::spawn(archiver::run(storage.clone(), archive.clone(), log)),
+            tokio::spawn(archiver::prune_in_time(storage.clone(), archive.clone())),
+            tokio::spawn(reindex::run(storage.clone(), archive)),
             tokio::spawn(async move { cache.0.serve().await }),
         ]);
     }
     if key_file.seal().is_some() {
-        tasks.push(tokio::spawn(encryption::run(core.clone(), key_file)));
+        tasks.push(tokio::spawn(encryption::run(storage.clone(), key_file)));
     }
     tasks
 }

@@ -13,8 +13,7 @@ use raftmq_archive::{
 use raftmq_maintenance::state_facts;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::{Failure, UploadProgress, identity, note};
-use crate::core::Core;
+use super::{Failure, Storage, UploadProgress, identity, note};
 
 /// Time budget for verifying segments before a deletion, so that the results are still fresh.
 const BATCH_LIMIT: Duration = Duration::from_secs(10);
@@ -23,7 +22,7 @@ const SEGMENT_LIMIT: Duration = Duration::from_secs(1_800);
 
 /// Verifies the objects of one archive run.
 pub(super) struct Checker<'a, D: Disk> {
-    pub core: &'a Core,
+    pub storage: &'a Storage,
     pub log: &'a LogReader<D>,
     pub archive: &'a Archive,
     /// The archive run that this leader is writing. Only this run is repaired.
@@ -45,17 +44,17 @@ pub(super) struct Pass {
 /// Verifies the archived copies of segments about to be deleted locally. Returns the position, at most `wanted`, up to
 /// which deletion is safe.
 pub async fn read_back<D: Disk>(
-    core: &Core,
+    storage: &Storage,
     log: &LogReader<D>,
     written: &UploadProgress,
     wanted: Position,
 ) -> Position {
     mistake!(RemovesUnread => return wanted);
     let (mut reached, began) =
-        (core.view.local_position().max(written.segments.start), Instant::now());
-    let Some((archive, _)) = &core.storage.archive else { return reached.min(wanted) };
+        (storage.member.view.local_position().max(written.segments.start), Instant::now());
+    let Some((archive, _)) = &storage.archive else { return reached.min(wanted) };
     let checker = Checker {
-        core,
+        storage,
         log,
         archive,
         written,
@@ -72,7 +71,7 @@ pub async fn read_back<D: Disk>(
         }
     }
     note(
-        &mut core.storage.status.lock().read_back_failure,
+        &mut storage.status.lock().read_back_failure,
         failure,
         "segments cannot be read back from the archive",
     );
@@ -146,7 +145,7 @@ impl<D: Disk> Checker<'_, D> {
             self.log.snapshots().fetch(Position(position)).await.ok().flatten();
         let (end, state) = match encoded.clone().map(BoundarySnapshot::decode).transpose()? {
             Some(snapshot) => {
-                (snapshot.boundary.into(), state_facts(&self.core.storage.keys, &snapshot)?)
+                (snapshot.boundary.into(), state_facts(&self.storage.keys, &snapshot)?)
             }
             None if position == 0 => (Mark::default(), StateFacts::default()),
             None => return Ok(flaw),
@@ -167,7 +166,7 @@ impl<D: Disk> Checker<'_, D> {
             position,
             "a missing or damaged object of the archive was uploaded again"
         );
-        self.core.storage.status.lock().repairs += 1;
+        self.storage.status.lock().repairs += 1;
     }
 }
 

@@ -10,8 +10,8 @@ use raftmq_maintenance::Loss;
 use raftmq_state_machine::Reindexing;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{Failure, note};
-use crate::core::Core;
+use super::{Failure, Storage, note};
+use crate::member::Member;
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// Maximum backoff between probes of a missing or corrupt block.
@@ -27,20 +27,21 @@ struct Partial {
 }
 
 /// Rebuilds missing indexes for the broker's lifetime.
-pub(super) async fn run(core: Arc<Core>, archive: Archive) {
+pub(super) async fn run(storage: Arc<Storage>, archive: Archive) {
+    let member = &storage.member;
     let mut partial = Vec::new();
     let report = |failure| {
         note(
-            &mut core.storage.status.lock().reindex_failure,
+            &mut storage.status.lock().reindex_failure,
             failure,
             "archived messages cannot be indexed",
         )
     };
     loop {
         let (mut below, mut has_failed) = (Position(u64::MAX), false);
-        while let Some(extent) = core.view.reindex_below(below) {
+        while let Some(extent) = member.view.reindex_below(below) {
             below = extent.stretch.start;
-            match index(&core, archive.run(&extent.run), extent).await {
+            match index(&storage, archive.run(&extent.run), extent).await {
                 Ok(made) => partial.extend(made),
                 Err(error) => {
                     report(Some(error.to_string()));
@@ -53,10 +54,10 @@ pub(super) async fn run(core: Arc<Core>, archive: Archive) {
             report(None);
         }
         for mut index in
-            std::mem::take(&mut partial).into_iter().filter(|it| core.view.is_archived(it.extent))
+            std::mem::take(&mut partial).into_iter().filter(|it| member.view.is_archived(it.extent))
         {
-            match index.has_block_again(&core).await {
-                true => core.view.drop_archived_index(index.extent),
+            match index.has_block_again(member).await {
+                true => member.view.drop_archived_index(index.extent),
                 false => partial.push(index),
             }
         }
@@ -65,12 +66,12 @@ pub(super) async fn run(core: Arc<Core>, archive: Archive) {
 }
 
 impl Partial {
-    async fn has_block_again(&mut self, core: &Core) -> bool {
+    async fn has_block_again(&mut self, member: &Member) -> bool {
         if Instant::now() < self.probe_at {
             return false;
         }
         for start in &self.blocks {
-            if self.run.block(core.config.mapped_file_size_commit_log, *start).await.is_ok() {
+            if self.run.block(member.config.mapped_file_size_commit_log, *start).await.is_ok() {
                 return true;
             }
         }
@@ -79,14 +80,19 @@ impl Partial {
     }
 }
 
-async fn index(core: &Core, run: Run, extent: Reindexing) -> Result<Option<Partial>, Failure> {
+async fn index(
+    storage: &Storage,
+    run: Run,
+    extent: Reindexing,
+) -> Result<Option<Partial>, Failure> {
     let (segment_bytes, stretch) =
-        (core.config.mapped_file_size_commit_log, extent.stretch.clone());
+        (storage.member.config.mapped_file_size_commit_log, extent.stretch.clone());
     let Err(flaw) = index_without(&[], &run, segment_bytes, extent).await? else { return Ok(None) };
     let loss =
-        Loss::around(&run, segment_bytes, stretch.start.0..stretch.end.0, &core.storage.keys).await;
+        Loss::around(&run, segment_bytes, stretch.start.0..stretch.end.0, &storage.keys).await;
     let Loss { blocks, messages, .. } = loss.ok().filter(|it| !it.blocks.is_empty()).ok_or(flaw)?;
-    let Some(mut extent) = core.view.reindex_below(stretch.end).filter(|it| it.stretch == stretch)
+    let Some(mut extent) =
+        storage.member.view.reindex_below(stretch.end).filter(|it| it.stretch == stretch)
     else {
         return Ok(None);
     };

@@ -5,26 +5,27 @@ use std::collections::BTreeMap;
 use raftmq_state_machine::GroupView;
 
 use super::Storage;
-use crate::core::{Core, Identity, is_rehearsal};
+use crate::member::is_rehearsal;
 
 /// Keys of the runtime information that other members read.
 pub(super) const SEEN_RUNS: &str = "archiveRuns";
 pub(super) const KNOWN_KEYS: &str = "encryptionKnownKeys";
 
 /// Bytes and seconds of the applied log that the archive lacks; none unless this member leads.
-pub fn behind(core: &Core) -> Option<(u64, u64)> {
+pub fn behind(storage: &Storage) -> Option<(u64, u64)> {
+    let member = &storage.member;
     let (end, complete_at) = {
-        let status = core.storage.status.lock();
+        let status = storage.status.lock();
         (status.written.as_ref().map(|written| written.end), status.complete_at)
     };
-    let seconds = complete_at.filter(|_| core.serving())?.elapsed().as_secs();
-    let end = end.unwrap_or_else(|| core.view.local_position());
-    Some((core.view.max_position().0.saturating_sub(end.0), seconds))
+    let seconds = complete_at.filter(|_| member.serving())?.elapsed().as_secs();
+    let end = end.unwrap_or_else(|| member.view.local_position());
+    Some((member.view.max_position().0.saturating_sub(end.0), seconds))
 }
 
 /// Seconds since this member last read from the archive, or since its start; none without an archive.
-pub fn unseen_seconds(identity: &Identity, storage: &Storage) -> Option<u64> {
-    let seen_at = storage.status.lock().seen_at.unwrap_or(identity.started_at);
+pub fn unseen_seconds(storage: &Storage) -> Option<u64> {
+    let seen_at = storage.status.lock().seen_at.unwrap_or(storage.member.identity.started_at);
     storage.has_archive().then(|| seen_at.elapsed().as_secs())
 }
 
@@ -34,26 +35,27 @@ pub fn tiered_bytes(view: &GroupView) -> u64 {
 }
 
 /// Returns the storage status fields for `brokerStatus` and `doctor`, omitting those that do not apply.
-pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
-    let (storage, mut info) = (&core.storage, BTreeMap::new());
+pub fn runtime_info(storage: &Storage) -> BTreeMap<String, String> {
+    let member = &storage.member;
+    let mut info = BTreeMap::new();
     for dir in &storage.writable {
-        if let Some(space) = core.disk.space(dir).filter(|space| space.total_bytes > 0) {
+        if let Some(space) = member.disk.space(dir).filter(|space| space.total_bytes > 0) {
             let ratio = 1.0 - space.free_bytes as f64 / space.total_bytes as f64;
             info.insert(format!("commitLogDiskRatio_{}", dir.display()), format!("{ratio:.2}"));
         }
     }
     let joined = |items: Vec<String>| Some(items.join(",")).filter(|list| !list.is_empty());
     let positive = |number: u64| (number > 0).then(|| number.to_string());
-    let (behind, seal) = (behind(core), core.view.with_state(|state| state.seal()));
-    let (tiered, unindexed) = (tiered_bytes(&core.view), core.view.unindexed_bytes());
+    let (behind, seal) = (behind(storage), member.view.with_state(|state| state.seal()));
+    let (tiered, unindexed) = (tiered_bytes(&member.view), member.view.unindexed_bytes());
     let read_failure = match &storage.archive {
         Some((_, cache)) => cache.0.failure().map(|error| error.to_string()),
         None => (tiered > 0).then(|| "its file names no archive".to_owned()),
     };
-    let (is_rehearsal, unseen_s) =
-        (is_rehearsal(&core.replica), unseen_seconds(&core.identity, &core.storage));
-    let is_filling = core.disk.used_percent() >= core.settings().disk_space_clean_forcibly_ratio;
-    let (serving, status) = (core.serving(), storage.status.lock());
+    let (is_rehearsal, unseen_s) = (is_rehearsal(&member.replica), unseen_seconds(storage));
+    let is_filling =
+        member.disk.used_percent() >= member.settings().disk_space_clean_forcibly_ratio;
+    let (serving, status) = (member.serving(), storage.status.lock());
 
     let failures = [&status.archive_failure, &status.read_back_failure, &status.scrub_failure];
     let manifest = status.written.as_ref().map(|written| &written.manifest);
@@ -71,7 +73,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         ),
         ("archiveBehindBytes", behind.map(|(bytes, _)| bytes.to_string())),
         ("archiveBehindSeconds", behind.map(|(_, seconds)| seconds.to_string())),
-        ("archiveIntervalMs", unseen_s.map(|_| core.config.archive_interval_ms.to_string())),
+        ("archiveIntervalMs", unseen_s.map(|_| member.config.archive_interval_ms.to_string())),
         ("rehearsal", is_rehearsal.then(|| true.to_string())),
         ("archiveUnseenSeconds", unseen_s.map(|seconds| seconds.to_string())),
         ("archiveLastStoredMs", restorable.map(|manifest| manifest.last_stored_ms.to_string())),
@@ -81,7 +83,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         ("archiveReadFailure", status.reindex_failure.clone().or(read_failure)),
         (
             "retentionHeldBy",
-            core.disk.held_by().filter(|_| is_filling).map(|kind| kind.remedy().to_owned()),
+            member.disk.held_by().filter(|_| is_filling).map(|kind| kind.remedy().to_owned()),
         ),
         ("tieredBytes", positive(tiered)),
         ("tieredUnindexedBytes", positive(unindexed)),

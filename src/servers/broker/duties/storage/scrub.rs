@@ -9,8 +9,7 @@ use raftmq_maintenance::tier_ranges;
 use tokio::time::{Duration, sleep};
 
 use super::read_back::Checker;
-use super::{Failure, UploadProgress, identity, note};
-use crate::core::Core;
+use super::{Failure, Storage, UploadProgress, identity, note};
 
 /// Number of archive intervals between scrub passes, so that a small archive is not read constantly.
 const INTERVALS_BETWEEN_PASSES: u32 = 150;
@@ -20,7 +19,7 @@ const INTERVALS_AFTER_FAILURE: u32 = 5;
 type Segment = (String, Range<u64>);
 
 struct Scrubber<D: Disk> {
-    core: Arc<Core>,
+    storage: Arc<Storage>,
     archive: Archive,
     log: LogReader<D>,
     /// The segments that the current pass has yet to read, in reverse order.
@@ -28,18 +27,14 @@ struct Scrubber<D: Disk> {
 }
 
 /// Scrubs the archive for the broker's lifetime.
-pub(super) async fn run<D: Disk>(core: Arc<Core>, archive: Archive, log: LogReader<D>) {
-    let interval = Duration::from_millis(core.config.archive_interval_ms);
-    let mut scrubber = Scrubber { core: Arc::clone(&core), archive, log, left: Vec::new() };
+pub(super) async fn run<D: Disk>(storage: Arc<Storage>, archive: Archive, log: LogReader<D>) {
+    let interval = Duration::from_millis(storage.member.config.archive_interval_ms);
+    let mut scrubber = Scrubber { storage: Arc::clone(&storage), archive, log, left: Vec::new() };
     loop {
         let outcome = scrubber.finish_pass().await;
         let is_finished = matches!(outcome, Ok(true));
         let failure = outcome.err().map(|error| error.to_string());
-        note(
-            &mut core.storage.status.lock().scrub_failure,
-            failure,
-            "the archive cannot be scrubbed",
-        );
+        note(&mut storage.status.lock().scrub_failure, failure, "the archive cannot be scrubbed");
         sleep(
             interval * if is_finished { INTERVALS_BETWEEN_PASSES } else { INTERVALS_AFTER_FAILURE },
         )
@@ -51,7 +46,7 @@ impl<D: Disk> Scrubber<D> {
     /// Completes the current scrub pass. Returns false if this member is not writing the archive.
     async fn finish_pass(&mut self) -> Result<bool, Failure> {
         loop {
-            let Some(written) = self.core.storage.status.lock().written.clone() else {
+            let Some(written) = self.storage.status.lock().written.clone() else {
                 self.left.clear();
                 return Ok(false);
             };
@@ -63,7 +58,7 @@ impl<D: Disk> Scrubber<D> {
             }
             self.left.pop();
             let (now_ms, mut status) =
-                (self.core.replica.now_ms(), self.core.storage.status.lock());
+                (self.storage.member.replica.now_ms(), self.storage.status.lock());
             status.scrub_failure = None;
             if self.left.is_empty() {
                 status.scrubbed_ms = Some(now_ms);
@@ -73,9 +68,11 @@ impl<D: Disk> Scrubber<D> {
     }
 
     async fn segments(&self, written: &UploadProgress) -> Result<Vec<Segment>, ArchiveError> {
-        let (core, manifest) = (&self.core, &written.manifest);
-        let mut parts =
-            core.view.with_state(|state| tier_ranges(state.min_position().0, state.tiers()));
+        let (storage, manifest) = (&self.storage, &written.manifest);
+        let mut parts = storage
+            .member
+            .view
+            .with_state(|state| tier_ranges(state.min_position().0, state.tiers()));
         parts.retain(|(run, _)| *run != written.run);
         let first = self.first_position(&written.run).await?.max(manifest.first_position);
         // The last segment may have its restore point but no block yet.
@@ -90,11 +87,11 @@ impl<D: Disk> Scrubber<D> {
         let is_listed = |(run, start): &(String, u64)| {
             segments.iter().any(|it| it.0 == *run && it.1.start == *start)
         };
-        core.storage.status.lock().damage.retain(|segment, _| is_listed(segment));
+        storage.status.lock().damage.retain(|segment, _| is_listed(segment));
         // Derive the starting segment from the clock, so that a large archive is fully covered despite frequent leader
         // changes.
-        let seconds = core.replica.now_ms().unsigned_abs() / 1_000;
-        let passed = seconds.wrapping_mul(core.config.archive_scrub_bytes_per_second)
+        let seconds = storage.member.replica.now_ms().unsigned_abs() / 1_000;
+        let passed = seconds.wrapping_mul(storage.member.config.archive_scrub_bytes_per_second)
             / manifest.segment_bytes;
         let first = passed.checked_rem(segments.len() as u64).unwrap_or(0);
         segments.rotate_left(first as usize);
@@ -112,10 +109,10 @@ impl<D: Disk> Scrubber<D> {
         (name, positions): &Segment,
         written: &UploadProgress,
     ) -> Result<(), Failure> {
-        let (core, log, archive) = (&*self.core, &self.log, &self.archive);
-        let bytes_per_second = Some(core.config.archive_scrub_bytes_per_second);
+        let (storage, log, archive) = (&*self.storage, &self.log, &self.archive);
+        let bytes_per_second = Some(storage.member.config.archive_scrub_bytes_per_second);
         let checker =
-            Checker { core, log, archive, written, run: archive.run(name), bytes_per_second };
+            Checker { storage, log, archive, written, run: archive.run(name), bytes_per_second };
         let mut flaws = Vec::new();
         for flaw in checker.check(positions.clone()).await?.flaws {
             if !checker.run.is_given_up(&flaw).await? {
@@ -129,7 +126,7 @@ impl<D: Disk> Scrubber<D> {
             }
         }
         let (segment, damage) =
-            ((name.clone(), positions.start), &mut core.storage.status.lock().damage);
+            ((name.clone(), positions.start), &mut storage.status.lock().damage);
         match flaws.into_iter().next() {
             Some(flaw) => {
                 if damage.insert(segment, flaw.clone()).is_none() {

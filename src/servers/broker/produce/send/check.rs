@@ -17,13 +17,12 @@ use super::destination::{Destination, destination};
 use super::messages::{Features, batch_messages, check_properties, single_message};
 use super::receipt::Receipt;
 use crate::consume::retry_owner;
-use crate::core::Core;
 use crate::member::propose::WritePermit;
 use crate::policy::admission::{Origin, Sent};
 use crate::policy::topic_rules;
 use crate::produce::delayed::{self, TopicQueue};
 use crate::produce::{
-    gateway_messages, light_queues, outputs, priority, recall, timers, transactions,
+    Producing, gateway_messages, light_queues, outputs, priority, recall, timers, transactions,
 };
 use crate::request::answer::Failure;
 
@@ -36,25 +35,27 @@ pub struct CheckedSend {
 
 /// Validates a send and prepares its messages. `principal` is lazy, because few messages need the principal.
 pub fn check(
-    core: &Core,
+    producing: &Producing,
     request: &Request,
     principal: impl Fn() -> Principal,
 ) -> Result<CheckedSend, Failure> {
-    let sending = &SendRequest::read(core, &request.command, request.connection.peer_addr())?;
+    let member = &producing.member;
+    let sending =
+        &SendRequest::read(&producing.member, &request.command, request.connection.peer_addr())?;
     let header = &sending.header;
     let Destination { topic, config, queue_id, create_topics, is_compacted, is_dead_letter } =
-        destination(core, sending)?;
+        destination(member, sending)?;
     // Earlier releases stored messages without a body, and a consumer may give one back.
     let may_be_empty = names::is_retry_topic(header.topic) || is_compacted;
     let (mut messages, features) = match header.batch {
-        true => batch_messages(core, sending)?,
-        false => single_message(core, sending, is_dead_letter)?,
+        true => batch_messages(member, sending)?,
+        false => single_message(member, sending, is_dead_letter)?,
     };
     let Features { half, has_own, .. } = features;
     let origin = if has_own && messages.iter().all(outputs::is_output) {
         Origin::Output
     } else if is_compacted
-        && topic_rules::free_space(&core.kept_topics, (&topic, queue_id), &messages)
+        && topic_rules::free_space(&producing.policy.kept_topics, (&topic, queue_id), &messages)
     {
         Origin::Tombstone
     } else {
@@ -67,17 +68,17 @@ pub fn check(
         waits: features.waits(),
         is_oneway: sending.is_oneway,
     };
-    let permit = core.admit(origin, Some(sent))?;
+    let permit = producing.policy.admit(origin, Some(sent))?;
     if !may_be_empty && messages.iter().any(|message| message.body.is_empty()) {
         // Java consumers would get such a message with a body that is null.
         return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
     }
     if features.has_mqtt_topic {
-        gateway_messages::check(core, &principal(), &topic, &messages)?;
+        gateway_messages::check(&producing.other_groups, &principal(), &topic, &messages)?;
     }
 
     let inputs = if has_own {
-        outputs::take(core, &principal(), &config, &mut messages)?
+        outputs::take(&producing.access, &principal(), &config, &mut messages)?
     } else {
         Vec::new()
     };
@@ -89,60 +90,61 @@ pub fn check(
     let records = SmallVec::from_buf([Records { topic, queue_id, messages }]);
     let mut write =
         Write { guard, commands: Vec::new(), records, create_topics, dedup, reply: Box::new(drop) };
-    let receipt = route(core, sending, &config, &features, &mut write)?;
+    let receipt = route(producing, sending, &config, &features, &mut write)?;
     Ok(CheckedSend { permit, write, receipt })
 }
 
 /// Routes a send to its light queues, its priority queue, or the system topic in which it waits.
 fn route(
-    core: &Core,
+    producing: &Producing,
     sending: &SendRequest<'_>,
     config: &TopicConfig,
     features: &Features,
     write: &mut Write,
 ) -> Result<Receipt, Failure> {
+    let member = &producing.member;
     let (header, Records { topic, queue_id, messages }) = (&sending.header, &mut write.records[0]);
     // A batch goes to one queue, so its most urgent message decides.
     let priorities = messages.iter().filter_map(|it| priority::queue(config, &it.properties));
     *queue_id = priorities.max().unwrap_or(*queue_id);
     if header.batch {
         for message in messages {
-            light_queues::prepare(core, topic, config, &mut message.properties)?;
+            light_queues::prepare(member, topic, config, &mut message.properties)?;
         }
         return Ok(Receipt::of(header.properties.as_bytes(), sending.logical));
     }
     let message = &mut messages[0];
     if let Some(group) = names::group_of_retry_topic(topic).filter(|_| !names::is_shortened(topic))
-        && core.view.group(group).is_some()
+        && member.view.group(group).is_some()
     {
         retry_owner::mark(&mut message.properties, topic, group);
     }
     let mut receipt = Receipt::of(&message.properties, sending.logical);
     if !features.waits() {
-        light_queues::prepare(core, topic, config, &mut message.properties)?;
+        light_queues::prepare(member, topic, config, &mut message.properties)?;
         return Ok(receipt);
     }
     if *queue_id < 0 {
-        *queue_id = delayed::any_queue(&core.producing, config.write_queue_nums);
+        *queue_id = delayed::any_queue(producing, config.write_queue_nums);
     }
     let destination = TopicQueue { topic: topic.clone(), queue_id: *queue_id };
     let create = &mut write.create_topics;
     receipt.real_queue_id = Some(*queue_id);
     TopicQueue { topic: *topic, queue_id: *queue_id } = if features.half {
         let group = header.producer_group;
-        let (opens, place) = transactions::park(core, &destination, group, message, create)?;
+        let (opens, place) = transactions::park(member, &destination, group, message, create)?;
         write.guard = Guard::Transaction(opens);
         place
     } else if let Some(due_ms) = features.due_ms {
-        let place = timers::park(&core.view, &destination, due_ms, message, create);
-        receipt.recall_handle = recall::handle(&core.config, &message.properties);
+        let place = timers::park(&member.view, &destination, due_ms, message, create);
+        receipt.recall_handle = recall::handle(&member.config, &message.properties);
         place
     } else {
-        delayed::park(core, &destination, features.delay_level, message, create)
+        delayed::park(member, &destination, features.delay_level, message, create)
     };
     check_properties(&message.properties)?;
     // Validating now suffices: a waiting message has at least the properties that it will have on delivery.
-    light_queues::prepare(core, &destination.topic, config, &mut message.properties)?;
+    light_queues::prepare(member, &destination.topic, config, &mut message.properties)?;
     Ok(receipt)
 }
 

@@ -9,7 +9,7 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_state_machine::GroupView;
 
 use super::SendRequest;
-use crate::core::Core;
+use crate::member::Member;
 use crate::member::topics::check_queue;
 use crate::policy::topic_rules;
 use crate::produce::light_queues;
@@ -30,20 +30,23 @@ pub struct Destination {
 }
 
 /// Finds the topic and the queue of a send, and refuses those that take no messages from clients.
-pub(super) fn destination(core: &Core, sending: &SendRequest<'_>) -> Result<Destination, Failure> {
+pub(super) fn destination(
+    member: &Member,
+    sending: &SendRequest<'_>,
+) -> Result<Destination, Failure> {
     let header = &sending.header;
     names::validate_topic(header.topic).map_err(|error| Failure::invalid(error.to_string()))?;
     if names::is_closed_to_clients(header.topic) {
         let remark = format!("Sending message to topic[{}] is forbidden.", header.topic);
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }
-    light_queues::refuse(&core.view, header.topic)?;
-    let exhausted = out_of_retries(&core.view, header)?;
+    light_queues::refuse(&member.view, header.topic)?;
+    let exhausted = out_of_retries(&member.view, header)?;
     let (topic, is_dead_letter) =
         (exhausted.as_deref().unwrap_or(header.topic), exhausted.is_some());
-    let (topic, config, create_topics) = topic_or_template(core, topic, header)?;
+    let (topic, config, create_topics) = topic_or_template(member, topic, header)?;
     let mut queue_id = if is_dead_letter { 0 } else { header.queue_id };
-    let rules = core.view.rules(&topic);
+    let rules = member.view.rules(&topic);
     if let Some(mapping) = rules.as_ref().and_then(|rules| rules.mapping.as_ref()) {
         queue_id = topic_rules::led_queue(mapping, queue_id, sending.logical.is_some())?;
     }
@@ -60,17 +63,17 @@ pub(super) fn destination(core: &Core, sending: &SendRequest<'_>) -> Result<Dest
 type FoundTopic = (Arc<str>, Arc<TopicConfig>, Vec<Arc<TopicConfig>>);
 
 fn topic_or_template(
-    core: &Core,
+    member: &Member,
     topic: &str,
     header: &SendHeader<'_>,
 ) -> Result<FoundTopic, Failure> {
-    if let Some(known) = core.view.topic(topic) {
+    if let Some(known) = member.view.topic(topic) {
         return Ok((known.name.clone(), known.config.clone(), Vec::new()));
     }
     let config = if names::is_retry_topic(topic) || names::is_dead_letter_topic(topic) {
         TopicConfig::new(topic, 1, permission::READ_WRITE)
     } else {
-        let template = template(core, header).ok_or_else(|| Failure::no_topic(topic))?;
+        let template = template(member, header).ok_or_else(|| Failure::no_topic(topic))?;
         let queues = header.default_topic_queue_nums.min(template.write_queue_nums).max(1);
         TopicConfig::new(topic, queues, template.perm & !permission::INHERIT)
     };
@@ -79,17 +82,17 @@ fn topic_or_template(
 }
 
 /// The settings for a topic that this send creates; none if it may not create the topic.
-fn template(core: &Core, header: &SendHeader<'_>) -> Option<Arc<TopicConfig>> {
+fn template(member: &Member, header: &SendHeader<'_>) -> Option<Arc<TopicConfig>> {
     let automatic = header.default_topic == names::AUTO_CREATE_TOPIC;
-    if automatic && !core.settings().auto_create_topic_enable {
+    if automatic && !member.settings().auto_create_topic_enable {
         return None;
     }
-    match core.view.topic(header.default_topic) {
+    match member.view.topic(header.default_topic) {
         Some(known) => Some(known.config.clone()).filter(|c| permission::is_inherited(c.perm)),
         // The first leader of a new group has not created this topic yet.
         None if automatic => Some(Arc::new(TopicConfig::new(
             names::AUTO_CREATE_TOPIC,
-            core.config.default_topic_queue_nums,
+            member.config.default_topic_queue_nums,
             permission::READ_WRITE | permission::INHERIT,
         ))),
         None => None,

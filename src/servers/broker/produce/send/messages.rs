@@ -9,10 +9,10 @@ use raftmq_state_machine::NewMessage;
 use smallvec::{SmallVec, smallvec};
 
 use super::SendRequest;
-use crate::core::Core;
+use crate::member::{Identity, Member};
 use crate::policy::message_size::check_body;
+use crate::produce::delayed;
 use crate::produce::timers::{self, refuse_before_rewind};
-use crate::produce::{Producing, delayed};
 use crate::request::answer::Failure;
 
 /// Maximum number of messages in one batch.
@@ -55,12 +55,12 @@ impl Features {
 
 /// A single message, and the special treatment that it asks for.
 pub(super) fn single_message(
-    core: &Core,
+    member: &Member,
     sending: &SendRequest<'_>,
     dead_letter: bool,
 ) -> Result<(Messages, Features), Failure> {
     let header = &sending.header;
-    check_body(&core.view, &core.config, sending.body.len())?;
+    check_body(&member.view, &member.config, sending.body.len())?;
     let given = header.properties.as_bytes();
     check_properties(given)?;
     let mut features = features(given)?;
@@ -69,14 +69,18 @@ pub(super) fn single_message(
     features.half &= !comes_again && !dead_letter;
     // A delay level takes precedence, and a dead letter does not wait.
     if features.timed && features.delay_level == 0 && !dead_letter {
-        features.due_ms =
-            timers::waits_until(&core.view, &core.config, given, core.replica.wall_clock_ms())?;
-        features.due_ms.map_or(Ok(()), |due_ms| refuse_before_rewind(core, due_ms))?;
+        features.due_ms = timers::waits_until(
+            &member.view,
+            &member.config,
+            given,
+            member.replica.wall_clock_ms(),
+        )?;
+        features.due_ms.map_or(Ok(()), |due_ms| refuse_before_rewind(member, due_ms))?;
     }
-    let mut properties = completed(&core.producing, given, &features);
+    let mut properties = completed(&member.identity, given, &features);
     if features.request {
         // The consumer's client derives the topic for the reply from the cluster's name.
-        let cluster = &core.config.broker_cluster_name;
+        let cluster = &member.config.broker_cluster_name;
         properties = properties::with(&properties, properties::CLUSTER, cluster).freeze();
     }
     if dead_letter {
@@ -85,12 +89,12 @@ pub(super) fn single_message(
     }
     check_properties(&properties)?;
     let content = (header.flag, sending.body.clone(), properties);
-    Ok((smallvec![new_message(core, sending, content)], features))
+    Ok((smallvec![new_message(member, sending, content)], features))
 }
 
 /// A message from the common fields of its request, and its own flag, body and properties.
 fn new_message(
-    core: &Core,
+    member: &Member,
     SendRequest { header, born_host, .. }: &SendRequest<'_>,
     (flag, body, properties): (i32, Bytes, Bytes),
 ) -> NewMessage {
@@ -99,7 +103,7 @@ fn new_message(
         sys_flag: header.sys_flag,
         born_timestamp_ms: header.born_timestamp_ms,
         born_host: *born_host,
-        store_host: core.identity.address,
+        store_host: member.identity.address,
         reconsume_times: header.reconsume_times,
         prepared_transaction_offset: 0,
         body,
@@ -108,10 +112,10 @@ fn new_message(
 }
 
 pub(super) fn batch_messages(
-    core: &Core,
+    member: &Member,
     sending: &SendRequest<'_>,
 ) -> Result<(Messages, Features), Failure> {
-    check_body(&core.view, &core.config, sending.body.len())?;
+    check_body(&member.view, &member.config, sending.body.len())?;
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
     let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)
         .map_err(|error| illegal(error.to_string()))?;
@@ -129,10 +133,10 @@ pub(super) fn batch_messages(
         if features.timed {
             return Err(illegal("messages of a batch cannot have a delivery time".to_owned()));
         }
-        let properties = completed(&core.producing, &element.properties, &features);
+        let properties = completed(&member.identity, &element.properties, &features);
         check_properties(&properties)?;
         let content = (element.flag, element.body, properties);
-        Ok(new_message(core, sending, content))
+        Ok(new_message(member, sending, content))
     };
     let messages = elements.into_iter().map(message).collect::<Result<_, _>>()?;
     Ok((messages, of_any))
@@ -174,7 +178,7 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
 /// The properties to store: those of the client, a unique key, and the region.
 ///
 /// Tools look messages up by the unique key. Consumer clients emit no trace data for a message without a region.
-fn completed(producing: &Producing, given: &[u8], features: &Features) -> Bytes {
+fn completed(identity: &Identity, given: &[u8], features: &Features) -> Bytes {
     let &Features { has_unique_key, has_region, was_delivered, .. } = features;
     // The exact size in the usual case, because freezing a buffer with spare capacity allocates again.
     let separator_bytes = usize::from(given.last() != Some(&properties::PROPERTY_SEPARATOR));
@@ -185,7 +189,7 @@ fn completed(producing: &Producing, given: &[u8], features: &Features) -> Bytes 
         false => completed.extend_from_slice(given),
     }
     if !has_unique_key {
-        let unique_key = producing.unique_ids.next(raftmq_base::clock::now_ms());
+        let unique_key = identity.unique_ids.next(raftmq_base::clock::now_ms());
         properties::append(&mut completed, properties::UNIQ_KEY, &unique_key);
     }
     if !has_region && completed.len() + ADDED_BYTES + DESTINATION_BYTES <= PROPERTIES_BYTES_MAX {

@@ -4,15 +4,14 @@ use raftmq_base::metrics::text::Kind::{Counter, Gauge};
 use raftmq_base::metrics::text::{Labels, Page};
 use raftmq_protocol::gateway::Gateway;
 use raftmq_protocol::gateway::report::{PoolUse, Queue, Report, UserUse};
-use raftmq_state_machine::GroupView;
 
 use crate::gateways::Gateways;
 
-pub(super) fn write(view: &GroupView, gateways: &Gateways, own: Labels<'_>, page: &mut Page) {
+pub(super) fn write(gateways: &Gateways, own: Labels<'_>, page: &mut Page) {
     let help = "Memory of the state of MQTT or AMQP. Its limit is gatewayStateBytesMax.";
     let mut family = page.family("raftmq_gateway_state_bytes", Gauge, help, own);
     for gateway in Gateway::ALL {
-        let bytes = view.with_state(|state| state.rows(gateway).bytes());
+        let bytes = gateways.member.view.with_state(|state| state.rows(gateway).bytes());
         family.sample(&[("protocol", gateway.name())], bytes as u64);
     }
     let reports = gateways.reports();

@@ -11,7 +11,6 @@ use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::light_queue::QUEUE_ID;
 use raftmq_protocol::lite_topic;
 use raftmq_protocol::pop::PoppedTopic;
-use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::level;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
@@ -22,12 +21,11 @@ use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
 use crate::consume::pop::receive::{CheckedPop, INIT_AT_END, Next, Popped, take_from};
 use crate::consume::pop::target::{Target, message_count};
-use crate::core::Core;
 use crate::member::feature_level;
 use crate::member::forward::pop_hold;
 use crate::request::answer::Failure;
 
-/// Maximum number of queues scanned per pop_hold of the state lock, so that applying entries is not blocked.
+/// Maximum number of queues scanned per hold of the state lock, so that applying entries is not blocked.
 const SCANNED_AT_ONCE: usize = 256;
 
 /// The result of scanning a client's lite topics for deliverable messages.
@@ -40,14 +38,15 @@ struct Offer {
 
 /// Pops messages. If there are none, long-polls for the requested time, or until the client is `gone`.
 pub async fn pop(
-    core: &Core,
+    consuming: &Consuming,
     asked: &PopLiteHeader,
     gone: impl Future<Output = ()>,
 ) -> Result<Popped, Failure> {
-    feature_level::require(core.view.level(), level::LITE_TOPICS, "consumption of lite topics")?;
+    let member = &consuming.member;
+    feature_level::require(member.view.level(), level::LITE_TOPICS, "consumption of lite topics")?;
     let (group, topic) = (&*asked.consumer_group, &*asked.topic);
-    Target { group, topic, queue_id: -1, in_order: true }.check(core).await?;
-    subscribe::check(&core.view, topic, &*core.group_or_create(group).await?)?;
+    Target { group, topic, queue_id: -1, in_order: true }.check(member).await?;
+    subscribe::check(&member.view, topic, &*consuming.member.group_or_create(group).await?)?;
     let count = message_count(asked.max_msg_num)?;
     if asked.invisible_ms < 0 {
         let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
@@ -72,23 +71,23 @@ pub async fn pop(
     // `gone` is awaited again after it has interrupted a throttling wait.
     let (mut gone, mut reader) = (pin!(maybe_done(gone)), Reader::Waits);
     loop {
-        let wakeup = core.consuming.popping.lite.asks(&subscriber, group).map_err(|_| {
+        let wakeup = consuming.popping.lite.asks(&subscriber, group).map_err(|_| {
             Failure::new(response::POLLING_FULL, "too many clients consume lite topics")
         })?;
         // Register for wakeups before scanning, so that no arrival is missed.
         let mut wakeup = pin!(wakeup.notified());
         wakeup.as_mut().enable();
-        let pop_time_ms = core.replica.now_ms();
-        let offer = offer(&core.view, &core.consuming, asked, pop_time_ms, count);
-        // Lite topics pop_hold only messages of their parent topic.
+        let pop_time_ms = member.replica.now_ms();
+        let offer = offer(consuming, asked, pop_time_ms, count);
+        // Lite topics hold only messages of their parent topic.
         let principal = &Principal::UNRESTRICTED;
         let checked =
             CheckedPop { asked: &header, principal, filter: &filter, pop_time_ms, reader };
         let queues = offer.queues.into_iter().map(|key| (PoppedTopic::Normal, key));
-        let (handed_out, next) = take_from(core, &checked, queues, count).await?;
-        let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
+        let (handed_out, next) = take_from(consuming, &checked, queues, count).await?;
+        let is_over = Instant::now() >= deadline || member.is_stopping() || !member.serving();
         match next {
-            Next::NotBefore(turn) if !core.is_stopping() => {
+            Next::NotBefore(turn) if !member.is_stopping() => {
                 tokio::select! {
                     biased;
                     () = &mut gone => {}
@@ -129,13 +128,7 @@ pub async fn pop(
 }
 
 /// Finds up to `most` of the client's lite topics that have messages. The starting topic rotates between calls.
-fn offer(
-    view: &GroupView,
-    consuming: &Consuming,
-    asked: &PopLiteHeader,
-    now_ms: i64,
-    most: usize,
-) -> Offer {
+fn offer(consuming: &Consuming, asked: &PopLiteHeader, now_ms: i64, most: usize) -> Offer {
     let popping = &consuming.popping;
     let mut queues =
         popping.lite.queues(&subscribe::subscriber(&asked.consumer_group, &asked.client_id));
@@ -145,7 +138,7 @@ fn offer(
     let (group, attempt_id) = (&*asked.consumer_group, asked.attempt_id.as_deref());
     let (mut again, mut new, mut free_at_ms) = (Vec::new(), Vec::new(), None::<i64>);
     for some in queues.chunks(SCANNED_AT_ONCE) {
-        view.with_state(|state| {
+        consuming.member.view.with_state(|state| {
             for queue in some {
                 let Some(known) = state.light_queues().get(queue) else { continue };
                 if state.offsets().get(group, queue, QUEUE_ID).is_some_and(|at| at >= known.next) {

@@ -15,30 +15,35 @@ use raftmq_state_machine::{Boundary, GroupView};
 
 use super::subscriptions::{Evicted, Full, SubscriberRef};
 use crate::clients::manager::ClientChannel;
-use crate::core::Core;
-use crate::member::feature_level;
+use crate::consume::Consuming;
+use crate::member::{Member, feature_level};
 use crate::request::answer::Failure;
 
 /// Updates subscriptions. Every member records them, and the leader also sets the requested start offsets.
 pub async fn change(
-    core: &Core,
+    consuming: &Consuming,
     body: &LiteSubscriptionBody,
     channel: Arc<dyn ClientChannel>,
 ) -> Result<(), Failure> {
     let needed = level::LITE_TOPICS;
-    feature_level::require(core.view.level(), needed, "a subscription to a lite topic")?;
+    feature_level::require(
+        consuming.member.view.level(),
+        needed,
+        "a subscription to a lite topic",
+    )?;
     for change in &body.subscription_set {
-        one(core, change, &channel).await?;
+        one(consuming, change, &channel).await?;
     }
     Ok(())
 }
 
 async fn one(
-    core: &Core,
+    consuming: &Consuming,
     change: &LiteSubscription,
     channel: &Arc<dyn ClientChannel>,
 ) -> Result<(), Failure> {
-    let subscriptions = &core.consuming.popping.lite;
+    let member = &consuming.member;
+    let subscriptions = &consuming.popping.lite;
     let LiteSubscription { client_id, group, topic, lite_topic_set: names, .. } = change;
     if client_id.is_empty() {
         return Err(Failure::invalid("the subscription names no client"));
@@ -62,14 +67,15 @@ async fn one(
         LiteSubscriptionAction::PartialAdd => true,
         LiteSubscriptionAction::CompleteAdd => false,
     };
-    let settings = match core.serving() {
-        true => core.group_or_create(group).await?,
+    let settings = match member.serving() {
+        true => member.group_or_create(group).await?,
         // Only the leader may create the group. A follower just records the subscription.
-        false => {
-            core.view.group(group).unwrap_or_else(|| Arc::new(SubscriptionGroupConfig::new(group)))
-        }
+        false => member
+            .view
+            .group(group)
+            .unwrap_or_else(|| Arc::new(SubscriptionGroupConfig::new(group))),
     };
-    check(&core.view, topic, &settings)?;
+    check(&member.view, topic, &settings)?;
     let quota = settings.lite_subscriptions_max();
     let wanted =
         if is_addition { subscriptions.count_with(client_id, &queues) } else { queues.len() };
@@ -80,8 +86,8 @@ async fn one(
         );
         return Err(Failure::new(response::LITE_SUBSCRIPTION_QUOTA_EXCEEDED, remark));
     }
-    if let Some(option) = change.offset_option.filter(|_| is_addition && core.serving()) {
-        seek_lite_topics(core, group, &queues, option).await?;
+    if let Some(option) = change.offset_option.filter(|_| is_addition && member.serving()) {
+        seek_lite_topics(member, group, &queues, option).await?;
     }
     let is_exclusive = settings.shares_no_lite_topic();
     let who = SubscriberRef { client_id, group, channel, is_exclusive };
@@ -93,7 +99,7 @@ async fn one(
         let remark = "this broker has too many subscriptions to lite topics";
         Failure::new(response::LITE_SUBSCRIPTION_QUOTA_EXCEEDED, remark)
     })?;
-    if core.serving() {
+    if member.serving() {
         evicted.iter().for_each(|evicted| tell(group, evicted));
     }
     Ok(())
@@ -133,15 +139,15 @@ pub(super) fn check(
 
 /// Resets a group's offsets in lite topics to the start position that the client requested.
 async fn seek_lite_topics(
-    core: &Core,
+    member: &Member,
     group: &str,
     queues: &[String],
     option: LiteOffset,
 ) -> Result<(), Failure> {
     let mut offsets = Vec::new();
     for queue in queues {
-        let bounds = core.view.bounds(queue, QUEUE_ID)?;
-        let current = core.view.offset(group, queue, QUEUE_ID);
+        let bounds = member.view.bounds(queue, QUEUE_ID)?;
+        let current = member.view.offset(group, queue, QUEUE_ID);
         let wanted = match (option.kind, option.value) {
             (LiteOffsetKind::Policy, LiteOffset::MIN) => Some(bounds.min),
             (LiteOffsetKind::Policy, LiteOffset::MAX) => Some(bounds.max),
@@ -151,7 +157,7 @@ async fn seek_lite_topics(
                 Some(current.unwrap_or(bounds.max).saturating_sub(count.max(0)))
             }
             (LiteOffsetKind::Timestamp, timestamp_ms) => {
-                Some(core.view.offset_by_time(queue, QUEUE_ID, timestamp_ms, Boundary::Lower)?)
+                Some(member.view.offset_by_time(queue, QUEUE_ID, timestamp_ms, Boundary::Lower)?)
             }
         };
         let offset = wanted.map(|offset| offset.clamp(bounds.min, bounds.max));
@@ -163,7 +169,7 @@ async fn seek_lite_topics(
         }
     }
     if !offsets.is_empty() {
-        core.propose(Command::reset_offsets(offsets)).await?;
+        member.propose(Command::reset_offsets(offsets)).await?;
     }
     Ok(())
 }

@@ -11,8 +11,8 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::State;
 
 use crate::consume::backlog::{self, Progress};
-use crate::core::Core;
 use crate::duties::retention::kept_topics::long_lived_topics;
+use crate::member::Member;
 use crate::member::topics::is_system_topic;
 use crate::request::answer::Failure;
 use crate::request::long_names::whole_topic;
@@ -90,13 +90,13 @@ pub fn amqp_queues(view: &GroupView, remains: &mut Remains) {
     }
 }
 
-pub fn kept_topics(core: &Core, remains: &mut Remains) -> Result<(), Failure> {
-    for (topic, rules) in long_lived_topics(core) {
+pub fn kept_topics(member: &Member, remains: &mut Remains) -> Result<(), Failure> {
+    for (topic, rules) in long_lived_topics(member) {
         let why = if rules.is_compacted { "is compacted" } else { "has a long reserve.time" };
         add_kept(
             remains,
-            format!("messages of {}, which {why}", whole_topic(&core.view, &topic)),
-            message_count(&core.view, &topic)?,
+            format!("messages of {}, which {why}", whole_topic(&member.view, &topic)),
+            message_count(&member.view, &topic)?,
         );
     }
     Ok(())
