@@ -62,6 +62,25 @@ pub struct Identity {
     pub unique_ids: UniqueIdGenerator,
 }
 
+impl Identity {
+    /// The identity of a broker that starts now.
+    pub fn new(
+        address: SocketAddr,
+        told_address: &str,
+        metrics_address: Option<SocketAddr>,
+    ) -> Identity {
+        let (process, port) = (raftmq_base::process::number(), u32::from(address.port()));
+        Identity {
+            address,
+            told_address: told_address.to_owned(),
+            metrics_address,
+            started_at_ms: raftmq_base::clock::now_ms(),
+            started_at: Instant::now(),
+            unique_ids: UniqueIdGenerator::new(address.ip(), process, port),
+        }
+    }
+}
+
 /// What every part of the broker knows about this member, and its way into the log.
 pub struct Member {
     /// The settings from the configuration file.

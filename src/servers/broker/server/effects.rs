@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raftmq_config::BrokerConfig;
 use raftmq_state_machine::{Arrival, EffectsSink};
 
 use crate::consume::Waiters;
@@ -15,6 +16,16 @@ pub struct Effects {
     pub inboxes: Inboxes,
     /// Registers the topics with the name servers.
     pub registrar: Arc<Registrar>,
+}
+
+impl Effects {
+    pub fn new(config: &BrokerConfig) -> Effects {
+        Effects {
+            waiters: Waiters::new(config),
+            inboxes: Inboxes::default(),
+            registrar: Arc::new(Registrar::new(config)),
+        }
+    }
 }
 
 impl EffectsSink for Effects {

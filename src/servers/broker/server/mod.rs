@@ -1,5 +1,6 @@
 //! Puts the parts together: starts and stops a broker, and dispatches its requests.
 
+mod client_port;
 mod disk_reserve;
 mod dispatch;
 mod effects;
@@ -9,8 +10,11 @@ mod open;
 mod periodic;
 mod role_change;
 mod secured;
+#[cfg_attr(madsim, path = "side_ports_simulated.rs")]
+mod side_ports;
 pub mod start;
 mod stop;
+mod tasks;
 
 // A simulation has no processes, threads, signals or resolver, and its clients use neither of the two extra ports.
 #[cfg(not(madsim))]
@@ -37,11 +41,9 @@ use raftmq_state_machine::GroupView;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use self::side_ports::SidePorts;
 use crate::duties::consistency::agreement::Distrust;
 use crate::parts::Parts;
-
-#[cfg(not(madsim))]
-use crate::stats::exporter::Exporter;
 
 /// A running member of a broker group.
 pub struct Broker {
@@ -50,11 +52,7 @@ pub struct Broker {
     /// The name server registration task; `None` once the broker has unregistered.
     registering: Option<JoinHandle<()>>,
     tasks: Vec<JoinHandle<()>>,
-    /// Serves metrics until the broker has stopped.
-    #[cfg(not(madsim))]
-    exporter: Option<Exporter>,
-    #[cfg(not(madsim))]
-    grpc: Option<raftmq_grpc::Server>,
+    side_ports: SidePorts,
 }
 
 impl Broker {

@@ -32,6 +32,24 @@ pub struct Store<D: Disk> {
     pub key_file: Arc<KeyFile<D>>,
 }
 
+impl<D: Disk> Store<D> {
+    /// Sets the log's reserve for a full disk. Returns this member's share of the disk, if its size is known.
+    pub fn reserve_space(
+        &mut self,
+        host: &impl Host,
+        config: &BrokerConfig,
+        members_on_disk: u64,
+    ) -> Result<Option<u64>, StartError> {
+        // Delete logically removed segments before writing anything, because the disk may be full.
+        self.log.compact_to(self.group.view.local_position())?;
+        let space = host.disk_space()(&config.store_path_root_dir);
+        let disk_bytes = space.map(|space| space.total_bytes / members_on_disk);
+        let uncommitted_bytes = config.memory_shares().uncommitted_bytes;
+        self.log.set_reserve_bytes(disk_reserve::reserve_bytes(disk_bytes, uncommitted_bytes));
+        Ok(disk_bytes)
+    }
+}
+
 /// The inputs, other than the log, for opening a group.
 struct GroupDependencies<'a> {
     effects: &'a Effects,

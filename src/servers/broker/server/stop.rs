@@ -41,20 +41,8 @@ impl Broker {
     }
 
     async fn close(self) {
-        let Broker {
-            parts,
-            server,
-            registering,
-            tasks,
-            #[cfg(not(madsim))]
-            exporter,
-            #[cfg(not(madsim))]
-            grpc,
-        } = self;
-        #[cfg(not(madsim))]
-        if let Some(grpc) = grpc {
-            grpc.shutdown().await;
-        }
+        let Broker { parts, server, registering, tasks, mut side_ports } = self;
+        side_ports.close_grpc().await;
         parts.member.stopping.send_replace(true);
         parts.consuming.release_waiting();
         parts.gateways.stop().await;
@@ -66,8 +54,6 @@ impl Broker {
         server.shutdown().await;
         parts.member.replica.shutdown().await;
         end(tasks).await;
-        #[cfg(not(madsim))]
-        drop(exporter);
         tracing::info!(broker = parts.member.config.broker_name, "broker stopped");
     }
 }

@@ -1,0 +1,87 @@
+//! Starts the tasks that run for as long as the broker does.
+
+use std::sync::Arc;
+
+use raftmq_grpc::FrontEnd;
+use raftmq_net::remoting::{ClientOptions, RemotingClient, Security};
+use tokio::spawn;
+use tokio::task::JoinHandle;
+
+use super::{failover, periodic, role_change};
+use crate::access::current_accounts;
+use crate::clients::notify;
+use crate::consume::{flush, pull};
+use crate::duties::consistency::comparison;
+use crate::duties::registration::{aliases, history, name_servers};
+use crate::duties::role::{level_raise, preferred_leader};
+use crate::group_address::check;
+#[cfg(not(madsim))]
+use crate::group_address::hold;
+use crate::parts::Parts;
+use crate::produce::forwarding;
+use crate::stats::sample;
+
+/// Starts the registration with the name servers.
+pub(super) fn register(parts: &Parts, security: &Security) -> JoinHandle<()> {
+    spawn(name_servers::run(parts.registration.clone(), own_client(security)))
+}
+
+pub(super) fn of_every_member(parts: &Arc<Parts>) -> Vec<JoinHandle<()>> {
+    vec![
+        spawn(pull::answer_woken(parts.consuming.clone())),
+        spawn(forwarding::run(parts.producing.clone())),
+        spawn(periodic::sweep(parts.clone())),
+        spawn(notify::notify_consumers(parts.clients.clone())),
+        spawn(periodic::doubt_indexes(parts.member.clone())),
+        spawn(flush::flush_commits(parts.consuming.clone())),
+        spawn(role_change::follow_role(parts.clone())),
+        spawn(history::allow(parts.storage.clone())),
+        spawn(comparison::keep(parts.consistency.clone())),
+        spawn(preferred_leader::keep_preferred(parts.leadership.clone())),
+        spawn(level_raise::raise_in_time(parts.member.clone())),
+    ]
+}
+
+/// Starts the tasks that move clients to a member that can serve them. `front_end` serves those of gRPC.
+pub(super) fn for_failover(
+    parts: &Arc<Parts>,
+    front_end: Option<Arc<FrontEnd>>,
+) -> Vec<JoinHandle<()>> {
+    let mut tasks = vec![spawn(failover::follow_leader(parts.clone(), front_end.clone()))];
+    tasks.extend(front_end.map(|it| spawn(failover::shed_grpc_clients(parts.clients.clone(), it))));
+    tasks
+}
+
+/// Starts the tasks that only some configurations need.
+pub(super) fn as_configured(parts: &Parts, security: &Security) -> Vec<JoinHandle<()>> {
+    let (member, mut tasks) = (&parts.member, Vec::new());
+    if parts.access.authorizer.authenticates() {
+        tasks.push(spawn(current_accounts::confirm(parts.access.clone())));
+    }
+    // The simulation has no console.
+    if cfg!(not(madsim)) {
+        tasks.push(spawn(sample::copy_leader_timeline(member.clone())));
+    }
+    if member.config.route_alias_enable {
+        tasks.push(spawn(aliases::keep_registered(member.clone())));
+    }
+    if member.group_address().is_some() && member.config.group_address_check_enable {
+        tasks.push(spawn(check::run(parts.group_address.clone(), security.clone())));
+    }
+    tasks
+}
+
+/// Starts the task that holds the group's address whenever this member leads.
+#[cfg(not(madsim))]
+pub(super) fn hold_address(
+    parts: &Parts,
+    address: raftmq_floating_ip::FloatingIp,
+    security: &Security,
+) -> JoinHandle<()> {
+    spawn(hold::run(parts.group_address.clone(), address, own_client(security)))
+}
+
+/// A client with connections of its own, so that its timeouts reset none that other tasks use.
+fn own_client(security: &Security) -> RemotingClient {
+    RemotingClient::secured(ClientOptions::default(), security.clone(), None)
+}
