@@ -3,6 +3,8 @@
 //! Invariant: a response lists the offsets that are in the state. A connected consumer learns of a reset with its next
 //! pull. That pull comes at once, because waiting pulls are released.
 
+use std::ops::RangeInclusive;
+
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::header::{CloneOffsetsHeader, ResetOffsetHeader};
 use raftmq_protocol::body::ResetOffsetBody;
@@ -52,14 +54,7 @@ pub async fn reset(parts: &Parts, command: &RemotingCommand) -> Outcome {
     for queue_id in queue.map_or(0..queues, |queue| queue..queue + 1) {
         let bounds = member.view.bounds(topic, queue_id)?;
         let mut target = match offset {
-            Some(offset) if !(bounds.min..=bounds.max).contains(&offset) => {
-                let remark = format!(
-                    "offset {offset} is not within {} and {} of queue {queue_id}",
-                    bounds.min, bounds.max
-                );
-                return Err(Failure::new(response::SYSTEM_ERROR, remark));
-            }
-            Some(offset) => offset,
+            Some(offset) => within(bounds.min..=bounds.max, offset, queue_id)?,
             None if timestamp_ms == TO_THE_END => bounds.max,
             None => member.view.offset_by_time(topic, queue_id, timestamp_ms, Boundary::Lower)?,
         };
@@ -94,18 +89,39 @@ pub async fn reset(parts: &Parts, command: &RemotingCommand) -> Outcome {
     }
     if !offsets.is_empty() {
         let count = offsets.len();
-        parts.consuming.reset_notices.announce(&backwards);
-        let outcome = member.propose(Command::reset_offsets(offsets)).await;
-        if outcome.is_err() {
-            parts.consuming.reset_notices.withdraw(&backwards);
-        }
-        outcome?;
-        parts.consuming.pulled.forget(group);
-        parts.consuming.reset_notices.begin(backwards, Instant::now());
-        parts.consuming.release_waiting();
+        store_reset(&parts.consuming, group, offsets, backwards).await?;
         tracing::info!(group, topic, timestamp_ms, queues = count, "a group's offsets were reset");
     }
     Ok(success_with(body.encode()))
+}
+
+/// Refuses an offset that its queue does not have.
+fn within(bounds: RangeInclusive<i64>, offset: i64, queue_id: i32) -> Result<i64, Failure> {
+    if bounds.contains(&offset) {
+        return Ok(offset);
+    }
+    let (min, max) = bounds.into_inner();
+    let remark = format!("offset {offset} is not within {min} and {max} of queue {queue_id}");
+    Err(Failure::new(response::SYSTEM_ERROR, remark))
+}
+
+/// Stores a group's new offsets, and makes its running consumers follow those that go `backwards`.
+async fn store_reset(
+    consuming: &Consuming,
+    group: &str,
+    offsets: Vec<CommittedOffset>,
+    backwards: Vec<Reset>,
+) -> Result<(), Failure> {
+    consuming.reset_notices.announce(&backwards);
+    let outcome = consuming.member.propose(Command::reset_offsets(offsets)).await;
+    if outcome.is_err() {
+        consuming.reset_notices.withdraw(&backwards);
+    }
+    outcome?;
+    consuming.pulled.forget(group);
+    consuming.reset_notices.begin(backwards, Instant::now());
+    consuming.release_waiting();
+    Ok(())
 }
 
 /// Copies the offsets of one group to another.

@@ -24,7 +24,7 @@ use raftmq_protocol::properties::{
 };
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
-use raftmq_state_machine::NewMessage;
+use raftmq_state_machine::{GroupView, NewMessage};
 
 use super::delayed::{self, TopicQueue};
 use super::{Producing, held_message};
@@ -61,23 +61,12 @@ pub async fn take(
     )?;
     let bytes = bytes.ok_or_else(|| not_there(header.offset))?;
     let record = RecordView::parse(&bytes).map_err(|_| not_there(header.offset))?;
-    if !record.body_is_intact() {
-        return Err(not_there(header.offset));
-    }
-    if names::is_staging_topic(record.topic) && record.topic != names::TRANSACTION_GIVEN_UP_TOPIC {
-        // The message was never delivered. Its retry copy would arrive before it is due, or without its transaction's
-        // commit.
+    if !was_deliverable(&record) {
         return Err(not_there(header.offset));
     }
     producing.access.check_reads(principal, &bytes, Reading::Consumes)?;
-    if member.view.topic(record.topic).is_none_or(|topic| position < topic.created_position.0) {
-        // The message's topic was deleted, and perhaps recreated.
-        return Err(not_there(header.offset));
-    }
     let origin_topic = record.property(RETRY_TOPIC).unwrap_or(record.topic);
-    let named = header.origin_topic.as_deref().filter(|topic| !topic.is_empty());
-    if named.is_some_and(|topic| topic != record.topic && topic != origin_topic) {
-        // The client means another message than the one at this offset.
+    if !is_meant(&member.view, header, &record, origin_topic) {
         return Err(not_there(header.offset));
     }
     let attempts_max = attempts_max(header, &group, client_version);
@@ -117,6 +106,27 @@ pub async fn take(
         tracing::info!(group, origin_topic, times, "a message went to the dead letter topic");
     }
     Ok(())
+}
+
+/// Returns whether a consumer can have received this record.
+fn was_deliverable(record: &RecordView<'_>) -> bool {
+    // The retry copy of a waiting message would arrive before it is due, or without its transaction's commit.
+    let waits =
+        names::is_staging_topic(record.topic) && record.topic != names::TRANSACTION_GIVEN_UP_TOPIC;
+    record.body_is_intact() && !waits
+}
+
+/// Returns whether the client means this record, and its topic was not deleted or recreated since.
+fn is_meant(
+    view: &GroupView,
+    header: &SendBackHeader,
+    record: &RecordView<'_>,
+    origin_topic: &str,
+) -> bool {
+    let created = view.topic(record.topic).map(|topic| topic.created_position.0.cast_signed());
+    let named = header.origin_topic.as_deref().filter(|topic| !topic.is_empty());
+    created.is_some_and(|created| created <= header.offset)
+        && named.is_none_or(|topic| topic == record.topic || topic == origin_topic)
 }
 
 fn not_there(offset: i64) -> Failure {

@@ -5,6 +5,7 @@ mod disk_reserve;
 mod dispatch;
 mod effects;
 mod failover;
+mod handlers;
 pub mod keep;
 mod open;
 mod periodic;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use raft_log::Term;
 use raftmq_replication::machine::{Refusal, name_of};
 use tokio::time::{Duration, sleep};
 
@@ -26,7 +27,7 @@ const FENCE_POLL_PERIOD: Duration = Duration::from_millis(100);
 struct SeenRole {
     serving: bool,
     leader: Option<u64>,
-    term: raft_log::Term,
+    term: Term,
 }
 
 /// What happened between two [`SeenRole`]s.
@@ -53,7 +54,7 @@ impl SeenRole {
 pub async fn follow_role(parts: Arc<Parts>) {
     let mut status = parts.member.status.clone();
     let mut members = parts.member.replica.group_members();
-    let mut before = SeenRole { serving: false, leader: None, term: raft_log::Term(0) };
+    let mut before = SeenRole { serving: false, leader: None, term: Term(0) };
     loop {
         let now = {
             let status = status.borrow_and_update();
@@ -76,37 +77,7 @@ pub async fn follow_role(parts: Arc<Parts>) {
             if change.began_serving {
                 // Only a leader can tell a consumer that its offset is beyond the end, before the queue grows past it.
                 parts.consuming.long_polling.release_all();
-                tokio::spawn(level_raise::begin(parts.member.clone(), term));
-                let own = parts.member.clone();
-                tokio::spawn(async move { create_defaults(&own, term).await });
-                tokio::spawn(config_adoption::adopt_files(parts.member.clone(), term));
-                tokio::spawn(kept_topics::follow_keys(parts.retention.clone(), term));
-                spawn_after_restore_fence(
-                    &parts.member,
-                    term,
-                    kept_topics::expire(parts.retention.clone(), term),
-                );
-                spawn_after_restore_fence(
-                    &parts.member,
-                    term,
-                    schedule::deliver(parts.policy.clone(), term),
-                );
-                spawn_after_restore_fence(
-                    &parts.member,
-                    term,
-                    revival::revive(parts.policy.clone(), term),
-                );
-                spawn_after_restore_fence(
-                    &parts.member,
-                    term,
-                    timers::deliver(parts.delivery.clone(), term),
-                );
-                spawn_after_restore_fence(
-                    &parts.member,
-                    term,
-                    transactions::check(parts.clients.clone(), term),
-                );
-                gateways::lead(&parts.gateways, term);
+                start_leader_tasks(&parts, term);
             }
             parts.gateways.role_changed();
             before = now;
@@ -124,11 +95,27 @@ pub async fn follow_role(parts: Arc<Parts>) {
     }
 }
 
+/// Starts the tasks that run while this member leads in `term`.
+fn start_leader_tasks(parts: &Parts, term: Term) {
+    let Parts { member, policy, clients, delivery, retention, .. } = parts;
+    tokio::spawn(level_raise::begin(member.clone(), term));
+    let own = member.clone();
+    tokio::spawn(async move { create_defaults(&own, term).await });
+    tokio::spawn(config_adoption::adopt_files(member.clone(), term));
+    tokio::spawn(kept_topics::follow_keys(retention.clone(), term));
+    spawn_after_restore_fence(member, term, kept_topics::expire(retention.clone(), term));
+    spawn_after_restore_fence(member, term, schedule::deliver(policy.clone(), term));
+    spawn_after_restore_fence(member, term, revival::revive(policy.clone(), term));
+    spawn_after_restore_fence(member, term, timers::deliver(delivery.clone(), term));
+    spawn_after_restore_fence(member, term, transactions::check(clients.clone(), term));
+    gateways::lead(&parts.gateways, term);
+}
+
 /// Runs a leader task that adds or removes messages. Like producers, it first waits out the write fence after a
 /// restore.
 fn spawn_after_restore_fence(
     member: &Arc<Member>,
-    term: raft_log::Term,
+    term: Term,
     duty: impl Future<Output = ()> + Send + 'static,
 ) {
     let member = member.clone();
@@ -147,7 +134,7 @@ mod tests {
     use super::*;
 
     fn role(serving: bool, leader: u64, term: u64) -> SeenRole {
-        SeenRole { serving, leader: Some(leader), term: raft_log::Term(term) }
+        SeenRole { serving, leader: Some(leader), term: Term(term) }
     }
 
     #[test]

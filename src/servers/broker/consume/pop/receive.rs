@@ -20,7 +20,7 @@ use raftmq_protocol::properties::{self, POP_CK, TAGS};
 use raftmq_protocol::record::{self, RecordView, records};
 use raftmq_protocol::{light_queue, lite_topic, tags};
 use raftmq_state_machine::state::{BatchId, Kind, PopMessages, State};
-use raftmq_state_machine::{FetchLimits, FetchStatus};
+use raftmq_state_machine::{FetchLimits, FetchResult, FetchStatus};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::claims::Claim;
@@ -265,18 +265,13 @@ async fn take<'a>(
     }
     let attempt_id =
         checked.asked.order.then(|| checked.asked.attempt_id.clone().unwrap_or_default());
-    let standing = |state: &State| {
+    let proposed = forecast.map_or(0, |forecast| forecast.messages);
+    let (applied, is_blocked) = member.view.with_state(|state| {
         let offset = state.offsets().get(group, topic, *queue_id);
-        let in_order = state.popped().in_order(group, topic, *queue_id);
-        let is_blocked = in_order.is_some_and(|popped| {
-            let is_repeated = attempt_id.as_ref().is_some_and(|id| popped.is_repeated_by(id));
-            popped.visible_at_ms() > checked.pop_time_ms && !is_repeated
-        });
-        let proposed = forecast.map_or(0, |forecast| forecast.messages);
         let in_flight = state.popped().message_count(group, topic, *queue_id) + proposed;
-        (offset, is_blocked || in_flight >= member.config.pop_in_flight_max)
-    };
-    let (applied, is_blocked) = member.view.with_state(standing);
+        let is_full = in_flight >= member.config.pop_in_flight_max;
+        (offset, is_full || awaits_ordered_ack(state, &claim.key, checked, attempt_id.as_deref()))
+    });
     if is_blocked {
         return Ok(Ok(None));
     }
@@ -292,20 +287,12 @@ async fn take<'a>(
         Ok(fetched) => fetched,
         Err(turn) => return Ok(Err(turn)),
     };
-    let (records, until) = match fetched.status {
-        FetchStatus::Found => {
-            let named = (&*checked.asked.consumer_group, &*checked.asked.topic);
-            let own = own_copies(named, kind, fetched.records);
-            let own = match consuming.access.readable(checked.principal, &checked.asked.topic, own)
-            {
-                // A denied retry stays, and does not block the topic's own queues.
-                Err(_) if kind == PoppedTopic::Retry => return Ok(Ok(None)),
-                own => own?,
-            };
-            (with_named_tags(checked, own), fetched.next_begin_offset)
-        }
-        FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
-        _ => (Bytes::new(), begin),
+    let until = match fetched.status {
+        FetchStatus::Found | FetchStatus::NoMatchedMessage => fetched.next_begin_offset,
+        _ => begin,
+    };
+    let Some(records) = deliverable(consuming, checked, kind, fetched)? else {
+        return Ok(Ok(None));
     };
     if is_about_to_be_deleted(&member.disk, &records) {
         return Ok(Ok(None));
@@ -336,6 +323,38 @@ async fn take<'a>(
         PoppedTopic::Retry => renamed(&member.config, &records, &checked.asked.topic, &pop),
     };
     Ok(Ok(Some(ClaimedQueue { claim, pop, offsets, records, has_more: until < bounds.max })))
+}
+
+/// Returns whether an ordered POP of another attempt still holds the queue.
+fn awaits_ordered_ack(
+    state: &State,
+    key: &OffsetKey,
+    checked: &CheckedPop<'_>,
+    attempt_id: Option<&str>,
+) -> bool {
+    state.popped().in_order(&key.group, &key.topic, key.queue_id).is_some_and(|popped| {
+        let is_repeated = attempt_id.is_some_and(|id| popped.is_repeated_by(id));
+        popped.visible_at_ms() > checked.pop_time_ms && !is_repeated
+    })
+}
+
+/// Returns the fetched records that are meant for this consumer, or `None` if it must leave the queue alone.
+fn deliverable(
+    consuming: &Consuming,
+    checked: &CheckedPop<'_>,
+    kind: PoppedTopic,
+    fetched: FetchResult,
+) -> Result<Option<Bytes>, Failure> {
+    if fetched.status != FetchStatus::Found {
+        return Ok(Some(Bytes::new()));
+    }
+    let (group, topic) = (&*checked.asked.consumer_group, &*checked.asked.topic);
+    let own = own_copies((group, topic), kind, fetched.records);
+    match consuming.access.readable(checked.principal, topic, own) {
+        // A denied retry stays, and does not block the topic's own queues.
+        Err(_) if kind == PoppedTopic::Retry => Ok(None),
+        own => Ok(Some(with_named_tags(checked, own?))),
+    }
 }
 
 /// Drops messages whose tag matches a subscribed one only by hash collision. gRPC clients do not re-check tags.

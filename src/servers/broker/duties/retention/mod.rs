@@ -168,34 +168,17 @@ pub async fn run<D: Disk>(
         let first = member.view.min_position().min(log.first_position());
         member.disk.note_earliest(member.view.stored_ms_from(first, TIME_SEARCH_BYTES));
         let is_tiered = has_tiers(member);
-        let mut removal = pin!(async {
+        let removal = async {
             match is_tiered {
                 true => is_settled && tiered::poll(&retention, &log, fullest, is_time).await,
                 false => is_settled && poll(&retention, &log, fullest, is_time).await,
             }
-        });
-        // The disk goes on filling while segments are read back from a slow archive.
-        let has_removed = loop {
-            tokio::select! {
-            biased;
-            has_removed = &mut removal => break has_removed,
-            () = sleep(FULL_POLL_PERIOD), if retention.storage.has_archive() => note_use(),
-            };
         };
+        let has_removed = while_measuring(&retention.storage, removal, note_use).await;
         if has_removed {
             given_up = Some(Instant::now());
         }
-        if let Some(held_by) = member
-            .disk
-            .held_by()
-            .map(|kind| kind.remedy())
-            .filter(|it| throttle.is_due((*it).to_owned()))
-        {
-            tracing::warn!(
-                used_percent = fullest.used_percent,
-                "the oldest segment stays for {held_by}"
-            );
-        }
+        warn_if_held(&member.disk, fullest, &mut throttle);
         let room_bytes = match member.config.tiered_store_local_bytes_max {
             bytes_max @ 1.. if is_tiered => bytes_max.min(free_bytes(disk_bytes, used)),
             _ => free_bytes(disk_bytes, used),
@@ -210,6 +193,34 @@ pub async fn run<D: Disk>(
             () = filled_elsewhere(&mut disks, full_percent), if !is_full => false,
             () = sleep(pause) => false,
         };
+    }
+}
+
+/// Awaits a removal. The disk goes on filling while segments are read back from a slow archive, so it is measured
+/// meanwhile.
+async fn while_measuring(
+    storage: &Storage,
+    removal: impl Future<Output = bool>,
+    measure: impl Fn() -> u8,
+) -> bool {
+    let mut removal = pin!(removal);
+    loop {
+        tokio::select! {
+            biased;
+            has_removed = &mut removal => return has_removed,
+            () = sleep(FULL_POLL_PERIOD), if storage.has_archive() => measure(),
+        };
+    }
+}
+
+/// Tells the operator which live data keeps the oldest segment, and how to clear it.
+fn warn_if_held(disk: &LogDisk, fullest: FullestDisk, throttle: &mut LogThrottle) {
+    let remedy = disk.held_by().map(|kind| kind.remedy());
+    if let Some(held_by) = remedy.filter(|it| throttle.is_due((*it).to_owned())) {
+        tracing::warn!(
+            used_percent = fullest.used_percent,
+            "the oldest segment stays for {held_by}"
+        );
     }
 }
 

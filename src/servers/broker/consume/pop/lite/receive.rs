@@ -21,8 +21,8 @@ use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
 use crate::consume::pop::receive::{CheckedPop, INIT_AT_END, Next, Popped, take_from};
 use crate::consume::pop::target::{Target, message_count};
-use crate::member::feature_level;
 use crate::member::forward::pop_hold;
+use crate::member::{Member, feature_level};
 use crate::request::answer::Failure;
 
 /// Maximum number of queues scanned per hold of the state lock, so that applying entries is not blocked.
@@ -43,28 +43,8 @@ pub async fn pop(
     gone: impl Future<Output = ()>,
 ) -> Result<Popped, Failure> {
     let member = &consuming.member;
-    feature_level::require(member.view.level(), level::LITE_TOPICS, "consumption of lite topics")?;
-    let (group, topic) = (&*asked.consumer_group, &*asked.topic);
-    Target { group, topic, queue_id: -1, in_order: true }.check(member).await?;
-    subscribe::check(&member.view, topic, &*consuming.member.group_or_create(group).await?)?;
-    let count = message_count(asked.max_msg_num)?;
-    if asked.invisible_ms < 0 {
-        let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
-        return Err(Failure::invalid(remark));
-    }
-    let header = PopHeader {
-        consumer_group: group.to_owned(),
-        topic: topic.to_owned(),
-        queue_id: QUEUE_ID,
-        max_msg_nums: asked.max_msg_num,
-        invisible_ms: asked.invisible_ms,
-        poll_ms: asked.poll_ms,
-        init_mode: INIT_AT_END,
-        expression_type: None,
-        expression: None,
-        order: true,
-        attempt_id: asked.attempt_id.clone(),
-    };
+    let count = check(member, asked).await?;
+    let (group, header) = (&*asked.consumer_group, as_ordered_pop(asked));
     let filter = Filter::parse(EXPRESSION_TAG, SUBSCRIBE_ALL)?;
     let deadline = Instant::now() + pop_hold(asked.poll_ms);
     let subscriber = subscribe::subscriber(group, &asked.client_id);
@@ -124,6 +104,37 @@ pub async fn pop(
             // Woken or timed out, the loop tries once more.
             _ = timeout(patience, wakeup) => {}
         }
+    }
+}
+
+/// Validates a request. Returns the number of messages that it may get.
+async fn check(member: &Member, asked: &PopLiteHeader) -> Result<usize, Failure> {
+    feature_level::require(member.view.level(), level::LITE_TOPICS, "consumption of lite topics")?;
+    let (group, topic) = (&*asked.consumer_group, &*asked.topic);
+    Target { group, topic, queue_id: -1, in_order: true }.check(member).await?;
+    subscribe::check(&member.view, topic, &*member.group_or_create(group).await?)?;
+    let count = message_count(asked.max_msg_num)?;
+    if asked.invisible_ms < 0 {
+        let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
+        return Err(Failure::invalid(remark));
+    }
+    Ok(count)
+}
+
+/// The ordered POP that serves a request for lite topics.
+fn as_ordered_pop(asked: &PopLiteHeader) -> PopHeader {
+    PopHeader {
+        consumer_group: asked.consumer_group.clone(),
+        topic: asked.topic.clone(),
+        queue_id: QUEUE_ID,
+        max_msg_nums: asked.max_msg_num,
+        invisible_ms: asked.invisible_ms,
+        poll_ms: asked.poll_ms,
+        init_mode: INIT_AT_END,
+        expression_type: None,
+        expression: None,
+        order: true,
+        attempt_id: asked.attempt_id.clone(),
     }
 }
 
