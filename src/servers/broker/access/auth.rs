@@ -129,6 +129,10 @@ pub fn admit(
     if !admitted.caller.is_super && !admitted.is_vouched_for {
         forward::unmark(command);
         forget_sender(command);
+        debug_assert!(
+            sender(command).user.is_none() && !forward::is_forwarded(command),
+            "a client cannot name a sender"
+        );
     }
     if access.quotas.are_limited() && is_limited(command) {
         let client = client(command, &admitted.caller, admitted.from);

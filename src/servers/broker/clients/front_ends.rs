@@ -3,7 +3,7 @@
 //! These clients consume by POP, so no queues are assigned to them. They are listed for operators alongside the clients
 //! that connect directly to the broker.
 //!
-//! Invariant: a front end's latest report is valid until its connection closes or the client heartbeat timeout passes.
+//! A front end's latest report is valid until its connection closes or the client heartbeat timeout passes.
 
 use std::collections::{BTreeSet, HashMap};
 

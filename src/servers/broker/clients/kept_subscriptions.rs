@@ -4,7 +4,7 @@
 //! expressions, so SQL92 subscriptions are persisted. Go's push consumer labels every pull `TAG`, so for its groups the
 //! state also records that they really subscribe by tags.
 //!
-//! Invariant: the leader answers a heartbeat after it has tried to store the subscriptions in it.
+//! The leader answers a heartbeat after it has tried to store the subscriptions in it.
 
 use std::sync::Arc;
 

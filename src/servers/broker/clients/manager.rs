@@ -462,7 +462,8 @@ impl<C: ClientChannel> Tables<C> {
     fn join_consumer(&mut self, group: &str, member: &Client<C>) -> (&mut ConsumerGroup<C>, bool) {
         let id = member.channel.id();
         let groups = self.connections.entry(id).or_default();
-        if !groups.consumers.contains(group) {
+        let was_listed = groups.consumers.contains(group);
+        if !was_listed {
             groups.consumers.insert(group.to_owned());
         }
         if !self.consumers.contains_key(group) {
@@ -472,6 +473,10 @@ impl<C: ClientChannel> Tables<C> {
         consumers.empty_since = None;
         let known = consumers.members.insert(id, member.clone());
         let new = known.is_none();
+        debug_assert_eq!(
+            was_listed, !new,
+            "the connection index lists exactly the groups that were joined"
+        );
         if known.as_ref().is_none_or(|known| known.client_id != member.client_id) {
             *consumers.client_ids.entry(member.client_id.clone()).or_default() += 1;
             if let Some(known) = &known {
@@ -484,6 +489,7 @@ impl<C: ClientChannel> Tables<C> {
         if let Some(member) = consumers.members.get_mut(&id) {
             (member.told, member.subscribed) = (told, subscribed);
         }
+        consumers.check_client_ids();
         (consumers, new)
     }
 
@@ -541,6 +547,7 @@ impl<C: ClientChannel> Tables<C> {
         let consumers = self.consumers.get_mut(group)?;
         let member = consumers.members.remove(&channel_id)?;
         consumers.forget_id(&member.client_id);
+        consumers.check_client_ids();
         if consumers.members.is_empty() {
             consumers.empty_since = Some(Instant::now());
         }
@@ -553,8 +560,21 @@ impl<C: ClientChannel> ConsumerGroup<C> {
         self.client_ids.contains_key(client_id)
     }
 
+    fn check_client_ids(&self) {
+        debug_assert!(
+            self.client_ids.len() <= self.members.len(),
+            "each client id has a connection"
+        );
+        debug_assert_eq!(
+            self.client_ids.is_empty(),
+            self.members.is_empty(),
+            "each connection has a client id"
+        );
+    }
+
     /// Decrements a client id's connection count, and removes the id at zero.
     fn forget_id(&mut self, client_id: &str) {
+        debug_assert!(self.has(client_id), "the client id of a member is counted");
         if let Some(connections) = self.client_ids.get_mut(client_id) {
             *connections -= 1;
             if *connections == 0 {

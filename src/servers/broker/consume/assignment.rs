@@ -1,7 +1,7 @@
 //! Broker-side rebalancing: assigns a topic's queues to a group's consumers, each with its mode (pull or POP). Java
 //! push consumers request this after `setClientRebalance(false)`.
 //!
-//! Invariant: while the queues or consumers are unknown, the response has no list and consumers keep their assignment.
+//! While the queues or consumers are unknown, the response has no list and consumers keep their assignment.
 //! After an error response, a Java consumer would never ask again.
 
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Computes consumer lag for `consumerProgress`, the metrics and the console.
 //!
-//! Invariant: a message counts as lag until it is acked or committed, even while in flight or in a retry topic.
+//! A message counts as lag until it is acked or committed, even while in flight or in a retry topic.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

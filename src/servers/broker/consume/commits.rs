@@ -152,6 +152,7 @@ impl OffsetCommits {
         let first = buffer.first_at.is_none();
         buffer.first_at.get_or_insert_with(Instant::now);
         buffer.commits.insert(key, offset);
+        debug_assert!(buffer.commits.len() <= self.commits_max, "the buffer is bounded");
         let urgent = reply.is_some();
         buffer.replies.extend(reply);
         buffer.urgent |= urgent;
@@ -232,8 +233,13 @@ impl OffsetCommits {
                     Some(first_at) => {
                         let due = first_at + self.period;
                         if buffer.urgent || due <= Instant::now() {
+                            debug_assert!(buffer.flushing.is_empty(), "one flush at a time");
                             let flush = buffer.take();
                             buffer.flushing.clone_from(&flush.commits);
+                            debug_assert!(
+                                buffer.flushing.is_sorted(),
+                                "a flush is searched by key"
+                            );
                             buffer.flushing_taken.clone_from(&flush.taken);
                             return flush;
                         }

@@ -142,7 +142,9 @@ impl<P> LongPolling<P> {
         {
             let mut table = self.table.lock();
             let Table { queues, places, .. } = &mut *table;
-            for (topic, queue_id) in places.remove(&connection_id).unwrap_or_default() {
+            let own = places.remove(&connection_id).unwrap_or_default();
+            let indexed = own.len();
+            for (topic, queue_id) in own {
                 let Some(of_topic) = queues.get_mut(&topic) else { continue };
                 let Some(waiting) = of_topic.get_mut(&queue_id) else { continue };
                 move_out(waiting, &mut discarded, Reason::Released, |parked| {
@@ -155,6 +157,7 @@ impl<P> LongPolling<P> {
                     queues.remove(&topic);
                 }
             }
+            debug_assert_eq!(discarded.len(), indexed, "the index has one entry for each pull");
             self.parked.fetch_sub(discarded.len(), Ordering::AcqRel);
         }
         // Dropped outside the lock, because a pull owns the responder of its connection.
@@ -182,6 +185,11 @@ impl<P> LongPolling<P> {
         table.sweep(&mut out, reason, leaves);
         out[before..].iter().for_each(|woken| forget(&mut table.places, &woken.parked));
         self.left(out.len() - before);
+        debug_assert_eq!(
+            table.places.is_empty(),
+            self.parked() == 0,
+            "only parked pulls are indexed"
+        );
         table.ready = out;
     }
 
@@ -213,6 +221,7 @@ impl<P> Table<P> {
 
 /// Removes a pull from the per-connection index.
 fn forget<P>(places: &mut HashMap<u64, Vec<(String, i32)>>, parked: &Parked<P>) {
+    debug_assert!(places.contains_key(&parked.connection_id), "every parked pull is indexed");
     let Some(of_connection) = places.get_mut(&parked.connection_id) else { return };
     let is_its = |place: &(String, i32)| place.1 == parked.queue_id && place.0 == parked.topic;
     if let Some(at) = of_connection.iter().position(is_its) {

@@ -50,5 +50,6 @@ impl RecentResets {
             recent.pop_front();
         }
         recent.push_back(Reset { key, paths: vec![path], response, at: Instant::now() });
+        debug_assert!(recent.len() <= RESETS_MAX, "the list is bounded");
     }
 }

@@ -1,6 +1,6 @@
 //! Detects head-of-line blocking: ordered-consumption queues in which one message holds up all later ones.
 //!
-//! Invariant: a queue counts only while a consumer has its lock or a message in flight. A queue that nobody consumes
+//! A queue counts only while a consumer has its lock or a message in flight. A queue that nobody consumes
 //! has a lag, and is not stuck.
 
 use std::collections::BTreeMap;

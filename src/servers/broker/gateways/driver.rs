@@ -182,6 +182,7 @@ impl<'a> Driver<'a> {
             pipes: BTreeMap::new(),
             linger: Linger::default(),
         };
+        debug_assert!(shared.machine.lock().is_none(), "the earlier state machine is discarded");
         // Open the inbox before the state machine reads any queue, so that it misses no arrival.
         shared.inbox.open();
         let host =

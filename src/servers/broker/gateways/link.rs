@@ -62,6 +62,7 @@ impl Inbox {
     }
 
     pub fn open(&self) {
+        debug_assert!(self.inner.lock().waiting.is_none(), "one driver at a time reads an inbox");
         self.inner.lock().waiting = Some(Vec::new());
     }
 

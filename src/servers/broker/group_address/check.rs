@@ -1,6 +1,6 @@
 //! Connects to the group's address as a client would, and checks who answers.
 //!
-//! Invariant: the result affects neither readiness nor leadership, because members may have no route to a balancer.
+//! The result affects neither readiness nor leadership, because members may have no route to a balancer.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! The one address at which clients reach a group: held by its leader, or by a load balancer.
 //!
-//! Invariant: every member forwards to the leader, so a second holder costs connections, never messages.
+//! Every member forwards to the leader, so a second holder costs connections, never messages.
 
 pub mod check;
 // A simulated machine has no kernel.

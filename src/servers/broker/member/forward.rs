@@ -172,6 +172,7 @@ async fn changed_before<T>(status: &mut Watched<T>, deadline: Instant) -> bool {
 
 /// A copy of a request for another member, which must not forward it again. `born_host` is the client's address.
 pub fn marked(command: &RemotingCommand, born_host: SocketAddr) -> RemotingCommand {
+    debug_assert!(!is_forwarded(command), "a request is forwarded over one hop");
     command.clone().with_ext(HOP, 1).with_ext(BORN_HOST, born_host.to_string())
 }
 

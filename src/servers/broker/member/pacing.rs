@@ -2,7 +2,7 @@
 //!
 //! A send waits for all entries before it, so a burst of due messages in full entries would stall the producers.
 //!
-//! Invariant: a delivery may write as much as the clients wrote since the previous one, up to a full entry. So heavy
+//! A delivery may write as much as the clients wrote since the previous one, up to a full entry. So heavy
 //! load does not starve the deliveries.
 
 use std::sync::atomic::{AtomicUsize, Ordering};

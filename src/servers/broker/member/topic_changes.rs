@@ -1,6 +1,6 @@
 //! Tracks recently changed topics, for incremental registration with the name servers.
 //!
-//! Invariant: a change that is no longer known in detail counts as a change of everything.
+//! A change that is no longer known in detail counts as a change of everything.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Attributes of topics and groups. Tools change them one by one: `+key` with a value, or `-key`.
 //!
-//! Invariant: attributes that a change does not name are preserved. An attribute that would have no effect is rejected,
+//! Attributes that a change does not name are preserved. An attribute that would have no effect is rejected,
 //! but can be removed if an earlier release stored it. User-defined labels are stored.
 
 use std::collections::BTreeMap;

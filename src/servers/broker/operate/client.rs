@@ -1,6 +1,6 @@
 //! Relays operators' requests to a client over the client's own connection, and returns the response unchanged.
 //!
-//! Invariant: the response of a single client is not parsed, because parts of it are in a format of RocketMQ's Java
+//! The response of a single client is not parsed, because parts of it are in a format of RocketMQ's Java
 //! JSON library.
 
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The state of replication in RocketMQ's terms: how far followers are behind (907), and the terms in the log
 //! (1007).
 //!
-//! Invariant: each member reports its own state. Only the leader reports that of the others.
+//! Each member reports its own state. Only the leader reports that of the others.
 
 use std::collections::BTreeMap;
 

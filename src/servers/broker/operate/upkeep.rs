@@ -1,6 +1,6 @@
 //! Admin requests for maintenance: cleanup (306, 316, 329), and listing a queue's index entries (321).
 //!
-//! Invariant: success means that the work is done, or that it is never necessary here. All other requests are
+//! Success means that the work is done, or that it is never necessary here. All other requests are
 //! refused with advice.
 
 use raftmq_net::remoting::header::QueryConsumeQueueHeader;

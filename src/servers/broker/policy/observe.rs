@@ -1,6 +1,4 @@
 //! Hooks through which the simulation observes the write path.
-//!
-//! Invariant: observing changes nothing.
 
 use std::cell::RefCell;
 

@@ -11,6 +11,10 @@ use crate::member::Member;
 ///
 /// The caller holds [`LiveSettings::turn`](crate::member::settings::LiveSettings::turn).
 pub async fn store_settings(member: &Member, mut settings: StoredSettings) -> Result<(), Refusal> {
+    debug_assert!(
+        member.live.turn.try_lock().is_err(),
+        "the caller holds the lock on the settings"
+    );
     let (before, term) = (member.settings(), member.status.borrow().term);
     permissions::note_closing(member, &mut settings);
     member.propose(Kind::SetSettings(SetSettings { settings }).into()).await?;

@@ -67,7 +67,8 @@ impl Forwarding {
 
     fn enqueue(&self, send: Pending) {
         let mut waiting = self.waiting.lock();
-        waiting.insert(send.number, send);
+        let replaced = waiting.insert(send.number, send);
+        debug_assert!(replaced.is_none(), "a replaced send would never be answered");
         self.has_backlog.store(true, Ordering::Release);
         self.queued.notify_one();
     }

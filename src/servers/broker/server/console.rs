@@ -1,6 +1,6 @@
 //! Runs `raftmq console` beside a broker.
 //!
-//! Invariant: the console is a child process and a client like any other. It is not given the broker's account, its
+//! The console is a child process and a client like any other. It is not given the broker's account, its
 //! failure does not end the broker, and it does not outlive the broker.
 
 use std::io;

@@ -1,6 +1,6 @@
 //! Reports the cause of a broker's exit to the name servers, so that `doctor` can show it from another machine.
 //!
-//! Invariant: nothing is written to disk, and the exit is delayed by at most [`LIMIT`].
+//! Nothing is written to disk, and the exit is delayed by at most [`LIMIT`].
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;

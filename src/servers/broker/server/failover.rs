@@ -1,6 +1,6 @@
 //! Keeps clients from hanging on a deposed leader or a partitioned member.
 //!
-//! Invariant: nothing here starts an election, and an ordinary election sheds no clients.
+//! Nothing here starts an election, and an ordinary election sheds no clients.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

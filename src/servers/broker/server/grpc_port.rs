@@ -1,6 +1,6 @@
 //! Opens the port for clients that speak gRPC.
 //!
-//! Invariant: the default port never prevents a broker from starting, and is released to a broker that configures it
+//! The default port never prevents a broker from starting, and is released to a broker that configures it
 //! explicitly.
 
 use std::io;

@@ -1,6 +1,6 @@
 //! Supervises the brokers of one process, and restarts a broker whose state has diverged.
 //!
-//! Invariant: the other brokers run on meanwhile. The restarted member keeps only that part of its state that a
+//! The other brokers run on meanwhile. The restarted member keeps only that part of its state that a
 //! majority has confirmed.
 
 use futures_util::future::select_all;

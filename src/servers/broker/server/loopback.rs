@@ -1,6 +1,6 @@
 //! Warns about loopback addresses in the configuration of a group that spans several machines.
 //!
-//! Invariant: these are warnings. A tunnel or a sidecar can make such an address right.
+//! These are warnings. A tunnel or a sidecar can make such an address right.
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! The port is open from the very beginning of startup until the end of shutdown, so that a long recovery does not look
 //! like a dead process.
 //!
-//! Invariant: every process that can answer is live. Only a member that takes part in the group, knows the leader
+//! Every process that can answer is live. Only a member that takes part in the group, knows the leader
 //! and makes progress is ready. Behind a balancer it stays ready during a short election.
 
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
 //! The metrics for Prometheus. They have RocketMQ's names and labels if RocketMQ has them, and names with `raftmq_`
 //! otherwise.
 //!
-//! Invariant: every metric is a counter or is computed at scrape time, so that sends and pulls need not update it. Only
+//! Every metric is a counter or is computed at scrape time, so that sends and pulls need not update it. Only
 //! the leader reports consumer lag, so that a sum over all members does not triple it.
 
 mod archive;

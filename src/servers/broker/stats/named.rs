@@ -3,7 +3,7 @@
 //! Each member reports only its own counts: the leader counts stored messages, and each member counts the pulls it
 //! serves.
 //!
-//! Invariant: each value covers a window that ends now. A statistic that was never counted does not exist, which
+//! Each value covers a window that ends now. A statistic that was never counted does not exist, which
 //! RocketMQ's tools treat as zero.
 
 use raftmq_base::metrics::history::{Flow, Span, Totals};

@@ -1,6 +1,6 @@
 //! Formats store statistics as RocketMQ's tools parse them: sizes with a unit, and write latency buckets.
 //!
-//! Invariant: every string has all its fields, whatever the values. Tools show nothing if one is missing.
+//! Every string has all its fields, whatever the values. Tools show nothing if one is missing.
 
 use std::fmt::Write as _;
 

@@ -1,7 +1,7 @@
 //! Summary tables for the console and other tools, requested like named statistics (315). One request covers all topics
 //! or groups, where RocketMQ needs one request for each.
 //!
-//! Invariant: a table is computed when it is asked for. Rows are arrays, to keep 10,000 of them small; new
+//! A table is computed when it is asked for. Rows are arrays, to keep 10,000 of them small; new
 //! columns go to the end, because a console may be older than its brokers.
 
 use std::collections::BTreeSet;

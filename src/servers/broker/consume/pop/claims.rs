@@ -85,6 +85,7 @@ impl Claim<'_> {
         let was_refused = {
             let mut queues = self.claims.queues.lock();
             let Some(queue) = queues.get_mut(&self.key) else { return };
+            debug_assert!(queue.is_claimed && self.proposed.is_none(), "a claim proposes once");
             let before = queue.forecast.map_or(0, |forecast| forecast.messages);
             queue.forecast = Some(SpeculativeState { offset, messages: before + messages });
             queue.proposed_pops += 1;

@@ -116,6 +116,7 @@ impl WaitingPops {
         let groups = table.topics.entry(interest.topic.clone()).or_default();
         groups.entry(interest.group.clone()).or_default().insert(interest.lane(), number, wake);
         self.count.fetch_add(1, Ordering::AcqRel);
+        debug_assert!(self.count() <= self.all_max, "the table is bounded");
         Some(Waiting { pops: self, interest, number, woken, heard: false })
     }
 
@@ -181,7 +182,8 @@ impl Waiters {
     }
 
     fn insert(&mut self, lane @ (takes, queue_id): Lane, number: u64, wake: oneshot::Sender<()>) {
-        self.lanes.entry(lane).or_default().insert(number, wake);
+        let replaced = self.lanes.entry(lane).or_default().insert(number, wake);
+        debug_assert!(replaced.is_none(), "a replaced request would never be woken");
         if takes {
             self.takers.insert(number, queue_id);
         }

@@ -301,6 +301,8 @@ fn respond(consuming: &Consuming, pull: Pull, code: i32, fetched: &FetchResult) 
     let stats = &member.stats;
     let records;
     let bodies = if code == response::SUCCESS {
+        debug_assert!(!fetched.records.is_empty(), "a successful response has messages");
+        debug_assert!(fetched.next_begin_offset > pull.offset, "a successful pull advances");
         stats.get_found.count(1, 0);
         let (messages, bytes) = (fetched.message_count, fetched.records.len());
         member.view.traffic().handed_out(&pull.traffic, messages, bytes);

@@ -175,6 +175,11 @@ fn fetch(view: &GroupView, batch: &AckedBatch, offset: i64) -> Result<Option<Byt
 
 async fn propose(member: &Member, permit: WritePermit, revived: Revived, due_ms: i64) -> Duration {
     let Revived { batches, copies, lost, .. } = revived;
+    debug_assert!(
+        copies.values().map(Vec::len).sum::<usize>() + lost
+            <= batches.iter().map(|it| it.distances.len()).sum(),
+        "the entry that copies a message also ends its delivery"
+    );
     let config = |topic: &String| TopicConfig::new(topic, QUEUES, permission::READ_WRITE);
     let create_topics = copies.keys().map(|topic| Arc::new(config(topic))).collect();
     let due = |(topic, messages): (String, Vec<NewMessage>)| Records {

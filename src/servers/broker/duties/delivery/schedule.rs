@@ -230,6 +230,7 @@ async fn deliver_batch(
     batch: Batch,
 ) -> Polled {
     let Batch { due, until, due_ms } = batch;
+    debug_assert!(from < until, "a delivery advances its level");
     match due::deliver(
         member,
         permit,

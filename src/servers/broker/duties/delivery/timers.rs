@@ -204,6 +204,11 @@ fn due(
         due.advance.left += 1;
         due.advance.until = TimerProgress { delivered: timer.place, ..read.progress };
     }
+    debug_assert!(
+        due.advance.until.delivered > read.progress.delivered,
+        "a delivery advances the cursor"
+    );
+    debug_assert!(due.advance.until.delivered.due_ms <= now_ms, "no timer fires before its time");
     Ok(Next::Due(due))
 }
 

@@ -3,7 +3,7 @@
 //!
 //! These messages depend on their queue offset, so their segment stays until they are no longer pending.
 //!
-//! Invariant: a message that cannot be located counts as waiting in the oldest segment.
+//! A message that cannot be located counts as waiting in the oldest segment.
 
 use std::collections::BTreeMap;
 

@@ -63,6 +63,13 @@ impl Removal {
                 self.remove(retention, log, &threatened, first.map_or(wanted, |(at, _)| *at)).await
             }
         };
+        debug_assert!(
+            outcome
+                .ok()
+                .flatten()
+                .is_none_or(|at| at <= wanted && pins.iter().all(|pin| at <= pin.0)),
+            "a removal stops at the first pinned segment"
+        );
         let obstacle = outcome.err();
         // If something other than unacked POPs keeps the segments, let POPs read from them again.
         let stays = obstacle.is_some_and(|kind| !kind.drains_when_closed());

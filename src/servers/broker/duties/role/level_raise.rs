@@ -89,6 +89,7 @@ pub async fn begin(member: Arc<Member>, term: Term) {
 }
 
 async fn raise(member: &Member, level: u32) -> Result<(), Refusal> {
+    debug_assert!(level <= LEVEL, "a leader raises the level only to one that it knows");
     let broker = &member.config.broker_name;
     let outcome = member.propose(Command::raise_level(level)).await;
     match &outcome {

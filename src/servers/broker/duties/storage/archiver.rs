@@ -136,6 +136,10 @@ impl<D: Disk> Archiver<'_, D> {
                 .with_state(|state| state.tiers().iter().map(|it| it.run.clone()).collect());
             while writer.next_index() <= applied.0 && !writer.is_full() {
                 let entries = self.read(LogIndex(writer.next_index()), applied).await?;
+                debug_assert!(
+                    entries.last().is_none_or(|it| it.index <= applied),
+                    "only applied entries are uploaded"
+                );
                 self.push(&mut writer, &entries, &mut present).await?;
                 end = entries.last().map_or(end, StoredEntry::end);
             }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use raftmq_access::Principal;
 use raftmq_net::remoting::Request;
 use raftmq_protocol::code::response;
-use raftmq_protocol::names;
 use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::{names, properties};
 use raftmq_state_machine::{
     DedupKeys, Guard, MessageKey, NewMessage, Records, Write, deduplicates,
 };
@@ -51,6 +51,7 @@ pub fn check(
         true => batch_messages(member, sending)?,
         false => single_message(member, sending, is_dead_letter)?,
     };
+    debug_assert!(!messages.is_empty(), "a send has at least one message");
     let Features { half, has_own, .. } = features;
     let origin = if has_own && messages.iter().all(outputs::is_output) {
         Origin::Output
@@ -143,6 +144,11 @@ fn route(
         delayed::park(member, &destination, features.delay_level, message, create)
     };
     check_properties(&message.properties)?;
+    debug_assert_eq!(
+        properties::destination(&message.properties),
+        Some((&*destination.topic, destination.queue_id)),
+        "a waiting message names its destination"
+    );
     // Validating now suffices: a waiting message has at least the properties that it will have on delivery.
     light_queues::prepare(member, &destination.topic, config, &mut message.properties)?;
     Ok(receipt)

@@ -89,6 +89,10 @@ impl LiteSubscriptions {
                     table.remove(&other, &queue);
                 }
             }
+            debug_assert!(
+                !who.is_exclusive || table.others(who, &queue).is_empty(),
+                "an exclusive topic has one subscriber"
+            );
             table.insert(who.client_id, queue);
         }
         self.count(&table);
@@ -195,6 +199,10 @@ impl LiteSubscriptions {
     }
 
     fn count(&self, table: &Table) {
+        debug_assert!(
+            table.queues.len() <= table.subscriptions,
+            "each listed queue has a subscriber"
+        );
         self.count.store(table.subscriptions, Ordering::Release);
     }
 }
