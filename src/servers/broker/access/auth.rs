@@ -120,12 +120,8 @@ pub fn authorize(
     Ok(admitted)
 }
 
-/// Admits an authorized request, unless its client is over quota.
-pub fn admit(
-    access: &AccessControl,
-    command: &mut RemotingCommand,
-    admitted: &Admitted,
-) -> Result<(), Failure> {
+/// Removes the fields that only a server of the cluster may set, if a client has sent the request.
+pub fn strip_untrusted_fields(command: &mut RemotingCommand, admitted: &Admitted) {
     if !admitted.caller.is_super && !admitted.is_vouched_for {
         forward::unmark(command);
         forget_sender(command);
@@ -134,6 +130,14 @@ pub fn admit(
             "a client cannot name a sender"
         );
     }
+}
+
+/// Counts a request against its client's quota, or refuses it.
+pub fn take_quota(
+    access: &AccessControl,
+    command: &RemotingCommand,
+    admitted: &Admitted,
+) -> Result<(), Failure> {
     if access.quotas.are_limited() && is_limited(command) {
         let client = client(command, &admitted.caller, admitted.from);
         if !access.quotas.take(&client, command.body.len(), Instant::now()) {

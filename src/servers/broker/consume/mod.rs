@@ -87,7 +87,7 @@ pub struct Consuming {
     /// How far groups have pulled.
     pub pulled: Pulled,
     /// Tracks ordered-consumption queues whose offset is not advancing.
-    pub standstills: stuck::StalledQueues,
+    pub stalled_queues: stuck::StalledQueues,
     /// Limits the reads of consumers that are far behind.
     pub catch_up: Arc<CatchUp>,
     /// Permits for commits that move an offset backwards, which are held briefly.
@@ -119,7 +119,7 @@ impl Consuming {
             reset_notices: ResetNotices::default(),
             recent_resets: RecentResets::default(),
             pulled: Pulled::default(),
-            standstills: stuck::StalledQueues::default(),
+            stalled_queues: stuck::StalledQueues::default(),
             catch_up: Arc::new(CatchUp::new(catch_up_bytes_per_second, Instant::now())),
             commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
             memory_reach_bytes: host.memory_bytes() / 100

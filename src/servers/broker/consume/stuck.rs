@@ -23,7 +23,7 @@ pub fn look(consuming: &Consuming) -> Vec<(GroupQueue, i64, Duration)> {
         true => member.view.with_state(|state| waiting(state, lease_time_ms)),
         false => Vec::new(),
     };
-    let (now, mut seen) = (Instant::now(), consuming.standstills.0.lock());
+    let (now, mut seen) = (Instant::now(), consuming.stalled_queues.0.lock());
     let since = |(queue, offset): (GroupQueue, i64)| {
         let known = seen.get(&queue).filter(|(known, _)| *known == offset);
         let standstill = known.copied().unwrap_or((offset, now));

@@ -51,7 +51,7 @@ pub struct Identity {
     /// This member's address, as recorded in messages and message ids.
     pub address: SocketAddr,
     /// The address advertised to clients: `address`, or one with a host name.
-    pub told_address: String,
+    pub advertised_address: String,
     /// The address of the metrics, if they are exported.
     pub metrics_address: Option<SocketAddr>,
     /// The wall-clock time at which this broker started.
@@ -66,13 +66,13 @@ impl Identity {
     /// The identity of a broker that starts now.
     pub fn new(
         address: SocketAddr,
-        told_address: &str,
+        advertised_address: &str,
         metrics_address: Option<SocketAddr>,
     ) -> Identity {
         let (process, port) = (raftmq_base::process::number(), u32::from(address.port()));
         Identity {
             address,
-            told_address: told_address.to_owned(),
+            advertised_address: advertised_address.to_owned(),
             metrics_address,
             started_at_ms: raftmq_base::clock::now_ms(),
             started_at: Instant::now(),

@@ -39,7 +39,7 @@ pub struct Registrar {
     changes: Mutex<TopicChanges>,
     started: Instant,
     /// The earliest time at which a responding name server has been up long enough to know all running groups.
-    sure_at: Mutex<Option<Instant>>,
+    warm_at: Mutex<Option<Instant>>,
     /// Sequence number of the latest change to send to the name servers.
     pub wanted: watch::Sender<u64>,
     pub name_servers: watch::Sender<Vec<NameServer>>,
@@ -57,7 +57,7 @@ impl Registrar {
         Registrar {
             changes: Mutex::new(changes),
             started: Instant::now(),
-            sure_at: Mutex::default(),
+            warm_at: Mutex::default(),
             heartbeats: Mutex::default(),
             wanted: watch::channel(first).0,
             name_servers: watch::Sender::new(config.namesrv_addr.iter().map(known).collect()),
@@ -158,17 +158,17 @@ impl Registrar {
     }
 
     /// Records that a name server needs `time` more before it knows all running groups.
-    pub fn note_unsure_for(&self, time: Duration) {
-        let (at, mut sure_at) = (Instant::now() + time, self.sure_at.lock());
-        *sure_at = Some(sure_at.map_or(at, |known| known.min(at)));
+    pub fn note_warm_up_left(&self, time: Duration) {
+        let (at, mut warm_at) = (Instant::now() + time, self.warm_at.lock());
+        *warm_at = Some(warm_at.map_or(at, |known| known.min(at)));
     }
 
     /// If all responding name servers have just started, waits until one knows all running groups, then registers
     /// again.
-    pub async fn sure_answers(&self) {
-        let sure_at = *self.sure_at.lock();
-        if let Some(sure_at) = sure_at.filter(|at| *at > Instant::now()) {
-            sleep_until(sure_at).await;
+    pub async fn await_warm_name_server(&self) {
+        let warm_at = *self.warm_at.lock();
+        if let Some(warm_at) = warm_at.filter(|at| *at > Instant::now()) {
+            sleep_until(warm_at).await;
             self.register_now().await;
         }
     }

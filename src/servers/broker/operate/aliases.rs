@@ -62,6 +62,6 @@ async fn is_alias_query(member: &Member, command: &RemotingCommand) -> bool {
         route.broker_datas.iter().find(|it| it.broker_name == name).and_then(BrokerData::master)
     };
     let name = &member.config.broker_name;
-    let is_own = |alias: &String| master_of(alias) == Some(&member.identity.told_address);
+    let is_own = |alias: &String| master_of(alias) == Some(&member.identity.advertised_address);
     master_of(name).is_some() && alias::names(name).iter().any(is_own)
 }

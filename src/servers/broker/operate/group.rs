@@ -194,7 +194,7 @@ pub async fn all_consume_stats(consuming: &Consuming, in_order: bool) -> Outcome
     consuming.commits.settled(None).await;
     member.read_barrier().await?;
     let mut body = ConsumeStatsList {
-        broker_addr: member.identity.told_address.clone(),
+        broker_addr: member.identity.advertised_address.clone(),
         ..Default::default()
     };
     let (groups, _) = member.view.groups();

@@ -48,7 +48,7 @@ pub async fn ask(
 async fn address(other_groups: &OtherGroups, topic: &str, broker_name: &str) -> Option<String> {
     let member = &other_groups.member;
     if broker_name == member.config.broker_name {
-        return Some(member.identity.told_address.clone());
+        return Some(member.identity.advertised_address.clone());
     }
     let known = other_groups.addresses.0.lock().get(broker_name).cloned();
     if let Some((_, address)) = known.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {

@@ -84,7 +84,7 @@ pub fn check_writable(
         closed_by = Permissions(READ_WRITE).closed_by(WRITE, topic);
     }
     let closed = match (closed_by, topic) {
-        (Some(ClosedBy::Group), _) => format!("broker[{}]", member.identity.told_address),
+        (Some(ClosedBy::Group), _) => format!("broker[{}]", member.identity.advertised_address),
         (Some(ClosedBy::Topic), Some(it))
             if !takes_late_send(member, &it.topic_name, is_oneway) =>
         {
@@ -131,7 +131,7 @@ pub fn note_closing(member: &Member, change: &mut StoredSettings) {
 }
 
 /// Begins a drain, unless the group or topic is closed already. The response says how long the drain lasts.
-pub async fn drain(member: &Member, command: &RemotingCommand) -> Outcome {
+pub async fn begin_send_drain(member: &Member, command: &RemotingCommand) -> Outcome {
     feature_level::require(member.view.level(), level::CLOSING_TIMES, "a drain")?;
     let topic =
         names::kept_topic(command.ext_fields.get("topic").unwrap_or(WHOLE_GROUP).to_owned());

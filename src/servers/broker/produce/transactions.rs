@@ -73,7 +73,7 @@ pub fn park(
     create_topics: &mut Vec<Arc<TopicConfig>>,
 ) -> Result<(TransactionChange, TopicQueue), Failure> {
     if member.config.reject_transaction_message {
-        let address = &member.identity.told_address;
+        let address = &member.identity.advertised_address;
         let remark = format!("the broker[{address}] sending transaction message is forbidden");
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }

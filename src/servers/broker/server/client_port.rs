@@ -22,7 +22,7 @@ pub(super) struct ClientPort {
     /// This member's address, as recorded in messages and message ids.
     pub address: SocketAddr,
     /// The address advertised to clients.
-    pub told_address: String,
+    pub advertised_address: String,
     handler: Arc<LateHandler>,
 }
 
@@ -32,7 +32,12 @@ impl ClientPort {
         let server = bind(config, tls, handler.clone()).await?;
         server.trust(config.proxy_protocol_addresses.clone());
         let address = resolved(config, server.local_addr().port()).await?;
-        Ok(ClientPort { server, address, told_address: told_address(config, address), handler })
+        Ok(ClientPort {
+            server,
+            address,
+            advertised_address: advertised_address(config, address),
+            handler,
+        })
     }
 
     /// Passes all further requests to the parts.
@@ -100,7 +105,7 @@ fn server_options(config: &BrokerConfig) -> ServerOptions {
 }
 
 /// Returns the address advertised to clients. A host name stays unresolved, because clients may resolve it differently.
-fn told_address(config: &BrokerConfig, address: SocketAddr) -> String {
+fn advertised_address(config: &BrokerConfig, address: SocketAddr) -> String {
     match config.broker_ip1.parse::<IpAddr>() {
         Ok(_) => address.to_string(),
         Err(_) => format!("{}:{}", config.broker_ip1, address.port()),

@@ -67,8 +67,11 @@ impl RequestHandler for Dispatcher {
 fn dispatch(parts: &Arc<Parts>, mut request: Request, judged: Result<Admitted, Failure>) {
     let member = &parts.member;
     let command = &mut request.command;
-    let admitted = match judged.and_then(|it| auth::admit(&parts.access, command, &it).map(|()| it))
-    {
+    let within_quota = judged.and_then(|admitted| {
+        auth::strip_untrusted_fields(command, &admitted);
+        auth::take_quota(&parts.access, command, &admitted).map(|()| admitted)
+    });
+    let admitted = match within_quota {
         Ok(admitted) => admitted,
         Err(failure) => return refuse(request.responder, &failure),
     };

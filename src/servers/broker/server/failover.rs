@@ -31,7 +31,7 @@ const BALANCER_NOTICES_WITHIN: Duration = Duration::from_secs(2);
 /// The client address of the leader, which may be this member.
 fn leader_address(member: &Member) -> Option<String> {
     let leads = member.status.borrow().leader == Some(member.config.raft_id());
-    if leads { Some(member.identity.told_address.clone()) } else { member.leader_elsewhere() }
+    if leads { Some(member.identity.advertised_address.clone()) } else { member.leader_elsewhere() }
 }
 
 /// Tracks changes of the group's leader and name servers while the broker runs. `front_end` is its gRPC front end.
@@ -100,7 +100,7 @@ fn shed(parts: &Parts, since: Option<Instant>) -> Instant {
     let Some(since) = since else {
         tracing::warn!(
             broker = parts.member.config.broker_name,
-            "this member knows no leader or stops; clients are sent away"
+            "this member is cut off from the leader or is shutting down, so it sheds its clients"
         );
         parts.consuming.release_waiting();
         return Instant::now();

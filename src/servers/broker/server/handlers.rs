@@ -228,7 +228,7 @@ pub async fn call_handler(
         Task::CHANGE_MEMBERS | Task::ADD_STANDBYS | Task::SWITCH_SITE => {
             role::members::change_on_request(member, command).await
         }
-        Task::DRAIN_SENDS => permissions::drain(member, command).await,
+        Task::DRAIN_SENDS => permissions::begin_send_drain(member, command).await,
         Task::SET_RETIRED => operate::retirement::set(member, command).await,
         Task::UPDATE_GATEWAY => gateways::operate(&parts.gateways, command).await,
         Task::GET_REMAINS => operate::retirement::remains(&parts.consuming).await,

@@ -11,8 +11,8 @@ use crate::member::Member;
 
 /// Logs each misconfiguration once. Runs concurrently with startup, because name resolution may be slow.
 pub async fn warn(member: Arc<Member>) {
-    for slip in slips(&member.config).await {
-        tracing::warn!(broker = member.config.broker_name, "{slip}");
+    for warning in warnings(&member.config).await {
+        tracing::warn!(broker = member.config.broker_name, "{warning}");
     }
 }
 
@@ -21,20 +21,20 @@ async fn is_loopback(address: String) -> Option<bool> {
     Some(tokio::net::lookup_host(address).await.ok()?.next()?.ip().is_loopback())
 }
 
-async fn slips(config: &BrokerConfig) -> Vec<String> {
+async fn warnings(config: &BrokerConfig) -> Vec<String> {
     let peers = join_all(config.dleger_peers.iter().map(|peer| is_loopback(peer.address()))).await;
-    let mut slips = Vec::new();
+    let mut warnings = Vec::new();
     if !peers.contains(&Some(false)) {
-        return slips;
+        return warnings;
     }
     for (peer, _) in config.dleger_peers.iter().zip(peers).filter(|(_, it)| *it == Some(true)) {
-        slips.push(format!(
+        warnings.push(format!(
             "dLegerPeers has {peer}, which is a loopback address on this machine, so the members cannot connect: \
              write the IP address, or remove the name from the line with 127.0.1.1 in /etc/hosts"
         ));
     }
     if is_loopback(raftmq_maintenance::own_member::address(config)).await == Some(true) {
-        slips.push(format!(
+        warnings.push(format!(
             "brokerIP1 is {}, a loopback address on this machine: set the address at which clients and the other \
              members reach it",
             config.broker_ip1
@@ -42,11 +42,11 @@ async fn slips(config: &BrokerConfig) -> Vec<String> {
     }
     let name_servers = join_all(config.namesrv_addr.iter().cloned().map(is_loopback)).await;
     if !name_servers.is_empty() && name_servers.iter().all(|it| *it == Some(true)) {
-        let slip = "namesrvAddr has only loopback addresses, so the name servers of other machines do not know this \
+        let warning = "namesrvAddr has only loopback addresses, so the name servers of other machines do not know this \
                     member: list all name servers";
-        slips.push(slip.to_owned());
+        warnings.push(warning.to_owned());
     }
-    slips
+    warnings
 }
 
 #[cfg(test)]
@@ -60,8 +60,8 @@ mod tests {
             "brokerName=a\ndLegerGroup=a\ndLegerSelfId=n0\ndLegerPeers=n0-{own}:1;n1-{other}:2;n2-{other}:3\n\
              brokerIP1={own}\nnamesrvAddr=127.0.0.1:9876;{own}:9877"
         );
-        let slips = slips(&BrokerConfig::from_text(&text).unwrap()).await;
-        slips.iter().map(|slip| slip.split(' ').next().unwrap().to_owned()).collect()
+        let warnings = warnings(&BrokerConfig::from_text(&text).unwrap()).await;
+        warnings.iter().map(|warning| warning.split(' ').next().unwrap().to_owned()).collect()
     }
 
     #[tokio::test]

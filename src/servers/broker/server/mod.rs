@@ -97,7 +97,7 @@ impl Broker {
         let config = &self.parts.member.config;
         let mut line = format!(
             "The broker[{}, {}] boot success. serializeType=JSON",
-            config.broker_name, self.parts.member.identity.told_address
+            config.broker_name, self.parts.member.identity.advertised_address
         );
         if !config.namesrv_addr.is_empty() {
             line.push_str(" and name server is ");

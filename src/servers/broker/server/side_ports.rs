@@ -44,7 +44,7 @@ impl SidePorts {
     /// Lets the gRPC front end reach this broker without a socket.
     pub fn connect_grpc(&self, port: &ClientPort) {
         if let Some(grpc) = &self.grpc {
-            grpc.take_shortcut(port.server.shortcut(&port.told_address));
+            grpc.take_shortcut(port.server.shortcut(&port.advertised_address));
         }
     }
 

@@ -81,7 +81,7 @@ pub async fn start<H: Host>(
     let port = ClientPort::open(&config, secured.clients).await?;
     side_ports.connect_grpc(&port);
 
-    options.client_addr.clone_from(&port.told_address);
+    options.client_addr.clone_from(&port.advertised_address);
     let replica = Replica::start_as(Founding::Waits, options, log, sequencer, machine).await?;
     let agreement = Agreement::new(replica.status().into(), distrust.is_some());
     let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
@@ -89,7 +89,11 @@ pub async fn start<H: Host>(
     let Effects { waiters, inboxes, registrar } = effects;
     let member = Member {
         status: agreement.confirmed_role(),
-        identity: Identity::new(port.address, &port.told_address, side_ports.metrics_address()),
+        identity: Identity::new(
+            port.address,
+            &port.advertised_address,
+            side_ports.metrics_address(),
+        ),
         live: LiveSettings::new(GroupSettings::of(&config)),
         disk: LogDisk::new(host.disk_space()),
         disks: replica.disks(),
@@ -160,7 +164,7 @@ fn log_start(parts: &Parts) {
     tracing::info!(
         broker = member.config.broker_name,
         member = member.config.dleger_self_id,
-        address = member.identity.told_address,
+        address = member.identity.advertised_address,
         applied = %member.view.applied(),
         "broker started"
     );

@@ -53,7 +53,7 @@ impl<'a> Target<'a> {
         let closed_by = Permissions::of(member)
             .closed_by(permission::READ, known.as_ref().map(|it| &*it.config));
         if let Some(ClosedBy::Group) = closed_by {
-            let address = &member.identity.told_address;
+            let address = &member.identity.advertised_address;
             return Err(forbidden(format!("the broker[{address}] pop message is forbidden")));
         }
         let known = known.ok_or_else(|| Failure::no_topic(topic))?;

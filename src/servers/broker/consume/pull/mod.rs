@@ -232,8 +232,10 @@ fn check(
     let closed_by = Permissions::of(member)
         .closed_by(permission::READ, topic_ref.as_ref().map(|it| &*it.config));
     if let Some(ClosedBy::Group) = closed_by {
-        let remark =
-            format!("the broker[{}] pulling message is forbidden", member.identity.told_address);
+        let remark = format!(
+            "the broker[{}] pulling message is forbidden",
+            member.identity.advertised_address
+        );
         return Err(forbidden(FORBIDDEN_BY_BROKER, remark));
     }
     let (group_config, reset) = member

@@ -19,12 +19,12 @@ use crate::member::Member;
 use crate::member::registrar::{NAME_SERVER_WAIT, Registrar};
 use crate::policy::restored::mark_set_back;
 
-/// How long a group smaller than [`ENOUGH_FOUNDERS`] delays its bootstrap to hear from members missing from its config.
+/// How long a group smaller than [`BOOTSTRAP_MEMBERS_MIN`] delays its bootstrap to hear from members missing from its config.
 /// Those try to connect every second.
 const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_millis(1500);
-const ENOUGH_FOUNDERS: usize = 3;
+const BOOTSTRAP_MEMBERS_MIN: usize = 3;
 /// The longest wait for a name server that has just started.
-const UNSURE_MAX: Duration = Duration::from_secs(30);
+const WARM_UP_MAX: Duration = Duration::from_secs(30);
 /// How long a bootstrap waits for the archive. One that is down must not keep a new cluster from starting.
 const ARCHIVE_WAIT: Duration = Duration::from_secs(10);
 /// Interval for checking whether the feature level allows a history id.
@@ -38,9 +38,9 @@ pub async fn allow(storage: Arc<Storage>) {
     // Name servers that stay silent must not keep a new cluster from starting.
     let _ = timeout(NAME_SERVER_WAIT, member.registrar.first_answers()).await;
     if lineage.founding() == Founding::Waits && !member.config.is_standalone() {
-        member.registrar.sure_answers().await;
+        member.registrar.await_warm_name_server().await;
     }
-    if member.config.dleger_peers.len() < ENOUGH_FOUNDERS && !member.config.is_standalone() {
+    if member.config.dleger_peers.len() < BOOTSTRAP_MEMBERS_MIN && !member.config.is_standalone() {
         sleep_until(started + UNKNOWN_MEMBER_WAIT).await;
     }
     if lineage.founding() == Founding::Waits && is_in_archive(&storage).await {
@@ -87,7 +87,7 @@ pub(super) fn learn(
         lineage.set_founding(Founding::Forbidden);
     }
     let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
-    registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
+    registrar.note_warm_up_left(Duration::from_millis(unsure_ms).min(WARM_UP_MAX));
     learn_listed(replica, answer)
 }
 

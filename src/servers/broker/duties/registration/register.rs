@@ -169,7 +169,10 @@ async fn send_changes(
 /// former leader forwards its requests.
 async fn successor_is_listed(member: &Member, address: &str) {
     let is_own = |route: TopicRouteData| {
-        route.broker_datas.iter().any(|group| group.master() == Some(&member.identity.told_address))
+        route
+            .broker_datas
+            .iter()
+            .any(|group| group.master() == Some(&member.identity.advertised_address))
     };
     while !member.serving()
         && common_route(&member.config, &member.client, address).await.is_ok_and(is_own)
@@ -260,7 +263,7 @@ async fn register(
     let compressed =
         topics == Topics::All && member.view.topic_count() > threshold!(PlainTopics, PLAIN_MAX);
     let fields = &mut command.ext_fields;
-    fields.insert("haServerAddr", &member.identity.told_address);
+    fields.insert("haServerAddr", &member.identity.advertised_address);
     fields.insert("compressed", compressed);
     fields.insert("bodyCrc32", 0);
     fields.insert("raftTerm", term.0);
@@ -362,7 +365,7 @@ pub fn identified(
     let mut command = RemotingCommand::request(code);
     let fields = &mut command.ext_fields;
     fields.insert("brokerName", &config.broker_name);
-    fields.insert("brokerAddr", &identity.told_address);
+    fields.insert("brokerAddr", &identity.advertised_address);
     fields.insert("clusterName", &config.broker_cluster_name);
     fields.insert("brokerId", broker_id);
     command

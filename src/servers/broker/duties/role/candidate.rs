@@ -60,7 +60,8 @@ pub fn describe(leadership: &Leadership, fields: &mut ExtFields) {
         || member.status.borrow().role == Role::Recovering;
     fields.insert(IS_STALLED, is_absent || member.progress.is_stalled());
     fields.insert(LACKS_ADDRESS, group_address::is_lacking(member));
-    // A follower must do better than a leader, so that a gateway that fails or returns for all moves nothing.
+    // Hysteresis: a follower needs a better link to the router than the leader does. Otherwise a router that fails or
+    // returns for all members at once would cause a handover.
     let tolerated = if member.serving() { Reach::Fair } else { Reach::Good };
     fields.insert(MISSES_GATEWAY, leadership.group_address.reach() > tolerated);
     fields.insert(NAME_SERVERS, member.registrar.addresses().len() as u64);

@@ -5,7 +5,7 @@
 //! level. After that, no member can return to a version that does not know the level. So the level rises by itself
 //! only after all members have known the next level for `featureLevelRaiseAfterMs`. An operator may raise it at
 //! once. A new group has no earlier version to return to, and begins at the highest level. It is new until its level
-//! is raised for the first time, if the first entry of its log says that this program founded it.
+//! is raised for the first time, if the first entry of its log says that this program bootstrapped it.
 //!
 //! Invariant: a leader raises the level only while it is connected to every other member, and only to a level that
 //! all of them know.

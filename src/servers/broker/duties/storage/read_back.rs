@@ -36,9 +36,9 @@ pub(super) struct Checker<'a, D: Disk> {
 #[derive(Default)]
 pub(super) struct Pass {
     /// Whether any block was missing or corrupt, even if it is repaired now.
-    had_flawed_block: bool,
+    had_damaged_block: bool,
     /// The corruption that cannot be repaired from the local log.
-    pub flaws: Vec<ArchiveError>,
+    pub errors: Vec<ArchiveError>,
 }
 
 /// Verifies the archived copies of segments about to be deleted locally. Returns the position, at most `wanted`, up to
@@ -83,7 +83,7 @@ impl<D: Disk> Checker<'_, D> {
         // The second pass reads what the first has uploaded.
         for _ in 0..2 {
             identity::check(self.archive).await?;
-            if !self.check(segment.clone()).await?.had_flawed_block {
+            if !self.check(segment.clone()).await?.had_damaged_block {
                 return identity::check(self.archive).await;
             }
         }
@@ -95,7 +95,7 @@ impl<D: Disk> Checker<'_, D> {
     pub async fn check(&self, positions: Range<u64>) -> Result<Pass, Failure> {
         let (segment_bytes, mut pass) = (self.written.manifest.segment_bytes, Pass::default());
         mistake!(TrustsFailedUploads => return Ok(pass));
-        pass.flaws.extend(self.check_point(positions.start).await?);
+        pass.errors.extend(self.check_point(positions.start).await?);
         let mut walk = self.run.walk(segment_bytes, positions);
         while let Some((start, block)) = walk.next().await? {
             let end = block_end(segment_bytes, start);
@@ -104,10 +104,10 @@ impl<D: Disk> Checker<'_, D> {
                 self.log.chain_crc_at(LogIndex(last.index)).is_some_and(|crc| crc != last.crc)
             };
             if last.as_ref().map_or(true, differs) {
-                pass.had_flawed_block = true;
+                pass.had_damaged_block = true;
                 match self.can_repair(start) {
                     true => self.upload_block(start..end).await?,
-                    false => pass.flaws.extend(last.err()),
+                    false => pass.errors.extend(last.err()),
                 }
             }
             if let Some(rate) = self.bytes_per_second {
@@ -136,7 +136,7 @@ impl<D: Disk> Checker<'_, D> {
 
     /// Verifies a restore point, and re-uploads it if possible. Returns the error that could not be repaired.
     async fn check_point(&self, position: u64) -> Result<Option<ArchiveError>, Failure> {
-        let flaw = match checked(self.run.check_point(position).await)? {
+        let error = match checked(self.run.check_point(position).await)? {
             Ok(snapshot) if snapshot.is_some() || position == 0 => return Ok(None),
             found if !self.can_repair(position) => return Ok(found.err()),
             found => found.err(),
@@ -148,7 +148,7 @@ impl<D: Disk> Checker<'_, D> {
                 (snapshot.boundary.into(), state_facts(&self.storage.keys, &snapshot)?)
             }
             None if position == 0 => (Mark::default(), StateFacts::default()),
-            None => return Ok(flaw),
+            None => return Ok(error),
         };
         let (last_stored_ms, present) = (state.stored_ms, self.written.manifest.clone());
         let manifest =

@@ -113,24 +113,24 @@ impl<D: Disk> Scrubber<D> {
         let bytes_per_second = Some(storage.member.config.archive_scrub_bytes_per_second);
         let checker =
             Checker { storage, log, archive, written, run: archive.run(name), bytes_per_second };
-        let mut flaws = Vec::new();
-        for flaw in checker.check(positions.clone()).await?.flaws {
-            if !checker.run.is_given_up(&flaw).await? {
-                flaws.push(flaw);
+        let mut errors = Vec::new();
+        for error in checker.check(positions.clone()).await?.errors {
+            if !checker.run.is_given_up(&error).await? {
+                errors.push(error);
             }
         }
-        if !flaws.is_empty() {
+        if !errors.is_empty() {
             identity::check(archive).await?;
             if positions.start < self.first_position(name).await? {
-                flaws.clear();
+                errors.clear();
             }
         }
         let (segment, damage) =
             ((name.clone(), positions.start), &mut storage.status.lock().damage);
-        match flaws.into_iter().next() {
-            Some(flaw) => {
-                if damage.insert(segment, flaw.clone()).is_none() {
-                    tracing::error!(%flaw, "the archive has lost an object that the leader's log no longer has");
+        match errors.into_iter().next() {
+            Some(error) => {
+                if damage.insert(segment, error.clone()).is_none() {
+                    tracing::error!(%error, "the archive has lost an object that the leader's log no longer has");
                 }
             }
             None => drop(damage.remove(&segment)),
