@@ -59,6 +59,21 @@ const INDEPENDENT: &[(&str, &[&str])] = &[
     ("src/cli/mirror", &["src/raft/replication"]),
 ];
 
+/// (crate, its modules). A module imports only those before it.
+const MODULE_LAYERS: &[(&str, &str)] = &[
+    (
+        "src/store/state-machine",
+        "state store host traffic observe write shared read retention sequencer apply open released",
+    ),
+    (
+        "src/servers/broker",
+        "error request monitoring member access policy other_groups group_address clients static_topics \
+         consume produce gateways duties::consistency duties::storage duties::registration \
+         duties::config_adoption duties::role duties::delivery duties::retention duties parts stats operate \
+         server released",
+    ),
+];
+
 /// The first line of the programs in tests/api.
 const GENERATED: &str = "// Written by generate.py.";
 const SOURCE_FOLDERS: &[&str] = &["src", "raft-log", "tests", "fuzz", "benches", "simulation"];
@@ -187,6 +202,108 @@ fn imports_by_folder() -> BTreeMap<String, BTreeSet<String>> {
     };
     let folders = known.keys().filter_map(folder_of);
     folders.filter(|folder| !folder.starts_with("tests")).map(with_imports).collect()
+}
+
+#[test]
+fn modules_import_only_the_layers_before_them() {
+    let mut problems = String::new();
+    for (folder, layers) in MODULE_LAYERS {
+        let folder = root().join(folder);
+        let files = files_below(&folder, "rs");
+        assert!(files.len() > 20, "found only {} files in {}", files.len(), folder.display());
+        for path in files {
+            let name = path.strip_prefix(&folder).unwrap().to_str().unwrap();
+            if name != "lib.rs" && !name.starts_with("tests") {
+                check_imports(name, &fs::read_to_string(&path).unwrap(), layers, &mut problems);
+            }
+        }
+    }
+    assert!(problems.is_empty(), "\n{problems}");
+}
+
+#[test]
+fn the_layer_lint_reports_upward_imports_however_they_are_written() {
+    let report = |name: &str, text: &str| {
+        let mut problems = String::new();
+        check_imports(name, text, "low mid::a mid::b mid high", &mut problems);
+        problems
+    };
+    for allowed in [
+        "use crate::{low::X, mid::{a, b::Y}};",
+        "use super::{super::a::X, high};",
+        "// crate::high",
+        "pub(crate) fn f() {}\n#[cfg(test)]\nmod tests {\n use crate::high; }",
+    ] {
+        assert_eq!(report("mid/b/file.rs", allowed), "", "{allowed}");
+    }
+    for (name, refused) in [
+        ("low.rs", "fn f() { super::high::g() }"),
+        ("low/mod.rs", "use crate::{low::X,\n mid::{a::{self, Y}}};"),
+        ("mid/a/file.rs", "use super::super::b as other;"),
+        ("high.rs", "use crate::ReExported;"),
+        ("unlisted.rs", ""),
+    ] {
+        assert_eq!(report(name, refused).lines().take(1).count(), 1, "{name}: {refused}");
+    }
+}
+
+/// Reports each path in a file's production code that leads to a later layer, or through the crate's root.
+fn check_imports(name: &str, text: &str, layers: &str, problems: &mut String) {
+    let module = Vec::from_iter(name.trim_end_matches(".rs").split('/').filter(|it| *it != "mod"));
+    let layer_of = |path: &[&str]| {
+        let is_in = |layer: &str| path.starts_with(&Vec::from_iter(layer.split("::")));
+        layers.split_whitespace().position(is_in)
+    };
+    let Some(own) = layer_of(&module) else {
+        return writeln!(problems, "{name} is in no layer").unwrap();
+    };
+    let code = text.split("\nmod tests {").next().unwrap();
+    let code = Vec::from_iter(code.lines().map(|line| line.split("//").next().unwrap())).join(" ");
+    let spaced =
+        code.replace("::", " :: ").replace(['(', ')', '<', '>', '[', '&', '!', ';'], " ; ");
+    let spaced = spaced.replace('{', " { ").replace('}', " } ").replace(',', " , ");
+    let (tokens, mut paths) = (Vec::from_iter(spaced.split_whitespace()), Vec::new());
+    let mut rest = &tokens[..];
+    while !rest.is_empty() {
+        rest = match rest {
+            ["crate" | "super", "::", ..] => read_paths(rest, module.clone(), &mut paths),
+            _ => &rest[1..],
+        };
+    }
+    for path in paths {
+        // The released shims are the last layer, and wrap what the root exports.
+        if layer_of(&path).map_or(module[0] != "released", |layer| layer > own) {
+            writeln!(problems, "{name} imports {}", path.join("::")).unwrap();
+        }
+    }
+}
+
+/// Reads one path, or a tree of them in braces, relative to `path`. Returns the tokens after it.
+fn read_paths<'a, 'b>(
+    mut tokens: &'b [&'a str],
+    mut path: Vec<&'a str>,
+    found: &mut Vec<Vec<&'a str>>,
+) -> &'b [&'a str] {
+    if tokens[0] == "{" {
+        while tokens[0] != "}" {
+            let starts_path = matches!(tokens[0], "{" | ",") && tokens[1] != "}";
+            tokens = &tokens[1..];
+            if starts_path {
+                tokens = read_paths(tokens, path.clone(), found);
+            }
+        }
+        return &tokens[1..];
+    }
+    match tokens[0] {
+        "crate" => path.clear(),
+        "super" => _ = path.pop(),
+        segment => path.push(segment),
+    }
+    if tokens.get(1) == Some(&"::") {
+        return read_paths(&tokens[2..], path, found);
+    }
+    found.push(path);
+    &tokens[1..]
 }
 
 #[test]

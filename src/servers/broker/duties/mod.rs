@@ -1,4 +1,7 @@
 //! The tasks that a broker runs without being asked.
+//!
+//! They are layers too, in this order: [`consistency`], [`storage`], [`registration`], [`config_adoption`], [`role`],
+//! [`delivery`] and [`retention`].
 
 pub mod config_adoption;
 pub mod consistency;
