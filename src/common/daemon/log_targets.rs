@@ -68,11 +68,49 @@ const AFTER_21AB38E9: Moves = &[
     ("raftmq_tools::quickstart", "raftmq_harness::quickstart"),
 ];
 
+const AFTER_ABB687F6: Moves = &[
+    ("raft_log::files::standing", "raft_log::files::recovery_state"),
+    ("raftmq_broker::answer", "raftmq_broker::request::answer"),
+    ("raftmq_broker::audit", "raftmq_broker::access::audit"),
+    ("raftmq_broker::auth", "raftmq_broker::access::auth"),
+    ("raftmq_broker::consistency", "raftmq_broker::duties::consistency"),
+    ("raftmq_broker::console", "raftmq_broker::server::console"),
+    ("raftmq_broker::delivery", "raftmq_broker::duties::delivery"),
+    ("raftmq_broker::disk", "raftmq_broker::member::disk"),
+    ("raftmq_broker::drain", "raftmq_broker::clients::drain"),
+    ("raftmq_broker::failover", "raftmq_broker::server::failover"),
+    ("raftmq_broker::gateways::discovery", "raftmq_broker::other_groups::gateway_discovery"),
+    ("raftmq_broker::group_settings", "raftmq_broker::duties::config_adoption"),
+    ("raftmq_broker::grpc_port", "raftmq_broker::server::grpc_port"),
+    ("raftmq_broker::keep", "raftmq_broker::server::keep"),
+    ("raftmq_broker::lifecycle", "raftmq_broker::server::start"),
+    ("raftmq_broker::lifecycle::open", "raftmq_broker::server::open"),
+    ("raftmq_broker::lifecycle::stop", "raftmq_broker::server::stop"),
+    ("raftmq_broker::loopback", "raftmq_broker::server::loopback"),
+    ("raftmq_broker::registration", "raftmq_broker::duties::registration"),
+    ("raftmq_broker::repair_wait", "raftmq_broker::member::repair_wait"),
+    ("raftmq_broker::retention", "raftmq_broker::duties::retention"),
+    ("raftmq_broker::retention::old_timers", "raftmq_broker::duties::delivery::timer_rewrite"),
+    ("raftmq_broker::role", "raftmq_broker::duties::role"),
+    ("raftmq_broker::role::duties", "raftmq_broker::server::role_change"),
+    ("raftmq_broker::role::feature_level", "raftmq_broker::duties::role::level_raise"),
+    ("raftmq_broker::seen_callers", "raftmq_broker::access::seen_callers"),
+    ("raftmq_broker::static_topics::mapping", "raftmq_broker::operate::static_topic"),
+    ("raftmq_broker::storage", "raftmq_broker::duties::storage"),
+    ("raftmq_broker::storage::restored", "raftmq_broker::policy::restored"),
+    ("raftmq_broker::vip_port", "raftmq_broker::server::vip_port"),
+    ("raftmq_replication::raft_task::standing", "raftmq_replication::raft_task::recovery_state"),
+    ("raftmq_state_machine::checkpointer", "raftmq_state_machine::apply::checkpointer"),
+    ("raftmq_state_machine::dedup::recall", "raftmq_state_machine::open::dedup_window"),
+    ("raftmq_state_machine::gateways", "raftmq_state_machine::sequencer::routing"),
+    ("raftmq_state_machine::machine", "raftmq_state_machine::apply::machine"),
+];
+
 pub(crate) fn with_present_targets(filter: &str) -> String {
     let mut directives = Vec::from_iter(filter.split(',').map(str::to_owned));
     // Two directives may get the same target. The later one wins, so it must be the more specific one.
     directives.sort_by_key(|directive| split(directive).0.len());
-    for moves in [AFTER_53E8EB0, AFTER_0B3E144, AFTER_21AB38E9] {
+    for moves in [AFTER_53E8EB0, AFTER_0B3E144, AFTER_21AB38E9, AFTER_ABB687F6] {
         directives = directives.iter().flat_map(|directive| translate(directive, moves)).collect();
     }
     directives.join(",")
@@ -110,7 +148,7 @@ mod tests {
     #[test]
     fn log_filters_of_earlier_releases_select_the_same_modules() {
         for (filter, selected, other) in [
-            ("info,raftmq::broker=debug", "raftmq_broker::role::duties", "raftmq_net"),
+            ("info,raftmq::broker=debug", "raftmq_broker::server::role_change", "raftmq_net"),
             ("raftmq::replication::owner", "raftmq_replication::raft_task", "raftmq_replication"),
             (
                 "raftmq::store::extent",
@@ -128,9 +166,23 @@ mod tests {
             (
                 "raftmq_server::broker=off,raftmq_server",
                 "raftmq_grpc",
-                "raftmq_broker::role::duties",
+                "raftmq_broker::server::role_change",
             ),
-            ("raftmq_server::broker::lead", "raftmq_broker::delivery::due", "raftmq_broker::audit"),
+            (
+                "raftmq_server::broker::lead",
+                "raftmq_broker::duties::delivery::due",
+                "raftmq_broker::access::audit",
+            ),
+            (
+                "raftmq_broker::retention",
+                "raftmq_broker::duties::delivery::timer_rewrite",
+                "raftmq_broker::duties::delivery::due",
+            ),
+            (
+                "raftmq_broker::lifecycle=debug",
+                "raftmq_broker::server::stop",
+                "raftmq_broker::server::keep",
+            ),
             ("raftmq_tools=debug", "raftmq_harness::chaos", "raftmq_broker"),
         ] {
             let targets: Targets = with_present_targets(filter).parse().unwrap();
@@ -141,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_log_filter_without_legacy_module_names_is_not_rewritten() {
-        let filter = "[span]=off,info,raft=warn,raftmq=warn,raftmq_net=debug,raftmq_broker::role";
+        let filter = "[span]=off,info,raft=warn,raftmq=warn,raftmq_net=debug,raftmq_broker::server";
         assert_eq!(with_present_targets(filter), filter);
     }
 }
