@@ -5,7 +5,7 @@
 //! - `gateway_load idle PORT CLIENTS`: prints `ready` when all have subscribed. After a line of input, prints the
 //!   seconds that one message takes to reach them all.
 //!
-//! It needs only the standard library: `tests/benchmarks/gateways` builds it with `rustc -O`.
+//! It needs only the standard library: `tests/benchmarks/bench` builds it with `rustc -O`.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "no part of a broker")]
 
 #[allow(dead_code, reason = "tests use the rest")]

@@ -64,7 +64,7 @@ pub struct ReportArgs {
     /// histogram and broker events.
     #[arg(long = "report", value_name = "FILE.html")]
     pub file: Option<PathBuf>,
-    /// Include other systems' results from tests/benchmarks/compare --results.
+    /// Include other systems' results from tests/benchmarks/bench --results.
     #[arg(long, value_name = "FILE.json", requires = "file")]
     pub beside: Option<PathBuf>,
 }

@@ -6,10 +6,9 @@ machine, so compare only the ratios of one run. With RAFTMQ_PROGRAM=PATH that pr
 
 import argparse
 import os
-import sys
 from pathlib import Path
 
-from groups import measuring, systems
+from groups import measuring
 
 from .apache import SYSTEMS, peers, sdk
 from .archives import archived, keep, restore, storage
@@ -34,32 +33,6 @@ LOADS = {
     + (java, peers, sdk, gateways, devices, isolation, churn, join, sites, picture, switches, losses, standby)
     + (features, storage, restore, archived, keep, pipeline, compaction, rebalance, sizes)
 }
-# The links to tests/benchmarks/bench are documented commands of earlier releases. Each of their parts stands for loads.
-LINKS = {
-    "compare": {"peers": "peers"},
-    "speed": {"table": "sends reads", "sdk": "sdk", "steady": "steady", "backlog": "backlog"},
-    "floors": {"groups": "groups", "push": "push", "crowds": "growth", "newer": "sends reads", "secured": "access"},
-    "costs": {"disk": "disk cores"},
-    "loads": {"reads": "reads cold push", "growth": "growth", "cores": "cores", "steady": "steady"},
-    "gateways": {"gateways": "gateways devices"},
-    "gateway-isolation": {"delays": "isolation", "memory": "churn"},
-    "members": {"join": "join", "sites": "sites"},
-    "standby": {"switches": "switches", "losses": "losses", "latency": "standby"},
-    "storage": {"rates": "storage", "restore": "restore", "catch-up": "archived", "keep": "keep"},
-    "pipelines": {"pipeline": "pipeline", "sends": "sends", "compaction": "compaction"},
-    **{name: {name: name} for name in ("picture", "rebalance", "sizes")},
-}
-LINK_DEFAULTS: dict[str, dict[str, object]] = {
-    "gateway-isolation": {"seconds": 8},
-    "standby": {"rounds": 10},
-    "storage": {"rounds": 3, "seconds": 2},
-    "pipelines": {"rounds": 7, "without_apache": True},
-    "picture": {"seconds": 20, "picture": systems.ROOT / "docs/failover.svg"},
-    "rebalance": {"seconds": 15},
-    "sizes": {"seconds": 30},
-}
-# What --only selects, unless it is the parts.
-LINK_ONLY = {"compare": "systems", "storage": "setups", "sizes": "kinds"}
 QUICK: dict[str, object] = {"rounds": 1, "seconds": 1, "steady_seconds": 2, "messages": 100_000, "kills": 1}
 QUICK |= {"peer_kills": 0, "count": 500, "consumers": 50, "keys": 1_000, "mib": 32, "gigabytes": 0.001, "rate": 200}
 QUICK |= {"setups": "aes|disk", "warm_up": 0}
@@ -67,7 +40,7 @@ QUICK |= {"setups": "aes|disk", "warm_up": 0}
 OPEN_FILES = 60_000
 
 
-def parser(command: str) -> argparse.ArgumentParser:
+def parser() -> argparse.ArgumentParser:
     loads = "loads:\n" + "\n".join(f"  {name:10} {load.__doc__}" for name, load in LOADS.items())
     made = argparse.ArgumentParser(description=__doc__, epilog=loads, formatter_class=argparse.RawTextHelpFormatter)
     add = made.add_argument
@@ -106,22 +79,16 @@ def parser(command: str) -> argparse.ArgumentParser:
     add("--keys", type=int, default=1_000_000, help="compaction: keys")
     add("--consumers", type=int, default=5_000, help="rebalance: consumers")
     add("--nice", type=int, default=0, help="rebalance: niceness of the consumers")
-    add("--only", dest=LINK_ONLY.get(command, "only"), help=argparse.SUPPRESS)
-    made.set_defaults(**LINK_DEFAULTS.get(command, {}))
     return made
 
 
 def main() -> None:
-    command = Path(sys.argv[0]).name
-    arguments = parser(command)
+    arguments = parser()
     if arguments.parse_args().quick:
         arguments.set_defaults(**QUICK)
     options = arguments.parse_args()
-    if command == "picture" and options.loads:
-        options.picture = options.loads.pop()
-    parts = LINKS.get(command, {name: name for name in LOADS})
-    chosen = options.only.split(",") if vars(options).get("only") else options.loads or list(parts)
-    for names, known in ((chosen, parts), (options.systems.split(","), SYSTEMS), (options.kinds.split(","), KINDS)):
+    chosen = options.loads or list(LOADS)
+    for names, known in ((chosen, LOADS), (options.systems.split(","), SYSTEMS), (options.kinds.split(","), KINDS)):
         if unknown := [name for name in names if name not in known]:
             arguments.error(f"{unknown[0]} is not one of: {', '.join(known)}")
     measuring.allow_open_files(OPEN_FILES)
@@ -131,7 +98,7 @@ def main() -> None:
     if options.quick:
         print("The figures of a quick run mean nothing.\n")
     tables = {}
-    for name in (name for part in chosen for name in parts[part].split()):
+    for name in chosen:
         tables[name] = LOADS[name](options)
         print(f"## {name}: {LOADS[name].__doc__}\n\n{tables[name].markdown()}", flush=True)
     if options.results:

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::ReportError;
 
-/// The file that `tests/benchmarks/compare --results` and `tests/benchmarks/floors --results` write.
+/// The file that `tests/benchmarks/bench --results` writes.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub(crate) struct Beside {
     pub measured_at: String,

@@ -38,9 +38,9 @@ const STALLS_MAX: usize = 9;
 pub(super) enum ReportError {
     #[error("{file}: {source}; check that its folder exists and is writable")]
     Write { file: String, source: std::io::Error },
-    #[error("{file}: {source}: --beside takes what tests/benchmarks/compare --results wrote")]
+    #[error("{file}: {source}: --beside takes what tests/benchmarks/bench --results wrote")]
     ReadBeside { file: String, source: std::io::Error },
-    #[error("{file}: {source}: --beside takes what tests/benchmarks/compare --results wrote")]
+    #[error("{file}: {source}: --beside takes what tests/benchmarks/bench --results wrote")]
     Beside { file: String, source: serde_json::Error },
     #[error("{0}: a report's name ends with .html for a page, or .svg for the picture alone")]
     Kind(String),
