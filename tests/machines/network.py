@@ -9,7 +9,7 @@ from pathlib import Path
 
 from waiting import SiteError
 
-# As in conf/three-machines.
+# As in conf/balancer.
 MEMBER_ADDRESSES = ("10.77.0.10", "10.77.0.11", "10.77.0.12")
 GROUP_ADDRESS = "10.77.0.100"
 # As in conf/cluster.

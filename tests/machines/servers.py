@@ -1,4 +1,4 @@
-"""Runs the files of conf/cluster or conf/three-machines on the three machines, and asks the servers how they are."""
+"""Runs the files of conf/cluster or conf/balancer on the three machines, and asks the servers how they are."""
 
 import http.client
 import re
@@ -18,7 +18,7 @@ from network import (
 from plans import PROJECT, Mode, Plan
 from waiting import SiteError, require
 
-CONF = PROJECT / "conf/three-machines"
+CONF = PROJECT / "conf/balancer"
 CLUSTER = PROJECT / "conf/cluster"
 UNIT = PROJECT / "conf/deploy/raftmq-broker@.service"
 BALANCER_KEYS = ("groupAddress", "proxyProtocolAddresses")
