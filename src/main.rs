@@ -10,6 +10,7 @@
 )]
 
 mod allocator;
+mod help;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -43,6 +44,7 @@ const EXIT_CONFIGURATION: u8 = 78;
 /// A message broker that speaks RocketMQ's protocols; its CommitLog is a Raft log.
 #[derive(Debug, Parser)]
 #[command(name = "raftmq", version = VERSION)]
+#[command(help_template = help::TEMPLATE, after_help = help::commands::<Command>())]
 struct CommandLine {
     #[command(subcommand)]
     command: Command,
