@@ -64,9 +64,9 @@ mod rust_producer;
 mod search;
 mod standby;
 mod storage;
-#[path = "../support/mod.rs"]
-mod support;
 mod timers;
 mod tls;
 mod transactions;
 mod vip_channel;
+
+use raftmq_test_support as support;

@@ -9,10 +9,6 @@ mod ask;
 mod cluster;
 #[path = "machine.rs"]
 mod machine;
-#[path = "../support/ports.rs"]
-mod ports;
-#[path = "../support/steady.rs"]
-mod steady;
 
 use std::alloc::System;
 

@@ -10,14 +10,14 @@ use raftmq_broker::Broker;
 use raftmq_broker::StartOptions;
 use raftmq_config::{BrokerConfig, Configuration};
 use raftmq_replication::{Listen, ReplicaStatus};
+use raftmq_test_support::ports::HeldPorts;
+use raftmq_test_support::steady::STEADY;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::timeout;
 
 use super::machine::{Machine, TestHost};
-use super::ports::HeldPorts;
-use super::steady::STEADY;
 
 /// A test that waits longer than this has failed.
 pub const LIMIT: Duration = Duration::from_secs(60);

@@ -11,9 +11,6 @@ mod delayed;
 mod failover;
 mod filters;
 mod full_disks;
-#[allow(dead_code, reason = "tests with processes use the rest")]
-#[path = "../support/gateways.rs"]
-mod gateways;
 mod group_of_three;
 mod group_settings;
 mod kept_topics;
@@ -22,16 +19,9 @@ mod machine;
 mod made_again;
 mod new_group;
 mod one_broker;
-#[allow(dead_code, clippy::disallowed_methods, reason = "made for tests with processes")]
-#[path = "../support/poll.rs"]
-mod poll;
-#[path = "../support/ports.rs"]
-mod ports;
 mod progress;
 mod replies;
 mod routes;
-#[path = "../support/steady.rs"]
-mod steady;
 mod timers;
 mod topic_rules;
 mod traces;

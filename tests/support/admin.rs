@@ -3,6 +3,8 @@
 use std::ffi::OsStr;
 use std::process::Command;
 
+use super::cluster::built;
+
 /// What a command printed, and its exit code.
 #[derive(Debug)]
 pub struct Answer {
@@ -49,7 +51,7 @@ fn sign(command: &mut Command, (user, secret): (&str, &str)) {
 }
 
 fn command(words: &[impl AsRef<OsStr>]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));
+    let mut command = Command::new(built());
     command.arg("admin").args(words);
     command
 }

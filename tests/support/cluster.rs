@@ -2,8 +2,9 @@
 //! samples.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -178,9 +179,14 @@ impl Cluster {
     }
 }
 
-/// The program under test.
+/// The program under test. Cargo and nextest name it when they run a test; a library cannot know it at compile time.
 pub fn built() -> &'static Path {
-    Path::new(env!("CARGO_BIN_EXE_raftmq"))
+    static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
+        // A debugger starts the test program itself, from `deps/` beside the program.
+        let beside = || std::env::current_exe().unwrap().parent().unwrap().with_file_name("raftmq");
+        std::env::var_os("CARGO_BIN_EXE_raftmq").map_or_else(beside, PathBuf::from)
+    });
+    &PROGRAM
 }
 
 /// Starts the program with these configuration files. Its log is named after the first.

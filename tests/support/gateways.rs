@@ -36,8 +36,17 @@ impl<T> Link<T> {
         let _ = self.stream.write_all(bytes);
     }
 
+    pub fn ask(&mut self, bytes: &[u8]) -> Option<T> {
+        self.send(bytes);
+        self.next()
+    }
+}
+
+impl<T> Iterator for Link<T> {
+    type Item = T;
+
     /// The next packet; none if the connection has ended.
-    pub fn next(&mut self) -> Option<T> {
+    fn next(&mut self) -> Option<T> {
         loop {
             if let Some((packet, bytes)) = (self.decode)(&self.heard[self.taken..]) {
                 self.taken += bytes;
@@ -51,11 +60,6 @@ impl<T> Link<T> {
             );
             self.heard.extend(&buffer[..read.ok().filter(|bytes| *bytes > 0)?]);
         }
-    }
-
-    pub fn ask(&mut self, bytes: &[u8]) -> Option<T> {
-        self.send(bytes);
-        self.next()
     }
 }
 

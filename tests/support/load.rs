@@ -62,6 +62,10 @@ impl Acknowledged {
         self.0.len()
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Adds a body that was acknowledged with this queue offset.
     pub fn add(&mut self, queue: i32, offset: i64, body: Vec<u8>) {
         let before = self.0.insert((queue, offset), body);

@@ -2,7 +2,6 @@
 //! those of `conf/3n-3g` with other ports and directories, so the test runs what users start.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use super::admin::Answer;
@@ -104,8 +103,7 @@ impl Nodes {
 /// A member's sample configuration, without its ports and directory.
 fn sample(node: usize, group: &str) -> String {
     let own_keys = ["listenPort=", "namesrvAddr=", "storePathRootDir=", "dLegerPeers="];
-    let file =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("conf/3n-3g/node{node}/{group}.conf"));
+    let file = super::project().join(format!("conf/3n-3g/node{node}/{group}.conf"));
     let text = std::fs::read_to_string(&file).unwrap();
     let (replaced, kept): (Vec<&str>, Vec<&str>) =
         text.lines().partition(|line| own_keys.iter().any(|key| line.starts_with(key)));

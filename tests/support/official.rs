@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::process::Process;
 
 pub fn suites() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients")
+    super::project().join("tests/clients")
 }
 
 /// Finds a program on the PATH. Without it the test fails, because it would show nothing.

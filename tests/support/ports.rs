@@ -10,7 +10,6 @@ use tokio::net::TcpSocket;
 
 /// Broker settings that disable the ports which the test has not reserved. Such a port may belong to another test whose
 /// server is briefly down.
-#[allow(dead_code, reason = "not every test starts brokers from files")]
 pub const OWN_PORTS: &str = "vipChannelEnable=false\ngrpcServerPort=0\n";
 
 /// Sockets that are bound but do not listen. A server that reuses addresses, as brokers do, can still listen on
@@ -24,7 +23,6 @@ impl HeldPorts {
     }
 
     /// Reserves a free port and the ports at these distances above it.
-    #[allow(dead_code, reason = "most tests choose no ports")]
     pub fn with_steps(steps: &[u16]) -> HeldPorts {
         loop {
             let base = hold(0).unwrap();

@@ -12,6 +12,6 @@ mod failover;
 mod gateways;
 mod grpc_answers;
 mod newer_level;
-#[path = "../../support/mod.rs"]
-mod support;
 mod upgrade;
+
+use raftmq_test_support as support;

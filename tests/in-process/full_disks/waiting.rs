@@ -5,13 +5,13 @@ use raftmq_model::amqp::{self, Event};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_test_support::gateways::{Amqp, amqp_at};
+use raftmq_test_support::ports::HeldPorts;
 use tokio::time::timeout;
 
 use crate::ask::{Ask, bodies_of, number, send_command};
 use crate::cluster::{Cluster, LIMIT};
-use crate::gateways::{Amqp, amqp_at};
 use crate::machine::Machine;
-use crate::ports::HeldPorts;
 
 const FILLERS: i64 = 12;
 const HOLD_MS: i64 = 1_000;
