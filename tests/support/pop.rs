@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use raftmq_model::StoredRecord;
 use serde_json::{Value, json};
 
 use super::wire::{Answer, SUCCESS, Wire};
@@ -90,28 +93,25 @@ impl PopGroup<'_> {
         assert!(!answer.body.is_empty(), "clients do not expect a success without messages");
         let starts = offsets(&answer.ext["startOffsetInfo"]);
         let offsets = offsets(&answer.ext["msgOffsetInfo"]);
-        let mut popped = Vec::new();
-        let mut rest = &answer.body[..];
-        while !rest.is_empty() {
-            let (record, after) = rest.split_at(i32_at(rest, 0) as usize);
-            rest = after;
-            popped.push(self.message(record, answer, &starts, &offsets));
-        }
+        let records = StoredRecord::decode_all(&answer.body).expect("whole records");
+        let popped =
+            Vec::from_iter(records.iter().map(|it| self.message(it, answer, &starts, &offsets)));
         assert_eq!(popped.len(), offsets.values().map(Vec::len).sum::<usize>());
         assert!(popped.iter().all(|message| message.pop_time_ms == pop_time_ms));
         popped
     }
 
-    fn message(&self, record: &[u8], answer: &Answer, starts: &Offsets, all: &Offsets) -> Popped {
-        let (queue_id, offset) = (i32_at(record, 12), i64_at(record, 20));
-        let body_end = 88 + i32_at(record, 84) as usize;
-        let topic_end = body_end + 1 + usize::from(record[body_end]);
-        let text = |from, until| String::from_utf8(record[from..until].to_vec()).unwrap();
-        assert_eq!(text(body_end + 1, topic_end), self.topic, "whatever the attempt");
-        let properties = text(topic_end + 2, record.len());
-        let handle = properties.split('\u{2}').find_map(|pair| pair.strip_prefix("POP_CK\u{1}"));
-        let handle = match handle {
-            Some(handle) => handle.to_owned(),
+    fn message(
+        &self,
+        record: &StoredRecord<'_>,
+        answer: &Answer,
+        starts: &Offsets,
+        all: &Offsets,
+    ) -> Popped {
+        let (queue_id, offset) = (record.queue_id, record.queue_offset);
+        assert_eq!(record.topic, self.topic.as_bytes(), "whatever the attempt");
+        let handle = match record.properties().remove("POP_CK") {
+            Some(handle) => handle,
             None => {
                 let key = ("0".to_owned(), queue_id);
                 assert!(all[&key].contains(&offset), "{offset} in {all:?}");
@@ -128,11 +128,11 @@ impl PopGroup<'_> {
         };
         assert_eq!((fields[6], fields[7]), (&*queue_id.to_string(), &*offset.to_string()));
         Popped {
-            body: text(88, body_end),
+            body: String::from_utf8(record.body.to_vec()).unwrap(),
             topic,
             queue_id,
             offset,
-            reconsume_times: i32_at(record, 72).max(attempts(answer, queue_id, offset)),
+            reconsume_times: record.reconsume_times.max(attempts(answer, queue_id, offset)),
             pop_time_ms: fields[1].parse().unwrap(),
             handle,
         }
@@ -235,7 +235,7 @@ impl PopGroup<'_> {
         }
         let body = json!({"brokerName": "broker", "acks": [{
             "c": self.group, "t": self.topic, "r": fields[4], "so": number(0), "q": number(6),
-            "rq": number(3), "pt": number(1), "it": number(2), "b": base64(&bits),
+            "rq": number(3), "pt": number(1), "it": number(2), "b": BASE64_STANDARD.encode(bits),
         }]});
         let body = serde_json::to_vec(&body)?;
         wire.call(BATCH_ACK_MESSAGE, json!({}), &body).map(|answer| answer.code)
@@ -285,22 +285,4 @@ fn offsets(text: &str) -> Offsets {
         assert!(offsets.insert(key, numbers).is_none(), "twice in {text:?}");
     }
     offsets
-}
-
-fn i32_at(bytes: &[u8], at: usize) -> i32 {
-    i32::from_be_bytes(bytes[at..at + 4].try_into().unwrap())
-}
-
-fn i64_at(bytes: &[u8], at: usize) -> i64 {
-    i64::from_be_bytes(bytes[at..at + 8].try_into().unwrap())
-}
-
-/// Encodes bytes as Base64. Their length must be a multiple of three.
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let digits = bytes.chunks_exact(3).flat_map(|three| {
-        let bits = u32::from_be_bytes([0, three[0], three[1], three[2]]);
-        [18, 12, 6, 0].map(|shift| char::from(DIGITS[(bits >> shift) as usize & 63]))
-    });
-    digits.collect()
 }

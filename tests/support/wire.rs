@@ -1,4 +1,4 @@
-//! A minimal client of RocketMQ's remoting protocol: blocking, JSON headers, requests pipelined.
+//! A blocking connection of RocketMQ's remoting protocol, with pipelined requests. The formats are the model's.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read, Write};
@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use raftmq_model::{Frame, StoredRecord};
 use serde_json::{Value, json};
 use sha1::Sha1;
 
@@ -25,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Wire {
     reader: BufReader<TcpStream>,
     opaque: i32,
-    /// The value of the `language` field in request headers.
+    /// The value of the `language` field in request headers: `JAVA` or `GO`.
     pub language: &'static str,
 }
 
@@ -61,46 +62,45 @@ impl Wire {
 
     /// Writes one request and returns its opaque. Read the answer with `receive`.
     pub fn request(&mut self, code: i32, ext: Value, body: &[u8]) -> io::Result<i32> {
+        self.send(request_frame(code, ext, body))
+    }
+
+    /// Like `request`, with a complete frame.
+    pub fn send(&mut self, request: Frame) -> io::Result<i32> {
         self.opaque += 1;
-        let header = json!({
-            "code": code, "language": self.language, "version": 493, "opaque": self.opaque, "flag": 0,
-            "serializeTypeCurrentRPC": "JSON", "extFields": ext,
-        });
-        let header = serde_json::to_vec(&header)?;
-        let mut frame = Vec::with_capacity(8 + header.len() + body.len());
-        frame.extend_from_slice(&((4 + header.len() + body.len()) as u32).to_be_bytes());
-        frame.extend_from_slice(&(header.len() as u32).to_be_bytes());
-        frame.extend_from_slice(&header);
-        frame.extend_from_slice(body);
-        self.reader.get_mut().write_all(&frame)?;
+        let request = Frame { is_from_go: self.language == "GO", ..request };
+        self.write_frame(&request.encode(self.opaque.into()))?;
         Ok(self.opaque)
     }
 
+    /// Writes an encoded frame.
+    pub fn write_frame(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.reader.get_mut().write_all(bytes)
+    }
+
+    /// Reads the bytes of the next frame, without their length prefix.
+    pub fn read_frame(&mut self) -> io::Result<Vec<u8>> {
+        let mut length = [0; 4];
+        self.reader.read_exact(&mut length)?;
+        let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
+        self.reader.read_exact(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    /// Reads the next answer, or the next request of the broker.
     pub fn receive(&mut self) -> io::Result<Answer> {
-        let total = self.read_u32()? as usize;
-        let header_bytes = self.read_u32()? as usize;
-        assert_eq!(header_bytes >> 24, 0, "a JSON request gets a JSON answer");
-        assert!(header_bytes + 4 <= total, "header of {header_bytes} in a frame of {total}");
-        let mut header = vec![0; header_bytes];
-        self.reader.read_exact(&mut header)?;
-        let mut body = vec![0; total - 4 - header_bytes];
-        self.reader.read_exact(&mut body)?;
-        let header: Value = serde_json::from_slice(&header)?;
-        let mut ext = BTreeMap::new();
-        for (name, value) in header["extFields"].as_object().into_iter().flatten() {
-            ext.insert(name.clone(), value.as_str().expect("ext values are strings").to_owned());
-        }
-        Ok(Answer {
-            opaque: header["opaque"].as_i64().unwrap_or(-1) as i32,
-            code: header["code"].as_i64().unwrap_or(-1) as i32,
-            remark: header["remark"].as_str().unwrap_or_default().to_owned(),
-            ext,
-            body,
-        })
+        let decoded = Frame::decode_any(&self.read_frame()?);
+        let (opaque, _, Frame { code, remark, fields, body, .. }) =
+            decoded.expect("a JSON request gets a JSON answer, whose fields are strings");
+        Ok(Answer { opaque: opaque as i32, code, remark, ext: fields, body })
     }
 
     pub fn call(&mut self, code: i32, ext: Value, body: &[u8]) -> io::Result<Answer> {
-        let opaque = self.request(code, ext, body)?;
+        self.exchange(request_frame(code, ext, body))
+    }
+
+    fn exchange(&mut self, request: Frame) -> io::Result<Answer> {
+        let opaque = self.send(request)?;
         let answer = self.receive()?;
         assert_eq!(answer.opaque, opaque, "an answer carries its request's opaque");
         Ok(answer)
@@ -109,21 +109,12 @@ impl Wire {
     /// Sends a request that is signed as a user, and waits for the answer.
     pub fn call_as(
         &mut self,
-        (user, secret): (&str, &str),
+        user: (&str, &str),
         code: i32,
-        mut ext: Value,
+        ext: Value,
         body: &[u8],
     ) -> io::Result<Answer> {
-        ext["AccessKey"] = json!(user);
-        // JSON objects iterate in key order, as the signature requires.
-        let values = ext.as_object().into_iter().flatten();
-        let mut digest = Hmac::<Sha1>::new_from_slice(secret.as_bytes()).unwrap();
-        for (_, value) in values {
-            digest.update(value.as_str().expect("ext values are strings").as_bytes());
-        }
-        digest.update(body);
-        ext["Signature"] = json!(BASE64_STANDARD.encode(digest.finalize().into_bytes()));
-        self.call(code, ext, body)
+        self.exchange(signed(request_frame(code, ext, body), user))
     }
 
     pub fn create_topic(&mut self, topic: &str, queues: i32) -> io::Result<()> {
@@ -216,8 +207,8 @@ impl Wire {
     /// The addresses of a broker group by broker id, as a name server knows them.
     pub fn members(&mut self, broker_name: &str) -> io::Result<BTreeMap<u64, SocketAddr>> {
         let answer = self.call(GET_BROKER_CLUSTER_INFO, json!({}), b"")?.succeeded()?;
-        let text = quote_keys(&String::from_utf8_lossy(&answer.body));
-        let info: Value = serde_json::from_str(&text)?;
+        let info = Frame { body: answer.body, ..Frame::default() }.json();
+        assert!(info.is_object(), "the cluster's description is JSON");
         let addresses = info["brokerAddrTable"][broker_name]["brokerAddrs"].as_object();
         let pairs = addresses.into_iter().flatten();
         Ok(pairs
@@ -226,12 +217,6 @@ impl Wire {
                 (id.parse().expect("a broker id"), address.parse().expect("host and port"))
             })
             .collect())
-    }
-
-    fn read_u32(&mut self) -> io::Result<u32> {
-        let mut bytes = [0; 4];
-        self.reader.read_exact(&mut bytes)?;
-        Ok(u32::from_be_bytes(bytes))
     }
 }
 
@@ -249,52 +234,38 @@ impl Answer {
     }
 }
 
-/// Parses stored records, one after the other, with IPv4 hosts.
-fn parse_records(mut bytes: &[u8]) -> Vec<Record> {
-    const BODY_AT: usize = 84;
-    let i32_at =
-        |bytes: &[u8], at: usize| i32::from_be_bytes(bytes[at..at + 4].try_into().unwrap());
-    let i64_at =
-        |bytes: &[u8], at: usize| i64::from_be_bytes(bytes[at..at + 8].try_into().unwrap());
-    let mut records = Vec::new();
-    while !bytes.is_empty() {
-        let (record, rest) = bytes.split_at(i32_at(bytes, 0) as usize);
-        assert_eq!(i32_at(record, 4) as u32, 0xDAA3_20A7, "magic of a stored record");
-        let body_bytes = i32_at(record, BODY_AT) as usize;
-        records.push(Record {
-            queue_id: i32_at(record, 12),
-            queue_offset: i64_at(record, 20),
-            position: i64_at(record, 28),
-            store_timestamp_ms: i64_at(record, 56),
-            body: record[BODY_AT + 4..BODY_AT + 4 + body_bytes].to_vec(),
-        });
-        bytes = rest;
-    }
-    records
+/// A request whose header fields are the values of a JSON object, as text.
+pub fn request_frame(code: i32, ext: Value, body: &[u8]) -> Frame {
+    let Value::Object(ext) = ext else { panic!("{ext} is no object") };
+    let text =
+        |value: Value| if let Value::String(text) = value { text } else { value.to_string() };
+    let fields = ext.into_iter().map(|(name, value)| (name, text(value))).collect();
+    Frame { code, fields, body: body.to_vec(), ..Frame::default() }
 }
 
-/// Adds the quotes that strict JSON requires to numeric map keys, which fastjson writes unquoted.
-fn quote_keys(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 16);
-    let mut in_string = false;
-    let mut previous = ' ';
-    let mut characters = text.chars().peekable();
-    while let Some(character) = characters.next() {
-        if character == '"' && previous != '\\' {
-            in_string = !in_string;
-        }
-        let key_starts = matches!(previous, '{' | ',') && character.is_ascii_digit();
-        if !in_string && key_starts {
-            quoted.push('"');
-            quoted.push(character);
-            while let Some(digit) = characters.next_if(char::is_ascii_digit) {
-                quoted.push(digit);
-            }
-            quoted.push('"');
-        } else {
-            quoted.push(character);
-        }
-        previous = character;
-    }
-    quoted
+/// Signs a request as a user: the signature covers the fields' values in the order of their names, and the body.
+pub fn signed(mut request: Frame, (user, secret): (&str, &str)) -> Frame {
+    request.fields.insert("AccessKey".into(), user.into());
+    let parts = request.fields.values().map(String::as_bytes).chain([&request.body[..]]);
+    let signature = BASE64_STANDARD.encode(hmac_sha1(secret, parts));
+    request.fields.insert("Signature".into(), signature);
+    request
+}
+
+/// The digest with which both of RocketMQ's protocols sign.
+pub fn hmac_sha1<'a>(secret: &str, parts: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
+    let mut digest = Hmac::<Sha1>::new_from_slice(secret.as_bytes()).unwrap();
+    parts.into_iter().for_each(|part| digest.update(part));
+    digest.finalize().into_bytes().to_vec()
+}
+
+fn parse_records(bytes: &[u8]) -> Vec<Record> {
+    let records = StoredRecord::decode_all(bytes).expect("whole records with the magic number");
+    Vec::from_iter(records.into_iter().map(|record| Record {
+        queue_id: record.queue_id,
+        queue_offset: record.queue_offset,
+        position: record.position,
+        store_timestamp_ms: record.store_timestamp_ms,
+        body: record.body.to_vec(),
+    }))
 }

@@ -6,17 +6,13 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use bytes::Bytes;
-use h2::client::{ResponseFuture, SendRequest};
-use h2::{RecvStream, SendStream};
-use hmac::{Hmac, KeyInit as _, Mac as _};
+use raftmq_model::channel::{self, Channel};
 use raftmq_model::{Frame, Proto};
 use serde_json::{Value, json};
-use sha1::Sha1;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
+
+use crate::support::wire::{Wire, hmac_sha1, request_frame, signed};
 
 pub const CLIENT_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 pub const GRPC_OK: i64 = 20_000;
@@ -33,12 +29,6 @@ impl<'a> Signer<'a> {
     pub fn of(user: (&'a str, &'a str)) -> Signer<'a> {
         Signer(Some(user))
     }
-}
-
-fn hmac(secret: &str, parts: &[&[u8]]) -> Vec<u8> {
-    let mut digest = Hmac::<Sha1>::new_from_slice(secret.as_bytes()).unwrap();
-    parts.iter().for_each(|part| digest.update(part));
-    digest.finalize().into_bytes().to_vec()
 }
 
 fn runtime() -> Runtime {
@@ -62,32 +52,21 @@ pub fn blocking(address: SocketAddr) -> BufReader<TcpStream> {
 }
 
 pub struct Remoting {
-    stream: BufReader<TcpStream>,
-    opaque: i64,
+    wire: Wire,
     /// What the server has sent since this was last emptied.
     pub heard: Vec<u8>,
 }
 
 impl Remoting {
     pub fn to(address: SocketAddr) -> Remoting {
-        Remoting { stream: blocking(address), opaque: 0, heard: Vec::new() }
+        Remoting { wire: Wire::over(blocking(address).into_inner()).unwrap(), heard: Vec::new() }
     }
 
     /// Sends a request. Until its answer comes, the server's own requests are answered with success.
     pub fn call(&mut self, signer: Signer<'_>, code: i32, fields: Value, body: &[u8]) -> Frame {
-        let Value::Object(fields) = fields else { panic!("{fields} is no object") };
-        let text =
-            |value: Value| if let Value::String(text) = value { text } else { value.to_string() };
-        let fields = fields.into_iter().map(|(name, value)| (name, text(value))).collect();
-        let mut request = Frame { code, fields, body: body.to_vec(), ..Frame::default() };
-        if let Some((user, secret)) = signer.0 {
-            request.fields.insert("AccessKey".into(), user.into());
-            let parts = Vec::from_iter(request.fields.values().map(String::as_bytes).chain([body]));
-            let signature = BASE64_STANDARD.encode(hmac(secret, &parts));
-            request.fields.insert("Signature".into(), signature);
-        }
-        self.opaque += 1;
-        self.stream.get_mut().write_all(&request.encode(self.opaque)).unwrap();
+        let request = request_frame(code, fields, body);
+        let request = if let Some(user) = signer.0 { signed(request, user) } else { request };
+        self.wire.send(request).unwrap();
         loop {
             if let Some(answer) = self.read() {
                 return answer;
@@ -97,41 +76,25 @@ impl Remoting {
 
     /// Reads a frame. None if it was a request of the server.
     pub fn read(&mut self) -> Option<Frame> {
-        let mut length = [0; 4];
-        self.stream.read_exact(&mut length).unwrap();
-        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
-        self.stream.read_exact(&mut frame).unwrap();
-        self.heard.extend(&frame);
-        if let Some((_, answer)) = Frame::decode(&frame) {
-            return Some(answer);
+        let bytes = self.wire.read_frame().unwrap();
+        self.heard.extend(&bytes);
+        let (opaque, is_response, frame) = Frame::decode_any(&bytes).unwrap();
+        if !is_response && !frame.is_oneway {
+            self.wire.write_frame(&Frame::default().encode_response(opaque)).unwrap();
         }
-        let header_bytes = u32::from_be_bytes(frame[..4].try_into().unwrap()) as usize;
-        let asked: Value = serde_json::from_slice(&frame[4..4 + header_bytes]).unwrap();
-        if asked["flag"] == 0 {
-            let header = json!({"code": 0, "flag": 1, "opaque": asked["opaque"]}).to_string();
-            let lengths =
-                [header.len() + 4, header.len()].map(|bytes| (bytes as u32).to_be_bytes());
-            self.stream
-                .get_mut()
-                .write_all(&[&lengths.concat(), header.as_bytes()].concat())
-                .unwrap();
-        }
-        None
+        is_response.then_some(frame)
     }
 }
 
 /// A gRPC connection. It makes progress only while one of its methods runs.
 pub struct Grpc {
     runtime: Runtime,
-    requests: SendRequest<Bytes>,
-    address: SocketAddr,
+    channel: Channel,
 }
 
 /// A call whose responses have not all been read.
 pub struct OpenCall {
-    head: Option<ResponseFuture>,
-    body: Option<RecvStream>,
-    _request: SendStream<Bytes>,
+    call: channel::OpenCall,
     /// The bytes so far, with the reason if the call has failed.
     pub heard: Vec<u8>,
 }
@@ -154,16 +117,8 @@ impl Grpc {
 
     pub fn from(from: Ipv4Addr, address: SocketAddr) -> Grpc {
         let runtime = runtime();
-        let requests = runtime.block_on(async {
-            let mut builder = h2::client::Builder::new();
-            // Otherwise aborted calls count as connection errors.
-            builder.initial_connection_window_size(16 << 20).max_local_error_reset_streams(None);
-            let (requests, connection) =
-                builder.handshake(connect(from, address).await).await.unwrap();
-            tokio::spawn(async move { connection.await.ok() });
-            requests
-        });
-        Grpc { runtime, requests, address }
+        let channel = runtime.block_on(async { Channel::over(connect(from, address).await).await });
+        Grpc { runtime, channel: channel.unwrap() }
     }
 
     /// Begins a call as the client with this id.
@@ -174,25 +129,17 @@ impl Grpc {
         method: &str,
         request: &[u8],
     ) -> OpenCall {
-        let uri = format!("http://{}/apache.rocketmq.v2.MessagingService/{method}", self.address);
-        let mut head = http::Request::post(uri)
-            .header("content-type", "application/grpc")
-            .header("grpc-timeout", "30S")
-            .header("x-mq-client-id", client);
+        let mut metadata =
+            vec![("grpc-timeout", "30S".to_owned()), ("x-mq-client-id", client.to_owned())];
         if let Some((user, secret)) = signer.0 {
             let time = "20260101T000000Z";
-            let digits: Vec<_> =
-                hmac(secret, &[time.as_bytes()]).iter().map(|byte| format!("{byte:02x}")).collect();
-            let signed = format!("MQv2-HMAC-SHA1 Credential={user}, Signature={}", digits.concat());
-            head = head.header("x-mq-date-time", time).header("authorization", signed);
+            let digest = hmac_sha1(secret, [time.as_bytes()]);
+            let digits = Vec::from_iter(digest.iter().map(|byte| format!("{byte:02x}"))).concat();
+            let signature = format!("MQv2-HMAC-SHA1 Credential={user}, Signature={digits}");
+            metadata.extend([("x-mq-date-time", time.to_owned()), ("authorization", signature)]);
         }
-        let framed = [&[0], &(request.len() as u32).to_be_bytes()[..], request].concat();
-        self.runtime.block_on(async {
-            let mut requests = self.requests.clone().ready().await.unwrap();
-            let (head, mut sent) = requests.send_request(head.body(()).unwrap(), false).unwrap();
-            sent.send_data(framed.into(), method != "Telemetry").unwrap();
-            OpenCall { head: Some(head), body: None, _request: sent, heard: Vec::new() }
-        })
+        let open = self.channel.open(method, &metadata, request, method == "Telemetry");
+        OpenCall { call: self.runtime.block_on(open).unwrap(), heard: Vec::new() }
     }
 
     /// Reads until the call ends, `is_enough` says so, or the time is over.
@@ -202,29 +149,10 @@ impl Grpc {
         limit: Duration,
         is_enough: impl Fn(&[u8]) -> bool,
     ) {
-        let read = async {
-            if let Some(head) = &mut call.head {
-                let response = head.await;
-                call.head = None;
-                let (head, body) = response.ok()?.into_parts();
-                call.heard.extend(
-                    head.headers.get("grpc-message").map_or(&b""[..], |why| why.as_bytes()),
-                );
-                call.body = Some(body);
-            }
-            let body = call.body.as_mut()?;
-            while !is_enough(&call.heard) {
-                let Some(part) = body.data().await else {
-                    call.heard.extend(body.trailers().await.ok()??.get("grpc-message")?.as_bytes());
-                    break;
-                };
-                let part = part.ok()?;
-                body.flow_control().release_capacity(part.len()).ok()?;
-                call.heard.extend(part);
-            }
-            Some(())
-        };
-        self.runtime.block_on(async { timeout(limit, read).await.ok() });
+        let OpenCall { call, heard } = call;
+        self.runtime.block_on(async { timeout(limit, call.read(is_enough)).await.ok() });
+        let reason = call.metadata.get("grpc-message").map_or(&b""[..], |why| why.as_bytes());
+        *heard = [&call.body[..], reason].concat();
     }
 
     /// Makes a call and waits until it ends, or, for `Telemetry`, until its first response.

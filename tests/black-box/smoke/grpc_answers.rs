@@ -57,7 +57,9 @@ impl Session {
         method: &str,
         request: &impl prost::Message,
     ) -> Vec<R> {
-        self.runtime.block_on(self.channel.call(method, request, LIMIT))
+        let responses =
+            self.runtime.block_on(self.channel.call(method, &request.encode_to_vec(), LIMIT));
+        responses.iter().map(|bytes| R::decode(&bytes[..]).unwrap()).collect()
     }
 
     /// Reconnects to another member. The old connection closes when the result is dropped.

@@ -3,13 +3,15 @@
 //! [`generate`] derives a random sequence of [`call`]s from a seed. The [`player`], the test driver, issues them as
 //! stock clients would, and a reference model checks each response. [`sweep`] runs many sequences concurrently, and
 //! [`shrink`] minimizes a failing one. [`accounts`] is the reference model for the authorization test. [`mqtt`] and
-//! [`amqp`] encode and decode those protocols.
+//! [`amqp`] encode and decode those protocols. The black-box tests use these formats too.
 //!
 //! Invariant: this crate shares no code with the product. It reaches a cluster, the clock and randomness only through
 //! [`Cluster`] and the seed, so it runs unchanged in the simulation.
 
 pub mod accounts;
 pub mod call;
+#[cfg(feature = "sockets")]
+pub mod channel;
 mod client;
 mod cluster;
 mod dice;
@@ -29,4 +31,5 @@ pub use dice::Dice;
 pub use model::Violation;
 pub use wire::frame::Frame;
 pub use wire::proto::Proto;
+pub use wire::record::StoredRecord;
 pub use wire::{amqp, mqtt};

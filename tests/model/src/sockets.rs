@@ -7,19 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
-use bytes::Bytes;
-use h2::client::SendRequest;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
+use crate::channel::Channel;
 use crate::{Cluster, Frame, GrpcCall};
 
 /// The number of gRPC connections per address. Servers limit concurrent calls per connection, and long polls are slow.
 const CHANNELS: usize = 8;
-const WINDOW_BYTES: u32 = 16 << 20;
 const QUEUED_FRAMES_MAX: usize = 1_024;
 const FRAME_BYTES_MAX: u32 = 64 << 20;
 
@@ -37,7 +35,7 @@ struct Connection {
 #[derive(Default)]
 pub struct Sockets {
     lines: Mutex<BTreeMap<String, Connection>>,
-    channels: Mutex<BTreeMap<(String, usize), SendRequest<Bytes>>>,
+    channels: Mutex<BTreeMap<(String, usize), Channel>>,
     opaque: AtomicI64,
     calls: AtomicUsize,
 }
@@ -96,51 +94,29 @@ impl Sockets {
         Some(line)
     }
 
-    async fn channel(&self, address: &str) -> Option<SendRequest<Bytes>> {
+    async fn channel(&self, address: &str) -> Option<Channel> {
         let key = (address.to_owned(), self.calls.fetch_add(1, Ordering::Relaxed) % CHANNELS);
         let mut channels = self.channels.lock().await;
         if let Some(channel) = channels.get(&key)
-            && let Ok(ready) = channel.clone().ready().await
+            && channel.is_open().await
         {
-            return Some(ready);
+            return Some(channel.clone());
         }
-        let mut builder = h2::client::Builder::new();
-        let handshake =
-            builder.initial_connection_window_size(WINDOW_BYTES).handshake(connect(address).await?);
-        let (channel, connection) = handshake.await.ok()?;
-        // Ignore the error: the calls on this connection report its failure.
-        tokio::spawn(async move { connection.await.ok() });
+        let channel = Channel::over(connect(address).await?).await?;
         channels.insert(key, channel.clone());
-        channel.ready().await.ok()
+        Some(channel)
     }
 
     async fn call(&self, address: &str, call: GrpcCall) -> Option<Vec<Vec<u8>>> {
-        let uri = format!("http://{address}/apache.rocketmq.v2.MessagingService/{}", call.method);
-        let head = http::Request::post(uri)
-            .header("content-type", "application/grpc")
-            .header("te", "trailers");
-        let head =
-            call.metadata.into_iter().fold(head, |head, (name, value)| head.header(name, value));
-        let mut channel = self.channel(address).await?;
-        let (response, mut body) = channel.send_request(head.body(()).ok()?, false).ok()?;
-        // Each message begins with a byte that says whether it is compressed, and its length.
-        let length = (call.request.len() as u32).to_be_bytes();
-        body.send_data([&[0], &length[..], &call.request].concat().into(), !call.is_stream).ok()?;
-        let (mut response, mut bytes) = (response.await.ok()?.into_body(), Vec::new());
-        while let Some(part) = response.data().await {
-            let part = part.ok()?;
-            response.flow_control().release_capacity(part.len()).ok()?;
-            if call.is_stream && bytes.is_empty() {
-                body.send_data(Bytes::new(), true).ok()?;
-            }
-            bytes.extend(part);
+        let channel = self.channel(address).await?;
+        let mut open =
+            channel.open(call.method, &call.metadata, &call.request, call.is_stream).await?;
+        open.read(|body| call.is_stream && !body.is_empty()).await?;
+        if call.is_stream && !open.body.is_empty() {
+            open.close()?;
+            open.read(|_| false).await?;
         }
-        let (mut rest, mut messages) = (&bytes[..], Vec::new());
-        while let Some([_, length @ ..]) = rest.first_chunk::<5>() {
-            let framed = rest.split_off(..5 + u32::from_be_bytes(*length) as usize)?;
-            messages.push(framed[5..].to_vec());
-        }
-        Some(messages)
+        open.messages()
     }
 }
 

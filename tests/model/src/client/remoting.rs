@@ -61,8 +61,10 @@ pub fn pull_request(
 }
 
 fn records(answer: &Frame) -> CheckResult<Vec<Record>> {
-    record::decode(&answer.body)
-        .map_or_else(|| violation("malformed-answer", "a record is cut short"), Ok)
+    record::decode(&answer.body).map_or_else(
+        || violation("malformed-answer", "a record is cut short, or has no magic number"),
+        Ok,
+    )
 }
 
 /// Returns the number after `key` in a list like `0 1 17;1 0 3`.

@@ -48,8 +48,16 @@ impl Frame {
 
     /// Encodes a request, including its length prefix.
     pub fn encode(&self, opaque: i64) -> Vec<u8> {
+        self.encode_with(opaque, if self.is_oneway { FLAG_ONEWAY } else { 0 })
+    }
+
+    /// Encodes the response to a broker-initiated request, including its length prefix.
+    pub fn encode_response(&self, opaque: i64) -> Vec<u8> {
+        self.encode_with(opaque, FLAG_RESPONSE)
+    }
+
+    fn encode_with(&self, opaque: i64, flag: i64) -> Vec<u8> {
         let language = if self.is_from_go { "GO" } else { "JAVA" };
-        let flag = if self.is_oneway { FLAG_ONEWAY } else { 0 };
         let header = json!({
             "code": self.code, "language": language, "version": VERSION, "opaque": opaque, "flag": flag,
             "serializeTypeCurrentRPC": "JSON", "extFields": self.fields,
@@ -63,26 +71,32 @@ impl Frame {
     /// Decodes a response and its `opaque` from the bytes after the length prefix. Returns `None` for a
     /// broker-initiated request.
     pub fn decode(bytes: &[u8]) -> Option<(i64, Frame)> {
+        let (opaque, is_response, frame) = Frame::decode_any(bytes)?;
+        is_response.then_some((opaque, frame))
+    }
+
+    /// Like [`Frame::decode`], for requests too. The flag is true for a response. Returns `None` for a malformed frame.
+    pub fn decode_any(bytes: &[u8]) -> Option<(i64, bool, Frame)> {
         let (length, rest) = bytes.split_first_chunk()?;
         let (header, body) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
         let header: Value = serde_json::from_slice(header).ok()?;
-        if header["flag"].as_i64()? & FLAG_RESPONSE == 0 {
-            return None;
-        }
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let flag = header["flag"].as_i64()?;
+        let field =
+            |(key, value): (&String, &Value)| Some((key.clone(), value.as_str()?.to_owned()));
         let fields = header["extFields"].as_object().into_iter().flatten();
         let frame = Frame {
             code: header["code"].as_i64()?.try_into().ok()?,
-            fields: fields.map(|(key, value)| (key.clone(), text(value))).collect(),
-            remark: text(&header["remark"]),
+            is_oneway: flag & FLAG_ONEWAY != 0,
+            fields: fields.map(field).collect::<Option<_>>()?,
+            remark: header["remark"].as_str().unwrap_or_default().to_owned(),
             body: body.to_vec(),
             ..Frame::default()
         };
-        Some((header["opaque"].as_i64()?, frame))
+        Some((header["opaque"].as_i64()?, flag & FLAG_RESPONSE != 0, frame))
     }
 
     /// The body as JSON. RocketMQ writes numbers and objects as keys; these become strings.
-    pub(crate) fn json(&self) -> Value {
+    pub fn json(&self) -> Value {
         let text = String::from_utf8_lossy(&self.body);
         let (mut strict, mut open) = (String::new(), Vec::new());
         // Where the last token or object begins in `strict`.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+const MAGIC: i64 = 0xDAA3_20A7;
 const FLAG_BORN_HOST_V6: i64 = 0x10;
 const FLAG_STORE_HOST_V6: i64 = 0x20;
 
@@ -42,16 +43,50 @@ pub fn encode_element(body: &str, properties: &Properties) -> Vec<u8> {
     bytes
 }
 
-/// Decodes the records in a response body. Returns `None` if a record is truncated.
-pub fn decode(mut bytes: &[u8]) -> Option<Vec<Record>> {
-    let mut records = Vec::new();
-    while !bytes.is_empty() {
-        let total = usize::try_from(Reader(bytes).number(4)?).ok()?;
-        let (record, rest) = bytes.split_at_checked(total)?;
-        records.push(Reader(record).record()?);
-        bytes = rest;
+/// Decodes the records in a response body. Returns `None` if a record is malformed.
+pub fn decode(bytes: &[u8]) -> Option<Vec<Record>> {
+    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+    let records = StoredRecord::decode_all(bytes)?.into_iter().map(|stored| Record {
+        topic: text(stored.topic),
+        queue: stored.queue_id as usize,
+        offset: stored.queue_offset,
+        position: stored.position,
+        attempt: stored.reconsume_times as u32,
+        body: text(stored.body),
+        properties: stored.properties(),
+    });
+    Some(records.collect())
+}
+
+/// A message in the format of the CommitLog, in which pulls and pops return it.
+#[derive(Debug, Clone, Copy)]
+pub struct StoredRecord<'a> {
+    pub topic: &'a [u8],
+    pub queue_id: i32,
+    pub queue_offset: i64,
+    pub position: i64,
+    pub store_timestamp_ms: i64,
+    pub reconsume_times: i32,
+    pub body: &'a [u8],
+    properties: &'a [u8],
+}
+
+impl StoredRecord<'_> {
+    /// Splits a response body into its records. Returns `None` if one is truncated or lacks the magic number.
+    pub fn decode_all(mut bytes: &[u8]) -> Option<Vec<StoredRecord<'_>>> {
+        let mut records = Vec::new();
+        while !bytes.is_empty() {
+            let total = usize::try_from(Reader(bytes).number(4)?).ok()?;
+            records.push(Reader(bytes.split_off(..total)?).record()?);
+        }
+        Some(records)
     }
-    Some(records)
+
+    pub fn properties(&self) -> BTreeMap<String, String> {
+        let text = String::from_utf8_lossy(self.properties);
+        let pairs = text.split('\u{2}').filter_map(|pair| pair.split_once('\u{1}'));
+        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
 }
 
 struct Reader<'a>(&'a [u8]);
@@ -65,24 +100,36 @@ impl<'a> Reader<'a> {
         Some(self.take(bytes)?.iter().fold(0, |number, byte| number << 8 | i64::from(*byte)))
     }
 
-    fn text(&mut self, length_bytes: usize) -> Option<String> {
+    fn field(&mut self, length_bytes: usize) -> Option<&'a [u8]> {
         let length = usize::try_from(self.number(length_bytes)?).ok()?;
-        Some(String::from_utf8_lossy(self.take(length)?).into_owned())
+        self.take(length)
     }
 
-    fn record(mut self) -> Option<Record> {
-        // Size, magic and checksum.
-        self.take(12)?;
-        let (queue, _flag) = (self.number(4)? as usize, self.number(4)?);
-        let (offset, position, sys_flag) = (self.number(8)?, self.number(8)?, self.number(4)?);
-        for is_v6 in [FLAG_BORN_HOST_V6, FLAG_STORE_HOST_V6].map(|flag| sys_flag & flag != 0) {
-            // A timestamp and a host.
-            self.take(if is_v6 { 28 } else { 16 })?;
-        }
-        let (attempt, _prepared_offset) = (self.number(4)? as u32, self.number(8)?);
-        let (body, topic, properties) = (self.text(4)?, self.text(1)?, self.text(2)?);
-        let pairs = properties.split('\u{2}').filter_map(|pair| pair.split_once('\u{1}'));
-        let properties = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        Some(Record { topic, queue, offset, position, attempt, body, properties })
+    /// Skips a host, and returns the timestamp before it.
+    fn timestamp_and_host(&mut self, is_v6: bool) -> Option<i64> {
+        let timestamp_ms = self.number(8)?;
+        self.take(if is_v6 { 20 } else { 8 })?;
+        Some(timestamp_ms)
+    }
+
+    fn record(mut self) -> Option<StoredRecord<'a>> {
+        let (_size, magic, _checksum) = (self.take(4)?, self.number(4)?, self.take(4)?);
+        let (queue_id, _flag) = (self.number(4)? as i32, self.take(4)?);
+        let (queue_offset, position, sys_flag) =
+            (self.number(8)?, self.number(8)?, self.number(4)?);
+        self.timestamp_and_host(sys_flag & FLAG_BORN_HOST_V6 != 0)?;
+        let store_timestamp_ms = self.timestamp_and_host(sys_flag & FLAG_STORE_HOST_V6 != 0)?;
+        let (reconsume_times, _prepared_offset) = (self.number(4)? as i32, self.take(8)?);
+        let (body, topic, properties) = (self.field(4)?, self.field(1)?, self.field(2)?);
+        (magic == MAGIC).then_some(StoredRecord {
+            topic,
+            queue_id,
+            queue_offset,
+            position,
+            store_timestamp_ms,
+            reconsume_times,
+            body,
+            properties,
+        })
     }
 }
