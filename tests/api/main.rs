@@ -15,3 +15,8 @@ mod release_0b3e144 {
 mod release_21ab38e9 {
     include!("21ab38e9.rs");
 }
+
+#[allow(warnings, clippy::all, reason = "generated, and never run")]
+mod release_abb687f6 {
+    include!("abb687f6.rs");
+}
