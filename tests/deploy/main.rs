@@ -1,7 +1,7 @@
 //! The files in conf/deploy/ fit the built program: its commands, keys, ports, exit codes and sources. No
 //! container engine and no cluster is started; the files are parsed and compared.
 //!
-//! Invariant: each check fails when it should. The second test injects errors into the files to prove that.
+//! The second test injects errors into the files, to prove that each check can fail.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
 

@@ -1,6 +1,6 @@
 //! Compares producers' send results with what consumers received, in one table row for each kind of message.
 //!
-//! Invariant: the check allows only for periods in which a group had no leader, and for sends without a response.
+//! The check allows only for periods in which a group had no leader, and for sends without a response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,6 +1,6 @@
 //! Sends the most expensive requests we can build to each port, at 1 MB and at the port's size limit.
 //!
-//! Invariant: no request uses more memory than the manual states or gets a much larger response, and the servers
+//! No request uses more memory than the manual states or gets a much larger response, and the servers
 //! keep running. Time is only reported; with `--no-capture` the test prints its table.
 
 use std::io::{Read as _, Write as _};

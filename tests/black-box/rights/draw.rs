@@ -1,6 +1,6 @@
 //! Generates random ACL rules and requests from the names, positions and handles of a test round.
 //!
-//! Invariant: the test fails if the product has a request, method or call that this generator does not know.
+//! The test fails if the product has a request, method or call that this generator does not know.
 
 use raftmq_model::accounts::ACTIONS;
 use raftmq_model::{Dice, Proto};

@@ -1,6 +1,6 @@
 //! Remoting, gRPC and HTTP connections that record all bytes from the server, including unsolicited ones.
 //!
-//! Invariant: connections come from 127.0.0.2, so that a rule for a server's address does not match a client.
+//! Connections come from 127.0.0.2, so that a rule for a server's address does not match a client.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

@@ -1,7 +1,7 @@
 //! One test round: a user with random permissions sends random requests to all servers, alongside two tenants whose
 //! messages carry markers.
 //!
-//! Invariant: a round reports every marker that its user received without permission, and every state change that the
+//! A round reports every marker that its user received without permission, and every state change that the
 //! user was not allowed to make.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! The black-box tests that `cargo test` runs: a failover, a crash, damaged files, each protocol and each released
 //! store.
 //!
-//! Invariant: they need no program but raftmq, tar and gzip, and no idle machine.
+//! They need no program but raftmq, tar and gzip, and no idle machine.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
 

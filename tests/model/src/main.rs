@@ -1,6 +1,6 @@
 //! Runs test sequences against a running cluster.
 //!
-//! Invariant: the exit code is 0 only if the model allowed every response.
+//! The exit code is 0 only if the model allowed every response.
 
 use std::io::{self, Write as _};
 use std::ops::Range;
