@@ -1,15 +1,15 @@
-//! Writes data for each feature of feature levels 7 to 12, and verifies it after an upgrade or a restore.
+//! Writes data for each feature of feature levels 7 to 12 and 14, and verifies it after an upgrade or a restore.
 
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use raftmq_model::{amqp, mqtt};
-use raftmq_protocol::code::request;
+use raftmq_protocol::code::{request, response};
 use serde_json::json;
 
 use super::cluster::{BROKER_NAME, Cluster};
-use super::gateways::{amqp_at, mqtt_at};
+use super::gateways::{Amqp, amqp_at, mqtt_at};
 use super::wire::Wire;
 use super::{admin, poll};
 
@@ -22,8 +22,15 @@ const TOPICS: [(&str, &str); 5] = [
     ("Audit", "+reserve.time=36500d"),
 ];
 const LIGHT_QUEUE: &str = "%LMQ%audit";
+/// Enough unacked messages that an ack is written to a queue's journal, instead of rewriting its unacked set.
+const BATCH_JOBS: u32 = 200;
+/// The job that is acked, and its delivery tag.
+const ACKED_JOB: u32 = 2;
+/// Encoded AMQP properties with only the header `BCC`, a list with the key `hidden`.
+const WITH_BCC: &[u8] = b"\x20\0\0\0\0\x14\x03BCCA\0\0\0\x0bS\0\0\0\x06hidden";
 
-/// Lines for a member that runs in the folder of its store. Full segments move to the archive at once.
+/// Lines for a member that runs in the folder of its store. Full segments move to the archive at once. No message
+/// counts as recent, so that the stored start of a subscription alone decides where a group begins.
 pub fn settings(shared: &Path) -> String {
     let (key, archive) = (shared.join("key"), shared.join("archive"));
     std::fs::create_dir_all(&archive).unwrap();
@@ -31,7 +38,8 @@ pub fn settings(shared: &Path) -> String {
     format!(
         "encryptionKeyFile={}\nstorePathCommitLog=disk1,disk2\ntieredStoreFilePath={}\narchiveIntervalMs=100\n\
          tieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime=0\ntieredStoreLocalBytesMax=1\n\
-         cleanResourceInterval=100\nenableLmq=true\nenableMultiDispatch=true\nrouteAliasEnable=true\n",
+         cleanResourceInterval=100\nenableLmq=true\nenableMultiDispatch=true\nrouteAliasEnable=true\n\
+         accessMessageInMemoryMaxRatio=0\n",
         key.display(),
         archive.display()
     )
@@ -80,6 +88,79 @@ impl Leader {
 
     fn device() -> mqtt::Connect<'static> {
         mqtt::Connect { client_id: "device", expiry_s: u32::MAX, ..Default::default() }
+    }
+
+    /// Writes what a group at this feature level can store. The queue's journal lasts as long as the returned consumer.
+    pub fn write_at(&self, level: u64, segment_bytes: usize) -> Option<Amqp> {
+        // These come first, so that they are in a snapshot too.
+        let consumer = (level >= 14).then(|| self.write_level_14());
+        self.write(segment_bytes);
+        consumer
+    }
+
+    /// Verifies what [`Leader::write_at`] wrote. The check can be repeated.
+    pub fn check_at(&self, level: u64) {
+        self.check();
+        if level >= 14 {
+            self.check_level_14();
+        }
+    }
+
+    /// Writes the start of a subscription, the closing time of a topic, and an AMQP queue with BCC keys and a journal.
+    fn write_level_14(&self) -> Amqp {
+        // An attribute makes the command wait for the group's feature level.
+        self.admin("updateTopic -t Closed -r 2 -w 2 -a +dedup=true");
+        let mut wire = self.wire();
+        wire.request_send("Closed", 1, b"older than the subscription").unwrap();
+        wire.receive().unwrap().succeeded().unwrap();
+        self.admin("updateSubGroup -g late");
+        let commit = json!({"consumerGroup": "late", "topic": "Closed", "queueId": "0", "commitOffset": "0"});
+        wire.call(request::UPDATE_CONSUMER_OFFSET, commit, b"").unwrap().succeeded().unwrap();
+        self.admin("updateTopicPerm -t Closed -p 4");
+
+        let mut worker = amqp_at(self.amqp, ("", ""));
+        worker.ask(&Self::declare_batch());
+        for job in 1..=BATCH_JOBS {
+            worker.send(&amqp::publish_with("", "batch", WITH_BCC, &job.to_be_bytes()));
+        }
+        assert_eq!(Self::consume_batch(&mut worker, BATCH_JOBS), Vec::from_iter(1..=BATCH_JOBS));
+        worker.send(&amqp::ack(ACKED_JOB.into()));
+        assert_eq!(worker.ask(&Self::declare_batch()), Some(amqp::Event::Declared(0)));
+        worker
+    }
+
+    fn check_level_14(&self) {
+        let mut wire = self.wire();
+        // Without the stored start, the group would be told to begin at offset 0.
+        let query = json!({"consumerGroup": "late", "topic": "Closed", "queueId": "1"});
+        let answer = wire.call(request::QUERY_CONSUMER_OFFSET, query, b"").unwrap();
+        assert_eq!(answer.code, response::QUERY_NOT_FOUND, "{answer:?}");
+        wire.request_send("Closed", 1, b"refused").unwrap();
+        assert_eq!(wire.receive().unwrap().code, response::NO_PERMISSION);
+
+        let (mut worker, left) = (amqp_at(self.amqp, ("", "")), BATCH_JOBS - 1);
+        poll::until("the unacked jobs are ready again", LIMIT, || {
+            worker.ask(&Self::declare_batch()).filter(|it| *it == amqp::Event::Declared(left))
+        });
+        let unacked = (1..=BATCH_JOBS).filter(|job| *job != ACKED_JOB);
+        assert_eq!(Self::consume_batch(&mut worker, left), Vec::from_iter(unacked));
+    }
+
+    fn declare_batch() -> Vec<u8> {
+        amqp::declare_queue("batch", amqp::DURABLE, &[])
+    }
+
+    /// Takes jobs without acking them, and returns their numbers.
+    fn consume_batch(worker: &mut Amqp, count: u32) -> Vec<u32> {
+        worker.send(&amqp::consume("batch"));
+        let jobs = worker.filter_map(|event| match event {
+            amqp::Event::Delivery(job) => {
+                assert!(!String::from_utf8_lossy(&job.header).contains("hidden"), "BCC is shown");
+                Some(u32::from_be_bytes(job.body.try_into().unwrap()))
+            }
+            _ => None,
+        });
+        jobs.take(count as usize).collect()
     }
 
     pub fn write(&self, segment_bytes: usize) {

@@ -26,7 +26,7 @@ use crate::support::wire::{Record, SUCCESS, Wire};
 use serde_json::{Value, json};
 
 /// The stores of earlier versions, each with the feature level of its group.
-const ARCHIVES: [(&str, u64); 7] = [
+const ARCHIVES: [(&str, u64); 8] = [
     ("store-format-1.tar.gz", 0),
     ("store-level-2.tar.gz", 2),
     ("store-level-3.tar.gz", 3),
@@ -34,6 +34,7 @@ const ARCHIVES: [(&str, u64); 7] = [
     ("store-level-6.tar.gz", 6),
     ("store-level-12.tar.gz", 12),
     ("store-level-13.tar.gz", 13),
+    ("store-level-14.tar.gz", 14),
 ];
 /// From this feature level on, a store has an open transaction and a timer.
 const LEVEL_OF_TRANSACTIONS: u64 = 2;
@@ -147,10 +148,11 @@ fn keep(variable: &str, folder: &Path, directories: &[&str]) {
 
 #[test]
 fn stores_written_by_earlier_releases_with_all_features_enabled_are_readable() {
-    for archive in ["features-level-12.tar.gz", "features-level-13.tar.gz"] {
+    for level in [12, 13, 14] {
+        let archive = format!("features-level-{level}.tar.gz");
         let folder = tempfile::tempdir().unwrap();
         tar(&["-xzf", fixtures().join(archive).to_str().unwrap()], folder.path());
-        with_every_feature(built(), folder.path(), Leader::check);
+        with_every_feature(built(), folder.path(), |leader| leader.check_at(level));
     }
 }
 
@@ -158,13 +160,14 @@ fn stores_written_by_earlier_releases_with_all_features_enabled_are_readable() {
 fn the_all_features_fixture_generator_writes_a_valid_store() {
     let (folder, writer) = (tempfile::tempdir().unwrap(), std::env::var_os("RAFTMQ_WRITER"));
     with_every_feature(writer.as_ref().map_or(built(), Path::new), folder.path(), |leader| {
-        leader.write(65_536)
+        leader.write_at(LEVEL, 65_536)
     });
     keep("RAFTMQ_KEEP_FEATURES", folder.path(), &["store", "disk1", "disk2", "archive"]);
-    with_every_feature(built(), folder.path(), Leader::check);
+    with_every_feature(built(), folder.path(), |leader| leader.check_at(LEVEL));
 }
 
-fn with_every_feature(program: &Path, folder: &Path, act: impl FnOnce(&Leader)) {
+/// Starts a member, acts on it and kills it. A connection that `act` returns is still open then.
+fn with_every_feature<T>(program: &Path, folder: &Path, act: impl FnOnce(&Leader) -> T) {
     let held = HeldPorts::new(2);
     let [mqtt, amqp] = [0, 1].map(|at| SocketAddr::from((Ipv4Addr::LOCALHOST, held.numbers()[at])));
     let settings = format!(
@@ -174,7 +177,7 @@ fn with_every_feature(program: &Path, folder: &Path, act: impl FnOnce(&Leader)) 
         amqp.port()
     );
     let (mut member, _) = Member::start_as(program, folder, &settings);
-    act(&Leader { broker_name: "broker-a", remoting: member.address, mqtt, amqp });
+    let _open = act(&Leader { broker_name: "broker-a", remoting: member.address, mqtt, amqp });
     member.process.kill();
 }
 
