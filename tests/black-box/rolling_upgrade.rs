@@ -2,7 +2,8 @@
 //! No acknowledged message is lost, and all members have equal data, whichever version wrote it.
 //!
 //! `tests/released/prepare` builds those programs from the repository's history. `RAFTMQ_RELEASED=PATH`,
-//! `RAFTMQ_RELEASED_LEVEL_12=PATH` and `RAFTMQ_RELEASED_LEVEL_6=PATH` name ones that are built already.
+//! `RAFTMQ_RELEASED_LEVEL_13=PATH`, `RAFTMQ_RELEASED_LEVEL_12=PATH` and `RAFTMQ_RELEASED_LEVEL_6=PATH` name ones that
+//! are built already.
 
 mod newer_level;
 
@@ -29,12 +30,13 @@ const PRODUCERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Releases, as `tests/released/prepare` names them.
 pub const LAST: &str = "last";
+pub const WITH_FIRST_STANDBYS: &str = "level-13";
 pub const WITH_FIRST_ARCHIVE: &str = "level-12";
 const EARLIER: &str = "level-6";
 /// The highest feature level of the earlier release.
 const EARLIER_LEVEL: u64 = 6;
 /// The highest feature level of the last release, and that of this version.
-const LAST_LEVEL: u64 = 13;
+const LAST_LEVEL: u64 = 14;
 const LEVEL: u64 = 14;
 /// Acknowledged messages between two steps.
 const SENDS: u64 = 300;
@@ -168,14 +170,23 @@ impl Upgrade {
 
 #[test]
 fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
-    let last = released(LAST);
-    let mut upgrade = Upgrade::start(&last, LAST_LEVEL, "");
+    upgrade_roll_back_and_upgrade(LAST, LAST_LEVEL);
+}
+
+#[test]
+fn members_of_feature_level_13_and_of_this_version_work_in_one_group() {
+    upgrade_roll_back_and_upgrade(WITH_FIRST_STANDBYS, 13);
+}
+
+fn upgrade_roll_back_and_upgrade(release: &str, level: u64) {
+    let earlier = released(release);
+    let mut upgrade = Upgrade::start(&earlier, level, "");
     // The name server comes last, so that each version's members register with the other's.
-    for program in [built(), &last] {
+    for program in [built(), &earlier] {
         upgrade.replace_all(program);
         upgrade.cluster.replace_name_server(program);
         let of_all = || upgrade.levels().filter(|levels| levels.len() == MEMBERS);
-        assert_eq!(poll::until("all members register again", LIMIT, of_all), [LAST_LEVEL; MEMBERS]);
+        assert_eq!(poll::until("all members register again", LIMIT, of_all), [level; MEMBERS]);
     }
     upgrade.replace_all(built());
     upgrade.raise_level();
@@ -188,6 +199,11 @@ fn a_group_of_the_last_release_is_upgraded_with_every_feature_on() {
 }
 
 #[test]
+fn a_group_of_feature_level_13_is_upgraded_with_every_feature_on() {
+    upgrade_with_every_feature(WITH_FIRST_STANDBYS, 13);
+}
+
+#[test]
 fn a_group_of_feature_level_12_is_upgraded_with_every_feature_on() {
     upgrade_with_every_feature(WITH_FIRST_ARCHIVE, 12);
 }
@@ -196,16 +212,16 @@ fn upgrade_with_every_feature(release: &str, level: u64) {
     let shared = tempfile::tempdir().unwrap();
     let settings = format!("{STEADY}{GATEWAYS}{}", every_feature::settings(shared.path()));
     let mut upgrade = Upgrade::start(&released(release), level, &settings);
-    upgrade.leader().write(1 << 20);
+    upgrade.leader().write_at(level, 1 << 20);
     for member in 0..MEMBERS {
         upgrade.replace(member, built());
         for leader in [member, (member + 1) % MEMBERS] {
             upgrade.lead(leader);
-            upgrade.leader().check();
+            upgrade.leader().check_at(level);
         }
     }
     upgrade.raise_level();
-    upgrade.leader().check();
+    upgrade.leader().check_at(level);
     upgrade.finish();
 }
 
@@ -273,6 +289,11 @@ fn assert_equal_snapshots(directory: &Path) {
 #[test]
 fn acls_are_enforced_in_a_mixed_group_with_the_last_release() {
     rights_hold_in_a_mixed_group(LAST);
+}
+
+#[test]
+fn acls_are_enforced_in_a_mixed_group_with_feature_level_13() {
+    rights_hold_in_a_mixed_group(WITH_FIRST_STANDBYS);
 }
 
 #[test]

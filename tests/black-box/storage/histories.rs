@@ -1,7 +1,7 @@
 //! Archives with several histories, or of the last release, and restores that are interrupted.
 
 use super::*;
-use crate::rolling_upgrade::{LAST, WITH_FIRST_ARCHIVE, released};
+use crate::rolling_upgrade::{LAST, WITH_FIRST_ARCHIVE, WITH_FIRST_STANDBYS, released};
 
 #[test]
 fn backup_commands_report_when_a_backup_depends_on_a_missing_earlier_backup() {
@@ -57,6 +57,7 @@ fn an_interrupted_restore_from_backup_resumes_instead_of_starting_over() {
 #[test]
 fn archives_of_releases_are_restored_with_tiering_and_a_rotated_key() {
     restore_an_archive_of(WITH_FIRST_ARCHIVE);
+    restore_an_archive_of(WITH_FIRST_STANDBYS);
     restore_an_archive_of(LAST);
 }
 
