@@ -10,16 +10,16 @@ use std::time::Duration;
 use clap::Parser;
 use raftmq_scenario::page::Page;
 use raftmq_scenario::{Scenario, quoted};
+use simulation::bug_search;
 use simulation::features::Features;
-use simulation::flaws::find_flaws;
 use simulation::found;
-use simulation::machine::Flaw;
+use simulation::machine::InjectedBug;
 use simulation::parameters::Parameters;
 use simulation::print;
 use simulation::record;
 use simulation::run::{Plan, Report, play};
 use simulation::scenarios;
-use simulation::sweep::{FIGURES, FOUND, Sweep};
+use simulation::sweep::{FOUND, STATISTICS, Sweep};
 use simulation::trace::Verbosity;
 
 /// Simulates and checks clusters with seeded faults.
@@ -113,22 +113,22 @@ pub fn main() -> ExitCode {
         return simulation::model::play(sequences, telling(&arguments, Verbosity::Silent));
     }
     if let Some(seeds) = arguments.flaws {
-        let found = find_flaws(seeds, arguments.jobs.max(1), arguments.flaw.as_deref());
+        let found = bug_search::search(seeds, arguments.jobs.max(1), arguments.flaw.as_deref());
         let why = |error: std::io::Error| {
-            print::failure(format_args!("mistakes cannot be looked for: {error}"))
+            print::failure(format_args!("the search for injected bugs cannot run: {error}"))
         };
         return found.unwrap_or_else(why);
     }
-    let flaw = match flaw(&arguments) {
-        Ok(flaw) => flaw,
+    let bug = match injected_bug(&arguments) {
+        Ok(bug) => bug,
         Err(code) => return code,
     };
     let SelectedRun { title, named, parameters, plan } = match choose(&arguments) {
         Ok(chosen) => chosen,
         Err(code) => return code,
     };
-    if let Some(bug) = &arguments.entry {
-        print::line(format_args!("\n# {bug}\n{}", found::entry(&parameters)));
+    if let Some(description) = &arguments.entry {
+        print::line(format_args!("\n# {description}\n{}", found::entry(&parameters)));
         return ExitCode::SUCCESS;
     }
     let again = format!("{named}--seed {}{}", arguments.seed, options(&arguments));
@@ -141,7 +141,7 @@ pub fn main() -> ExitCode {
     }
     let telling =
         telling(&arguments, if is_scenario { Verbosity::Story } else { Verbosity::Silent });
-    let report = play(Parameters { flaw, ..parameters }, plan, telling);
+    let report = play(Parameters { bug, ..parameters }, plan, telling);
     let code = finish(&report, &again, arguments.record);
     match arguments.report.as_ref().map(|path| (path, write_page(path, &title, report, &again))) {
         Some((path, Err(error))) => {
@@ -224,10 +224,10 @@ fn from_file(scenario: Scenario, named: String, seed: u64) -> Result<SelectedRun
 fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io::Result<()> {
     let Report { mut run_record, record, findings, .. } = report;
     run_record.story = record.story();
-    let (findings, mut figures) =
+    let (findings, mut statistics) =
         (&Vec::from_iter(findings.iter().map(ToString::to_string)), run_record.figures());
     // A failed check may have aborted the run before lost messages were counted.
-    figures.extend(findings.is_empty().then(|| ("lost", "0".to_owned())));
+    statistics.extend(findings.is_empty().then(|| ("lost", "0".to_owned())));
     let again = &record::again(again);
     let verdict = if findings.is_empty() { "passed" } else { "failed" };
     let page = Page {
@@ -235,7 +235,7 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
         verdict,
         remarks: &[],
         run_record: &run_record,
-        figures: &figures,
+        figures: &statistics,
         findings,
         groups: "",
         again,
@@ -246,20 +246,20 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
 
 /// Returns the injected bug that --flaw names. If the name is unknown or empty, lists the bugs. The error is the exit
 /// code, which is 0 if the list was requested.
-fn flaw(arguments: &Arguments) -> Result<Option<Flaw>, ExitCode> {
+fn injected_bug(arguments: &Arguments) -> Result<Option<InjectedBug>, ExitCode> {
     let Some(name) = &arguments.flaw else { return Ok(None) };
-    let flaw = Flaw::named(name);
-    if flaw.is_none() {
-        Flaw::all().for_each(|flaw| print::line(flaw.name()));
+    let bug = InjectedBug::named(name);
+    if bug.is_none() {
+        InjectedBug::all().for_each(|bug| print::line(bug.name()));
         return Err(if name.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
-    Ok(flaw)
+    Ok(bug)
 }
 
 /// Returns the arguments that change a seed's run, each preceded by a space.
 fn options(arguments: &Arguments) -> String {
     let features = arguments.features.iter().map(|features| format!(" --features {features}"));
-    features.chain(arguments.flaw.iter().map(|flaw| format!(" --flaw {flaw}"))).collect()
+    features.chain(arguments.flaw.iter().map(|bug| format!(" --flaw {bug}"))).collect()
 }
 
 fn telling(arguments: &Arguments, otherwise: Verbosity) -> Verbosity {
@@ -286,7 +286,7 @@ fn finish(report: &Report, again: &str, with_record: bool) -> ExitCode {
         (pause.end - pause.start).as_millis()
     ));
     print::line(format_args!(
-        "{FIGURES}simulated_ms={} events={} acknowledged={acknowledged} unknown={unknown} terms={} \
+        "{STATISTICS}simulated_ms={} events={} acknowledged={acknowledged} unknown={unknown} terms={} \
          slowest_leader_ms={} slowest_acknowledgement_ms={} slowest_convergence_ms={} {} {}",
         report.simulated.as_millis(),
         report.events,

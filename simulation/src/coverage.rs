@@ -22,7 +22,7 @@ const OF_MIRRORS: &str = "the mirror is a tool between two clusters, and has pro
 /// The name of a coverage counter and, if it is exempt, the reason why no run covers it.
 type Expected = (&'static str, Option<&'static str>);
 
-macro_rules! figures {
+macro_rules! counters {
     ($table:ident, $name_of:ident, $prefix:literal, $kind:ident: $($variant:ident $(= $reason:expr)?,)*) => {
         const $table: &[Expected] = &[$((concat!($prefix, stringify!($variant)), [$($reason)?].first().copied()),)*];
 
@@ -34,7 +34,7 @@ macro_rules! figures {
     };
 }
 
-figures! {
+counters! {
     COMMANDS, command_name, "command:", Kind:
     UpsertTopic, CreateTopicIfAbsent, DeleteTopic, UpsertGroup, CreateGroupIfAbsent, DeleteGroup, CommitOffsets, Retain,
     LockQueues, ReleaseLocks, ResetOffsets, ResetsTaken, AdvanceSchedule, RaiseLevel, ForgetTopics, OpenTransaction,
@@ -46,7 +46,7 @@ figures! {
     AdvanceMirror = OF_MIRRORS,
 }
 
-figures! {
+counters! {
     ORIGINS, origin_name, "origin:", Origin:
     Producer, Output, Tombstone, Retry, Commit, Timer, Redelivery,
     Mirror = OF_MIRRORS,
@@ -135,8 +135,8 @@ fn pairs_of(has: impl Fn(Feature) -> bool) -> Vec<(Feature, Feature)> {
 
 impl Pairs {
     /// Counts the feature pairs in a run's statistics line.
-    pub fn take(&mut self, figures: &str) {
-        for pair in pairs_of(|it| figures.contains(&format!(" {}=", work_name(it)))) {
+    pub fn take(&mut self, statistics: &str) {
+        for pair in pairs_of(|it| statistics.contains(&format!(" {}=", work_name(it)))) {
             *self.0.entry(pair).or_default() += 1;
         }
     }
@@ -157,11 +157,11 @@ impl Pairs {
 
     /// Formats a row per feature: how often it was exercised, and in how many seeds, both together with each earlier
     /// feature and in total.
-    pub fn table(&self, figure: impl Fn(&str) -> u64) -> String {
+    pub fn table(&self, total: impl Fn(&str) -> u64) -> String {
         let mut text =
             format!("{:<16}{:>9}  seeds with each feature above, and in all", "feature", "work");
         for (row, one) in Feature::ALL.iter().enumerate() {
-            let _ = write!(text, "\n{:<16}{:>9} ", one.name(), figure(&work_name(*one)));
+            let _ = write!(text, "\n{:<16}{:>9} ", one.name(), total(&work_name(*one)));
             for other in &Feature::ALL[..=row] {
                 let _ = write!(text, " {:>3}", self.count((*one, *other)));
             }

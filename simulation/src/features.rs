@@ -85,7 +85,7 @@ features! {
     DifferingFiles = "differing-files", Drawn(3);
     /// An operator changes settings of the running group.
     GroupSettings = "group-settings", Drawn(3);
-    /// The groups start at feature level [`FOUNDING_LEVEL`], and raise it during the faults.
+    /// The groups start at feature level [`BOOTSTRAP_LEVEL`], and raise it during the faults.
     RaisedLevel = "raised-level", Drawn(4);
     /// An operator retires the first broker group, and later undoes the retirement.
     Retirement = "retirement", Drawn(3);
@@ -142,7 +142,7 @@ features! {
 /// The simulated length of an hour of retention with [`Feature::Turnover`].
 pub const HOUR_MS: usize = 8_000;
 /// The last feature level without encryption, archive, topic rules and gateways.
-pub const FOUNDING_LEVEL: usize = 9;
+pub const BOOTSTRAP_LEVEL: usize = 9;
 
 /// A set of randomly selectable features.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -222,7 +222,7 @@ impl Parameters {
             self.retention |= matches!(feature, Feature::Turnover | Feature::Tiers);
             match feature {
                 Feature::Turnover => self.thresholds.push((HourMs, HOUR_MS)),
-                Feature::RaisedLevel => self.thresholds.push((FoundingLevel, FOUNDING_LEVEL)),
+                Feature::RaisedLevel => self.thresholds.push((FoundingLevel, BOOTSTRAP_LEVEL)),
                 Feature::Restore => self.epilogue = Some(Kind::Restore),
                 Feature::LostSite => self.epilogue = Some(Kind::Recovery),
                 Feature::Cleanup => self.epilogue = Some(Kind::Cleanup),

@@ -21,7 +21,7 @@ macro_rules! stored_fields {
     ($($field:ident = $default:expr,)*) => {
         fn defaults() -> Parameters {
             // No seed draws the last three.
-            Parameters { $($field: $default,)* member_settings: Vec::new(), send_period: None, flaw: None }
+            Parameters { $($field: $default,)* member_settings: Vec::new(), send_period: None, bug: None }
         }
 
         fn set(parameters: &mut Parameters, name: &str, value: &str) -> Option<()> {

@@ -22,6 +22,8 @@ compile_error!(
 );
 
 #[cfg(madsim)]
+pub mod bug_search;
+#[cfg(madsim)]
 pub mod clients;
 #[cfg(madsim)]
 pub mod cluster;
@@ -35,8 +37,6 @@ pub mod entropy;
 pub mod faults;
 #[cfg(madsim)]
 pub mod features;
-#[cfg(madsim)]
-pub mod flaws;
 #[cfg(madsim)]
 pub mod found;
 #[cfg(madsim)]

@@ -12,12 +12,12 @@ use raftmq_base::hooks::threshold::Threshold;
 use crate::dice::Dice;
 use crate::faults::Kind;
 use crate::features::Features;
-use crate::machine::{DiskSpeed, Flaw};
+use crate::machine::{DiskSpeed, InjectedBug};
 
 /// At this disk use groups remove old segments whatever their age, but refuse no sends yet.
 pub const LEAN_USED_PERCENT: u8 = 87;
 /// The first seed to use when searching for new bugs. Lower seeds omit one random choice, which would change the runs
-/// of `flaw_seeds.txt`.
+/// of `bug_seeds.txt`.
 const FIRST_FRESH: u64 = 3_000_000;
 
 /// The registration interval and broker expiry for runs with frequent topic changes. The production values exceed a
@@ -131,7 +131,7 @@ pub struct Parameters {
     /// The enabled features, except those derived from other parameters.
     pub features: Features,
     /// The bug to inject, if any.
-    pub flaw: Option<Flaw>,
+    pub bug: Option<InjectedBug>,
 }
 
 impl Parameters {
@@ -162,7 +162,7 @@ impl Parameters {
             Kind::BitFlip,
             Kind::WrongFiles,
             Kind::Recovery,
-            Kind::LateFounder,
+            Kind::LateBootstrap,
             Kind::Restore,
             Kind::Cleanup,
         ];
@@ -281,7 +281,7 @@ impl Parameters {
             member_settings: Vec::new(),
             send_period: None,
             features: Features::default(),
-            flaw: None,
+            bug: None,
         };
         let begins_later =
             lean || parameters.retention || parameters.faults.contains(&Kind::FullDisk);
@@ -302,8 +302,8 @@ impl Parameters {
         parameters.flips = parameters.damages_logs();
         // Not with diverged states, which could not be detected on a sole survivor.
         if groups == 1 && !ends_in_power_loss && !parameters.faults.contains(&Kind::FalseState) {
-            use Kind::{LateFounder, Recovery, WrongFiles};
-            let kinds = [WrongFiles, WrongFiles, WrongFiles, Recovery, Recovery, LateFounder];
+            use Kind::{LateBootstrap, Recovery, WrongFiles};
+            let kinds = [WrongFiles, WrongFiles, WrongFiles, Recovery, Recovery, LateBootstrap];
             parameters.epilogue = Some(Dice::of(seed, "kind of epilogue").pick(&kinds));
         }
         parameters

@@ -32,7 +32,7 @@ use crate::invariants::timer_delivery::TimerTracker;
 use crate::invariants::topic_incarnations::TopicIncarnations;
 use crate::invariants::transaction_outcomes::TransactionOutcomes;
 use crate::invariants::{Finding, Findings, has_route};
-use crate::machine::Flaw;
+use crate::machine::InjectedBug;
 use crate::parameters::Parameters;
 use crate::record::Record;
 use crate::scenarios::{self, Scenario};
@@ -200,7 +200,7 @@ async fn whole(
     raftmq_replication::mischief::stop();
     raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
     raftmq_base::hooks::threshold::lower(&parameters.thresholds);
-    raftmq_base::hooks::mistake::make(parameters.flaw.and_then(Flaw::mistake));
+    raftmq_base::hooks::mistake::make(parameters.bug.and_then(InjectedBug::in_broker));
     let trace = Trace::begin(telling, record.clone());
     let mut world = World::begin(parameters, trace);
     let inspector = Inspector::start(&world);

@@ -20,7 +20,7 @@ use crate::record;
 
 /// The prefix of a run's statistics line, followed by space-separated `key=number` pairs. A sweep keeps the maximum for
 /// keys that start with `slowest_`, and the sum for all others.
-pub const FIGURES: &str = "figures: ";
+pub const STATISTICS: &str = "figures: ";
 /// The prefix of the counters for rare code paths that brokers took.
 pub const CHOICE: &str = "choice:";
 /// The prefix of a line that reports a violation, followed by the check's name, `: `, and the details.
@@ -68,7 +68,7 @@ struct Totals {
     runs: u64,
     failed: Vec<u64>,
     pairs: Pairs,
-    figures: BTreeMap<String, u64>,
+    statistics: BTreeMap<String, u64>,
 }
 
 impl Sweep {
@@ -155,13 +155,13 @@ impl Totals {
     fn take(&mut self, seed: u64, output: &Output, options: &str, folder: &Path) {
         self.runs += 1;
         let text = String::from_utf8_lossy(&output.stdout);
-        let figures = text.lines().find_map(|line| line.strip_prefix(FIGURES));
-        self.pairs.take(figures.unwrap_or_default());
-        for figure in figures.unwrap_or_default().split(' ') {
-            if let Some((key, number)) = figure.split_once('=')
+        let statistics = text.lines().find_map(|line| line.strip_prefix(STATISTICS));
+        self.pairs.take(statistics.unwrap_or_default());
+        for pair in statistics.unwrap_or_default().split(' ') {
+            if let Some((key, number)) = pair.split_once('=')
                 && let Ok(number) = number.parse::<u64>()
             {
-                let total = self.figures.entry(key.to_owned()).or_default();
+                let total = self.statistics.entry(key.to_owned()).or_default();
                 *total =
                     if key.starts_with("slowest_") { number.max(*total) } else { *total + number };
             }
@@ -184,7 +184,7 @@ impl Totals {
 
     /// Prints the feature pair coverage. Returns whether each pair was exercised often enough.
     fn all_pairs_met(&self, seeds: u64) -> bool {
-        print::line(self.pairs.table(|key| self.figure(key)));
+        print::line(self.pairs.table(|key| self.total(key)));
         let pairs = self.pairs.by_rarity();
         let too_rare = pairs.partition_point(|(count, _)| *count < seeds);
         let rarest = pairs.iter().take(too_rare.max(RAREST_SHOWN));
@@ -198,24 +198,24 @@ impl Totals {
     /// Returns whether every fault kind and coverage counter occurred often enough. Prints those that did not.
     fn all_kinds_struck(&self, at_least: u64) -> bool {
         let all = Kind::ALL.iter().map(|kind| kind.name().to_owned()).chain(coverage::expected());
-        let names = Vec::from_iter(all.filter(|name| self.figure(name) < at_least));
+        let names = Vec::from_iter(all.filter(|name| self.total(name) < at_least));
         if !names.is_empty() {
             print::line(format_args!("fewer than {at_least} times each: {}", names.join(", ")));
         }
         names.is_empty()
     }
 
-    fn figure(&self, key: &str) -> u64 {
-        self.figures.get(key).copied().unwrap_or(0)
+    fn total(&self, key: &str) -> u64 {
+        self.statistics.get(key).copied().unwrap_or(0)
     }
 
     fn faults(&self) -> impl Iterator<Item = (&String, u64)> {
         let fault = |(key, _): &(&String, &u64)| !OWN.contains(&key.as_str()) && !key.contains(':');
-        self.figures.iter().filter(fault).map(|(key, count)| (key, *count))
+        self.statistics.iter().filter(fault).map(|(key, count)| (key, *count))
     }
 
     fn line(&self, wall: Duration) -> String {
-        let simulated = self.figure("simulated_ms") as f64 / 1000.0;
+        let simulated = self.total("simulated_ms") as f64 / 1000.0;
         format!(
             "{} seeds, {} failed, {:.2} seeds/s, {:.1} simulated hours ({:.0}x real time), {} faults, \
              {} sends acknowledged",
@@ -225,7 +225,7 @@ impl Totals {
             simulated / 3600.0,
             simulated / wall.as_secs_f64(),
             self.faults().map(|(_, count)| count).sum::<u64>(),
-            self.figure("acknowledged"),
+            self.total("acknowledged"),
         )
     }
 
@@ -233,16 +233,16 @@ impl Totals {
         for (kind, count) in self.faults() {
             print::line(format_args!("{count:>8}  {kind}"));
         }
-        let choices = self.figures.iter();
+        let choices = self.statistics.iter();
         let choices = choices.filter_map(|(key, count)| Some((key.strip_prefix(CHOICE)?, count)));
         let choices: Vec<String> = choices.map(|(key, count)| format!("{key} {count}")).collect();
         print::line(format_args!("chosen in the broker: {}", choices.join(", ")));
         print::line(format_args!(
             "once all was well again: a leader after at most {} ms, an acknowledgement {} ms later, all \
              members equal {} ms after all was delivered",
-            self.figure("slowest_leader_ms"),
-            self.figure("slowest_acknowledgement_ms"),
-            self.figure("slowest_convergence_ms"),
+            self.total("slowest_leader_ms"),
+            self.total("slowest_acknowledgement_ms"),
+            self.total("slowest_convergence_ms"),
         ));
         print::line(self.line(wall));
         for seed in &self.failed {

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::process::Command;
 
 /// An injected bug that the first seed catches.
-const FLAW: &str = "entries-not-synced";
+const BUG: &str = "entries-not-synced";
 
 #[test]
 fn a_failed_seed_saves_its_events_and_a_working_replay_command() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kept");
     let mut sweep = Command::new(env!("CARGO_BIN_EXE_simulation"));
-    sweep.args(["--seeds", "0..1", "--flaw", FLAW, "--keep"]).arg(&folder);
+    sweep.args(["--seeds", "0..1", "--flaw", BUG, "--keep"]).arg(&folder);
     let output = sweep.output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
     assert!(!output.status.success(), "{printed}");

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use super::settings::{PeerConfig, configs, name_server_settings};
 use super::{Live, Member, ProcessExit, Running, Slot, member_ip};
 use crate::features::Feature;
-use crate::machine::{Flaw, Machine};
+use crate::machine::{InjectedBug, Machine};
 use crate::parameters::Parameters;
 
 pub(super) fn start_name_server(parameters: &Parameters) -> NodeId {
@@ -39,10 +39,10 @@ pub(super) fn start_name_server(parameters: &Parameters) -> NodeId {
 pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Member {
     let name = format!("n{number}");
     let interval = parameters.checkpoint_interval_bytes;
-    let flaw = parameters.flaw.filter(|flaw| *flaw != Flaw::OneMemberNotSynced || number == 1);
+    let bug = parameters.bug.filter(|bug| *bug != InjectedBug::OneMemberNotSynced || number == 1);
     let groups = parameters.groups;
     let (seed, pace, unsynced) = (parameters.seed, parameters.disk.clone(), parameters.flush_async);
-    let machine = Machine::new(&name, groups, seed, pace, interval, unsynced, flaw);
+    let machine = Machine::new(&name, groups, seed, pace, interval, unsynced, bug);
     let (slot, stop) = (Arc::new(Mutex::new(Slot::default())), watch::Sender::new(false));
     let configs = configs(parameters, number, &PeerConfig::first(parameters, number));
     let log_dirs = configs.iter().map(|config| config.store_path_dledger_commit_log.clone());

@@ -122,7 +122,7 @@ pub enum Kind {
     /// In the run's final phase, a majority is lost and a survivor is force-recovered.
     Recovery,
     /// In the run's final phase, a new group is restarted before all of its initial members have joined.
-    LateFounder,
+    LateBootstrap,
     /// In the run's final phase, all machines are lost and the group is restored from the archive.
     Restore,
     /// In the run's final phase, all topics, consumer groups and other resources are deleted.
@@ -178,7 +178,7 @@ impl Kind {
         Kind::BitFlip,
         Kind::WrongFiles,
         Kind::Recovery,
-        Kind::LateFounder,
+        Kind::LateBootstrap,
         Kind::Restore,
         Kind::Cleanup,
     ];
@@ -249,7 +249,7 @@ impl Kind {
             Kind::BitFlip => "bit-flip",
             Kind::WrongFiles => "wrong-files",
             Kind::Recovery => "recovery",
-            Kind::LateFounder => "late-founder",
+            Kind::LateBootstrap => "late-founder",
             Kind::Restore => "restore",
             Kind::Cleanup => "cleanup",
         }

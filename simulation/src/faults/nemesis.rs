@@ -217,7 +217,7 @@ impl Nemesis {
             Kind::BitFlip => self.flip(dice),
             Kind::WrongFiles
             | Kind::Recovery
-            | Kind::LateFounder
+            | Kind::LateBootstrap
             | Kind::Restore
             | Kind::Cleanup => {
                 unreachable!("only an epilogue has {kind:?}")

@@ -54,9 +54,9 @@ pub fn judge_pruning(cluster: &Cluster, group: usize) {
         Ok(runs) => runs,
         Err(error) => return cluster.findings.report(KEEPS, error.to_string()),
     };
-    for (run, flaw) in &runs.unreadable {
+    for (run, damage) in &runs.unreadable {
         if !cluster.object_store.spoiled.lock().iter().any(|name| name.contains(run.name())) {
-            cluster.findings.report(KEEPS, flaw.to_string());
+            cluster.findings.report(KEEPS, damage.to_string());
         }
     }
     let latest_ms = cluster.prunes_before_ms().saturating_add(TOLERANCE_MS);

@@ -15,7 +15,7 @@ use raft_log::{Disk, Lane};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::flaw::{Flaw, FlawedFile};
+use super::injected_bug::{BuggyFile, InjectedBug};
 use super::keys::KEY_FILE;
 use crate::dice::Dice;
 
@@ -89,7 +89,7 @@ pub struct TimedDisk {
     disk: SimDisk,
     system_disk: SimDisk,
     pace: DiskThrottle,
-    flaw: Option<Flaw>,
+    bug: Option<InjectedBug>,
     sync: Arc<Mutex<Queue>>,
     prepare: Arc<Mutex<Queue>>,
 }
@@ -100,9 +100,9 @@ impl TimedDisk {
         disk: SimDisk,
         system_disk: SimDisk,
         pace: DiskThrottle,
-        flaw: Option<Flaw>,
+        bug: Option<InjectedBug>,
     ) -> TimedDisk {
-        TimedDisk { disk, system_disk, pace, flaw, sync: Arc::default(), prepare: Arc::default() }
+        TimedDisk { disk, system_disk, pace, bug, sync: Arc::default(), prepare: Arc::default() }
     }
 }
 
@@ -121,20 +121,20 @@ async fn work_off(queue: Arc<Mutex<Queue>>, lane: Lane, pace: DiskThrottle) {
 }
 
 impl Disk for TimedDisk {
-    type File = FlawedFile;
+    type File = BuggyFile;
     type Lock = SimLock;
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         self.disk.create_dir_all(dir)
     }
 
-    fn create(&self, path: &Path) -> io::Result<FlawedFile> {
-        Ok(FlawedFile::new(self.disk.create(path)?, path, self.flaw))
+    fn create(&self, path: &Path) -> io::Result<BuggyFile> {
+        Ok(BuggyFile::new(self.disk.create(path)?, path, self.bug))
     }
 
-    fn open(&self, path: &Path) -> io::Result<FlawedFile> {
+    fn open(&self, path: &Path) -> io::Result<BuggyFile> {
         let disk = if path == KEY_FILE { &self.system_disk } else { &self.disk };
-        Ok(FlawedFile::new(disk.open(path)?, path, self.flaw))
+        Ok(BuggyFile::new(disk.open(path)?, path, self.bug))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -158,7 +158,7 @@ impl Disk for TimedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        if self.flaw == Some(Flaw::NamesNotSynced) {
+        if self.bug == Some(InjectedBug::NamesNotSynced) {
             return Ok(());
         }
         self.disk.sync_dir(dir)

@@ -5,7 +5,7 @@
 
 mod checkpoint;
 mod disk;
-mod flaw;
+mod injected_bug;
 pub mod keys;
 pub mod segments;
 
@@ -24,7 +24,7 @@ use raftmq_state_machine::store::worker::Worker;
 
 pub use checkpoint::{CheckpointStorage, Saved};
 pub use disk::{DiskSpeed, DiskThrottle, TimedDisk};
-pub use flaw::Flaw;
+pub use injected_bug::InjectedBug;
 
 use crate::dice::Dice;
 use crate::parameters::LEAN_USED_PERCENT;
@@ -48,7 +48,7 @@ pub struct Machine {
     checkpoints: Arc<Mutex<BTreeMap<PathBuf, CheckpointStorage>>>,
     checkpoint_interval_bytes: u64,
     /// The bug injected into this run.
-    flaw: Option<Flaw>,
+    bug: Option<InjectedBug>,
     dice: Arc<Mutex<Dice>>,
     /// The disk use that the machine reports.
     used_percent: Arc<AtomicU8>,
@@ -99,7 +99,7 @@ impl Machine {
         pace: DiskSpeed,
         checkpoint_interval_bytes: u64,
         answers_unsynced: bool,
-        flaw: Option<Flaw>,
+        bug: Option<InjectedBug>,
     ) -> Machine {
         let disk = SimDisk::new();
         disk.end_by_maps(true);
@@ -110,7 +110,7 @@ impl Machine {
             pace: DiskThrottle::new(pace, Dice::of(seed, &format!("disk of {name}"))),
             checkpoints: Arc::default(),
             checkpoint_interval_bytes,
-            flaw,
+            bug,
             dice: Arc::new(Mutex::new(Dice::of(seed, &format!("power of {name}")))),
             used_percent: Arc::default(),
             foreign: Arc::default(),
@@ -128,7 +128,7 @@ impl Machine {
     pub fn boot(&self) -> Boot {
         let disk = self.foreign().clone().unwrap_or_else(|| self.disk.clone());
         Boot {
-            disk: TimedDisk::new(disk, self.system_disk.clone(), self.pace.clone(), self.flaw),
+            disk: TimedDisk::new(disk, self.system_disk.clone(), self.pace.clone(), self.bug),
             machine: self.clone(),
         }
     }
@@ -364,7 +364,7 @@ impl Host for Boot {
     }
 
     fn boot(&self) -> String {
-        if self.machine.flaw == Some(Flaw::BootsAlike) {
+        if self.machine.bug == Some(InjectedBug::BootsAlike) {
             return "always".to_owned();
         }
         self.machine.boots.load(Ordering::Relaxed).to_string()

@@ -1,10 +1,10 @@
 //! Tests of single modules. They are outside the library, so that it is compiled only once.
 
+mod bug_search;
 mod coverage;
 mod entropy;
 mod failed_repairs;
 mod feature_settings;
-mod flaws;
 mod history;
 mod invariants;
 mod ledger;

@@ -1,5 +1,5 @@
 //! The epilogue is the final phase of a run that has passed all checks. The group restarts from its disks, and an
-//! operator makes a mistake, recovers or restores the group, or deletes everything. No other fault is injected
+//! operator misconfigures machines, recovers or restores the group, or deletes everything. No other fault is injected
 //! meanwhile.
 //!
 //! The pinned producer continuously sends to every machine. The group's log is what its members apply. Machines with
@@ -9,12 +9,12 @@
 //! pinned producer client.
 
 mod between_restores;
+mod bootstrap;
 mod cleanup;
-mod founding;
 mod grey_faults;
+mod operator_errors;
 mod recovery;
 mod restore;
-mod slips;
 mod wrong_files;
 
 use std::collections::BTreeSet;
@@ -99,15 +99,15 @@ impl Epilogue<'_> {
             self.cluster
                 .edit_files(&all, |file| file.tiered_storage_level = TieredStorageLevel::Disable);
         }
-        if kind == Kind::LateFounder {
+        if kind == Kind::LateBootstrap {
             self.bootstrap_with_majority().await?;
         } else {
-            self.prepare_slips();
+            self.prepare_operator_errors();
             self.start(&all);
             self.acknowledges(&all).await?;
             sleep(QUIET).await;
             self.play_grey_faults().await?;
-            self.slip().await?;
+            self.inject_operator_errors().await?;
             match kind {
                 Kind::Recovery => self.recover().await?,
                 Kind::Restore => self.restore().await?,
@@ -264,7 +264,7 @@ impl Epilogue<'_> {
         let entries = seen.groups[GROUP].equal_logs.entries();
         self.pinned_acks.judge(entries, self.world.parameters.body_bytes_max, findings);
         // The cleanup switches tiered storage off, and a new group starts without it.
-        if !matches!(self.world.parameters.epilogue, Some(Kind::Cleanup | Kind::LateFounder)) {
+        if !matches!(self.world.parameters.epilogue, Some(Kind::Cleanup | Kind::LateBootstrap)) {
             retention_time::judge(entries, &self.world.parameters, findings);
         }
         findings.is_empty().then_some(())

@@ -13,7 +13,7 @@ use crate::cluster::PeerConfig;
 use crate::invariants::no_split_brain::SPLICED;
 
 /// Longer than machines wait before they bootstrap a group.
-const FOUNDING: Duration = Duration::from_secs(7);
+const BOOTSTRAP_WAIT: Duration = Duration::from_secs(7);
 /// How long the operator tries to add the misconfigured machines.
 const TRYING: Duration = Duration::from_secs(5);
 /// The time by which the network has retransmitted stuck messages and a broker has registered.
@@ -52,7 +52,7 @@ impl Epilogue<'_> {
                 _ => {}
             }
             self.start(&empty);
-            sleep(FOUNDING).await;
+            sleep(BOOTSTRAP_WAIT).await;
             self.heal();
             self.judge()?;
             self.change_members(&kept, &all, TRYING).await;
@@ -79,7 +79,7 @@ impl Epilogue<'_> {
         self.pinned_acks.distrust(others);
         self.declare_new(others).await?;
         self.start(others);
-        sleep(FOUNDING).await;
+        sleep(BOOTSTRAP_WAIT).await;
         if self.leader(others).is_none() {
             return self.fail("machines that know of no group found none");
         }

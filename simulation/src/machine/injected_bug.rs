@@ -18,7 +18,7 @@ const PAGE_BYTES: u64 = 4_096;
 
 /// An injected bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Flaw {
+pub enum InjectedBug {
     /// Entries are never synced, so messages are acknowledged from the page cache.
     EntriesNotSynced,
     /// One member does not sync entries: it reports as durable what is only in its page cache.
@@ -51,60 +51,60 @@ pub enum Flaw {
     Broker(Mistake),
 }
 
-impl Flaw {
-    const OF_DISKS: [Flaw; 14] = [
-        Flaw::EntriesNotSynced,
-        Flaw::OneMemberNotSynced,
-        Flaw::VoteNotSynced,
-        Flaw::VoteNotWritten,
-        Flaw::NamesNotSynced,
-        Flaw::RenamedBeforeSynced,
-        Flaw::ShortWrite,
-        Flaw::MisdirectedWrite,
-        Flaw::BootsAlike,
-        Flaw::SyncErrorIgnored,
-        Flaw::WriteErrorIgnored,
-        Flaw::NoRoomIgnored,
-        Flaw::UnchangedNotWritten,
-        Flaw::MendsEntriesNotPages,
+impl InjectedBug {
+    const OF_DISKS: [InjectedBug; 14] = [
+        InjectedBug::EntriesNotSynced,
+        InjectedBug::OneMemberNotSynced,
+        InjectedBug::VoteNotSynced,
+        InjectedBug::VoteNotWritten,
+        InjectedBug::NamesNotSynced,
+        InjectedBug::RenamedBeforeSynced,
+        InjectedBug::ShortWrite,
+        InjectedBug::MisdirectedWrite,
+        InjectedBug::BootsAlike,
+        InjectedBug::SyncErrorIgnored,
+        InjectedBug::WriteErrorIgnored,
+        InjectedBug::NoRoomIgnored,
+        InjectedBug::UnchangedNotWritten,
+        InjectedBug::MendsEntriesNotPages,
     ];
 
     /// Returns all injectable bugs.
-    pub fn all() -> impl Iterator<Item = Flaw> {
-        let of_brokers = Mistake::ALL.iter().copied().map(Flaw::Broker);
-        Flaw::OF_DISKS.into_iter().chain(of_brokers)
+    pub fn all() -> impl Iterator<Item = InjectedBug> {
+        let of_brokers = Mistake::ALL.iter().copied().map(InjectedBug::Broker);
+        InjectedBug::OF_DISKS.into_iter().chain(of_brokers)
     }
 
     /// The name on the command line.
     pub fn name(self) -> &'static str {
         match self {
-            Flaw::EntriesNotSynced => "entries-not-synced",
-            Flaw::OneMemberNotSynced => "one-member-not-synced",
-            Flaw::VoteNotSynced => "vote-not-synced",
-            Flaw::VoteNotWritten => "vote-not-written",
-            Flaw::NamesNotSynced => "names-not-synced",
-            Flaw::RenamedBeforeSynced => "renamed-before-synced",
-            Flaw::ShortWrite => "short-write",
-            Flaw::MisdirectedWrite => "misdirected-write",
-            Flaw::BootsAlike => "boots-alike",
-            Flaw::SyncErrorIgnored => "sync-error-ignored",
-            Flaw::WriteErrorIgnored => "write-error-ignored",
-            Flaw::NoRoomIgnored => "no-room-ignored",
-            Flaw::UnchangedNotWritten => "unchanged-not-written",
-            Flaw::MendsEntriesNotPages => "mends-entries-not-pages",
-            Flaw::Broker(mistake) => mistake.name(),
+            InjectedBug::EntriesNotSynced => "entries-not-synced",
+            InjectedBug::OneMemberNotSynced => "one-member-not-synced",
+            InjectedBug::VoteNotSynced => "vote-not-synced",
+            InjectedBug::VoteNotWritten => "vote-not-written",
+            InjectedBug::NamesNotSynced => "names-not-synced",
+            InjectedBug::RenamedBeforeSynced => "renamed-before-synced",
+            InjectedBug::ShortWrite => "short-write",
+            InjectedBug::MisdirectedWrite => "misdirected-write",
+            InjectedBug::BootsAlike => "boots-alike",
+            InjectedBug::SyncErrorIgnored => "sync-error-ignored",
+            InjectedBug::WriteErrorIgnored => "write-error-ignored",
+            InjectedBug::NoRoomIgnored => "no-room-ignored",
+            InjectedBug::UnchangedNotWritten => "unchanged-not-written",
+            InjectedBug::MendsEntriesNotPages => "mends-entries-not-pages",
+            InjectedBug::Broker(bug) => bug.name(),
         }
     }
 
     /// Returns the injectable bug with this name.
-    pub fn named(name: &str) -> Option<Flaw> {
-        Flaw::all().find(|flaw| flaw.name() == name)
+    pub fn named(name: &str) -> Option<InjectedBug> {
+        InjectedBug::all().find(|bug| bug.name() == name)
     }
 
     /// Returns the bug to inject into the broker, or `None` for a disk-level bug.
-    pub fn mistake(self) -> Option<Mistake> {
+    pub fn in_broker(self) -> Option<Mistake> {
         match self {
-            Flaw::Broker(mistake) => Some(mistake),
+            InjectedBug::Broker(bug) => Some(bug),
             _ => None,
         }
     }
@@ -112,9 +112,11 @@ impl Flaw {
     /// Returns whether this bug skips fsync for this kind of file.
     fn skips_sync(self, kind: Kind) -> bool {
         match self {
-            Flaw::EntriesNotSynced | Flaw::OneMemberNotSynced => kind == Kind::Segment,
-            Flaw::VoteNotSynced => kind == Kind::HardState,
-            Flaw::RenamedBeforeSynced => kind == Kind::Temporary,
+            InjectedBug::EntriesNotSynced | InjectedBug::OneMemberNotSynced => {
+                kind == Kind::Segment
+            }
+            InjectedBug::VoteNotSynced => kind == Kind::HardState,
+            InjectedBug::RenamedBeforeSynced => kind == Kind::Temporary,
             _ => false,
         }
     }
@@ -142,25 +144,25 @@ impl Kind {
 }
 
 /// An open file whose I/O may be altered by an injected bug.
-pub struct FlawedFile {
+pub struct BuggyFile {
     file: SimFile,
     kind: Kind,
-    flaw: Option<Flaw>,
+    bug: Option<InjectedBug>,
 }
 
-impl FlawedFile {
+impl BuggyFile {
     /// Wraps a file that was just opened.
-    pub(super) fn new(file: SimFile, path: &Path, flaw: Option<Flaw>) -> FlawedFile {
-        FlawedFile { file, kind: Kind::of(path), flaw }
+    pub(super) fn new(file: SimFile, path: &Path, bug: Option<InjectedBug>) -> BuggyFile {
+        BuggyFile { file, kind: Kind::of(path), bug }
     }
 
     fn skips_sync(&self) -> bool {
-        self.flaw.is_some_and(|flaw| flaw.skips_sync(self.kind))
+        self.bug.is_some_and(|bug| bug.skips_sync(self.kind))
     }
 
     /// Returns whether the injected bug skips this write because the file already has these bytes.
     fn is_left(&self, bytes: &[u8], offset: u64) -> bool {
-        if self.flaw != Some(Flaw::UnchangedNotWritten) {
+        if self.bug != Some(InjectedBug::UnchangedNotWritten) {
             return false;
         }
         let mut present = vec![0; bytes.len()];
@@ -169,7 +171,7 @@ impl FlawedFile {
 
     /// Returns whether the injected bug drops the first bytes of this write to an unreadable page.
     fn is_cut(&self, bytes: usize, offset: u64) -> bool {
-        self.flaw == Some(Flaw::MendsEntriesNotPages)
+        self.bug == Some(InjectedBug::MendsEntriesNotPages)
             && self.file.read_at(&mut vec![0; bytes.min(8)], offset).is_err()
     }
 
@@ -177,10 +179,10 @@ impl FlawedFile {
     /// alone selects the affected writes.
     fn astray(&self, bytes: usize, offset: u64) -> Option<(usize, u64)> {
         let turn = self.kind == Kind::Segment && (offset / PAGE_BYTES) % 8 == 5;
-        match self.flaw? {
-            Flaw::ShortWrite if turn => Some((bytes / 2, offset)),
-            Flaw::MisdirectedWrite if turn => Some((bytes, offset + PAGE_BYTES)),
-            Flaw::VoteNotWritten if self.kind == Kind::HardState => Some((0, offset)),
+        match self.bug? {
+            InjectedBug::ShortWrite if turn => Some((bytes / 2, offset)),
+            InjectedBug::MisdirectedWrite if turn => Some((bytes, offset + PAGE_BYTES)),
+            InjectedBug::VoteNotWritten if self.kind == Kind::HardState => Some((0, offset)),
             _ => None,
         }
     }
@@ -193,19 +195,23 @@ enum DiskOperation {
 }
 
 /// Swallows the errors that the injected bug ignores. A power loss is never ignored.
-fn ignoring(flaw: Option<Flaw>, deed: DiskOperation, outcome: io::Result<()>) -> io::Result<()> {
+fn ignoring(
+    bug: Option<InjectedBug>,
+    deed: DiskOperation,
+    outcome: io::Result<()>,
+) -> io::Result<()> {
     let Err(error) = outcome else { return Ok(()) };
     let no_room = error.kind() == io::ErrorKind::StorageFull;
-    let ignored = match flaw {
-        Some(Flaw::SyncErrorIgnored) => deed == DiskOperation::Sync && is_injected(&error),
-        Some(Flaw::WriteErrorIgnored) => deed == DiskOperation::Write && is_injected(&error),
-        Some(Flaw::NoRoomIgnored) => no_room,
+    let ignored = match bug {
+        Some(InjectedBug::SyncErrorIgnored) => deed == DiskOperation::Sync && is_injected(&error),
+        Some(InjectedBug::WriteErrorIgnored) => deed == DiskOperation::Write && is_injected(&error),
+        Some(InjectedBug::NoRoomIgnored) => no_room,
         _ => false,
     };
     if ignored { Ok(()) } else { Err(error) }
 }
 
-impl DiskFile for FlawedFile {
+impl DiskFile for BuggyFile {
     type Map = SimMap;
 
     fn len(&self) -> io::Result<u64> {
@@ -228,7 +234,7 @@ impl DiskFile for FlawedFile {
             Some((kept, offset)) => self.file.write_at(&bytes[..kept], offset),
             None => self.file.write_at(bytes, offset),
         };
-        ignoring(self.flaw, DiskOperation::Write, written)
+        ignoring(self.bug, DiskOperation::Write, written)
     }
 
     fn write_pages(&self, pages: &[u8], offset: u64, durable: bool) -> io::Result<()> {
@@ -237,7 +243,7 @@ impl DiskFile for FlawedFile {
             None if self.is_cut(pages.len(), offset) => self.file.write_at(&pages[8..], offset + 8),
             None => self.file.write_pages(pages, offset, false),
         };
-        ignoring(self.flaw, DiskOperation::Write, written)?;
+        ignoring(self.bug, DiskOperation::Write, written)?;
         if durable { self.sync_now() } else { Ok(()) }
     }
 
@@ -257,7 +263,7 @@ impl DiskFile for FlawedFile {
         if self.skips_sync() {
             return Ok(());
         }
-        ignoring(self.flaw, DiskOperation::Sync, self.file.sync_now())
+        ignoring(self.bug, DiskOperation::Sync, self.file.sync_now())
     }
 
     fn next_data(&self, from: u64) -> io::Result<Option<u64>> {

@@ -1,4 +1,4 @@
-//! An operator who slips, and surroundings that mislead: foreign data on one disk, clocks that are corrected, a drill
+//! Operator errors and misleading environments: foreign data on one disk, clocks that are corrected, a drill
 //! that is abandoned, older configuration files, and a restored member that starts last.
 //!
 //! Invariant: none of them asks for a loss, so the checks of the log allow none.
@@ -25,12 +25,12 @@ use crate::workload::message;
 const ON_TIME: &str = "timers and lookups by time are right after the clocks are corrected";
 const ALARM_TOPIC: &str = "alarms";
 const CLOCKS_AHEAD_MS: i64 = 8 * 3_600_000;
-/// Longer than members take to sample each other's clocks, or to found a group.
+/// Longer than members take to sample each other's clocks, or to bootstrap a group.
 const NOTICED: Duration = Duration::from_secs(8);
 
 impl Epilogue<'_> {
     /// Called while all processes are down.
-    pub(super) fn prepare_slips(&self) {
+    pub(super) fn prepare_operator_errors(&self) {
         self.cluster
             .members
             .iter()
@@ -40,8 +40,8 @@ impl Epilogue<'_> {
         }
     }
 
-    /// Plays the slips that need a whole group, and leaves it whole.
-    pub(super) async fn slip(&mut self) -> Option<()> {
+    /// Injects the errors that need all members running, and leaves all of them running.
+    pub(super) async fn inject_operator_errors(&mut self) -> Option<()> {
         if self.has(Feature::OlderFiles) {
             let keeps_year = |view: GroupView| {
                 view.with_state(|it| {
@@ -73,7 +73,7 @@ impl Epilogue<'_> {
         Some(self.cluster.members[self.leader(&self.all())?].live(GROUP)?.view)
     }
 
-    /// Gives these machines files from before retention was raised, if the run has that slip.
+    /// Gives these machines files from before retention was raised, if the run has that feature.
     pub(super) fn use_older_files(&self, machines: &Machines) -> bool {
         if self.has(Feature::OlderFiles) {
             self.world.trace.tell(format_args!("{machines:?} have older files"));
@@ -203,7 +203,7 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    /// Starts empty machines with their usual files before the restored one, if the run has that slip.
+    /// Starts empty machines with their usual files before the restored one, if the run has that feature.
     pub(super) async fn start_empty_members_first(&self, empty: &Machines) -> Option<()> {
         if !self.has(Feature::SlowStart) {
             return Some(());
