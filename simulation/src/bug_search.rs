@@ -1,6 +1,6 @@
 //! Mutation testing for the checks: for each injected bug, finds a seed and a check that catch it.
 //!
-//! Invariant: the search fails if no seed catches a bug, because then the simulation has a blind spot.
+//! The search fails if no seed catches a bug, because then the simulation has a blind spot.
 
 use std::io;
 use std::path::Path;

@@ -1,6 +1,4 @@
 //! The options of the command line, and the report of a run.
-//!
-//! Invariant: see `main`.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! A seed sweep: runs many seeds, each in its own process.
 //!
-//! Invariant: every failed seed is reported, and its record is kept in its own file, which ends with the
-//! command that repeats the run. The exit code says whether a seed failed.
+//! Every failed seed is reported, and its record is kept in its own file, which ends with the command that repeats the
+//! run. The exit code says whether a seed failed.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

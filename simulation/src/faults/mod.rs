@@ -1,7 +1,7 @@
 //! The kinds of faults, and how often each was injected.
 //!
-//! Invariant: the command line prints and counts every kind by name. A fault is counted when it takes effect, not when
-//! it is scheduled.
+//! The command line prints and counts every kind by name. A fault is counted when it takes effect, not when it is
+//! scheduled.
 
 mod derived;
 mod disks;

@@ -1,6 +1,6 @@
 //! Archive failures, key rotation and lost log directories, concurrent with the other faults.
 //!
-//! Invariant: the simulated operator follows the manual, except that a stale key file may reappear for a while.
+//! The simulated operator follows the manual, except that a stale key file may reappear for a while.
 
 use raft_log::Disk as _;
 use raftmq_archive::Archive;

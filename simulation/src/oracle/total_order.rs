@@ -1,6 +1,4 @@
 //! The oracle's checks: one pass over sorted lists for each kind of anomaly.
-//!
-//! Invariant: every message is checked. None is assumed correct because its neighbours are.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,8 +2,6 @@
 //!
 //! The deadlines are a small multiple of the configured timeouts, plus the simulated network's recovery time after a
 //! partition: it retransmits a stuck message after up to ten seconds.
-//!
-//! Invariant: a missed deadline is reported together with what was still outstanding.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;

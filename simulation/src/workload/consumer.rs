@@ -1,6 +1,4 @@
 //! A consumer that records every delivery. Its listener accepts most messages, and retries or dead-letters some.
-//!
-//! Invariant: a message with an unknown body ends the run, because no producer sent it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

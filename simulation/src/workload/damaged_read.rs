@@ -1,6 +1,6 @@
 //! A client that asks a member for a message which was just damaged on that member's disk.
 //!
-//! Invariant: the member may reject or delay the request, but any record that it returns must be intact.
+//! The member may reject or delay the request, but any record that it returns must be intact.
 
 use std::sync::Arc;
 use std::time::Duration;

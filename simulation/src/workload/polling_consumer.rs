@@ -1,6 +1,6 @@
 //! A polling consumer that occasionally commits its offsets.
 //!
-//! Invariant: a message counts as consumed as soon as a poll has returned it, before the offset is committed.
+//! A message counts as consumed as soon as a poll has returned it, before the offset is committed.
 
 use std::time::Duration;
 

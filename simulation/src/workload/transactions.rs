@@ -1,7 +1,6 @@
 //! A transactional producer. It withholds some outcomes, so that the broker has to send transaction checks.
 //!
-//! Invariant: the producer keeps responding to checks after it stops sending, because some transactions may still be
-//! open.
+//! The producer keeps responding to checks after it stops sending, because some transactions may still be open.
 
 use std::sync::Arc;
 use std::time::Duration;

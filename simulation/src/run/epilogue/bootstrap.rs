@@ -1,6 +1,5 @@
-//! A majority bootstraps a new group, and is restarted before the other members join.
-//!
-//! Invariant: the group reaches the highest feature level all the same.
+//! A majority bootstraps a new group, and is restarted before the other members join. The group must still
+//! reach the highest feature level.
 
 use std::time::Duration;
 

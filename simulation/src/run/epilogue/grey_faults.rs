@@ -1,6 +1,6 @@
 //! Faults that leave every process running, one at a time, so that a consumer's wait has a bound.
 //!
-//! Invariant: the bound holds while the fault lasts. The consumer stays at its member until a pull fails.
+//! The bound holds while the fault lasts. The consumer stays at its member until a pull fails.
 
 use std::time::Duration;
 

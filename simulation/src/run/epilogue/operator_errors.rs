@@ -1,7 +1,7 @@
 //! Operator errors and misleading environments: foreign data on one disk, clocks that are corrected, a drill
 //! that is abandoned, older configuration files, and a restored member that starts last.
 //!
-//! Invariant: none of them asks for a loss, so the checks of the log allow none.
+//! None of these tells the cluster to discard data, so the checks of the log allow no loss.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
