@@ -18,16 +18,14 @@ use crate::sweep::{FOUND, run_in_child};
 /// seed first saves most of the search. The file is read at run time, so adding a seed needs no rebuild.
 const KNOWN_SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/bug_seeds.txt");
 
-/// For each injected bug, or only the named one, runs the known seed and then up to `seeds` seeds until one catches it.
-/// Each run has its own process, so the seed alone reproduces it.
+/// For each of `bugs`, runs the known seed and then up to `seeds` seeds until one catches it. Each run has its own
+/// process, so the seed alone reproduces it.
 ///
 /// # Errors
 /// When the simulation's executable cannot be spawned, or the file of known seeds cannot be read.
-pub fn search(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<ExitCode> {
+pub fn search(bugs: &[InjectedBug], seeds: u64, jobs: usize) -> io::Result<ExitCode> {
     let program = std::env::current_exe()?;
     let known = known_seeds()?;
-    let wanted = |bug: &InjectedBug| only.is_none_or(|name| bug.name() == name);
-    let bugs: Vec<InjectedBug> = InjectedBug::all().filter(wanted).collect();
     let (next, missed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     let began = Instant::now();
     std::thread::scope(|scope| {
@@ -51,8 +49,7 @@ pub fn search(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<ExitCod
         bugs.len(),
         began.elapsed().as_secs()
     ));
-    let good = missed.is_empty() && found > 0;
-    Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if missed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 pub fn known_seeds() -> io::Result<String> {

@@ -66,7 +66,8 @@ struct Arguments {
     /// Inject this bug; without a name, list the injectable bugs.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "")]
     flaw: Option<String>,
-    /// For each injectable bug, or only that of --flaw, run up to this many seeds until one catches it.
+    /// For each injectable bug, run up to this many seeds until one catches it. With --flaw, only for the bugs that it
+    /// names, separated by commas.
     #[arg(long, value_name = "SEEDS")]
     flaws: Option<u64>,
     /// Print a timeline of the main events as they occur.
@@ -111,11 +112,7 @@ pub fn main() -> ExitCode {
         return simulation::model::play(sequences, telling(&arguments, Verbosity::Silent));
     }
     if let Some(seeds) = arguments.flaws {
-        let found = bug_search::search(seeds, arguments.jobs.max(1), arguments.flaw.as_deref());
-        let why = |error: std::io::Error| {
-            print::failure(format_args!("the search for injected bugs cannot run: {error}"))
-        };
-        return found.unwrap_or_else(why);
+        return search_for_bugs(&arguments, seeds);
     }
     let bug = match injected_bug(&arguments) {
         Ok(bug) => bug,
@@ -146,6 +143,18 @@ pub fn main() -> ExitCode {
             print::failure(format_args!("--report {}: {error}", path.display()))
         }
         _ => code,
+    }
+}
+
+fn search_for_bugs(arguments: &Arguments, seeds: u64) -> ExitCode {
+    let bugs: Result<Vec<InjectedBug>, &str> = match &arguments.flaw {
+        Some(names) => names.split(',').map(|name| InjectedBug::named(name).ok_or(name)).collect(),
+        None => Ok(InjectedBug::all().collect()),
+    };
+    match bugs.map(|bugs| bug_search::search(&bugs, seeds, arguments.jobs.max(1))) {
+        Ok(Ok(code)) => code,
+        Ok(Err(error)) => print::failure(format_args!("the search cannot run: {error}")),
+        Err(name) => print::failure(format_args!("no bug is named {name:?}; --flaw lists them")),
     }
 }
 
