@@ -1,5 +1,6 @@
 //! The same seed gives the same trace in two processes.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 /// The last line that the simulation prints with these arguments.
@@ -11,23 +12,15 @@ fn last_line(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn the_same_seed_produces_the_same_trace() {
-    for seed in ["7", "8", "9"] {
-        let arguments = ["--seed", seed];
-        let (once, again) = (last_line(&arguments), last_line(&arguments));
-        assert!(once.starts_with("trace "), "{once}");
-        assert_eq!(once, again, "seed {seed}");
+fn the_trace_depends_on_the_seed_and_not_on_the_process_or_on_printing_events() {
+    let repeats = [&["--seed", "7", "--trace"][..], &["--seed", "8"], &["--seed", "9"]];
+    let mut traces = BTreeSet::new();
+    for repeat in repeats {
+        let trace = last_line(&repeat[..2]);
+        assert!(trace.starts_with("trace "), "{trace}");
+        assert_eq!(trace, last_line(repeat), "{repeat:?}");
+        assert!(traces.insert(trace), "{repeat:?} has the trace of another seed");
     }
-}
-
-#[test]
-fn enabling_tracing_does_not_change_the_run() {
-    assert_eq!(last_line(&["--seed", "7"]), last_line(&["--seed", "7", "--trace"]));
-}
-
-#[test]
-fn different_seeds_produce_different_traces() {
-    assert_ne!(last_line(&["--seed", "7"]), last_line(&["--seed", "8"]));
 }
 
 #[test]
