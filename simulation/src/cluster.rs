@@ -252,7 +252,11 @@ impl Cluster {
         let changing = members.iter().filter(|_| parameters.changes_members());
         let files = changing.map(|one| (one.machine.clone(), one.log_dirs[0].join("members")));
         let cluster = Arc::new(Cluster {
-            memberships: Memberships::new(parameters.founders(), files.collect(), findings.clone()),
+            memberships: Memberships::new(
+                parameters.initial_members(),
+                files.collect(),
+                findings.clone(),
+            ),
             members,
             name_server,
             operator,

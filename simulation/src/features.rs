@@ -213,7 +213,7 @@ impl Parameters {
 
     /// Enables each wanted feature whose condition the run meets.
     pub fn with(mut self, wanted: &Features) -> Parameters {
-        use raftmq_base::hooks::threshold::Threshold::{FoundingLevel, HourMs};
+        use raftmq_base::hooks::threshold::Threshold::{BootstrapLevel, HourMs};
         for feature in &wanted.0 {
             if matches!(feature.switch(), Switch::Needs(_, is_met) if !is_met(&self)) {
                 continue;
@@ -222,7 +222,7 @@ impl Parameters {
             self.retention |= matches!(feature, Feature::Turnover | Feature::Tiers);
             match feature {
                 Feature::Turnover => self.thresholds.push((HourMs, HOUR_MS)),
-                Feature::RaisedLevel => self.thresholds.push((FoundingLevel, BOOTSTRAP_LEVEL)),
+                Feature::RaisedLevel => self.thresholds.push((BootstrapLevel, BOOTSTRAP_LEVEL)),
                 Feature::Restore => self.epilogue = Some(Kind::Restore),
                 Feature::LostSite => self.epilogue = Some(Kind::Recovery),
                 Feature::Cleanup => self.epilogue = Some(Kind::Cleanup),

@@ -330,7 +330,7 @@ impl Parameters {
     }
 
     /// Returns the number of machines that bootstrap the groups. The others wait to be added.
-    pub fn founders(&self) -> usize {
+    pub fn initial_members(&self) -> usize {
         if self.changes_members() { 3 } else { self.members }
     }
 

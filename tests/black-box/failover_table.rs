@@ -75,7 +75,7 @@ fn play_faults(home: &Path, variables: &[(&str, &str)]) -> Rounds {
 #[test]
 fn all_nodes_are_replaced_under_client_load_without_message_loss() {
     let home = official::prepared_java();
-    let mut fleet = Fleet::found(&GROUPS, 3);
+    let mut fleet = Fleet::bootstrap(&GROUPS, 3);
     for side in SIDES {
         fleet.order(&format!("updateTopic -c RaftCluster -t FailoverTable-{side} -r 2 -w 2"));
     }
@@ -100,7 +100,7 @@ fn all_nodes_are_replaced_under_client_load_without_message_loss() {
 fn stock_producers_see_no_send_failure_when_the_site_is_switched_to_the_standby_site() {
     let home = official::prepared_java();
     let times = std::env::var("RAFTMQ_FAILOVERS").map_or(1, |times| times.parse().unwrap());
-    let mut fleet = Fleet::found(&GROUPS, 3);
+    let mut fleet = Fleet::bootstrap(&GROUPS, 3);
     for side in SIDES {
         fleet.order(&format!("updateTopic -c RaftCluster -t FailoverTable-{side} -r 2 -w 2"));
     }

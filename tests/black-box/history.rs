@@ -19,12 +19,12 @@ pub const LIMIT: Duration = Duration::from_secs(120);
 const IS_LOST: &str = "this member's directory is new, but its group is not";
 
 /// A group with the messages that it has acknowledged, and that all of its members hold.
-pub fn served(founders: usize) -> (Fleet, Acknowledged) {
-    let fleet = Fleet::found(&[GROUP], founders);
+pub fn served(initial_members: usize) -> (Fleet, Acknowledged) {
+    let fleet = Fleet::bootstrap(&[GROUP], initial_members);
     fleet.order(&format!("updateTopic -c RaftCluster -t {TOPIC} -r {QUEUES} -w {QUEUES}"));
     let mut acknowledged = Acknowledged::default();
     send(&fleet, 0, &mut acknowledged);
-    (0..founders).for_each(|machine| await_copy(&fleet, machine));
+    (0..initial_members).for_each(|machine| await_copy(&fleet, machine));
     (fleet, acknowledged)
 }
 
@@ -68,7 +68,7 @@ pub fn lose_disk(fleet: &mut Fleet, machine: usize) {
 }
 
 /// Returns settings that make a member bootstrap a group with these initial members.
-fn founders(fleet: &Fleet, machines: &[usize]) -> String {
+fn initial_members(fleet: &Fleet, machines: &[usize]) -> String {
     format!("dLegerPeers={}\nraftJoinsGroup=false\n", fleet.peers(GROUP, machines.iter().copied()))
 }
 
@@ -112,14 +112,14 @@ fn copy(from: &Path, to: &Path) {
 fn replacement_nodes_listed_as_initial_peers_do_not_bootstrap_a_second_raft_group() {
     let (mut fleet, acknowledged) = served(3);
     // Without a name server, the rejection by n0 is the only sign that the group exists.
-    let settings = founders(&fleet, &[0, 3, 4]) + "namesrvAddr=\n";
+    let settings = initial_members(&fleet, &[0, 3, 4]) + "namesrvAddr=\n";
     for machine in [3, 4] {
         fleet.start_with(machine, &settings);
         await_said(&fleet, machine, IS_LOST);
     }
     for machine in [3, 4] {
         fleet.kill(machine);
-        fleet.start_with(machine, &founders(&fleet, &[0, 3, 4]));
+        fleet.start_with(machine, &initial_members(&fleet, &[0, 3, 4]));
     }
     let new = fleet.peers(GROUP, [3, 4]);
     fleet.order(&format!("replaceMember -g {GROUP} -m n1;n2 --with {new}"));
@@ -149,7 +149,7 @@ fn an_accidentally_bootstrapped_group_is_fenced_and_never_merged() {
     let (mut fleet, acknowledged) = served(3);
     // These two reach neither a member nor a name server, so nothing stops them from bootstrapping a group.
     for machine in [3, 4] {
-        fleet.start_with(machine, &(founders(&fleet, &[3, 4]) + "namesrvAddr=\n"));
+        fleet.start_with(machine, &(initial_members(&fleet, &[3, 4]) + "namesrvAddr=\n"));
     }
     (3..5).for_each(|machine| await_said(&fleet, machine, "the group's history"));
     let add = format!("addMember -g {GROUP} -m {} --noWait", fleet.peers(GROUP, [3, 4]));
@@ -161,7 +161,7 @@ fn an_accidentally_bootstrapped_group_is_fenced_and_never_merged() {
     fleet.order(&format!("removeMember -g {GROUP} -m n3"));
 
     fleet.kill(3);
-    fleet.start_with(3, &founders(&fleet, &[3, 4]));
+    fleet.start_with(3, &initial_members(&fleet, &[3, 4]));
     fleet.await_role(GROUP, 3, "Fenced");
     doctor_says(&fleet, "is fenced");
     assert_served(&fleet, &[0, 1, 2], &acknowledged);
@@ -170,14 +170,14 @@ fn an_accidentally_bootstrapped_group_is_fenced_and_never_merged() {
 #[test]
 fn init_bootstraps_a_group_whose_name_is_still_in_the_name_server() {
     let (mut fleet, _) = served(1);
-    fleet.start_with(1, &founders(&fleet, &[1]));
+    fleet.start_with(1, &initial_members(&fleet, &[1]));
     await_said(&fleet, 1, IS_LOST);
     (0..2).for_each(|machine| fleet.kill(machine));
     let (is_done, said) = run(&fleet, "init", &[0], "");
     assert!(!is_done && said.contains("belongs to a group already"), "{said}");
     let (is_done, said) = run(&fleet, "init", &[1], "");
     assert!(is_done, "{said}");
-    fleet.start_with(1, &founders(&fleet, &[1]));
+    fleet.start_with(1, &initial_members(&fleet, &[1]));
     assert_eq!(fleet.await_leader(GROUP), 1);
 }
 
@@ -358,7 +358,7 @@ fn an_abandoned_recovery_is_forgotten_and_a_fenced_store_is_backed_up_and_recove
 
 #[test]
 fn an_added_group_gets_the_longer_retention_that_doctor_finds_in_another_group() {
-    let fleet = Fleet::found(&[GROUP, "broker-b"], 1);
+    let fleet = Fleet::bootstrap(&[GROUP, "broker-b"], 1);
     fleet.order(&format!("updateTopic -c RaftCluster -t {TOPIC}"));
     fleet.order(&format!(
         "updateBrokerConfig -b {} -k fileReservedTime -v 8760",

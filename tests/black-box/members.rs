@@ -20,8 +20,8 @@ struct Served {
 }
 
 impl Served {
-    fn by(founders: usize) -> Served {
-        let fleet = Fleet::found(&[GROUP], founders);
+    fn by(initial_members: usize) -> Served {
+        let fleet = Fleet::bootstrap(&[GROUP], initial_members);
         fleet.order(&format!("updateTopic -c RaftCluster -t {TOPIC} -r {QUEUES} -w {QUEUES}"));
         Served { fleet, acknowledged: Acknowledged::default(), loads: 0 }
     }

@@ -244,7 +244,7 @@ fn an_official_java_client_sends_and_consumes_over_tls() {
     let server = authority.sign("server");
     let tls = "tls.server.mode=enforcing\n".to_owned() + &lines("tls.server", &server, &authority);
     let pair = Pair::start(directory, &tls);
-    // The stock producer does not wait for a route, and a new group has none until it is founded.
+    // The stock producer does not wait for a route, and a new group has none until it is bootstrapped.
     crate::support::process::await_full_members(&pair.broker, 1);
     let mut command = java(&home, "Tls", directory, &pair.name_servers);
     command.env(JAVA_TLS.0, JAVA_TLS.1);

@@ -131,7 +131,7 @@ fn check_ports(document: &Yaml, namesrv: &InForce, brokers: &[InForce], problems
         let is_optional = !texts(document, &format!("services/{name}/profiles")).is_empty();
         let joins = broker["raftJoinsGroup"] == "true";
         expect(problems, is_optional == joins, || {
-            format!("{name}: only founders start by default")
+            format!("{name}: only initial members start by default")
         });
         let retries = number(document, &format!("services/{name}/healthcheck/retries"));
         expect(problems, retries > 0, || format!("{name}: {retries} retries"));

@@ -12,7 +12,7 @@ pub const PATH: &str = env!("CARGO_BIN_EXE_raftmq");
 /// The keys in which members of one group may differ.
 const OWN_KEYS: &[&str] = &["dLegerSelfId", "storePathDLedgerCommitLog"];
 /// Number of members that bootstrap a group. Further members join it.
-const FOUNDERS: usize = 3;
+const INITIAL_MEMBERS: usize = 3;
 
 /// Every key with its effective value.
 pub type InForce = BTreeMap<String, String>;
@@ -73,8 +73,8 @@ pub fn check_group(
         ("routeAliasEnable", "false".to_owned()),
     ];
     for (number, member) in members.iter().enumerate() {
-        let joins = number >= FOUNDERS;
-        let listed = peers.iter().take(FOUNDERS).chain(peers.get(number).filter(|_| joins));
+        let joins = number >= INITIAL_MEMBERS;
+        let listed = peers.iter().take(INITIAL_MEMBERS).chain(peers.get(number).filter(|_| joins));
         let listed = Vec::from_iter(listed.cloned()).join(";");
         let place = [("dLegerPeers", listed), ("raftJoinsGroup", joins.to_string())];
         for (key, wanted) in required.iter().chain(&place) {

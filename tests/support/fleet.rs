@@ -16,7 +16,7 @@ const MACHINES: usize = 6;
 pub struct Fleet {
     groups: &'static [&'static str],
     /// Number of machines that bootstrap the groups. The others wait to be added.
-    founders: usize,
+    initial_members: usize,
     running: BTreeSet<usize>,
     deployment: Deployment,
 }
@@ -25,12 +25,12 @@ layout!(Fleet);
 
 impl Fleet {
     /// Starts the initial machines, and waits until all groups accept membership changes.
-    pub fn found(groups: &'static [&'static str], founders: usize) -> Fleet {
+    pub fn bootstrap(groups: &'static [&'static str], initial_members: usize) -> Fleet {
         let deployment = Deployment::new(built(), groups, MACHINES, "", "");
-        let mut fleet = Fleet { groups, founders, running: BTreeSet::new(), deployment };
-        (0..founders).for_each(|machine| fleet.start(machine));
+        let mut fleet = Fleet { groups, initial_members, running: BTreeSet::new(), deployment };
+        (0..initial_members).for_each(|machine| fleet.start(machine));
         for group in groups {
-            fleet.await_members(group, &Vec::from_iter(0..founders));
+            fleet.await_members(group, &Vec::from_iter(0..initial_members));
         }
         poll::until("the groups have the newest feature level", BOOT_LIMIT, || {
             fleet.admin("raiseFeatureLevel -c RaftCluster").success().then_some(())
@@ -45,9 +45,10 @@ impl Fleet {
 
     /// Like `start`, with more lines in its files. They replace earlier lines with the same key.
     pub fn start_with(&mut self, machine: usize, more: &str) {
-        let joins = machine >= self.founders;
+        let joins = machine >= self.initial_members;
         for group in self.groups {
-            let peers = self.peers(group, (0..self.founders).chain(joins.then_some(machine)));
+            let peers =
+                self.peers(group, (0..self.initial_members).chain(joins.then_some(machine)));
             let lines = format!(
                 "brokerClusterName=RaftCluster\nbrokerName={group}\nbrokerIP1=127.0.0.1\nstorePathRootDir={}\n\
                  dLegerGroup={group}\ndLegerPeers={peers}\ndLegerSelfId=n{machine}\n\

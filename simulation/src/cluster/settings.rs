@@ -41,8 +41,8 @@ pub struct PeerConfig {
 impl PeerConfig {
     /// Returns a machine's initial settings: those of a bootstrap member, or of a machine that waits to be added.
     pub fn first(parameters: &Parameters, number: usize) -> PeerConfig {
-        let peers = (0..parameters.founders()).chain([number]).collect();
-        PeerConfig { peers, joins: number >= parameters.founders() }
+        let peers = (0..parameters.initial_members()).chain([number]).collect();
+        PeerConfig { peers, joins: number >= parameters.initial_members() }
     }
 }
 

@@ -26,9 +26,13 @@ pub struct Memberships {
 }
 
 impl Memberships {
-    /// Creates the tracker for a group bootstrapped by the first `founders` machines.
-    pub fn new(founders: usize, files: Vec<(Machine, PathBuf)>, findings: Findings) -> Memberships {
-        let first = GroupMembers::first((1..=founders as u64).collect(), BTreeMap::new());
+    /// Creates the tracker for a group bootstrapped by the first `initial_members` machines.
+    pub fn new(
+        initial_members: usize,
+        files: Vec<(Machine, PathBuf)>,
+        findings: Findings,
+    ) -> Memberships {
+        let first = GroupMembers::first((1..=initial_members as u64).collect(), BTreeMap::new());
         Memberships {
             seen: Arc::new(Mutex::new([(0, first)].into())),
             files: files.into(),

@@ -82,7 +82,7 @@ pub fn init(arguments: &InitArgs) -> ExitCode {
         }
         declare_new(&ThisMachine, &config)?;
         let (member, group) = (config.member_id(), &config.dleger_group);
-        output::announce(format_args!("{member} founds group {group} at its next start."));
+        output::announce(format_args!("{member} bootstraps group {group} at its next start."));
         Ok(())
     };
     finish(arguments.config.iter().try_for_each(declare))

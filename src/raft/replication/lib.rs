@@ -79,7 +79,7 @@ use disks::Disks;
 use fatal::{MemberError, end_member};
 use group_clock::GroupClock;
 use handle::HandleParts;
-use history::Founding;
+use history::Bootstrap;
 use machine::{Machine, Sequencer};
 use peers::identity::Identity;
 use peers::peer::PeerBounds;
@@ -104,14 +104,14 @@ const _: () = assert!(ENTRY_BYTES_ACCEPTED + FRAME_SLACK_BYTES <= u32::MAX as us
 pub struct Replica;
 
 impl Replica {
-    /// Starts the member on the current tokio runtime. `founding` says whether a new member may bootstrap its group at
+    /// Starts the member on the current tokio runtime. `bootstrap` says whether a new member may bootstrap its group at
     /// once, or waits for further checks by the caller.
     ///
     /// # Errors
     /// When the settings contradict each other, the address for peers cannot be bound, or log and state machine cannot
     /// be aligned.
     pub async fn start_as<D, S, M>(
-        founding: Founding,
+        bootstrap: Bootstrap,
         mut options: ReplicaOptions,
         mut log: Log<D>,
         sequencer: S,
@@ -137,7 +137,7 @@ impl Replica {
         let membership = membership_of(&log, &options)?;
         let roster =
             Roster::open(&options, membership.clone(), log.history_file(), has_entries(&log))?;
-        roster.lineage.set_founding(founding);
+        roster.lineage.set_bootstrap(bootstrap);
         roster.lineage.note_end(
             &membership,
             options.member,

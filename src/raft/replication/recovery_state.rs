@@ -30,7 +30,7 @@ use std::collections::BTreeMap;
 
 use raft_log::{Claim, GroupMembers, Past, RecoveryState};
 
-use super::history::Founding;
+use super::history::Bootstrap;
 use super::wire::{RecoveryStateKind, StatusReport};
 
 /// Stored as the vote of a member that may not vote in a term. No member has this id.
@@ -62,7 +62,7 @@ impl StatusReport {
     }
 
     /// Whether the member takes part in the group, or is about to.
-    fn founds(&self) -> bool {
+    fn takes_part(&self) -> bool {
         matches!(self.kind(), RecoveryStateKind::Founding | RecoveryStateKind::Voter)
     }
 
@@ -118,7 +118,7 @@ pub(super) struct LocalState {
     /// The highest high-water mark that the peers remember from this member's earlier runs.
     pub claimed: Claim,
     /// Whether bootstrap is allowed, based on evidence from name servers and handshakes.
-    pub founding: Founding,
+    pub bootstrap: Bootstrap,
     /// The member's log has no entry.
     pub is_empty: bool,
 }
@@ -165,11 +165,11 @@ pub(super) fn next(
         RecoveryState::New | RecoveryState::Founding if electorate.group.version > 0 => {
             Some(RecoveryState::Lost)
         }
-        RecoveryState::New if own.founding == Founding::Forbidden => Some(RecoveryState::Lost),
+        RecoveryState::New if own.bootstrap == Bootstrap::Forbidden => Some(RecoveryState::Lost),
         RecoveryState::New if !reports.values().all(StatusReport::is_new) => {
             Some(RecoveryState::Lost)
         }
-        RecoveryState::New if own.founding == Founding::Waits => None,
+        RecoveryState::New if own.bootstrap == Bootstrap::Waits => None,
         // Continuing alone with an empty log would bootstrap the group a second time.
         RecoveryState::Lost if own.is_empty && electorate.has_everybody(|_| false) => None,
         // A member without peers decides alone.
@@ -177,15 +177,16 @@ pub(super) fn next(
             Some(RecoveryState::Voter)
         }
         RecoveryState::New => {
-            let founds = everybody || (electorate.has_quorum(says(StatusReport::is_new)) && waited);
-            founds.then_some(RecoveryState::Founding)
+            let has_enough =
+                everybody || (electorate.has_quorum(says(StatusReport::is_new)) && waited);
+            has_enough.then_some(RecoveryState::Founding)
         }
         RecoveryState::Founding => {
             // A bootstrapping majority is enough. Still wait briefly for connected members, because one that misses the
             // bootstrap is treated as having lost its disk.
-            let nobody_is_left = reports.values().all(StatusReport::founds);
-            let founds = electorate.has_quorum(says(StatusReport::founds));
-            (founds && (nobody_is_left || waited)).then_some(RecoveryState::Voter)
+            let nobody_is_left = reports.values().all(StatusReport::takes_part);
+            let has_enough = electorate.has_quorum(says(StatusReport::takes_part));
+            (has_enough && (nobody_is_left || waited)).then_some(RecoveryState::Voter)
         }
         RecoveryState::Lost => {
             // The members with intact state must intersect every majority that could have elected a leader or committed
@@ -299,17 +300,17 @@ mod tests {
             next(RecoveryState::New, &[(2, new()), (3, new())], false),
             Some(RecoveryState::Founding)
         );
-        let founding = report(RecoveryStateKind::Founding, 0, 0, 0);
+        let bootstrapping = report(RecoveryStateKind::Founding, 0, 0, 0);
         assert_eq!(
-            next(RecoveryState::New, &[(2, founding.clone())], true),
+            next(RecoveryState::New, &[(2, bootstrapping.clone())], true),
             Some(RecoveryState::Founding)
         );
         assert_eq!(next(RecoveryState::Founding, &[(2, new()), (3, new())], true), None);
         assert_eq!(
-            next(RecoveryState::Founding, &[(2, founding.clone())], false),
+            next(RecoveryState::Founding, &[(2, bootstrapping.clone())], false),
             Some(RecoveryState::Voter)
         );
-        let third_is_behind = [(2, founding), (3, new())];
+        let third_is_behind = [(2, bootstrapping), (3, new())];
         assert_eq!(next(RecoveryState::Founding, &third_is_behind, false), None);
         assert_eq!(
             next(RecoveryState::Founding, &third_is_behind, true),
@@ -337,13 +338,13 @@ mod tests {
     fn bootstrap_is_blocked_while_the_group_may_already_exist() {
         let all_new = reports(&[(2, new()), (3, new())]);
         for (members, heard) in [(1, &Reports::new()), (3, &all_new)] {
-            let next = |state, founding| {
-                let own = LocalState { founding, is_empty: true, ..LocalState::default() };
+            let next = |state, bootstrap| {
+                let own = LocalState { bootstrap, is_empty: true, ..LocalState::default() };
                 next(state, heard, members, WaitStage::Spent, own)
             };
-            assert_eq!(next(RecoveryState::New, Founding::Waits), None);
-            assert_eq!(next(RecoveryState::New, Founding::Forbidden), Some(RecoveryState::Lost));
-            assert_eq!(next(RecoveryState::Lost, Founding::Allowed), None, "also after a restart");
+            assert_eq!(next(RecoveryState::New, Bootstrap::Waits), None);
+            assert_eq!(next(RecoveryState::New, Bootstrap::Forbidden), Some(RecoveryState::Lost));
+            assert_eq!(next(RecoveryState::Lost, Bootstrap::Allowed), None, "also after a restart");
         }
     }
 

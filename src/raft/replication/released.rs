@@ -8,7 +8,7 @@ use std::sync::Arc;
 use raft_log::{Disk, GroupMembers, Log, Membership};
 use tokio::sync::watch;
 
-use crate::history::Founding;
+use crate::history::{Bootstrap, Lineage};
 use crate::machine::{Machine, Sequencer};
 use crate::{ChangeError, Reconfiguration, Replica, ReplicaHandle, ReplicaOptions, StartError};
 
@@ -40,6 +40,18 @@ impl<P> ReplicaHandle<P> {
     }
 }
 
+impl Lineage {
+    /// The released name of [`Lineage::bootstrap`].
+    pub fn founding(&self) -> Bootstrap {
+        self.bootstrap()
+    }
+
+    /// The released name of [`Lineage::set_bootstrap`].
+    pub fn set_founding(&self, bootstrap: Bootstrap) {
+        self.set_bootstrap(bootstrap);
+    }
+}
+
 impl Replica {
     /// Like [`Replica::start_as`], for a member that may bootstrap its group at once.
     ///
@@ -57,7 +69,7 @@ impl Replica {
         S: Sequencer,
         M: Machine<Pending = S::Pending>,
     {
-        Self::start_as(Founding::Allowed, options, log, sequencer, machine).await
+        Self::start_as(Bootstrap::Allowed, options, log, sequencer, machine).await
     }
 }
 

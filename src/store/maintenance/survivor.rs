@@ -29,7 +29,7 @@ pub enum RecoverError {
     #[error("{0} holds no entries: name the file of a member that has its data")]
     Empty(PathBuf),
     /// The directory has entries, or a history.
-    #[error("{0} belongs to a group already: only an empty directory can found a new one")]
+    #[error("{0} belongs to a group already: only an empty directory can bootstrap a new one")]
     NotEmpty(PathBuf),
     /// The log's state cannot be replayed, as without its key.
     #[error("the log cannot be replayed: {0}")]

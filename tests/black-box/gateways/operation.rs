@@ -130,12 +130,12 @@ fn without_extensions(name_server: String) -> SocketAddr {
 
 #[test]
 fn a_broker_rejects_sends_to_mqtt_clients_when_another_raft_group_runs_the_gateway() {
-    refuses_for_another_group(Fleet::found(&["a", "b"], 1));
+    refuses_for_another_group(Fleet::bootstrap(&["a", "b"], 1));
 }
 
 #[test]
 fn a_broker_discovers_another_raft_groups_mqtt_gateway_via_a_plain_name_server() {
-    let fleet = Fleet::found(&["a", "b"], 1);
+    let fleet = Fleet::bootstrap(&["a", "b"], 1);
     let file = fleet.directory().join("n0-b.conf");
     let lines = std::fs::read_to_string(&file).unwrap();
     let name_server = lines.lines().rev().find_map(|it| it.strip_prefix("namesrvAddr=")).unwrap();

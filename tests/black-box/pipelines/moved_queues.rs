@@ -11,7 +11,7 @@ const MOVED_AT: i64 = 1_000;
 
 /// The groups `a` and `b`, each with a connection.
 fn two_groups() -> (Fleet, [Wire; 2]) {
-    let fleet = Fleet::found(&["a", "b"], 1);
+    let fleet = Fleet::bootstrap(&["a", "b"], 1);
     let wires = ["a", "b"].map(|group| {
         let address = fleet.address(group, 0);
         poll::until("the group has the newest feature level", LIMIT, || {

@@ -15,7 +15,7 @@ const GET_MAX_OFFSET: i32 = 30;
 
 #[test]
 fn logical_queues_move_to_another_group_and_back_without_a_loss() {
-    let fleet = Fleet::found(&["a", "b"], 1);
+    let fleet = Fleet::bootstrap(&["a", "b"], 1);
     let home = official::prepared_java();
     let mut mqadmin = official::mqadmin(&home, fleet.directory(), &fleet.name_servers(), None);
     let mut order = |line: &str| {

@@ -110,9 +110,10 @@ impl Site {
     }
 
     /// Starts a name server and a group, with machine 0 as its leader.
-    pub fn with_group(founders: usize, settings: &str) -> Site {
+    pub fn with_group(initial_members: usize, settings: &str) -> Site {
         let mut site = Site::with_name_server(settings);
-        (0..founders).for_each(|machine| site.start_member(machine, 0..founders, settings));
+        (0..initial_members)
+            .for_each(|machine| site.start_member(machine, 0..initial_members, settings));
         site.await_role(0, "Leader");
         poll::until("the group has the newest feature level", BOOT_LIMIT, || {
             site.admin("raiseFeatureLevel -c RaftCluster").success().then_some(())

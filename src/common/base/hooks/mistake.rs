@@ -198,7 +198,7 @@ mistakes! {
     AdoptsUneditedFiles = "adopts-unedited-files",
     /// A name server's memory of an abandoned successor fences the real group for good.
     FencesByMemory = "fences-by-memory",
-    /// Empty members found a group whose archive has runs.
+    /// Empty members bootstrap a group whose archive has runs.
     FoundsDespiteArchive = "founds-despite-archive",
     /// Retention removes the messages of a restored old moment by their original age.
     ExpiresRestoredMoment = "expires-restored-moment",

@@ -22,7 +22,7 @@ pub enum Threshold {
     /// The length of an hour in the settings of retention and of the archive.
     HourMs,
     /// Initial feature level of a new group, as if an earlier release had bootstrapped it.
-    FoundingLevel,
+    BootstrapLevel,
 }
 
 thread_local! {

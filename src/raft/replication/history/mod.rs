@@ -49,7 +49,7 @@ pub struct HistoryStatus {
 
 /// Whether a member with an empty data directory may bootstrap its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Founding {
+pub enum Bootstrap {
     /// There is no evidence that the group already exists.
     #[default]
     Allowed,
@@ -79,7 +79,7 @@ struct Inner {
     own: LocalHistory,
     /// The encoded [`Stamp`] of the record; empty without one.
     stamp: Bytes,
-    founding: Founding,
+    bootstrap: Bootstrap,
     /// All members support history ids, so an existing log without an id may be assigned one.
     may_name: bool,
     /// Peers that run a version without history ids.
@@ -112,7 +112,7 @@ impl Inner {
     fn set_record(&mut self, record: Option<HistoryRecord>) {
         self.stamp = record.as_ref().map(|record| Stamp::of(record).encode()).unwrap_or_default();
         if record.as_ref().is_some_and(|record| record.state != HistoryState::Proposed) {
-            self.founding = Founding::Forbidden;
+            self.bootstrap = Bootstrap::Forbidden;
         }
         self.own.record = record;
     }
@@ -167,15 +167,15 @@ impl Lineage {
     }
 
     /// Returns whether a member with an empty data directory may bootstrap the group.
-    pub fn founding(&self) -> Founding {
-        self.inner.lock().founding
+    pub fn bootstrap(&self) -> Bootstrap {
+        self.inner.lock().bootstrap
     }
 
     /// Sets whether this member may bootstrap the group. `Forbidden` is final.
-    pub fn set_founding(&self, founding: Founding) {
+    pub fn set_bootstrap(&self, bootstrap: Bootstrap) {
         let mut inner = self.inner.lock();
-        if inner.founding != Founding::Forbidden {
-            inner.founding = founding;
+        if inner.bootstrap != Bootstrap::Forbidden {
+            inner.bootstrap = bootstrap;
             self.wake.notify_one();
         }
     }
@@ -253,7 +253,7 @@ impl Lineage {
     pub(super) fn meet(&self, peer: u64, report: Option<&HistoryReport>) -> Result<(), String> {
         let mut inner = self.inner.lock();
         if report.is_some_and(|report| report.has_entries || !report.history.is_empty()) {
-            inner.founding = Founding::Forbidden;
+            inner.bootstrap = Bootstrap::Forbidden;
         }
         let verdict = match inner.fenced_by() {
             Some(_) => HandshakeDecision::Refuse,

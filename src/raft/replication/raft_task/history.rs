@@ -9,7 +9,7 @@ use raft_log::{Disk, HistoryState};
 use super::RaftTask;
 use super::duties::{HistoryIdEntry, Leading};
 use crate::fatal::MemberError;
-use crate::history::Founding;
+use crate::history::Bootstrap;
 use crate::machine::Sequencer;
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
@@ -84,13 +84,13 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 
     /// Returns whether this member may bootstrap its group if its directory is empty. A peer that rejects its handshake
     /// knows a group that differs from the configured one.
-    pub(super) fn founding(&self) -> Founding {
-        mistake!(FoundsDespiteSigns => return Founding::Allowed);
-        match self.lineage.founding() {
-            Founding::Allowed if self.peers.table().values().any(|peer| peer.refuses()) => {
-                Founding::Waits
+    pub(super) fn bootstrap(&self) -> Bootstrap {
+        mistake!(FoundsDespiteSigns => return Bootstrap::Allowed);
+        match self.lineage.bootstrap() {
+            Bootstrap::Allowed if self.peers.table().values().any(|peer| peer.refuses()) => {
+                Bootstrap::Waits
             }
-            founding => founding,
+            bootstrap => bootstrap,
         }
     }
 }

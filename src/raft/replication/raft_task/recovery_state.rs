@@ -19,7 +19,7 @@ use super::recovery_tracker::{
 };
 use crate::MemberName;
 use crate::fatal::MemberError;
-use crate::history::Founding;
+use crate::history::Bootstrap;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
 use crate::recovery_state::{self, Electorate, LocalState, NOBODY, WaitStage};
@@ -93,7 +93,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let own = LocalState {
             term: self.raft.raft.term,
             claimed: self.recovery.claims.remembered(),
-            founding: self.founding(),
+            bootstrap: self.bootstrap(),
             is_empty: self.raft.raft.raft_log.last_index() == 0,
         };
         let next = recovery_state::next(state, &reports, electorate, patience, own);
@@ -153,7 +153,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         debug_assert!(next != RecoveryState::New, "only an empty directory makes a member new");
         debug_assert!(
             next != RecoveryState::Founding || self.recovery.state == RecoveryState::New,
-            "only a new member founds a group"
+            "only a new member bootstraps a group"
         );
         while let Err(error) = self.raft.mut_store().set_recovery_state(next) {
             self.wait_for_space(error).await?;
@@ -291,7 +291,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let what = if reports.any(|report| report.has_other_first_voters(&self.members.current)) {
             "its dLegerPeers names other members than a peer's; correct the wrong file, and start \
              that member again"
-        } else if self.recovery.state == RecoveryState::New && self.founding() == Founding::Waits {
+        } else if self.recovery.state == RecoveryState::New && self.bootstrap() == Bootstrap::Waits
+        {
             "it bootstraps no group while a peer refuses it; correct dLegerPeers and dLegerGroup, or \
              run raftmq init if the group is new"
         } else if self.peers.table().is_empty() {

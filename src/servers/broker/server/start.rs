@@ -11,7 +11,7 @@ use raftmq_config::BrokerConfig;
 use raftmq_config::group::GroupSettings;
 use raftmq_maintenance::MemberOptions as _;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, Security};
-use raftmq_replication::history::Founding;
+use raftmq_replication::history::Bootstrap;
 use raftmq_replication::{Listen, Replica, ReplicaOptions};
 use raftmq_state_machine::Group;
 use raftmq_state_machine::host::Host;
@@ -82,7 +82,7 @@ pub async fn start<H: Host>(
     side_ports.connect_grpc(&port);
 
     options.client_addr.clone_from(&port.advertised_address);
-    let replica = Replica::start_as(Founding::Waits, options, log, sequencer, machine).await?;
+    let replica = Replica::start_as(Bootstrap::Waits, options, log, sequencer, machine).await?;
     let agreement = Agreement::new(replica.status().into(), distrust.is_some());
     let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
     let security = Security { credentials, tls: secured.servers };

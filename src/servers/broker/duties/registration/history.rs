@@ -9,7 +9,7 @@ use raft_log::{History, Term};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, IS_REMEMBERED, UNSURE_MS};
 use raftmq_replication::ReplicaHandle;
-use raftmq_replication::history::Founding;
+use raftmq_replication::history::Bootstrap;
 use raftmq_state_machine::Write;
 use raftmq_state_machine::state::level;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
@@ -37,20 +37,20 @@ pub async fn allow(storage: Arc<Storage>) {
     let (started, lineage) = (Instant::now(), member.replica.lineage());
     // Name servers that stay silent must not keep a new cluster from starting.
     let _ = timeout(NAME_SERVER_WAIT, member.registrar.first_answers()).await;
-    if lineage.founding() == Founding::Waits && !member.config.is_standalone() {
+    if lineage.bootstrap() == Bootstrap::Waits && !member.config.is_standalone() {
         member.registrar.await_warm_name_server().await;
     }
     if member.config.dleger_peers.len() < BOOTSTRAP_MEMBERS_MIN && !member.config.is_standalone() {
         sleep_until(started + UNKNOWN_MEMBER_WAIT).await;
     }
-    if lineage.founding() == Founding::Waits && is_in_archive(&storage).await {
+    if lineage.bootstrap() == Bootstrap::Waits && is_in_archive(&storage).await {
         tracing::warn!(
-            "the archive has runs of this group, so this empty member founds no new one. It waits for the other \
+            "the archive has runs of this group, so this empty member bootstraps no new one. It waits for the other \
              members, or for one from raftmq restore. If the group is new, stop it and run raftmq init"
         );
-        lineage.set_founding(Founding::Forbidden);
+        lineage.set_bootstrap(Bootstrap::Forbidden);
     }
-    lineage.set_founding(Founding::Allowed);
+    lineage.set_bootstrap(Bootstrap::Allowed);
     while member.view.level() < level::HISTORY {
         sleep(LEVEL_PERIOD).await;
     }
@@ -84,7 +84,7 @@ pub(super) fn learn(
     // Name servers that do not send this field show only whether the group has a leader.
     let has_leader = || fields.get("masterAddr").is_some_and(|address| !address.is_empty());
     if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
-        lineage.set_founding(Founding::Forbidden);
+        lineage.set_bootstrap(Bootstrap::Forbidden);
     }
     let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
     registrar.note_warm_up_left(Duration::from_millis(unsure_ms).min(WARM_UP_MAX));

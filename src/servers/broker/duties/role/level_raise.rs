@@ -80,7 +80,7 @@ pub async fn begin(member: Arc<Member>, term: Term) {
             Ok(now) if leads(&now) => known_by_all(&now),
             _ => return,
         };
-        let level = threshold!(FoundingLevel, level as usize) as u32;
+        let level = threshold!(BootstrapLevel, level as usize) as u32;
         if member.view.level() > 0 || raise(&member, level).await.is_ok() {
             return;
         }
