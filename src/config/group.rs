@@ -18,7 +18,7 @@ pub const HAS_ARCHIVE: &str = "hasArchive";
 /// Key of an internal replicated setting. Its `value` is a history id, and its `file_value` lists the locations at
 /// which that history expects its archive, one per line.
 pub const ARCHIVE_SEEN_AT: &str = "archiveSeenAt";
-/// Key of an internal replicated setting: when an old moment was restored. Retention counts from then on.
+/// Key of an internal replicated setting: when an old restore point was restored. Retention counts from then on.
 pub const KEPT_FROM_MS: &str = "keptFromMs";
 
 /// Each row has the form `field: Type = "key", value from the file, function that merges two values;`.

@@ -222,7 +222,7 @@ await run({
     await rows("Settings", "RaftCluster").waitFor();
   },
 
-  async "the archive shows its run, its last moment, its last check and its key"() {
+  async "the archive shows its run, its last restore point, its last check and its key"() {
     await open("archive");
     for (const fact of [/restored20\d\d-/, /check20\d\d-/, /AES-256-GCM/, /runs\d{13}-/]) {
       await card("RaftNode00").filter({ hasText: fact }).waitFor();

@@ -88,9 +88,9 @@ pub async fn announce(successor: &Successor, history: &History) -> String {
         let Fork { term, index, .. } = successor.fork;
         lines.push(format!("If a lost member's data comes back, raftmq inspect --lost-after {term}:{index} lists the lost messages."));
     }
-    if successor.is_old_moment {
+    if successor.is_old_restore_point {
         lines.push(
-            "The messages of this moment are kept for a whole retention period from now."
+            "The messages of this restore point are kept for a whole retention period from now."
                 .to_owned(),
         );
     }

@@ -6,7 +6,7 @@
 
 use raft_log::History;
 
-use crate::{Archive, ArchiveError, Head, Moment, Run, checked};
+use crate::{Archive, ArchiveError, Head, PointInTime, Run, checked};
 
 /// The point in time up to which a log is restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,12 +20,12 @@ pub enum Target {
 }
 
 impl Target {
-    /// Returns whether `moment` is at or before this restore target.
-    pub fn includes(self, moment: Moment) -> bool {
+    /// Returns whether `point_in_time` is at or before this restore target.
+    pub fn includes(self, point_in_time: PointInTime) -> bool {
         match self {
             Target::Last => true,
-            Target::Index(index) => moment.index <= index,
-            Target::Time(time_ms) => moment.stored_ms <= time_ms,
+            Target::Index(index) => point_in_time.index <= index,
+            Target::Time(time_ms) => point_in_time.stored_ms <= time_ms,
         }
     }
 
@@ -46,17 +46,17 @@ impl Target {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RunChoiceError {
     /// No archive run contains the restore target.
-    #[error("the archive does not have that moment")]
+    #[error("the archive does not have that restore point")]
     Outside,
     /// Two histories ran at the same time, are unrelated, or have different entries at the target.
     #[error("several runs match, so name one with --run")]
     Ambiguous,
     /// A candidate run is corrupt, so its end is unknown.
-    #[error("{0}, or name a run with --run and one of its moments with --to")]
+    #[error("{0}, or name a run with --run and one of its restore points with --to")]
     Damaged(ArchiveError),
     /// A history had entries that no run can restore.
     #[error(
-        "the newest run of history {0} is missing or has not caught up, so name an older moment's run with --run"
+        "the newest run of history {0} is missing or has not caught up; to restore an earlier point in time, name its run with --run"
     )]
     Incomplete(History),
 }
@@ -201,7 +201,7 @@ impl Runs {
             return Err(RunChoiceError::Ambiguous);
         }
         let had_begun =
-            |it: &History| target.includes(Moment { index: 0, stored_ms: self.begun_ms(it) });
+            |it: &History| target.includes(PointInTime { index: 0, stored_ms: self.begun_ms(it) });
         match self.last_writer.as_ref().filter(|it| it.succeeds(Some(history)) && had_begun(it)) {
             Some(lost) => Err(RunChoiceError::Incomplete(lost.clone())),
             None => Ok(left),

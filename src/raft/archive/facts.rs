@@ -31,7 +31,7 @@ impl From<Boundary> for Mark {
 /// A point in time in the log: an entry's index and timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Moment {
+pub struct PointInTime {
     /// The entry's index.
     pub index: u64,
     /// The last store timestamp up to and including the entry.
@@ -49,7 +49,7 @@ pub struct Manifest {
     /// The position at which the run begins.
     pub first_position: u64,
     /// The earliest restorable point. Before it, the group still retained segments older than this run's start.
-    pub whole_from: Moment,
+    pub whole_from: PointInTime,
     /// Blocks hold the entries that begin below this position.
     pub blocks_end: u64,
     /// The last entry stored in a completed block.
@@ -100,8 +100,8 @@ impl Point {
     }
 
     /// The last entry before the segment.
-    pub fn moment(&self) -> Moment {
-        Moment { index: self.manifest.end.index, stored_ms: self.state.stored_ms }
+    pub fn point_in_time(&self) -> PointInTime {
+        PointInTime { index: self.manifest.end.index, stored_ms: self.state.stored_ms }
     }
 }
 
@@ -128,5 +128,5 @@ pub(crate) struct Floor {
     /// Objects below this position are removed, or about to be.
     pub position: u64,
     /// The earliest restorable point in time.
-    pub whole_from: Moment,
+    pub whole_from: PointInTime,
 }

@@ -6,7 +6,7 @@ use raft_log::{History, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 
 use crate::facts::{Floor, TailMetadata};
 use crate::run::{FLOOR, TAIL};
-use crate::{ArchiveError, Block, Manifest, Moment, Run, checked};
+use crate::{ArchiveError, Block, Manifest, PointInTime, Run, checked};
 
 /// Maximum attempts to read the tail, whose chunks the leader may replace concurrently.
 const TAIL_ATTEMPTS: usize = 5;
@@ -22,8 +22,8 @@ pub struct Head {
     pub history: History,
     /// The position of the first segment that pruning has left.
     pub first_position: u64,
-    /// The earliest moment that can be restored.
-    pub whole_from: Moment,
+    /// The earliest point in time that can be restored.
+    pub whole_from: PointInTime,
     /// The error if the tail is unreadable. The manifest then comes from the last restore point.
     pub flaw: Option<ArchiveError>,
     /// The entries after the last completed block.
@@ -31,9 +31,9 @@ pub struct Head {
 }
 
 impl Head {
-    /// The last moment that can be restored.
-    pub fn last(&self) -> Moment {
-        Moment { index: self.manifest.end.index, stored_ms: self.manifest.last_stored_ms }
+    /// The last point in time that can be restored.
+    pub fn last(&self) -> PointInTime {
+        PointInTime { index: self.manifest.end.index, stored_ms: self.manifest.last_stored_ms }
     }
 
     /// Returns false while a new run has not yet reached its earliest restorable point.
@@ -70,8 +70,8 @@ impl Head {
     pub async fn needs(&self) -> Result<BTreeSet<String>, ArchiveError> {
         let (points, mut needs) =
             (self.points().await?, BTreeSet::from_iter(self.manifest.tiers.clone()));
-        for moment in [self.whole_from, self.last()] {
-            let point = self.run.last_point(&points, |at| at.index <= moment.index).await?;
+        for point_in_time in [self.whole_from, self.last()] {
+            let point = self.run.last_point(&points, |at| at.index <= point_in_time.index).await?;
             needs.extend(point.into_iter().flat_map(|point| point.state.tiers));
         }
         needs.remove(self.run.name());
@@ -99,7 +99,7 @@ impl Run {
             // An estimate is safe, because a restore checks for itself that its segments still exist.
             Err(ArchiveError::Damaged { .. }) => {
                 let first = self.point(self.points().await?.first().copied().unwrap_or(0)).await?;
-                Ok(Floor { position: first.position(), whole_from: first.moment() })
+                Ok(Floor { position: first.position(), whole_from: first.point_in_time() })
             }
             found => Ok(found?.0),
         }

@@ -39,7 +39,7 @@ pub use self::block::{Block, block_end, block_start};
 pub use self::cache::{BlockCache, Miss};
 pub use self::choice::{RunChoiceError, Runs, Target};
 pub use self::error::{ArchiveError, Checked, checked};
-pub use self::facts::{Manifest, Mark, Moment, Point, StateFacts};
+pub use self::facts::{Manifest, Mark, Point, PointInTime, StateFacts};
 pub use self::head::Head;
 pub use self::location::{Bucket, Location};
 pub use self::prune::Pruned;

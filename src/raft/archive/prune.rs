@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::facts::Floor;
 use crate::run::{BLOCKS, FLOOR, POINTS, SNAPSHOTS, numbered};
-use crate::{Archive, ArchiveError, Head, Moment, Run};
+use crate::{Archive, ArchiveError, Head, PointInTime, Run};
 
 /// The result of pruning one archive run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,8 +18,8 @@ pub struct Pruned {
     pub run: String,
     /// The number of segments that were removed.
     pub segments: usize,
-    /// The earliest moment that can still be restored.
-    pub whole_from: Moment,
+    /// The earliest point in time that can still be restored.
+    pub whole_from: PointInTime,
 }
 
 impl Archive {
@@ -39,7 +39,10 @@ impl Archive {
         let mut kept = Vec::new();
         for head in runs.heads {
             let (points, needs) = (head.points().await?, head.needs().await?);
-            let last = head.run.last_point(&points, |moment| moment.stored_ms <= before_ms).await?;
+            let last = head
+                .run
+                .last_point(&points, |point_in_time| point_in_time.stored_ms <= before_ms)
+                .await?;
             let point = match last {
                 Some(point) => point,
                 None => head.run.point(head.first_position).await?,
@@ -59,7 +62,7 @@ impl Archive {
             let position = points.iter().rfind(|at| **at <= needed).copied();
             let position = position.unwrap_or(head.first_position);
             let whole_from = match position > head.first_position {
-                true => head.whole_from.max(point.moment()),
+                true => head.whole_from.max(point.point_in_time()),
                 false => head.whole_from,
             };
             if position > head.first_position {

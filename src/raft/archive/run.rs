@@ -9,7 +9,7 @@ use raftmq_base::metrics::histogram::Histogram;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{ArchiveError, Block, Head, Mark, Moment, ObjectStore, Point, checked, object};
+use crate::{ArchiveError, Block, Head, Mark, ObjectStore, Point, PointInTime, checked, object};
 
 pub(crate) const BLOCKS: &str = "blocks";
 pub(crate) const POINTS: &str = "points";
@@ -226,13 +226,13 @@ impl Run {
     pub async fn last_point(
         &self,
         positions: &[u64],
-        is_before: impl Fn(Moment) -> bool,
+        is_before: impl Fn(PointInTime) -> bool,
     ) -> Result<Option<Point>, ArchiveError> {
         let (mut found, mut positions) = (None, positions.to_vec());
         while !positions.is_empty() {
             let middle = positions.len() / 2;
             match checked(self.point(positions.remove(middle)).await)? {
-                Ok(point) if is_before(point.moment()) => {
+                Ok(point) if is_before(point.point_in_time()) => {
                     (found, positions) = (Some(point), positions.split_off(middle))
                 }
                 Ok(_) => positions.truncate(middle),

@@ -13,7 +13,7 @@ use raft_log::{Boundary, BoundarySnapshot, History, StoredEntry};
 use crate::facts::{Span, TailMetadata};
 use crate::run::{POINTS, SNAPSHOTS, TAIL, block_name, numbered};
 use crate::{
-    Archive, ArchiveError, Manifest, Mark, Moment, Point, Run, StateFacts, block_end, checked,
+    Archive, ArchiveError, Manifest, Mark, Point, PointInTime, Run, StateFacts, block_end, checked,
 };
 
 /// Maximum number of concurrent block uploads.
@@ -97,7 +97,7 @@ impl Archive {
         runs: &[Run],
         (history, term): (&History, u64),
         (segment_bytes, start): (u64, Boundary),
-        (whole_from, began_index): (Moment, u64),
+        (whole_from, began_index): (PointInTime, u64),
         now_ms: i64,
     ) -> Writer {
         let manifest = Manifest {

@@ -24,8 +24,8 @@ use crate::MemberOptions as _;
 use crate::restore::{Cut, RestoreError};
 use crate::survey::Survey;
 
-/// A log that ended longer ago than this is an old moment, which retention must not remove at once.
-const OLD_MOMENT_MS: i64 = 3_600_000;
+/// A log that ended longer ago than this is an old restore point, which retention must not remove at once.
+const OLD_RESTORE_POINT_MS: i64 = 3_600_000;
 
 /// What a successor is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub struct Successor {
     /// The settings that the group had last. They may keep more than those at the cut.
     pub(crate) settings: GroupSettings,
     /// Whether retention counts from now on.
-    pub is_old_moment: bool,
+    pub is_old_restore_point: bool,
     /// Whether an empty location is still refused where the group has seen its archive.
     pub(crate) expects_archive: bool,
     /// Further commands of the first entry.
@@ -75,7 +75,7 @@ impl Successor {
         cut: Arc<Cut>,
         former: Option<History>,
     ) -> Successor {
-        let (now_ms, stored_ms) = (raftmq_base::clock::now_ms(), cut.moment().stored_ms);
+        let (now_ms, stored_ms) = (raftmq_base::clock::now_ms(), cut.point_in_time().stored_ms);
         let is_rehearsal = former.as_ref().is_some_and(History::is_rehearsal);
         Successor {
             config: config.clone(),
@@ -86,7 +86,7 @@ impl Successor {
             joining: BTreeMap::new(),
             found: Preflight::default(),
             settings: settings_in(&cut.state, config),
-            is_old_moment: now_ms - stored_ms > OLD_MOMENT_MS,
+            is_old_restore_point: now_ms - stored_ms > OLD_RESTORE_POINT_MS,
             expects_archive: true,
             commands: Vec::new(),
             begun_ms: now_ms.max(stored_ms.saturating_add(1)),
@@ -192,7 +192,7 @@ impl Successor {
         {
             set(key, kept);
         }
-        if self.is_old_moment {
+        if self.is_old_restore_point {
             set(KEPT_FROM_MS, self.begun_ms.to_string());
         }
         if self.expects_archive && stored.contains_key(ARCHIVE_SEEN_AT) {
@@ -219,7 +219,7 @@ impl Successor {
         mistake!(RecoversStandbyUnmarked => if self.expects_archive { commands.pop(); });
         commands.extend(self.commands.iter().cloned());
         let store_timestamp_ms =
-            Some(self.cut.moment().stored_ms).filter(|ms| *ms > 0).unwrap_or(self.begun_ms);
+            Some(self.cut.point_in_time().stored_ms).filter(|ms| *ms > 0).unwrap_or(self.begun_ms);
         let mut bytes = BytesMut::new();
         payload::begin(&CommandBatch { commands, store_timestamp_ms }, 0, &mut bytes);
         let Some(seal) = self.cut.seal else { return Ok(bytes.freeze()) };

@@ -125,7 +125,7 @@ impl<D: Disk> Survivor<D> {
 
     /// The store timestamp of the last entry that has one.
     pub fn last_stored_ms(&self) -> Option<i64> {
-        Some(self.cut.as_ref().ok()?.moment().stored_ms).filter(|ms| *ms > 0)
+        Some(self.cut.as_ref().ok()?.point_in_time().stored_ms).filter(|ms| *ms > 0)
     }
 
     /// The group's other members that run and have entries.

@@ -49,7 +49,11 @@ fn an_online_backup_is_incremental_and_restore_rejects_bad_input() {
     destroy(&mut cluster);
     let beyond = (run["last"]["index"].as_u64().unwrap() + 1).to_string();
     for to in ["2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z", &beyond, "0"] {
-        refused(&cluster, &["--from", "copies", "--to", to], "does not have that moment: run ");
+        refused(
+            &cluster,
+            &["--from", "copies", "--to", to],
+            "does not have that restore point: run ",
+        );
     }
     refused(&cluster, &["--to", "last"], "names no archive");
     refused(&cluster, &["--from", "nowhere", "--to", "last"], "is no directory");

@@ -47,7 +47,7 @@ impl Epilogue<'_> {
     async fn rehearse(&mut self, real: usize) -> Option<()> {
         let number = (real + 1) % self.cluster.members.len();
         let (machines, node) = (Machines::from([number]), self.cluster.members[number].node);
-        let (_, run) = self.archived_moment(real).await?;
+        let (_, run) = self.archived_index(real).await?;
         if let Err(error) =
             self.restore_through_faults(number, Target::Last, Some(&run), Purpose::Rehearse).await
         {

@@ -65,7 +65,7 @@ impl Epilogue<'_> {
         if self.world.parameters.has(Feature::Pruning) {
             self.cluster.prune(GROUP, i64::MAX).await;
         }
-        let (moment, run) = self.archived_moment(member).await?;
+        let (index, run) = self.archived_index(member).await?;
         self.wipe(&self.all());
         sleep(QUIET).await;
         self.use_older_files(&self.all());
@@ -74,16 +74,16 @@ impl Epilogue<'_> {
         // An earlier restore that never writes a run, because its member is started too late.
         let earlier = self.dice.one_in(3).then_some((number + 1) % count);
         if let Some(earlier) = earlier {
-            self.restore_moment(earlier, moment, &run).await?;
+            self.restore_up_to(earlier, index, &run).await?;
         }
         let despite_damage =
             if self.dice.one_in(2) { self.restore_damaged(number, &run).await? } else { None };
         let last = match despite_damage {
             Some(last) => last,
-            None => self.restore_moment(number, moment, &run).await?,
+            None => self.restore_up_to(number, index, &run).await?,
         };
-        if last < moment {
-            return self.fail(&format!("entry {moment} is not restored, only {last}"));
+        if last < index {
+            return self.fail(&format!("entry {index} is not restored, only {last}"));
         }
         self.truncate_after(last);
         let restored = Machines::from([number]);
@@ -101,11 +101,11 @@ impl Epilogue<'_> {
     }
 
     /// Restores up to an entry's index, its timestamp, or the end of the archive. Returns the last restored index.
-    async fn restore_moment(&mut self, number: usize, moment: u64, run: &str) -> Option<u64> {
+    async fn restore_up_to(&mut self, number: usize, index: u64, run: &str) -> Option<u64> {
         let has_right_clocks = !self.world.parameters.has_wrong_clocks();
-        let mut targets = vec![(Target::Last, None), (Target::Index(moment), Some(moment))];
+        let mut targets = vec![(Target::Last, None), (Target::Index(index), Some(index))];
         targets.extend(
-            self.time_of(moment)
+            self.time_of(index)
                 .filter(|_| has_right_clocks)
                 .map(|(ms, last)| (Target::Time(ms), Some(last))),
         );
@@ -187,7 +187,7 @@ impl Epilogue<'_> {
 
     /// Waits until an entry at or after the current commit index can be restored. The leader may first have to
     /// re-upload lost objects. Returns the entry's index and its archive run.
-    pub(super) async fn archived_moment(&self, member: usize) -> Option<(u64, String)> {
+    pub(super) async fn archived_index(&self, member: usize) -> Option<(u64, String)> {
         let (history, began) = (self.history_on(member)?.history, Instant::now());
         let member = &self.cluster.members[member];
         let (config, archive) = (member.config(GROUP), self.cluster.archive(GROUP));
@@ -196,12 +196,12 @@ impl Epilogue<'_> {
         } else {
             CHANGE_LIMIT
         };
-        let run_with = async |moment| {
+        let run_with = async |index| {
             let planner =
                 Planner::new(member.machine.system_disk.clone(), &config, &archive).await?;
             let own = planner.runs.heads.iter().filter(|head| head.history.id == history.id);
             let run = own.max_by_key(|head| head.last().index).map_or("", |head| head.run.name());
-            let plan = planner.plan(Target::Index(moment), Some(run)).await?;
+            let plan = planner.plan(Target::Index(index), Some(run)).await?;
             plan.head.flaw.clone().map_or(Ok(()), Err)?;
             let mut walk = plan.head.walk(plan.start(), None);
             while walk.next().await?.map(|(_, block)| block).transpose()?.is_some() {}
@@ -209,10 +209,10 @@ impl Epilogue<'_> {
         };
         loop {
             self.inspector.seen().look(self.cluster, &self.world.findings);
-            let moment = self.inspector.seen().groups[GROUP].equal_logs.committed();
+            let index = self.inspector.seen().groups[GROUP].equal_logs.committed();
             sleep(QUIET + RETRY_INTERVAL).await;
-            match run_with(moment).await {
-                Ok(run) => return Some((moment, run)),
+            match run_with(index).await {
+                Ok(run) => return Some((index, run)),
                 Err(error) if began.elapsed() > limit => {
                     return self.fail(&error.to_string());
                 }
@@ -257,7 +257,7 @@ impl Epilogue<'_> {
         }
         sleep(RETRY_INTERVAL).await;
         machine.process_ended();
-        let (history, last, run) = (outcome?, plan.cut.moment().index, plan.head.run.name());
+        let (history, last, run) = (outcome?, plan.cut.point_in_time().index, plan.head.run.name());
         if purpose == Purpose::Replace {
             self.cluster.archive(GROUP).set_successor(&history).await?;
         }

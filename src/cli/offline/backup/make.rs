@@ -8,7 +8,7 @@ use raft_log::{
     Boundary, Depth, Found, HistoryState, LogIndex, Position, RealDisk, SpreadDisk, StoppedLog,
     StoredEntry,
 };
-use raftmq_archive::{Archive, GroupMetadata, Location, Moment, StateFacts, Writer};
+use raftmq_archive::{Archive, GroupMetadata, Location, PointInTime, StateFacts, Writer};
 use raftmq_base::{clock, output};
 use raftmq_cli_common::progress;
 use raftmq_config::BrokerConfig;
@@ -62,9 +62,10 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
             )));
         }
     };
-    let last = Moment { index: committed.0, stored_ms: stored_ms(&log, keys.keys(), committed)? };
+    let last =
+        PointInTime { index: committed.0, stored_ms: stored_ms(&log, keys.keys(), committed)? };
     let whole_from = match start.position {
-        Position(0) => Moment { index: 1, stored_ms: first_stored_ms(&log, keys.keys())? },
+        Position(0) => PointInTime { index: 1, stored_ms: first_stored_ms(&log, keys.keys())? },
         _ => last,
     };
     if let Location::Directory(directory) = to {
@@ -118,7 +119,7 @@ async fn copy(
     log: &Log,
     keys: &Keys,
     writer: &mut Writer,
-    (last, present): (Moment, &GroupMetadata),
+    (last, present): (PointInTime, &GroupMetadata),
     copied: &AtomicU64,
 ) -> Result<(), Error> {
     let segment_bytes = writer.written().segment_bytes;

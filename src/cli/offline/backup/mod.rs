@@ -260,11 +260,12 @@ async fn run_restore(
     let history =
         progress::during(restore::restore(&ThisMachine, &plan, &successor, &position), line)
             .await?;
-    let (steps, moment) = (successor::announce(&successor, &history).await, plan.cut.moment());
+    let (steps, point_in_time) =
+        (successor::announce(&successor, &history).await, plan.cut.point_in_time());
     output::announce(format_args!(
         "Restored entry {} of {} from run {}. The new history is {history}, generation {}.\n{steps}",
-        moment.index,
-        time_text(moment.stored_ms),
+        point_in_time.index,
+        time_text(point_in_time.stored_ms),
         plan.head.run.name(),
         history.generation,
     ));
@@ -272,11 +273,15 @@ async fn run_restore(
 }
 
 fn plan_text(plan: &Plan<'_>) -> String {
-    let (head, moment) = (plan.head, plan.cut.moment());
+    let (head, point_in_time) = (plan.head, plan.cut.point_in_time());
     let mut lines = vec![
         format!("run       {}, generation {}", head.run.name(), head.history.generation),
-        format!("moment    entry {} of {}", moment.index, time_text(moment.stored_ms)),
-        format!("left out  {} later entries of this run", head.last().index - moment.index),
+        format!(
+            "up to     entry {} of {}",
+            point_in_time.index,
+            time_text(point_in_time.stored_ms)
+        ),
+        format!("left out  {} later entries of this run", head.last().index - point_in_time.index),
         format!("copies    {} MiB", (plan.cut.end - plan.start()).div_ceil(MIB)),
     ];
     for (run, positions) in plan.cut.tiers() {

@@ -44,7 +44,7 @@ pub(super) async fn verify(planner: &Planner<'_>) -> Result<(), Error> {
         ))?;
         if given_up > 0 {
             output::line(format_args!(
-                "{run}: {given_up} objects are given up, with the earlier moments that need them"
+                "{run}: {given_up} objects are given up, with the earlier restore points that need them"
             ))?;
         }
     }
@@ -160,7 +160,7 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
             unreadable.len()
         ))),
         _ => Err(Error::Refused(format!(
-            "{needed} blocks are not given up, because the last moment of their run needs them; a leader that still has \
+            "{needed} blocks are not given up, because the last restore point of their run needs them; a leader that still has \
              them uploads them again"
         ))),
     }

@@ -200,7 +200,7 @@ mistakes! {
     FencesByMemory = "fences-by-memory",
     /// Empty members bootstrap a group whose archive has runs.
     FoundsDespiteArchive = "founds-despite-archive",
-    /// Retention removes the messages of a restored old moment by their original age.
+    /// Retention removes the messages of an old restore point by their original age.
     ExpiresRestoredMoment = "expires-restored-moment",
     /// Members send each other no full packets unless they have large entries.
     SmallProbes = "small-probes",

@@ -71,7 +71,7 @@ pub fn offset_after_restore(
     Some(offset)
 }
 
-/// Returns the store time up to which messages are older than `reserved_ms`. Those of a restored old moment count as
+/// Returns the store time up to which messages are older than `reserved_ms`. Those of an old restore point count as
 /// stored at the restore.
 pub fn expired_until_ms(member: &Member, reserved_ms: i64) -> i64 {
     let until_ms = member.replica.now_ms().saturating_sub(reserved_ms);

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use raft_log::Position;
-use raftmq_archive::{Head, Moment, Runs, Target};
+use raftmq_archive::{Head, PointInTime, Runs, Target};
 use raftmq_encryption::Keys;
 use raftmq_state_machine::state::TimeRewinds;
 
@@ -58,12 +58,12 @@ async fn correct(head: &mut Head, rewinds: &TimeRewinds, keys: &Keys) -> Result<
 async fn exclude_times_after(head: &mut Head, end_ms: i64, keys: &Keys) {
     if head.last().stored_ms > end_ms {
         let cut = Cut::find(head, Target::Time(end_ms), keys, &TimeRewinds::default()).await;
-        let last = cut.map_or(head.whole_from, |cut| cut.moment());
+        let last = cut.map_or(head.whole_from, |cut| cut.point_in_time());
         head.manifest.last_stored_ms = last.stored_ms.min(end_ms);
     }
 }
 
-fn is_in_doubt(head: &Head, history_end: Moment, target: Target) -> bool {
+fn is_in_doubt(head: &Head, history_end: PointInTime, target: Target) -> bool {
     let limit_ms = match target {
         Target::Time(time_ms) => time_ms.min(history_end.stored_ms),
         Target::Last | Target::Index(_) => history_end.stored_ms,
@@ -75,14 +75,14 @@ fn is_in_doubt(head: &Head, history_end: Moment, target: Target) -> bool {
 
 async fn corrected_ms(
     head: &Head,
-    Moment { index, stored_ms }: Moment,
+    PointInTime { index, stored_ms }: PointInTime,
     rewinds: &TimeRewinds,
     keys: &Keys,
 ) -> Result<i64, RestoreError> {
     if rewinds.last_ms().is_none() {
         return Ok(stored_ms);
     }
-    // Rewinds are recorded by position, and a moment has only an index.
+    // Rewinds are recorded by position, and a restore point has only an index.
     let cut = Cut::if_readable(head, Target::Index(index), keys).await?;
     // If the run's end is damaged, the start of its tail is near enough: at worst the range ends too early.
     let tail = (index == head.last().index).then_some(head.manifest.blocks_end);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use raft_log::{BoundarySnapshot, Disk, Log, LogIndex, StoredEntry};
-use raftmq_archive::{Head, Mark, Moment, Target};
+use raftmq_archive::{Head, Mark, PointInTime, Target};
 use raftmq_encryption::{Envelope, Keys, Seal};
 use raftmq_state_machine::EntryParser;
 use raftmq_state_machine::state::{LEVEL, State, TimeRewinds, payload};
@@ -134,7 +134,7 @@ impl Cut {
         let stored_ms = parsed.as_ref().map_or(self.stored_ms, |it| {
             self.rewinds.corrected_ms(entry.position, it.payload.batch.store_timestamp_ms)
         });
-        if !target.includes(Moment { index: entry.index.0, stored_ms }) {
+        if !target.includes(PointInTime { index: entry.index.0, stored_ms }) {
             return Ok(false);
         }
         self.stored_ms = stored_ms;
@@ -148,8 +148,8 @@ impl Cut {
     }
 
     /// The last entry and its time.
-    pub fn moment(&self) -> Moment {
-        Moment { index: self.last.index, stored_ms: self.stored_ms }
+    pub fn point_in_time(&self) -> PointInTime {
+        PointInTime { index: self.last.index, stored_ms: self.stored_ms }
     }
 
     /// Returns the position at which the members' local logs started, as of the restore target.

@@ -196,7 +196,7 @@ impl Plan<'_> {
         successor.settings = successor.settings.merge_max_retention(
             successor.settings.with(|key| Some(&self.newest.settings().get(key)?.value)),
         );
-        successor.is_old_moment |= self.cut.moment().index < self.head.last().index;
+        successor.is_old_restore_point |= self.cut.point_in_time().index < self.head.last().index;
         // The source may be a copy of an archive that was lost with the machines.
         successor.expects_archive = false;
         let ends = runs.heads.iter().map(|head| head.last().stored_ms.saturating_add(1));
@@ -220,7 +220,7 @@ async fn reaches(head: &Head, end: u64) -> Result<bool, RestoreError> {
 
 fn lacks_tier(run: &str) -> RestoreError {
     RestoreError::Refused(format!(
-        "older messages of that moment are only in run {run}, and the configured archive lacks them: name the group's \
+        "older messages of that restore point are only in run {run}, and the configured archive lacks them: name the group's \
          archive, or a whole copy of it, in the configuration. While the group still runs, restore only with \
          --rehearse. If the run is lost, run raftmq backup give-up"
     ))

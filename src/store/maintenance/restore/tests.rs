@@ -9,8 +9,8 @@ use raft::eraftpb::Entry;
 use raft_log::fault::SimDisk;
 use raft_log::{History, Log, LogOptions, Position, SEGMENT_BYTES_MIN};
 use raftmq_archive::{
-    Answer, Archive, ArchiveError, GroupMetadata, Location, Moment, ObjectStore, RunChoiceError,
-    StateFacts, Target,
+    Answer, Archive, ArchiveError, GroupMetadata, Location, ObjectStore, PointInTime,
+    RunChoiceError, StateFacts, Target,
 };
 use raftmq_config::{BrokerConfig, Configuration};
 use raftmq_state_machine::state::{Command, CommandBatch, Kind, LEVEL, RewindTime, payload};
@@ -103,7 +103,7 @@ async fn planner_with_names(
     let entries = log.reader().entries_from(Position(0), usize::MAX).unwrap();
     for (range, name_ms) in runs {
         let (first, last) = range.into_inner();
-        let from = Moment { index: first as u64, stored_ms: STORED_MS[first - 1] };
+        let from = PointInTime { index: first as u64, stored_ms: STORED_MS[first - 1] };
         let start = (SEGMENT_BYTES_MIN, log.reader().start());
         let mut writer = archive.begin(&[], (&history, 1), start, (from, from.index), name_ms);
         writer.push_point(StateFacts::default(), None);
@@ -183,10 +183,10 @@ async fn an_unreadable_correction_fails_only_a_choice_that_depends_on_it() {
             (Target::Last, first, 3),
         ] {
             let plan = planner.plan(target, run).await.unwrap();
-            assert_eq!(plan.cut.moment().index, index);
+            assert_eq!(plan.cut.point_in_time().index, index);
             // A successor never begins before the last timestamp in its own log.
             let is_postponed = plan.successor(Purpose::Replace).begun_ms >= AHEAD_MS;
-            assert_eq!(is_postponed, plan.cut.moment().stored_ms >= AHEAD_MS, "{target:?}");
+            assert_eq!(is_postponed, plan.cut.point_in_time().stored_ms >= AHEAD_MS, "{target:?}");
         }
         for target in [Target::Last, Target::Time(30)] {
             let error = planner.plan(target, None).await.err();
@@ -200,7 +200,7 @@ async fn an_unreadable_run_that_ends_at_a_wrong_time_does_not_hide_a_later_run()
     let config = config();
     let planner = planner_with_failing_run(&config, 0, permanent_error()).await;
     for (target, index) in [(Target::Last, 6), (Target::Time(30), 5)] {
-        assert_eq!(planner.plan(target, None).await.unwrap().cut.moment().index, index);
+        assert_eq!(planner.plan(target, None).await.unwrap().cut.point_in_time().index, index);
     }
 }
 
@@ -227,7 +227,7 @@ async fn a_time_target_needs_the_run_with_the_correction_whatever_time_its_name_
     for names_ms in [[10, 40], [AHEAD_MS, AHEAD_MS + 1], [AHEAD_MS + 5, AHEAD_MS + 6]] {
         let runs = [1..=3, 4..=6].into_iter().zip(names_ms);
         let mut planner = planner_with_names(&config, Arc::default(), runs).await;
-        assert_eq!(planner.plan(target, None).await.unwrap().cut.moment().index, 5);
+        assert_eq!(planner.plan(target, None).await.unwrap().cut.point_in_time().index, 5);
 
         let (mut later, flaw) = (planner.runs.heads.remove(1), permanent_error());
         let (mut unreadable, mut cut_short) = (planner.runs.clone(), planner.runs.clone());
@@ -247,7 +247,7 @@ async fn a_time_target_does_not_need_a_run_that_began_after_the_chosen_run_ended
     let mut planner = planner(&config, Arc::default(), &[4..=5, 6..=6]).await;
     let later = planner.runs.heads.remove(1);
     planner.runs.unreadable.push((later.run, permanent_error()));
-    assert_eq!(planner.plan(Target::Time(25), None).await.unwrap().cut.moment().index, 4);
+    assert_eq!(planner.plan(Target::Time(25), None).await.unwrap().cut.point_in_time().index, 4);
 }
 
 #[tokio::test]
@@ -267,5 +267,5 @@ async fn a_store_error_on_one_run_does_not_prevent_the_correction_of_another() {
     let (config, refusal) = (config(), ArchiveError::Store("refused".to_owned()));
     let planner = planner_with_failing_run(&config, 0, refusal).await;
     let plan = planner.plan(Target::Time(30), Some(planner.runs.heads[1].run.name())).await;
-    assert_eq!(plan.unwrap().cut.moment().index, 5);
+    assert_eq!(plan.unwrap().cut.point_in_time().index, 5);
 }

@@ -49,7 +49,7 @@ export default {
   "Its leader has no archive.": "其主节点未配置归档。",
   "Key in use": "正在使用的密钥",
   "Last complete check": "最近一次完整校验",
-  "Last moment that can be restored": "可恢复到的最新时刻",
+  "Last restore point": "可恢复到的最新时刻",
   "Last read": "最近一次读取",
   "Messages in queues of AMQP": "AMQP 队列中的消息",
   "Messages that outlive the log": "比日志保留更久的消息",

@@ -9,7 +9,7 @@ use raft_log::{
     BoundarySnapshot, Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry,
     Term,
 };
-use raftmq_archive::{Archive, GroupMetadata, Location, Moment, StateFacts, Writer};
+use raftmq_archive::{Archive, GroupMetadata, Location, PointInTime, StateFacts, Writer};
 use raftmq_maintenance::state_facts;
 use raftmq_replication::ReplicaStatus;
 use raftmq_state_machine::state::Command;
@@ -208,7 +208,8 @@ impl<D: Disk> Archiver<'_, D> {
         };
         let Some((index, stored_ms)) = whole_from else { return Ok(None) };
         let log = (storage.member.config.mapped_file_size_commit_log, start);
-        let (whole_from, now_ms) = (Moment { index, stored_ms }, storage.member.replica.now_ms());
+        let (whole_from, now_ms) =
+            (PointInTime { index, stored_ms }, storage.member.replica.now_ms());
         let from = (whole_from, storage.member.view.applied().0);
         let writer = self.archive.begin(&runs, (history, term.0), log, from, now_ms);
         tracing::info!(run = writer.run().name(), position = %start.position, "a run of the archive begins");

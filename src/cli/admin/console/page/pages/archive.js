@@ -28,7 +28,7 @@ function brokerGroup({ name, said, failure }) {
   if (!said.archiveIntervalMs) return card(name, [empty(t("Its leader has no archive.")), facts([key])]);
   const troubles = [said.archiveDamage, said.archiveFailure, said.archiveReadFailure].filter(Boolean);
   const summary = facts([
-    [t("Last moment that can be restored"), time(Number(said.archiveLastStoredMs))],
+    [t("Last restore point"), time(Number(said.archiveLastStoredMs))],
     [t("Last read"), t("{0} s ago", said.archiveUnseenSeconds ?? NONE)],
     [t("Last complete check"), time(Number(said.archiveScrubbedMs))],
     [t("Only in the archive"), bytes(Number(said.tieredBytes ?? 0))],
