@@ -232,7 +232,7 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
     let Report { mut run_record, record, findings, .. } = report;
     run_record.story = record.story();
     let (findings, mut statistics) =
-        (&Vec::from_iter(findings.iter().map(ToString::to_string)), run_record.figures());
+        (&Vec::from_iter(findings.iter().map(ToString::to_string)), run_record.statistics());
     // A failed check may have aborted the run before lost messages were counted.
     statistics.extend(findings.is_empty().then(|| ("lost", "0".to_owned())));
     let again = &record::again(again);
@@ -242,7 +242,7 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
         verdict,
         remarks: &[],
         run_record: &run_record,
-        figures: &statistics,
+        statistics: &statistics,
         findings,
         groups: "",
         again,

@@ -189,8 +189,9 @@ pub mod remoting;
 pub mod replication {
     pub use raftmq_replication::{
         ChangeError, FatalHandler, FlushMode, GroupDisks, Listen, MemberChange, MemberName,
-        MendedLog, PeerState, PeerStatus, Replica, ReplicaFigures, ReplicaHandle, ReplicaOptions,
-        ReplicaStatus, Role, ScrubPace, StartError, exit, handover_limit, mend_log, open_log,
+        MendedLog, PeerState, PeerStatus, Replica, ReplicaHandle, ReplicaMetrics as ReplicaFigures,
+        ReplicaOptions, ReplicaStatus, Role, ScrubPace, StartError, exit, handover_limit, mend_log,
+        open_log,
     };
 
     pub mod machine {

@@ -114,7 +114,7 @@ impl RunRecord {
     }
 
     /// The sums of the application's lanes, if it had traffic.
-    pub fn application_figures(&self) -> Vec<(&'static str, String)> {
+    pub fn application_statistics(&self) -> Vec<(&'static str, String)> {
         let sum = |at: usize| {
             self.application[at / 2].iter().map(|it| u64::from(it[at % 2])).sum::<u64>().to_string()
         };
@@ -140,19 +140,19 @@ impl RunRecord {
     }
 
     /// Returns the run's summary statistics as name-value pairs.
-    pub fn figures(&self) -> Vec<(&'static str, String)> {
+    pub fn statistics(&self) -> Vec<(&'static str, String)> {
         let sum =
             |kind: usize| self.sends.iter().map(|it| u64::from(it[kind])).sum::<u64>().to_string();
         let pause = self.longest_pause.end - self.longest_pause.start;
-        let mut figures = vec![
+        let mut statistics = vec![
             ("acknowledged", sum(0)),
             ("failed sends", sum(1)),
             ("longest pause", format!("{} ms", pause.as_millis())),
         ];
         if self.faults_left_out > 0 {
-            figures.push(("left out", format!("{} of the faults", self.faults_left_out)));
+            statistics.push(("left out", format!("{} of the faults", self.faults_left_out)));
         }
-        figures
+        statistics
     }
 }
 

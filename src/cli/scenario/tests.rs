@@ -110,7 +110,7 @@ fn user_text_is_html_escaped_and_shell_quoted() {
     let html = Page {
         title: text,
         run_record: &run_record,
-        figures: &[],
+        statistics: &[],
         findings,
         groups: text,
         remarks: findings,
@@ -136,7 +136,7 @@ fn a_mistyped_broker_config_key_produces_one_warning() {
 fn the_scenario_summary_counts_skipped_faults() {
     let mut run_record = RunRecord::new(3);
     Change { action: Action::FlipBit, machine: 1, begins: true }.left_out(&mut run_record);
-    assert_eq!(run_record.figures().pop(), Some(("left out", "1 of the faults".to_owned())));
+    assert_eq!(run_record.statistics().pop(), Some(("left out", "1 of the faults".to_owned())));
 }
 
 #[test]

@@ -14,10 +14,10 @@ use tokio::task::AbortHandle;
 
 use super::change::{ChangeError, Reconfiguration};
 use super::disks::{Disks, GroupDisks};
-use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
 use super::history::Lineage;
 use super::machine::Refusal;
+use super::metrics::ReplicaMetrics;
 use super::peers::Roster;
 use super::queue::ProposalQueue;
 
@@ -134,7 +134,7 @@ struct Inner<P> {
     status: watch::Receiver<ReplicaStatus>,
     roster: Arc<Roster>,
     client_addr: String,
-    figures: Arc<ReplicaFigures>,
+    metrics: Arc<ReplicaMetrics>,
     clock: Arc<GroupClock>,
     disks: Arc<Disks>,
     raft_task: AbortHandle,
@@ -155,7 +155,7 @@ pub(super) struct HandleParts<P> {
     pub status: watch::Receiver<ReplicaStatus>,
     pub roster: Arc<Roster>,
     pub client_addr: String,
-    pub figures: Arc<ReplicaFigures>,
+    pub metrics: Arc<ReplicaMetrics>,
     pub clock: Arc<GroupClock>,
     pub disks: Arc<Disks>,
     pub raft_task: AbortHandle,
@@ -171,7 +171,7 @@ impl<P> ReplicaHandle<P> {
             status: parts.status,
             roster: parts.roster,
             client_addr: parts.client_addr,
-            figures: parts.figures,
+            metrics: parts.metrics,
             clock: parts.clock,
             disks: parts.disks,
             raft_task: parts.raft_task,
@@ -210,8 +210,8 @@ impl<P> ReplicaHandle<P> {
     }
 
     /// Counters and histograms of the member's work.
-    pub fn figures(&self) -> &ReplicaFigures {
-        &self.inner.figures
+    pub fn metrics(&self) -> &ReplicaMetrics {
+        &self.inner.metrics
     }
 
     /// Returns the group's time in Unix milliseconds. Entry timestamps use this clock, so use it for delays relative to

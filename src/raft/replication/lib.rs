@@ -30,13 +30,13 @@ mod conf_change;
 mod disks;
 mod exit;
 mod fatal;
-mod figures;
 pub mod forced;
 mod group_clock;
 mod handle;
 mod heard;
 pub mod history;
 pub mod machine;
+mod metrics;
 #[cfg(madsim)]
 pub mod mischief;
 #[cfg(madsim)]
@@ -66,8 +66,8 @@ pub use self::exit::FatalHandler;
 pub use self::exit::exit;
 pub use change::{ChangeError, Reconfiguration};
 pub use disks::GroupDisks;
-pub use figures::ReplicaFigures;
 pub use handle::{PeerState, PeerStatus, ReplicaHandle, ReplicaStatus, Role};
+pub use metrics::ReplicaMetrics;
 pub use options::{FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, handover_limit};
 pub use raft_task::linger;
 pub use raftmq_base::member_name::MemberName;
@@ -206,7 +206,7 @@ impl Replica {
         let clock = Arc::new(GroupClock::new(Arc::clone(&roster)));
         let client_addr = options.client_addr.clone();
         let disks = Arc::new(Disks::new());
-        let figures = Arc::new(ReplicaFigures::default());
+        let metrics = Arc::new(ReplicaMetrics::default());
         let raft_task = RaftTask::new(RaftTaskParts {
             options,
             raft,
@@ -219,7 +219,7 @@ impl Replica {
             applier,
             applying,
             status,
-            figures: Arc::clone(&figures),
+            metrics: Arc::clone(&metrics),
             clock: Arc::clone(&clock),
             disks: Arc::clone(&disks),
         });
@@ -231,7 +231,7 @@ impl Replica {
             status: status_seen,
             roster,
             client_addr,
-            figures,
+            metrics,
             clock,
             disks,
             raft_task: raft_task.abort_handle(),

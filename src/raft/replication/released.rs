@@ -10,7 +10,10 @@ use tokio::sync::watch;
 
 use crate::history::{Bootstrap, Lineage};
 use crate::machine::{Machine, Sequencer};
-use crate::{ChangeError, Reconfiguration, Replica, ReplicaHandle, ReplicaOptions, StartError};
+use crate::{
+    ChangeError, Reconfiguration, Replica, ReplicaHandle, ReplicaMetrics, ReplicaOptions,
+    StartError,
+};
 
 /// The stable public form of [`Reconfiguration::Members`].
 #[derive(Debug, Clone, Default)]
@@ -22,6 +25,11 @@ pub struct MemberChange {
 }
 
 impl<P> ReplicaHandle<P> {
+    /// The released name of [`ReplicaHandle::metrics`].
+    pub fn figures(&self) -> &ReplicaMetrics {
+        self.metrics()
+    }
+
     /// Like [`ReplicaHandle::group_members`], but with the type of the stable public API.
     pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
         self.roster().released.0.subscribe()

@@ -298,11 +298,11 @@ impl ChaosArgs {
         }
         let (verdict, faults) =
             (&mut run.verdict, vec![("faults", run_record.faults().to_string())]);
-        verdict.figures = [
+        verdict.statistics = [
             faults,
-            run_record.figures(),
-            verdict.figures.clone(),
-            run_record.application_figures(),
+            run_record.statistics(),
+            verdict.statistics.clone(),
+            run_record.application_statistics(),
         ]
         .concat();
         output::announce(verdict.text());

@@ -144,7 +144,7 @@ impl Run<'_> {
         }
         self.tell("reading everything back");
         let Totals { lost, duplicated, unknown, .. } = self.beside(load.read_back()).await??;
-        self.verdict.figures =
+        self.verdict.statistics =
             vec![("lost", lost.to_string()), ("duplicated", duplicated.to_string())];
         let problems = [
             (lost > 0).then(|| format!("{lost} acknowledged messages are lost")),
@@ -211,12 +211,13 @@ impl Run<'_> {
             }
             self.tick().await?;
             if self.now() >= progress_at {
-                let figures = self.records.lock().run_record.figures();
-                let figures =
-                    Vec::from_iter(figures.iter().map(|(name, value)| format!("{name} {value}")))
-                        .join(", ");
+                let statistics = self.records.lock().run_record.statistics();
+                let statistics = Vec::from_iter(
+                    statistics.iter().map(|(name, value)| format!("{name} {value}")),
+                )
+                .join(", ");
                 output::remark(format_args!(
-                    "{:>9} s  of {}: {figures}",
+                    "{:>9} s  of {}: {statistics}",
                     progress_at.as_secs(),
                     duration.as_secs()
                 ));

@@ -19,7 +19,7 @@ pub(super) struct Verdict {
     /// The command that repeats the run.
     pub again: String,
     pub is_interrupted: bool,
-    pub figures: Vec<(&'static str, String)>,
+    pub statistics: Vec<(&'static str, String)>,
     /// Why the run fails.
     pub findings: Vec<Finding>,
     pub remarks: Vec<Finding>,
@@ -51,7 +51,7 @@ impl Verdict {
 
     pub(super) fn text(&self) -> String {
         let mut lines = Vec::from_iter(self.groups.lines().map(str::to_owned));
-        lines.extend(self.figures.iter().map(|(name, value)| format!("{name:<14}{value}")));
+        lines.extend(self.statistics.iter().map(|(name, value)| format!("{name:<14}{value}")));
         lines.extend(self.remark_texts().iter().map(|remark| format!("NOTE {remark}")));
         lines.extend(self.findings.iter().map(|finding| format!("FOUND {finding}")));
         lines.push(format!("{:<14}{}\n{}", "verdict", self.word(), self.again));
@@ -59,15 +59,24 @@ impl Verdict {
     }
 
     pub(super) fn html(&self, run_record: &RunRecord) -> String {
-        let Verdict { title, again, figures, groups, .. } = self;
+        let Verdict { title, again, statistics, groups, .. } = self;
         let (findings, remarks) =
             (&Vec::from_iter(self.findings.iter().map(Finding::to_string)), &self.remark_texts());
-        Page { title, run_record, figures, findings, remarks, verdict: self.word(), groups, again }
-            .html()
+        Page {
+            title,
+            run_record,
+            statistics,
+            findings,
+            remarks,
+            verdict: self.word(),
+            groups,
+            again,
+        }
+        .html()
     }
 
     pub(super) fn json(&self, run_record: &RunRecord) -> String {
-        let figure = |(name, value): &(&str, String)| {
+        let statistic = |(name, value): &(&str, String)| {
             let (number, unit) = value.split_once(' ').unwrap_or((value, ""));
             let name = name.replace(' ', "_") + if unit == "ms" { "_ms" } else { "" };
             (name, number.parse::<u64>().ok().into())
@@ -80,7 +89,7 @@ impl Verdict {
             "findings": self.findings,
             "remarks": self.remarks,
             "notRepeated": self.not_repeated,
-            "figures": Map::from_iter(self.figures.iter().map(figure)),
+            "figures": Map::from_iter(self.statistics.iter().map(statistic)),
             "story": Value::from_iter(story),
             "again": self.again,
         });

@@ -18,7 +18,7 @@ pub struct Page<'a> {
     /// The recorded events of the run.
     pub run_record: &'a RunRecord,
     /// Summary statistics as name-value pairs.
-    pub figures: &'a [(&'static str, String)],
+    pub statistics: &'a [(&'static str, String)],
     /// Why the run has failed; empty if it has passed.
     pub findings: &'a [String],
     /// Observations that do not fail the run.
@@ -36,10 +36,10 @@ impl Page<'_> {
     pub fn html(&self) -> String {
         let verdict =
             format!("<div class=\"{0}\"><dt>verdict</dt><dd>{0}</dd></div>", self.verdict);
-        let figure = |(name, value): &(&str, String)| {
+        let statistic = |(name, value): &(&str, String)| {
             format!("<div><dt>{name}</dt><dd>{}</dd></div>", escape(value))
         };
-        let figures: String = self.figures.iter().map(figure).collect();
+        let statistics: String = self.statistics.iter().map(statistic).collect();
         let block = |heading: &str, text: &str| match text {
             "" => String::new(),
             _ => format!(
@@ -54,7 +54,7 @@ impl Page<'_> {
         format!(
             "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\">\
              <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\"><title>{title}</title>\
-             <style>{STYLE}{PAGE_STYLE}</style><main><h1>{title}</h1><dl class=\"head\">{verdict}{figures}</dl>\
+             <style>{STYLE}{PAGE_STYLE}</style><main><h1>{title}</h1><dl class=\"head\">{verdict}{statistics}</dl>\
              {}{}<div class=\"wide\">{}</div>{}{}{}</main></html>\n",
             block("What failed", &self.findings.join("\n\n")),
             block("Remarks", &self.remarks.join("\n\n")),

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::RaftTask;
 use crate::applier::Work;
-use crate::figures::microseconds;
 use crate::machine::{Refusal, Sequencer};
+use crate::metrics::microseconds;
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Hands committed entries to the applier. Raft may return them without their payloads.
@@ -52,7 +52,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// The callers that wait for a committed entry. Records the time from proposal to commit.
     fn take_waiters(&mut self, index: LogIndex, term: Term, now: Instant) -> Option<S::Pending> {
         let (pending, since) = self.proposals.committed(index, term)?;
-        self.figures.commit_us.observe(microseconds(now - since));
+        self.metrics.commit_us.observe(microseconds(now - since));
         Some(pending)
     }
 }

@@ -177,8 +177,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             self.clock.begin_term(to_ms);
         }
         assert!(payload.len() <= self.options.entry_bytes_limit, "payload within its limit");
-        self.figures.entry_proposals.observe(count as u64);
-        self.figures.entry_bytes.observe(payload.len() as u64);
+        self.metrics.entry_proposals.observe(count as u64);
+        self.metrics.entry_bytes.observe(payload.len() as u64);
         self.step_proposal(Entry { data: payload, ..Entry::default() });
         assert_eq!(self.raft.raft.raft_log.last_index(), index, "the index the sequencer was told");
         self.proposals.proposed(LogIndex(index), Term(leading.term), count, pending);

@@ -44,12 +44,12 @@ use tokio::time::{Duration, Instant};
 use super::applier::Applier;
 use super::disks::Disks;
 use super::fatal::{MemberError, end_member};
-use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
 use super::handle::Command;
 use super::heard;
 use super::history::Lineage;
 use super::machine::{Refusal, Sequencer};
+use super::metrics::ReplicaMetrics;
 use super::options::ReplicaOptions;
 use super::peers::Peers;
 use super::peers::peer::PeerEvent;
@@ -141,7 +141,7 @@ pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     /// The leader's log contradicts an entry that is committed here.
     contradicted: Option<MemberError>,
     slow_disk: SlowDiskDetector,
-    figures: Arc<ReplicaFigures>,
+    metrics: Arc<ReplicaMetrics>,
     clock: Arc<GroupClock>,
     disks: Arc<Disks>,
 }
@@ -159,7 +159,7 @@ pub(super) struct RaftTaskParts<D: Disk, S: Sequencer> {
     pub applier: Applier<S::Pending>,
     pub applying: JoinHandle<()>,
     pub status: tokio::sync::watch::Sender<super::handle::ReplicaStatus>,
-    pub figures: Arc<ReplicaFigures>,
+    pub metrics: Arc<ReplicaMetrics>,
     pub clock: Arc<GroupClock>,
     pub disks: Arc<Disks>,
 }
@@ -200,7 +200,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             stopping: None,
             commit_notices: CommitNotices::default(),
             contradicted: None,
-            figures: parts.figures,
+            metrics: parts.metrics,
             clock: parts.clock,
             disks: parts.disks,
         }

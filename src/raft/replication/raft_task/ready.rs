@@ -16,8 +16,8 @@ use super::RaftTask;
 use super::persist::Durability;
 use crate::applier::Work;
 use crate::fatal::MemberError;
-use crate::figures::microseconds;
 use crate::machine::Sequencer;
+use crate::metrics::microseconds;
 use crate::options::FlushMode;
 use crate::wire::Envelope;
 
@@ -155,11 +155,11 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     pub(super) fn synced(&mut self, released: super::persist::Released) {
         self.hard_state.stored(released.term);
         let now = Instant::now();
-        *self.figures.syncing_since.lock() = None;
+        *self.metrics.syncing_since.lock() = None;
         self.slow_disk.ended(now);
         if let Some(began) = released.began {
             self.recovery.claims.synced();
-            self.figures.sync_us.observe(microseconds(now - began));
+            self.metrics.sync_us.observe(microseconds(now - began));
         }
         // Report a full disk to the leader before acknowledging the entries.
         self.report_space();

@@ -91,7 +91,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             ..self.leadership()
         };
         let stands = raft.state == StateRole::Candidate;
-        self.figures.observe(raft.term, stands, leads, raft.leader_id);
+        self.metrics.observe(raft.term, stands, leads, raft.leader_id);
         self.status.sender.send_if_modified(|published| {
             let changed = *published != status;
             *published = status;

@@ -93,7 +93,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if self.persist.lacks_space() {
             return;
         }
-        *self.figures.syncing_since.lock() = Some(now);
+        *self.metrics.syncing_since.lock() = Some(now);
         let upto = self.raft.store().last_index().0;
         match (self.leading, self.flush_mode(), kind) {
             (None, ..) => {}

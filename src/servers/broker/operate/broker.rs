@@ -333,7 +333,7 @@ fn traffic_stats(parts: &Parts, put: Put<'_>) {
     {
         put(zero, "0".to_owned());
     }
-    let commits_us = member.replica.figures().commit_us.snapshot();
+    let commits_us = member.replica.metrics().commit_us.snapshot();
     put("putMessageDistributeTime", store::distribution(&commits_us));
     let (admission, files) = (&parts.admission, OpenFiles::now());
     let clients = parts.clients.manager.connected(|id| !parts.clients.front_ends.has(id));

@@ -61,7 +61,7 @@ pub(super) fn members_info(member: &Member) -> BTreeMap<String, String> {
         ("raftHeard".to_owned(), MemberName::list(&member.replica.heard_peers())),
         ("raftUnusedName".to_owned(), MemberName(highest_id.saturating_add(1)).to_string()),
     ]);
-    let stalled = member.progress.stalled_for().max(member.replica.figures().sync_pending_for());
+    let stalled = member.progress.stalled_for().max(member.replica.metrics().sync_pending_for());
     if stalled.as_secs() > 0 {
         info.insert("raftStalledSeconds".to_owned(), stalled.as_secs().to_string());
     }

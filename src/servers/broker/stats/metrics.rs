@@ -492,13 +492,13 @@ fn raft(group_address: &GroupAddress, own: Labels<'_>, page: &mut Page) {
     gauge(
         "raftmq_log_sync_pending_seconds",
         help,
-        member.replica.figures().sync_pending_for().as_secs(),
+        member.replica.metrics().sync_pending_for().as_secs(),
     );
     let help = "Seconds that the machine's clock is ahead of what most members' clocks show.";
     let ahead_ms = member.replica.clock_ahead_ms();
     #[allow(clippy::cast_precision_loss)]
     page.family("raftmq_clock_ahead_seconds", Gauge, help, own).sample(&[], ahead_ms as f64 / 1e3);
-    let figures = member.replica.figures();
+    let figures = member.replica.metrics();
     let mut counter = |name, help, value: u64| {
         page.family(name, Counter, help, own).sample(&[], value);
     };
@@ -544,7 +544,7 @@ fn peers(member: &Member, own: Labels<'_>, page: &mut Page) {
 }
 
 fn work(replica: &ReplicaHandle<Write>, own: Labels<'_>, page: &mut Page) {
-    let figures = replica.figures();
+    let figures = replica.metrics();
     let help = "Duration of a sync of the log to disk.";
     page.family("raftmq_log_sync_seconds", Histogram, help, own).histogram(
         &[],

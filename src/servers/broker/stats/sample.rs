@@ -27,7 +27,7 @@ pub fn sample_timeline(member: &Member, now_ms: i64) {
         at_ms: now_ms,
         stored: traffic.put.totals().messages,
         pulled: traffic.get.totals().messages,
-        commit_us: member.replica.figures().commit_us.snapshot(),
+        commit_us: member.replica.metrics().commit_us.snapshot(),
         term: status.term.0,
         leader: status.leader,
         is_leader: member.serving(),

@@ -17,7 +17,7 @@ const PROPOSALS: &[u64] = &[1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4
 const BYTES: &[u64] = &[1 << 8, 1 << 10, 1 << 12, 1 << 14, 1 << 16, 1 << 18, 1 << 20, 1 << 22];
 
 /// Replication metrics of one member.
-pub struct ReplicaFigures {
+pub struct ReplicaMetrics {
     /// How long a sync to disk took, in microseconds.
     pub sync_us: Histogram,
     /// Time from proposing an entry to its commit on this leader, in microseconds.
@@ -35,9 +35,9 @@ pub struct ReplicaFigures {
     followed: AtomicU64,
 }
 
-impl Default for ReplicaFigures {
+impl Default for ReplicaMetrics {
     fn default() -> Self {
-        ReplicaFigures {
+        ReplicaMetrics {
             sync_us: Histogram::new(MICROSECONDS),
             commit_us: Histogram::new(MICROSECONDS),
             entry_proposals: Histogram::new(PROPOSALS),
@@ -58,7 +58,7 @@ pub(super) fn microseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-impl ReplicaFigures {
+impl ReplicaMetrics {
     /// Returns for how long the present write or fsync of the log has been running.
     #[doc(hidden)]
     pub fn sync_pending_for(&self) -> Duration {
@@ -100,18 +100,18 @@ mod tests {
 
     #[test]
     fn election_and_leader_change_counters_ignore_repeated_observations() {
-        let figures = ReplicaFigures::default();
-        let counted = || (figures.elections(), figures.leaderships(), figures.leader_changes());
-        figures.observe(1, true, false, 0);
-        figures.observe(1, false, true, 3);
-        figures.observe(1, false, true, 3);
+        let metrics = ReplicaMetrics::default();
+        let counted = || (metrics.elections(), metrics.leaderships(), metrics.leader_changes());
+        metrics.observe(1, true, false, 0);
+        metrics.observe(1, false, true, 3);
+        metrics.observe(1, false, true, 3);
         assert_eq!(counted(), (1, 1, 1));
-        figures.observe(2, false, false, 0);
-        figures.observe(2, false, false, 3);
+        metrics.observe(2, false, false, 0);
+        metrics.observe(2, false, false, 3);
         assert_eq!(counted(), (1, 1, 1), "the same leader in a new term");
-        figures.observe(3, false, false, 2);
-        figures.observe(4, true, false, 0);
-        figures.observe(5, true, false, 0);
+        metrics.observe(3, false, false, 2);
+        metrics.observe(4, true, false, 0);
+        metrics.observe(5, true, false, 0);
         assert_eq!(counted(), (3, 1, 2));
     }
 }
