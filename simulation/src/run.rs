@@ -197,10 +197,10 @@ async fn whole(
     drop(raftmq_state_machine::observe::take_digests());
     drop(raftmq_namesrv::observe::take_masteries());
     drop(raftmq_replication::observe::take_held());
-    raftmq_replication::mischief::stop();
+    raftmq_replication::peer_faults::stop();
     raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
     raftmq_base::hooks::threshold::lower(&parameters.thresholds);
-    raftmq_base::hooks::mistake::make(parameters.bug.and_then(InjectedBug::in_broker));
+    raftmq_base::hooks::injected_bug::inject(parameters.bug.and_then(InjectedBug::in_broker));
     let trace = Trace::begin(telling, record.clone());
     let mut world = World::begin(parameters, trace);
     let inspector = Inspector::start(&world);

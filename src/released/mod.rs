@@ -275,8 +275,20 @@ pub mod hooks {}
 
 #[cfg(madsim)]
 pub mod hooks {
-    pub use raftmq_base::hooks::{buggify, mistake};
-    pub use raftmq_replication::mischief;
+    pub use raftmq_base::hooks::buggify;
+
+    pub mod mistake {
+        pub use raftmq_base::hooks::injected_bug::{
+            Bug as Mistake, inject as make, is_injected as made,
+        };
+    }
+
+    pub mod mischief {
+        pub use raftmq_replication::peer_faults::{
+            FaultRates as Mischief, drop_large_packets, hide_ends, set, slow, stall, stop,
+            unstalled_for,
+        };
+    }
 
     pub mod observe {
         pub use raftmq_namesrv::observe::{Mastery, take_masteries};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::task::NodeId;
-use raftmq_replication::mischief;
+use raftmq_replication::peer_faults;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -80,7 +80,7 @@ pub fn heal(cluster: &Cluster, consumers: &Consumers, parameters: &Parameters) {
         cluster.resume(number);
     }
     *cluster.object_store.health.lock() = Health::Well;
-    mischief::stop();
+    peer_faults::stop();
     cluster.start_name_server_again();
     consumers.start_all();
 }
@@ -334,8 +334,8 @@ impl Nemesis {
                         .trace
                         .tell(format_args!("the open connections of n{leader} stay silent"));
                     for other in 0..cluster.members.len() {
-                        mischief::stall(self.node(leader), other as u64 + 1);
-                        mischief::stall(self.node(other), leader as u64 + 1);
+                        peer_faults::stall(self.node(leader), other as u64 + 1);
+                        peer_faults::stall(self.node(other), leader as u64 + 1);
                     }
                 }
             }

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use raft_log::DiskFile;
 use raft_log::fault::{SimFile, SimMap, is_injected};
-use raftmq_base::hooks::mistake::Mistake;
+use raftmq_base::hooks::injected_bug::Bug;
 
 /// The page size.
 const PAGE_BYTES: u64 = 4_096;
@@ -48,7 +48,7 @@ pub enum InjectedBug {
     /// An unreadable page is only partly rewritten, as if entries were repaired instead of pages.
     MendsEntriesNotPages,
     /// An injected bug in the broker itself.
-    Broker(Mistake),
+    Broker(Bug),
 }
 
 impl InjectedBug {
@@ -71,7 +71,7 @@ impl InjectedBug {
 
     /// Returns all injectable bugs.
     pub fn all() -> impl Iterator<Item = InjectedBug> {
-        let of_brokers = Mistake::ALL.iter().copied().map(InjectedBug::Broker);
+        let of_brokers = Bug::ALL.iter().copied().map(InjectedBug::Broker);
         InjectedBug::OF_DISKS.into_iter().chain(of_brokers)
     }
 
@@ -102,7 +102,7 @@ impl InjectedBug {
     }
 
     /// Returns the bug to inject into the broker, or `None` for a disk-level bug.
-    pub fn in_broker(self) -> Option<Mistake> {
+    pub fn in_broker(self) -> Option<Bug> {
         match self {
             InjectedBug::Broker(bug) => Some(bug),
             _ => None,

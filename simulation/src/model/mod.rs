@@ -146,7 +146,7 @@ async fn sweep(sequences: Range<u64>, disturbance: Disturbance, trace: Trace) ->
 async fn recovered(cluster: &Cluster) {
     while cluster.leader(0).is_none()
         || !cluster.members.iter().all(|member| member.has_started())
-        || raftmq_replication::mischief::unstalled_for() < STALL_ENDS
+        || raftmq_replication::peer_faults::unstalled_for() < STALL_ENDS
     {
         sleep(POLL_INTERVAL).await;
     }

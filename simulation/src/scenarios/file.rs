@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raftmq_config::FlushDiskType;
-use raftmq_replication::mischief;
+use raftmq_replication::peer_faults;
 use raftmq_scenario::{Action, Change, Equipment, Playback, Scenario};
 use tokio::time::{Instant, sleep};
 
@@ -229,7 +229,7 @@ impl Stage {
             {
                 let delay = playback.slower_by(number, Action::Delay)
                     + playback.slower_by(other, Action::Delay);
-                mischief::slow(member.node, other as u64 + 1, delay.as_millis() as u64);
+                peer_faults::slow(member.node, other as u64 + 1, delay.as_millis() as u64);
                 if playback.is_cut(number, other) {
                     network.cut(member.node, peer.node);
                 }

@@ -36,7 +36,7 @@ impl Buffer {
         if messages.is_empty() || puller.is_abandoned() {
             return;
         }
-        mistake!(CountsUnpolled => puller.consumed(&messages));
+        inject_bug!(CountsUnpolled => puller.consumed(&messages));
         content.waiting.push_back((puller.clone(), messages.into()));
         self.arrived.notify_one();
     }

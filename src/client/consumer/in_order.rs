@@ -156,7 +156,7 @@ async fn offer(
         };
         batch = left(shared, puller, batch, result).await;
         drop(turn);
-        mistake!(PassesOverWaiting => return);
+        inject_bug!(PassesOverWaiting => return);
         if batch.is_empty() {
             return;
         }

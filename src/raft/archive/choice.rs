@@ -124,7 +124,7 @@ impl Runs {
         let is_named = |it: &Run| run.is_none_or(|name| it.name() == name);
         let named = self.heads.iter().filter(|head| is_named(&head.run));
         let within = Vec::from_iter(named.clone().filter(|head| target.is_within(head)));
-        mistake!(GuessesRun => if let Some(last) = within.last() { return Ok(vec![last]) });
+        inject_bug!(GuessesRun => if let Some(last) = within.last() { return Ok(vec![last]) });
         let until_ms = match target {
             Target::Time(time_ms) if run.is_none() => time_ms,
             _ => i64::MAX,

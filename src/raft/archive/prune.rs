@@ -58,7 +58,7 @@ impl Archive {
             let referring = referring.map(|(.., point)| &point.state);
             let needed =
                 referring.map(|state| state.kept_from).fold(point.state.kept_from, u64::min);
-            mistake!(PrunesKeptSegments => let needed = needed.max(point.position()));
+            inject_bug!(PrunesKeptSegments => let needed = needed.max(point.position()));
             let position = points.iter().rfind(|at| **at <= needed).copied();
             let position = position.unwrap_or(head.first_position);
             let whole_from = match position > head.first_position {

@@ -193,7 +193,7 @@ impl Writer {
         let (run, segment_bytes) = (&self.run, self.pushed.segment_bytes);
         let put = |(start, span, body): (u64, Span, Bytes)| async move {
             let written = run.put(&block_name(segment_bytes, start), &span, body).await;
-            mistake!(TrustsFailedUploads => let written = written.or(Ok(())));
+            inject_bug!(TrustsFailedUploads => let written = written.or(Ok(())));
             written
         };
         let uploads = stream::iter(std::mem::take(&mut self.full)).map(put);

@@ -198,7 +198,7 @@ fn addresses_with(
 /// The next step of a change that has begun: into joint consensus, or out of it.
 pub(super) fn next_step(current: &GroupMembers) -> GroupMembers {
     let outgoing = if current.is_joint() { BTreeSet::new() } else { current.voters.clone() };
-    mistake!(SkipsJointConsensus => let outgoing = BTreeSet::new());
+    inject_bug!(SkipsJointConsensus => let outgoing = BTreeSet::new());
     let mut next = current.clone();
     (next.version, next.voters, next.outgoing) =
         (current.version + 1, current.goal.clone(), outgoing);

@@ -70,14 +70,14 @@ impl GroupClock {
 
     /// The group's time in milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> i64 {
-        mistake!(GoesByOwnClock => return clock::now_ms());
+        inject_bug!(GoesByOwnClock => return clock::now_ms());
         milliseconds(self.read().0)
     }
 
     /// Returns the median wall clock time in Unix milliseconds. After the clocks were set back, a leader's time stays
     /// ahead of this value for a while.
     pub fn shown_ms(&self) -> i64 {
-        mistake!(GoesByOwnClock => return clock::now_ms());
+        inject_bug!(GoesByOwnClock => return clock::now_ms());
         let (time, (least, most)) = self.read();
         milliseconds(time.clamp(least, most))
     }

@@ -38,10 +38,10 @@ pub mod history;
 pub mod machine;
 mod metrics;
 #[cfg(madsim)]
-pub mod mischief;
-#[cfg(madsim)]
 pub mod observe;
 mod options;
+#[cfg(madsim)]
+pub mod peer_faults;
 mod peers;
 mod queue;
 mod raft_task;

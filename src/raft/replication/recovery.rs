@@ -27,7 +27,7 @@ pub(super) fn align<D: Disk, M: Machine>(
     let last = log.last_index().0;
     let stands_at = machine.applied().0;
     let fits = (first..=last + 1).contains(&(stands_at + 1));
-    mistake!(TrustsCheckpoint => let fits = true);
+    inject_bug!(TrustsCheckpoint => let fits = true);
     if !fits {
         restore(log, machine, stands_at)?;
     }

@@ -406,7 +406,7 @@ impl FrameBuffer {
 
     /// Pads the next message to at least this size.
     pub fn pad_next(&mut self, bytes: usize) {
-        mistake!(SmallProbes => return);
+        inject_bug!(SmallProbes => return);
         self.padded_bytes = bytes;
     }
 

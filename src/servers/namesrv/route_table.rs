@@ -127,7 +127,7 @@ impl RouteTable {
     /// Applies a registration.
     pub fn register(&mut self, now_ms: i64, registration: Registration) -> Outcome {
         let stale = self.staleness(now_ms, &registration);
-        mistake!(RegistersWithoutTerm => let stale = None);
+        inject_bug!(RegistersWithoutTerm => let stale = None);
         if let Some(stale) = stale {
             return stale;
         }

@@ -102,7 +102,7 @@ impl<D: Disk> KeyFile<D> {
         let text = read_key_file(&self.disk, path)
             .map_err(|error| KeyFileError::Unread(path.clone(), error))?;
         let loaded = self.keys.load(&text, &self.stored.lock(), self.cipher);
-        mistake!(WrapsByFileOrder => {
+        inject_bug!(WrapsByFileOrder => {
             let of_file = Keys::default();
             if let (Ok(()), Some(first)) = (of_file.load(&text, &[], self.cipher), self.seal()) {
                 of_file.follow(first, of_file.known());

@@ -32,8 +32,8 @@ impl MemberOptions for BrokerConfig {
         }
         options.segment_bytes = self.mapped_file_size_commit_log;
         options.tail_bytes_max = threshold!(TailBytes, self.memory_shares().tail_bytes);
-        mistake!(KeepsWholeTail => options.tail_bytes_max = usize::MAX / 2);
-        mistake!(CutsUnreadableTail => options.cuts_unreadable_tail = true);
+        inject_bug!(KeepsWholeTail => options.tail_bytes_max = usize::MAX / 2);
+        inject_bug!(CutsUnreadableTail => options.cuts_unreadable_tail = true);
         options.boot = host.boot();
         options
     }

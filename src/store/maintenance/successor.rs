@@ -173,7 +173,7 @@ impl Successor {
             return History::rehearsal(id).begun_at(self.begun_ms);
         }
         let known = self.known.iter().chain(&self.former).filter(|it| !it.is_rehearsal());
-        mistake!(RestoresWithoutTime => return History::successor_of(self.former.as_ref(), id));
+        inject_bug!(RestoresWithoutTime => return History::successor_of(self.former.as_ref(), id));
         let history =
             known.clone().fold(History::successor_of(self.former.as_ref(), id), History::replacing);
         let times = known.filter_map(History::begun_ms).map(|ms| ms.saturating_add(1));
@@ -216,7 +216,7 @@ impl Successor {
             Kind::NoteChange(record).into(),
             Kind::MarkRestored(MarkRestored {}).into(),
         ];
-        mistake!(RecoversStandbyUnmarked => if self.expects_archive { commands.pop(); });
+        inject_bug!(RecoversStandbyUnmarked => if self.expects_archive { commands.pop(); });
         commands.extend(self.commands.iter().cloned());
         let store_timestamp_ms =
             Some(self.cut.point_in_time().stored_ms).filter(|ms| *ms > 0).unwrap_or(self.begun_ms);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raftmq_protocol::code::response;
 use raftmq_protocol::properties::PropertiesBuilder;
-use raftmq_replication::mischief;
+use raftmq_replication::peer_faults;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -52,7 +52,9 @@ impl Epilogue<'_> {
             Feature::HungDisk => members[victim].machine.pace.set(|it| it.stalled = true),
             Feature::CutLink => network.cut(members[victim].node, members[leader].node),
             Feature::PacketLoss => network.set_loss_permille(LOSS_PERMILLE),
-            _ => mischief::drop_large_packets(members[victim].node, member_ip(victim).to_string()),
+            _ => {
+                peer_faults::drop_large_packets(members[victim].node, member_ip(victim).to_string())
+            }
         }
         let began = Instant::now();
         while began.elapsed() < FAULT_TIME {
@@ -74,7 +76,7 @@ impl Epilogue<'_> {
         }
         consumer.abort();
         members[victim].machine.pace.set(|it| it.stalled = false);
-        mischief::stop();
+        peer_faults::stop();
         self.heal();
         self.whole_group().await.map(drop)
     }

@@ -1,6 +1,6 @@
-//! Simulation hooks: random perturbations (`buggify`), injected bugs (`mistake`) and lowered thresholds (`threshold`).
-//! Higher-level crates add fault injection for peer messages (`mischief`) and observation of internal state
-//! (`observe`).
+//! Simulation hooks: random perturbations (`buggify`), injected bugs (`injected_bug`) and lowered thresholds
+//! (`threshold`). Higher-level crates add fault injection for peer messages (`peer_faults`) and observation of internal
+//! state (`observe`).
 //!
 //! Invariant: no hook is in the shipped binary. Hooks are compiled only for simulations (`cfg(madsim)`), and have no
 //! effect there until they are enabled.
@@ -8,7 +8,7 @@
 #[cfg(madsim)]
 pub mod buggify;
 #[cfg(madsim)]
-pub mod mistake;
+pub mod injected_bug;
 #[cfg(madsim)]
 pub mod threshold;
 
@@ -30,21 +30,22 @@ macro_rules! threshold {
     };
 }
 
-/// Marks where a simulation can inject a bug: `mistake!(Name => buggy code)`. The form `let value = wrong` shadows
+/// Marks where a simulation can inject a bug: `inject_bug!(Name => buggy code)`. The form `let value = wrong` shadows
 /// `value` with the wrong value.
 #[macro_export]
-macro_rules! mistake {
+macro_rules! inject_bug {
     ($name:ident => let $value:ident = $wrong:expr) => {
         #[cfg(madsim)]
-        let $value = if $crate::hooks::mistake::made($crate::hooks::mistake::Mistake::$name) {
-            $wrong
-        } else {
-            $value
-        };
+        let $value =
+            if $crate::hooks::injected_bug::is_injected($crate::hooks::injected_bug::Bug::$name) {
+                $wrong
+            } else {
+                $value
+            };
     };
     ($name:ident => $wrong:expr) => {
         #[cfg(madsim)]
-        if $crate::hooks::mistake::made($crate::hooks::mistake::Mistake::$name) {
+        if $crate::hooks::injected_bug::is_injected($crate::hooks::injected_bug::Bug::$name) {
             $wrong;
         }
     };

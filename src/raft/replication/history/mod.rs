@@ -188,7 +188,7 @@ impl Lineage {
     /// Handles a history listed by a name server. If it supersedes this member's, it is treated like a peer's report.
     /// One that `is_remembered`, without a running member, may be abandoned. It fences only until the next start.
     pub fn hear_of(&self, listed: &History, is_remembered: bool) {
-        mistake!(FencesByMemory => let is_remembered = false);
+        inject_bug!(FencesByMemory => let is_remembered = false);
         let mut inner = self.inner.lock();
         if !listed.succeeds(inner.own.history(HistoryState::Committed))
             || inner.own.history(HistoryState::Fenced).is_some()
@@ -213,8 +213,8 @@ impl Lineage {
     /// Fences this member because all name servers list an unrelated history. Only an operator can decide which one is
     /// right.
     pub fn yield_to(&self, rival: History) {
-        mistake!(IgnoresHistories => return);
-        mistake!(FencesNobody => return);
+        inject_bug!(IgnoresHistories => return);
+        inject_bug!(FencesNobody => return);
         let mut inner = self.inner.lock();
         // Since the name servers answered, an empty member may have adopted that history.
         let is_own = inner.own.history(HistoryState::Committed).is_some_and(|it| it.id == rival.id);
@@ -326,7 +326,7 @@ impl Lineage {
         }
         let mut inner = self.inner.lock();
         let stamp = Stamp::decode(&message.context);
-        mistake!(IgnoresHistories => if inner.own.has_entries { return true });
+        inject_bug!(IgnoresHistories => if inner.own.has_entries { return true });
         let fits = match (inner.own.history(HistoryState::Committed), stamp) {
             _ if inner.fenced_by().is_some() => false,
             (Some(own), Some(stamp)) => own.id == stamp.id,
@@ -422,7 +422,7 @@ impl Lineage {
                 is_stored
             }
             HandshakeDecision::Fence(successor) => {
-                mistake!(FencesNobody => return false);
+                inject_bug!(FencesNobody => return false);
                 log_fence(&self.group, &successor);
                 // The member is fenced even if its disk has no room for the record.
                 inner.rival = Some(successor.clone());

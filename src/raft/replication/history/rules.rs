@@ -49,7 +49,7 @@ pub(super) fn meet(
     peer: u64,
     report: Option<&HistoryReport>,
 ) -> HandshakeDecision {
-    mistake!(IgnoresHistories => return HandshakeDecision::Accept);
+    inject_bug!(IgnoresHistories => return HandshakeDecision::Accept);
     let committed = own.history(HistoryState::Committed);
     let origin = committed.map(|history| history.origin);
     let accept_if = |fits| if fits { HandshakeDecision::Accept } else { HandshakeDecision::Refuse };

@@ -86,7 +86,7 @@ pub(super) async fn run(
                 last_failures.clear();
                 backoff.reset();
                 #[cfg(madsim)]
-                crate::mischief::connected(&peer.address());
+                crate::peer_faults::connected(&peer.address());
                 peer.connected.store(true, Ordering::Relaxed);
                 let _ = events.send(PeerEvent::Reachable { peer: peer.id }).await;
                 // Detects that this outbound connection is black-holed while the peer's inbound one still works.
@@ -94,7 +94,7 @@ pub(super) async fn run(
                 peer.note_heard(Instant::now());
                 let speaking = write_loop(stream, &peer, &mut queued, has_new_history);
                 #[cfg(madsim)]
-                let speaking = crate::mischief::until_stalled(peer.id, SILENCE_MAX, speaking);
+                let speaking = crate::peer_faults::until_stalled(peer.id, SILENCE_MAX, speaking);
                 let broken = tokio::select! {
                     biased;
                     broken = speaking => broken,
@@ -199,7 +199,7 @@ async fn greet(
         frames.put_plain(&hello());
         let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
         #[cfg(madsim)]
-        if crate::mischief::is_too_large(address, frames.bytes()) {
+        if crate::peer_faults::is_too_large(address, frames.bytes()) {
             std::future::pending::<()>().await;
         }
         let asked = Instant::now();
@@ -282,9 +282,9 @@ async fn write_loop(
             return io::Error::other("this member has adopted a new history");
         }
         #[cfg(madsim)]
-        crate::mischief::link_delay(peer.id).await;
+        crate::peer_faults::link_delay(peer.id).await;
         #[cfg(madsim)]
-        if crate::mischief::is_too_large(&peer.address(), frames.bytes()) {
+        if crate::peer_faults::is_too_large(&peer.address(), frames.bytes()) {
             sleep(SILENCE_MAX).await;
             return io::ErrorKind::TimedOut.into();
         }
@@ -297,7 +297,7 @@ async fn write_loop(
 
 /// Completes when nothing has been received from the peer within the timeout.
 async fn silent(peer: &Peer) -> io::Error {
-    mistake!(TrustsWrites => std::future::pending::<()>().await);
+    inject_bug!(TrustsWrites => std::future::pending::<()>().await);
     while peer.silence() < SILENCE_MAX {
         sleep(KEEPALIVE).await;
     }
@@ -309,7 +309,7 @@ async fn closed(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
     let mut byte = [0];
     let read = reader.read(&mut byte).await;
     #[cfg(madsim)]
-    crate::mischief::connection_ended().await;
+    crate::peer_faults::connection_ended().await;
     match read {
         Ok(0) => io::Error::new(io::ErrorKind::ConnectionReset, "the peer closed it"),
         Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "unexpected bytes from the peer"),
@@ -331,7 +331,7 @@ fn gather(
         frames.put_parcel(parcel);
         #[cfg(madsim)]
         match parcel {
-            Envelope::Raft(message) => crate::mischief::upset(&peer.address(), message)
+            Envelope::Raft(message) => crate::peer_faults::inject(&peer.address(), message)
                 .into_iter()
                 .for_each(|one| frames.put_message(one)),
             report @ Envelope::Report { .. } => frames.put_parcel(report),
@@ -343,7 +343,7 @@ fn gather(
 async fn write(writer: &mut (impl AsyncWrite + Unpin), frames: &mut FrameBuffer) -> io::Result<()> {
     let written = write_all(writer, frames, WRITE_TIMEOUT).await;
     #[cfg(madsim)]
-    let written = written.or_else(|error| match crate::mischief::ends_hidden() {
+    let written = written.or_else(|error| match crate::peer_faults::ends_hidden() {
         true => Ok(()),
         false => Err(error),
     });

@@ -117,7 +117,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 #[cfg_attr(not(madsim), allow(clippy::unused_async, reason = "a simulation may wait here"))]
 async fn ended(between_frames: bool) -> io::Result<Option<Bytes>> {
     #[cfg(madsim)]
-    crate::mischief::connection_ended().await;
+    crate::peer_faults::connection_ended().await;
     match between_frames {
         true => Ok(None),
         false => Err(io::ErrorKind::UnexpectedEof.into()),

@@ -119,7 +119,7 @@ impl Roster {
         }
         let newest = Arc::clone(&self.newest.lock());
         let stored = &*newest;
-        mistake!(ForgetsMembers => let stored = &*self.membership());
+        inject_bug!(ForgetsMembers => let stored = &*self.membership());
         file.write(stored)?;
         self.rebuild_peer_table(&newest);
         self.released.publish(&newest);

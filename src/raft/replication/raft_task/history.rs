@@ -85,7 +85,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Returns whether this member may bootstrap its group if its directory is empty. A peer that rejects its handshake
     /// knows a group that differs from the configured one.
     pub(super) fn bootstrap(&self) -> Bootstrap {
-        mistake!(FoundsDespiteSigns => return Bootstrap::Allowed);
+        inject_bug!(FoundsDespiteSigns => return Bootstrap::Allowed);
         match self.lineage.bootstrap() {
             Bootstrap::Allowed if self.peers.table().values().any(|peer| peer.refuses()) => {
                 Bootstrap::Waits

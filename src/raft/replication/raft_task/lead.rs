@@ -54,7 +54,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Begins to serve once the first entry of the term is applied.
     pub(super) fn begin_serving(&mut self) {
         let applied = self.applying.applier.applied();
-        mistake!(ServesTooEarly => let applied = LogIndex(u64::MAX));
+        inject_bug!(ServesTooEarly => let applied = LogIndex(u64::MAX));
         if let Some(leading) = &mut self.leading
             && !leading.serving
             && applied.0 >= leading.first_index

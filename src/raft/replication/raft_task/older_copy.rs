@@ -20,7 +20,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let Some(heard) = self.peers.table().get(&peer).map(|peer| peer.remembers()) else {
             return;
         };
-        mistake!(BelievesOlderCopies => let heard = Claim::default());
+        inject_bug!(BelievesOlderCopies => let heard = Claim::default());
         self.recovery.claims.remembered.insert(peer, heard);
     }
 
@@ -31,7 +31,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if heartbeat.term < raft.term || heartbeat.commit <= raft.raft_log.last_index() {
             return false;
         }
-        mistake!(BelievesOlderCopies => return false);
+        inject_bug!(BelievesOlderCopies => return false);
         let acknowledged = Claim { term: heartbeat.term, index: heartbeat.commit };
         self.recovery.claims.missed = Some((heartbeat.from, acknowledged));
         true

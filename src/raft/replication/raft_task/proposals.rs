@@ -190,7 +190,7 @@ impl<S: Sequencer> Proposals<S> {
         while self.in_flight.front().is_some_and(|first| first.index <= index.0) {
             let first = self.in_flight.pop_front()?;
             let proposed_in = first.term;
-            mistake!(AnswersForAnother => let proposed_in = term.0);
+            inject_bug!(AnswersForAnother => let proposed_in = term.0);
             if first.index == index.0 && proposed_in == term.0 {
                 let later: usize = self.in_flight.iter().map(|entry| entry.count).sum();
                 let (callers, now) = (first.count + later + self.queue.waiting(), Instant::now());
@@ -205,7 +205,7 @@ impl<S: Sequencer> Proposals<S> {
     /// Abandons all uncommitted entries after leadership ended. They may still commit, so their callers are told that
     /// the outcome is unknown. Waiting proposals are refused once a leader is known, or after `patience`.
     pub fn abandon(&mut self, patience: Duration) {
-        mistake!(AnswersForAnother => return);
+        inject_bug!(AnswersForAnother => return);
         for pending in self.in_flight.drain(..).filter_map(|in_flight| in_flight.pending) {
             S::abandon(pending, Refusal::Unknown);
         }

@@ -94,7 +94,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                 FlushMode::Sync => Durability::Durable,
                 FlushMode::Async => Durability::Written,
             };
-            mistake!(ReportsBeforeSync => need = Durability::Nothing);
+            inject_bug!(ReportsBeforeSync => need = Durability::Nothing);
         }
         if let Some(hard_state) = ready.hs()
             && self.hard_state.are_changed_by(hard_state)
@@ -103,7 +103,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             self.raft.mut_store().set_hard_state(hard_state.clone());
             self.persist.mark_dirty();
             need = Durability::Durable;
-            mistake!(VotesBeforeSync => need = Durability::Nothing);
+            inject_bug!(VotesBeforeSync => need = Durability::Nothing);
         }
         Ok(need)
     }

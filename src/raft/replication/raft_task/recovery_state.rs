@@ -80,7 +80,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if let RecoveryState::Recovering(past) = state {
             return Ok(self.holds_durably(past).await?.then_some(RecoveryState::Voter));
         }
-        mistake!(LostDiskVotesAtOnce => if state == RecoveryState::Lost { return Ok(Some(RecoveryState::Voter)) });
+        inject_bug!(LostDiskVotesAtOnce => if state == RecoveryState::Lost { return Ok(Some(RecoveryState::Voter)) });
         let now = Instant::now();
         let electorate = Electorate { member: self.options.member, group: &self.members.current };
         let reports = self.recovery.heard(electorate.group);

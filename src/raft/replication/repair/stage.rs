@@ -70,7 +70,7 @@ pub async fn open_log<D: Disk>(
                 return Ok(log);
             }
             Opened::Headless(log) => {
-                mistake!(EndsWithoutSnapshot => return Err(log.error().into()));
+                inject_bug!(EndsWithoutSnapshot => return Err(log.error().into()));
                 stage.find_head(&listener, Arc::new(log)).await?
             }
             Opened::Damaged(log) => stage.repair(&listener, log).await?,

@@ -41,7 +41,7 @@ impl AccessControl {
         if !principal.checks_each_message_of(topic) {
             return Ok(stored);
         }
-        mistake!(StopsAtDeniedMessage => self.check_reads(principal, &stored, Reading::Consumes)?);
+        inject_bug!(StopsAtDeniedMessage => self.check_reads(principal, &stored, Reading::Consumes)?);
         let mut kept = Vec::new();
         for record in records(&stored).map_while(Result::ok) {
             let whole = |kept| whole_topic(&self.member.view, kept);

@@ -88,7 +88,7 @@ impl OffsetCommits {
 
     /// Adds a commit. With `reply`, the flush happens at once, and `reply` is called after it.
     pub fn commit(&self, key: OffsetKey, offset: i64, reply: Option<CommitReply>) {
-        mistake!(AnswersCommitEarly => let reply = reply.and_then(|reply| { reply(Ok(())); None }));
+        inject_bug!(AnswersCommitEarly => let reply = reply.and_then(|reply| { reply(Ok(())); None }));
         let refused = self.gather(&mut self.buffer.lock(), key, offset, reply);
         if let Some(reply) = refused {
             reply(Err(Refusal::Overloaded));

@@ -166,7 +166,7 @@ async fn commit_and_wait(consuming: &Consuming, command: &RemotingCommand) -> Ou
 /// Returns whether an offset reset is pending: the group has not pulled from the new offset yet. Until it does, commits
 /// are ignored, and none may be buffered that would reach the log after the reset is adopted.
 fn is_reset_pending(consuming: &Consuming, key: &OffsetKey) -> bool {
-    mistake!(CommitsUndoResets => return false);
+    inject_bug!(CommitsUndoResets => return false);
     pending_reset(consuming, key).is_some()
 }
 

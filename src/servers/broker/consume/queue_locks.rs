@@ -84,7 +84,7 @@ async fn try_lock(
     let mut releases = Vec::new();
     for queue in &wanted {
         let name = name(queue);
-        mistake!(LocksHeldQueues => { free.push(name); continue });
+        inject_bug!(LocksHeldQueues => { free.push(name); continue });
         match lock_of(&member.view, request, queue) {
             Some(lock)
                 if *lock.client_id != *client_id && lock.lasts(member.view.lease_time_ms()) =>
@@ -173,7 +173,7 @@ pub fn left(clients: &Arc<Clients>, departures: Vec<Departure>, may_return: bool
 /// Returns whether the holder is not connected to this leader and its client-side lease has expired.
 fn is_gone(clients: &Clients, group: &str, lock: &QueueLock) -> bool {
     let gone_at_ms = lock.granted_ms + LOCK_BELIEF_MS + RESPONSE_TRANSIT_MS;
-    mistake!(FreesUnseenHolders => let gone_at_ms = lock.granted_ms);
+    inject_bug!(FreesUnseenHolders => let gone_at_ms = lock.granted_ms);
     clients.member.view.lease_time_ms() >= gone_at_ms
         && !clients.manager.is_member(group, &lock.client_id)
 }

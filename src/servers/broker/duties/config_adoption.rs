@@ -32,7 +32,7 @@ pub fn adopted(
     stored: &StoredSettings,
     new_voters: bool,
 ) -> StoredSettings {
-    mistake!(AdoptsUneditedFiles => let new_voters = false);
+    inject_bug!(AdoptsUneditedFiles => let new_voters = false);
     let chosen = others.iter().copied().fold(own, GroupSettings::merge_max_retention);
     let files = Vec::from_iter(others.iter().chain([&own]).map(GroupSettings::texts));
     let shortened = chosen.with(|key| Some(&stored.get(key)?.value)).shortened_by(chosen);

@@ -237,7 +237,7 @@ impl<'a> Driver<'a> {
                 let (step, has_more) =
                     self.with_machine(|machine, _| (machine.take_step(), machine.has_work()));
                 let is_stored = step.has_changes();
-                mistake!(AnswersBeforeStep => let step = self.answered_early(step));
+                inject_bug!(AnswersBeforeStep => let step = self.answered_early(step));
                 if is_stored {
                     self.linger.proposed();
                     proposed = (step.messages.len(), Instant::now());

@@ -226,6 +226,6 @@ impl Member {
 
 /// Returns whether the group comes from `--rehearse`. It only reads the archive, which is the real group's.
 pub fn is_rehearsal(replica: &ReplicaHandle<Write>) -> bool {
-    mistake!(RehearsalWrites => return false);
+    inject_bug!(RehearsalWrites => return false);
     replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
 }

@@ -41,7 +41,7 @@ impl Progress {
     }
 
     pub fn is_stalled(&self) -> bool {
-        mistake!(ServesWhileStalled => return false);
+        inject_bug!(ServesWhileStalled => return false);
         self.stalled_for() >= self.limit
     }
 }

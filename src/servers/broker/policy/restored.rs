@@ -75,7 +75,7 @@ pub fn offset_after_restore(
 /// stored at the restore.
 pub fn expired_until_ms(member: &Member, reserved_ms: i64) -> i64 {
     let until_ms = member.replica.now_ms().saturating_sub(reserved_ms);
-    mistake!(ExpiresRestoredMoment => return until_ms);
+    inject_bug!(ExpiresRestoredMoment => return until_ms);
     let kept_from_ms = member.view.with_state(|state| {
         let restored_ms: i64 = state.settings().get(KEPT_FROM_MS)?.value.parse().ok()?;
         // The clock of the machine that ran the command may have been far ahead.

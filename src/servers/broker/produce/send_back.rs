@@ -215,6 +215,6 @@ async fn store(
     message: NewMessage,
 ) -> Result<(), Failure> {
     let outcome = member.write(permit, place.write(message, create_topics)).await;
-    mistake!(TakesBackUnknown => return Ok(()));
+    inject_bug!(TakesBackUnknown => return Ok(()));
     outcome.map(drop).map_err(|error| member.why_failed(error))
 }

@@ -104,7 +104,7 @@ const LEAD_MS_MIN: i64 = 10_000;
 
 /// Returns the time to which the log should be set back now.
 pub fn rewind_target_ms(member: &Member) -> Option<i64> {
-    mistake!(KeepsTimeAhead => return None);
+    inject_bug!(KeepsTimeAhead => return None);
     let to_ms = member.replica.confirmed_clock_ms()?;
     let is_due = member.replica.now_ms() - to_ms >= LEAD_MS_MIN
         && member.view.level() >= level::TIME_REWINDS

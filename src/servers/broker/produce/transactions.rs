@@ -120,7 +120,7 @@ pub async fn end(
             )));
         }
     };
-    mistake!(CommitsRollbacks => let commits = true);
+    inject_bug!(CommitsRollbacks => let commits = true);
     let transaction = header.transaction;
     let half = match named_half(&member.view, header) {
         Ok(half) => half,
@@ -137,7 +137,7 @@ pub async fn end(
     } else {
         None
     };
-    mistake!(CommitsBeforeEnding => let message = commit_apart(member, message).await?);
+    inject_bug!(CommitsBeforeEnding => let message = commit_apart(member, message).await?);
     match propose(member, TransactionChange::End { transaction }, message).await? {
         true => {
             let counted = if commits { &member.stats.committed } else { &member.stats.rolled_back };

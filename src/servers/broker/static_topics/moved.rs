@@ -187,7 +187,7 @@ impl Queue<'_> {
         let may_be_read =
             answer.code != response::SUCCESS && answer.remark.as_deref() != Some(OFFSET_RESET);
         let is_read = may_be_read && physical >= self.bound(item, request::GET_MAX_OFFSET).await?;
-        mistake!(LeavesMovedQueueEarly => let is_read = true);
+        inject_bug!(LeavesMovedQueueEarly => let is_read = true);
         if is_read {
             answer.code = response::PULL_RETRY_IMMEDIATELY;
             answer.ext_fields.insert("nextBeginOffset", next.logic_offset);

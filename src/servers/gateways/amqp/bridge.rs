@@ -18,7 +18,7 @@ fn may_publish(host: &dyn Host, user: &User, topic: &str) -> bool {
 impl Bridge {
     /// Returns the topic's incarnation, if it takes the messages.
     fn bridged(&self, host: &dyn Host, topic: &str) -> Option<u64> {
-        mistake!(BridgesAnyQueue => return host.topic_position(topic));
+        inject_bug!(BridgesAnyQueue => return host.topic_position(topic));
         host.topic_position(topic).filter(|position| {
             self.topic_position == Some(*position)
                 || self.declarer.as_ref().is_some_and(|it| may_publish(host, &it.as_user(), topic))

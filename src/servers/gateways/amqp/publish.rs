@@ -295,7 +295,7 @@ impl Amqp {
                 .because(format!("the message is too large for {} queues", queues.len()))
         };
         let vanishes = denied.is_some() && found == 0 && !is_read_elsewhere;
-        mistake!(ConfirmsDeniedRoute => let vanishes = false);
+        inject_bug!(ConfirmsDeniedRoute => let vanishes = false);
         Ok(RoutingResult {
             records: records.filter(fits).ok_or_else(too_large)?,
             is_returned,

@@ -80,10 +80,10 @@ impl Queue {
         let resource = self.published_to(stored);
         if !self.is_private() {
             require(context, user, Permission::Queue(&self.row.virtual_host, &self.row.name))?;
-            mistake!(ReadsByQueue => return Ok(()));
+            inject_bug!(ReadsByQueue => return Ok(()));
         }
         let is_reply = self.is_private() && resource == self.resource();
-        mistake!(DeniesReplies => let is_reply = false);
+        inject_bug!(DeniesReplies => let is_reply = false);
         require(
             context,
             user,
@@ -175,7 +175,7 @@ impl Amqp {
         exchange: (&str, &str),
         keys: &[&str],
     ) -> bool {
-        mistake!(ForwardsUnchecked => return true);
+        inject_bug!(ForwardsUnchecked => return true);
         let is_deleted = host.has_accounts() && !host.has_account(&declarer.user);
         keys.iter().map(|key| self.target_of(host, exchange, key)).all(|target| match is_deleted {
             true => declarer.has_fixed_target || gateway::is_default_topic(target.topic),

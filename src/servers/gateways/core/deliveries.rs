@@ -56,7 +56,7 @@ impl Deliveries {
 
     /// Encodes the state for storage. It starts with the offset that [`raftmq_protocol::gateway::held_offset`] reads.
     pub fn encode(&self) -> Vec<u8> {
-        mistake!(ForgetsUnacknowledged => return self.next.to_be_bytes().to_vec());
+        inject_bug!(ForgetsUnacknowledged => return self.next.to_be_bytes().to_vec());
         let first = self.open.first().copied().unwrap_or(self.next);
         let (mut lengths, mut end) = (vec![0], first);
         for &offset in &self.open {

@@ -133,7 +133,7 @@ impl Session {
             context.put(format!("{}{id}", rows::SUBSCRIPTIONS), row.encode_to_vec());
         }
         let received = Vec::from_iter(self.received.iter().copied());
-        mistake!(ForgetsPacketIds => let received = Vec::new());
+        inject_bug!(ForgetsPacketIds => let received = Vec::new());
         let flights = self.flights.iter().cloned().collect();
         let row = ProgressRow { flights, last_packet_id: self.last_packet_id, received };
         context.put(format!("{}{id}", rows::PROGRESS), row.encode_to_vec());

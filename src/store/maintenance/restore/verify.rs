@@ -49,7 +49,7 @@ impl Planner<'_> {
     /// # Errors
     /// The error with which a restore would be rejected.
     pub async fn verify_choice(&self) -> Result<(), RestoreError> {
-        mistake!(VerifiesWithoutPlan => return Ok(()));
+        inject_bug!(VerifiesWithoutPlan => return Ok(()));
         self.current_run(&self.runs).await.map(drop)
     }
 
@@ -150,7 +150,7 @@ impl Planner<'_> {
     }
 
     async fn verify_plan(&self, head: &Head, found: &mut Verified) -> Result<(), RestoreError> {
-        mistake!(VerifiesWithoutPlan => return Ok(()));
+        inject_bug!(VerifiesWithoutPlan => return Ok(()));
         head.flaw.clone().map_or(Ok(()), Err)?;
         if !head.is_restorable() {
             return Ok(());

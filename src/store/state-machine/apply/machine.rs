@@ -297,7 +297,7 @@ impl Machine for GroupMachine {
             let state = self.shared.state.read();
             (state.snapshot(), state.seal())
         };
-        mistake!(SavesPlainSnapshots => let seal = None);
+        inject_bug!(SavesPlainSnapshots => let seal = None);
         let Some(seal) = seal else { return snapshot };
         let encrypted = self.shared.keys.encrypt(seal, self.applied().0, &snapshot);
         encrypted.expect("this member has decrypted with the key of its state")

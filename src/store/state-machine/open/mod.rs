@@ -308,8 +308,8 @@ fn usable(
     // neither.
     let known = applied == snapshot_index || options.log.position_of(applied).is_some();
     let fits = known && applied <= options.last_index;
-    mistake!(TrustsCheckpoint => let fits = true);
-    mistake!(BelievesCheckpoint => let checkpoint = crate::store::checkpoint::sealed_as_it_is(checkpoint));
+    inject_bug!(TrustsCheckpoint => let fits = true);
+    inject_bug!(BelievesCheckpoint => let checkpoint = crate::store::checkpoint::sealed_as_it_is(checkpoint));
     let Some((checkpoint, tally)) = unseal(checkpoint) else {
         tracing::warn!(%applied, "checkpoint is incomplete, or of an older version: made again");
         return Ok(None);

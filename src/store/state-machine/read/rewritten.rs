@@ -160,7 +160,7 @@ impl GroupView {
     /// Returns whether per-topic retention has expired a record that is still in the log. An unacked message stays
     /// readable for its consumer.
     pub(super) fn has_expired(&self, record: &RecordView<'_>) -> bool {
-        mistake!(ShowsExpired => return false);
+        inject_bug!(ShowsExpired => return false);
         let state = self.shared.state.read();
         let queue = state.kept_queues().get(record.topic, record.queue_id);
         queue.is_some_and(|queue| record.queue_offset < queue.expired_below())

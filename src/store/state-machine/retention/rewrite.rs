@@ -107,7 +107,7 @@ impl RecordCollector<'_> {
         };
         // A message sent before compaction was enabled may have no key. It expires under normal retention.
         let Some(key) = key_of(record.properties) else { return false };
-        mistake!(CarriesOldestValues => return table.is_superseded(record, key));
+        inject_bug!(CarriesOldestValues => return table.is_superseded(record, key));
         if table.is_superseded(record, key) {
             return false;
         }

@@ -54,7 +54,7 @@ impl GroupSequencer {
             | Guard::Carry(_)
             | Guard::Gateway(_) => return false,
         }
-        mistake!(StoresCopies => let count = 0);
+        inject_bug!(StoresCopies => let count = 0);
         if count == 0 {
             return false;
         }

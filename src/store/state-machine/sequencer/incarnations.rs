@@ -27,7 +27,7 @@ pub(super) enum Incarnation {
 impl GroupSequencer {
     /// Returns the destination incarnation of a message that is about to be stored in `topic`.
     pub(super) fn incarnation_of(&mut self, topic: &str, message: &NewMessage) -> Incarnation {
-        mistake!(DeliversToNextLife => return Incarnation::Present);
+        inject_bug!(DeliversToNextLife => return Incarnation::Present);
         let Some(waited_at) = message.waited_at() else { return Incarnation::Present };
         let waits_on = [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
         let destination = waits_on.then(|| properties::destination(&message.properties)).flatten();

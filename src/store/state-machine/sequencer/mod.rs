@@ -99,7 +99,7 @@ impl Sequencer for GroupSequencer {
 
     fn begin_term(&mut self, term: Term) {
         self.routing = Routing::of(&self.shared.state.read(), term);
-        mistake!(KeepsOldOffsets => return);
+        inject_bug!(KeepsOldOffsets => return);
         self.overlay.clear();
         *self.shared.recent_timers.lock() = None;
         self.rewritten_by = self.applied();
@@ -124,7 +124,7 @@ impl Sequencer for GroupSequencer {
     fn end_term(&mut self) {
         self.shared.lease_clock.end();
         self.shared.dedup.reject_waiting();
-        mistake!(KeepsOldOffsets => return);
+        inject_bug!(KeepsOldOffsets => return);
         self.overlay.clear();
     }
 
@@ -157,7 +157,7 @@ impl Sequencer for GroupSequencer {
         if let Some(to_ms) = plan.rewinds_to_ms {
             (self.last_store_timestamp_ms, self.rewound_by) = (to_ms, Some(slot.index));
         }
-        mistake!(TimeGoesBack => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
+        inject_bug!(TimeGoesBack => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
         let bootstraps_group = std::mem::take(&mut self.bootstraps_group);
         assert!(payload.is_empty(), "an entry's payload begins empty");
         payload.resize(envelope_bytes, 0);

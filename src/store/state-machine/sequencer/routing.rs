@@ -70,7 +70,7 @@ impl Routing {
 
 fn routes_of(state: &State, gateway: Gateway) -> Routes {
     let mut routes = Routes::new(gateway);
-    mistake!(ForgetsRoutes => return routes);
+    inject_bug!(ForgetsRoutes => return routes);
     let rows = state.rows(gateway).below(gateway::ROUTE_ROWS);
     for (id, pattern) in rows.filter_map(|(key, _)| gateway::route_of(key)) {
         routes.insert(pattern, id);

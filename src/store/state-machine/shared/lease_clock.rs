@@ -39,7 +39,7 @@ impl LeaseClock {
 
     /// Returns the lease time; `None` while this member does not lead.
     pub(crate) fn now_ms(&self) -> Option<i64> {
-        mistake!(LeasesByWallClock => return Some(raftmq_base::clock::now_ms()));
+        inject_bug!(LeasesByWallClock => return Some(raftmq_base::clock::now_ms()));
         let Term { began_at, from_ms } = (*self.term.lock())?;
         let passed_ms = i64::try_from(began_at.elapsed().as_millis()).unwrap_or(i64::MAX);
         Some(from_ms.saturating_add(passed_ms))

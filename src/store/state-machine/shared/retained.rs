@@ -14,7 +14,7 @@ use crate::store::log::CommittedLog as _;
 impl Shared {
     /// Returns the first position from which this member serves messages.
     pub(crate) fn kept_from(&self, state: &State) -> Position {
-        mistake!(HidesArchived => return state.min_position().max(self.log.first_position()));
+        inject_bug!(HidesArchived => return state.min_position().max(self.log.first_position()));
         match self.reads_archive.load(Ordering::Acquire) && self.tiered.may_use_archive() {
             true => state.min_position(),
             false => state.min_position().max(self.log.first_position()),

@@ -243,7 +243,7 @@ impl State {
 
     /// Drops the chunks last updated in the part of the log that retention deletes.
     pub(super) fn retain_done_inputs(&mut self, position: Position) {
-        mistake!(ForgetsInputsEarly => let position = Position(u64::MAX));
+        inject_bug!(ForgetsInputsEarly => let position = Position(u64::MAX));
         let DoneInputs { by_pipeline, bytes } = &mut self.done_inputs;
         for (pipeline, marks) in by_pipeline {
             while let Some(first) = marks.chunks.first_entry()
@@ -252,7 +252,7 @@ impl State {
                 let (number, chunk) = first.remove_entry();
                 let highest = (0..CHUNK_INPUTS).rfind(|bit| chunk.has(*bit as usize));
                 let behind = highest.map_or(0, |bit| number * CHUNK_INPUTS + bit + 1);
-                mistake!(ForgetsInputsEarly => let behind = 0);
+                inject_bug!(ForgetsInputsEarly => let behind = 0);
                 marks.forgotten_below = marks.forgotten_below.max(behind);
                 *bytes -= chunk.bytes();
                 let key = |number| Key::DoneInputs(Arc::clone(pipeline), number);

@@ -157,7 +157,7 @@ impl State {
     ) -> Effects {
         let mut effects = Effects::default();
         self.advance_time(batch.store_timestamp_ms);
-        mistake!(AppliesWithClock => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
+        inject_bug!(AppliesWithClock => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
         self.storage.note_entry(self.last_store_timestamp_ms);
         for command in &batch.commands {
             self.command(at, command, &mut effects);
@@ -430,7 +430,7 @@ impl State {
             effects.groups_changed.push(Arc::clone(&name));
         }
         self.remove_locks_of_group(&name);
-        mistake!(ForgetsFlights => self.end_popped_where(|queue| queue.group == name));
+        inject_bug!(ForgetsFlights => self.end_popped_where(|queue| queue.group == name));
         if delete.clean_offset || self.level < level::WHOLE_DELETIONS {
             self.end_popped_where(|queue| queue.group == name);
         } else {
@@ -456,7 +456,7 @@ impl State {
             }
             let stands =
                 self.offsets.reset(&offset.group, &offset.topic, offset.queue_id).is_some();
-            mistake!(CommitsUndoResets => let stands = false);
+            inject_bug!(CommitsUndoResets => let stands = false);
             if stands {
                 continue;
             }

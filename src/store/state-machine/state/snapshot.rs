@@ -259,7 +259,7 @@ impl State {
         let mut state = State::default();
         let mut format = 0;
         for (key, value) in entries {
-            mistake!(RestoresHalf => if key.first() == Some(&3) { continue });
+            inject_bug!(RestoresHalf => if key.first() == Some(&3) { continue });
             if key == [0] {
                 let meta = MetaValue::decode(&value[..]).map_err(decode_error)?;
                 // Check the format first, because the remaining items of another format may not decode.

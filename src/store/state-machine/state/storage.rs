@@ -134,7 +134,7 @@ impl State {
     /// are exempt.
     pub(super) fn mark_restored(&mut self, at: Position) {
         self.storage.restore = Some(Restore { position: at.0, resumed_ms: None });
-        mistake!(RestoresWithoutResets => return);
+        inject_bug!(RestoresWithoutResets => return);
         let popped: BTreeSet<GroupQueue> = self.popped.queues().map(|(queue, _)| queue).collect();
         let all = self.offsets.iter().filter(|(group, ..)| !mirror::is_progress(group));
         let all = Vec::from_iter(all.map(|(g, t, queues)| (g.clone(), t.clone(), queues.clone())));

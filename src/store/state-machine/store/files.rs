@@ -63,7 +63,7 @@ impl<D: Disk> DirectoryFiles<D> {
     pub fn new(disk: D, dir: &Path) -> Result<DirectoryFiles<D>, StoreError> {
         let files = DirectoryFiles { disk, dir: dir.to_owned() };
         files.disk.create_dir_all(dir).map_err(|error| files.error("", &error))?;
-        mistake!(PassesOverNotes => return Ok(files));
+        inject_bug!(PassesOverNotes => return Ok(files));
         raft_log::remove_unreadable_files(&files.disk, dir).map_err(|error| StoreError::File {
             name: dir.display().to_string(),
             message: error.to_string(),

@@ -23,7 +23,7 @@ impl MessageKey {
                 own_key = Some(value);
             }
         }
-        mistake!(IgnoresDedupKeys => let own_key = None);
+        inject_bug!(IgnoresDedupKeys => let own_key = None);
         Some(MessageKey::of_text(topic, own_key.is_some(), own_key.or(unique_key)?))
     }
 

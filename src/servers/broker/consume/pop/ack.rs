@@ -180,7 +180,7 @@ async fn acknowledge(consuming: &Consuming, batches: Vec<AckedBatch>) -> Result<
     });
     // This member may be a stale leader, so the ack is proposed even if the message is not in flight here.
     let proposed = member.propose(Command::ack_messages(batches));
-    mistake!(AnswersAckEarly => return Ok(()));
+    inject_bug!(AnswersAckEarly => return Ok(()));
     proposed.await?;
     for (group, topic) in blocked {
         consuming.popping.wake(&group, &topic);

@@ -206,7 +206,7 @@ async fn compare_states(member: &Member, index: LogIndex, until: Instant) -> Com
 }
 
 fn judgement(own: Verdict, answers: &[PeerReport], members: usize) -> ComparisonResult {
-    mistake!(ServesUnconfirmed => return ComparisonResult::Agreed);
+    inject_bug!(ServesUnconfirmed => return ComparisonResult::Agreed);
     if own == Verdict::Unknown {
         return ComparisonResult::Unheard;
     }

@@ -67,7 +67,7 @@ async fn poll(policy: &WritePolicy, bytes_max: usize) -> Duration {
     let member = &policy.member;
     let now_ms = member.replica.now_ms();
     let until_ms = now_ms;
-    mistake!(RevivesEarly => let until_ms = now_ms + 2_000);
+    inject_bug!(RevivesEarly => let until_ms = now_ms + 2_000);
     let (visible, next_ms) =
         member.view.with_state(|state| state.popped().visible_again(until_ms, BATCHES_AT_ONCE));
     if visible.is_empty() {

@@ -139,7 +139,7 @@ fn due(
 ) -> Result<Option<Batch>, StoreError> {
     let (view, queue_id) = (&member.view, level.queue_id);
     let delay_ms = member.config.message_delay_level.delay_ms(level_of_queue(queue_id));
-    mistake!(DeliversEarly => let delay_ms = delay_ms / 2);
+    inject_bug!(DeliversEarly => let delay_ms = delay_ms / 2);
     let Some(stored_ms) = view.store_time(SCHEDULE_TOPIC, queue_id, next)? else {
         let until = view.min_offset(SCHEDULE_TOPIC, queue_id)?;
         if until <= next {
@@ -247,7 +247,7 @@ async fn deliver_batch(
                 until,
                 "delayed messages delivered"
             );
-            mistake!(DeliversBeforeAdvance => drop(
+            inject_bug!(DeliversBeforeAdvance => drop(
                 member.propose(raftmq_state_machine::state::Command::advance_schedule(queue_id, from, until)).await
             ));
             Polled::Again

@@ -169,7 +169,7 @@ fn due(
     now_ms: i64,
     bytes_max: usize,
 ) -> Result<Next, StoreError> {
-    mistake!(DeliversTimersEarly => let now_ms = now_ms + 2_000);
+    inject_bug!(DeliversTimersEarly => let now_ms = now_ms + 2_000);
     let waiting = || timeline.timers_behind(read.progress.delivered);
     let until_ms = now_ms.min(member.view.may_deliver_until(read));
     let Some(first) = waiting().next() else { return Ok(Next::NotBefore(i64::MAX)) };
@@ -260,7 +260,7 @@ fn deliver_due(
 ) -> impl Future<Output = Result<(), Duration>> + '_ {
     let due_ms = advance.until.delivered.due_ms;
     let count = advance.left - advance.recalled as u64;
-    mistake!(DeliversTimersEarly => let due_ms = 0);
+    inject_bug!(DeliversTimersEarly => let due_ms = 0);
     let by_queue = batch.messages.iter().map(|due| (Arc::clone(&due.topic), due.messages.len()));
     let by_queue: Vec<_> = by_queue.collect();
     let delivered = due::deliver(member, permit, batch.messages, Advance::Timers(advance), due_ms);

@@ -54,7 +54,7 @@ pub async fn check(clients: Arc<Clients>, term: Term) {
     let mut turn = 0;
     while member.leads_in(term) {
         let now_ms = member.replica.now_ms();
-        mistake!(ChecksByOwnClock => let now_ms = raftmq_base::clock::now_ms());
+        inject_bug!(ChecksByOwnClock => let now_ms = raftmq_base::clock::now_ms());
         let (due, _) = member.view.with_state(|state| state.transactions().due(now_ms, AT_ONCE));
         let pause = match due.is_empty() {
             true => POLL_PERIOD,

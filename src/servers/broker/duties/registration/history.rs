@@ -59,7 +59,7 @@ pub async fn allow(storage: Arc<Storage>) {
 
 /// Returns whether this member is empty although its group has archived a log.
 async fn is_in_archive(storage: &Storage) -> bool {
-    mistake!(FoundsDespiteArchive => return false);
+    inject_bug!(FoundsDespiteArchive => return false);
     let is_empty = storage.member.status.borrow().last_index.0 == 0;
     let Some((archive, _)) = storage.archive.as_ref().filter(|_| is_empty) else {
         return false;

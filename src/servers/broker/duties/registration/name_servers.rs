@@ -75,7 +75,7 @@ async fn send_heartbeats(
     address: &str,
     forgotten: &Notify,
 ) {
-    mistake!(RegistersAfterPausesOnly => return);
+    inject_bug!(RegistersAfterPausesOnly => return);
     loop {
         sleep(HEARTBEAT_PERIOD).await;
         if !member.registrar.heartbeats.lock().contains_key(address) || !is_routed(member) {

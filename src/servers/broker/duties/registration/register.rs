@@ -65,7 +65,7 @@ impl RegistrationState {
     /// The time until the name server needs the next registration.
     pub fn due_in(&self, member: &Member) -> Duration {
         let period = Duration::from_millis(member.config.register_name_server_period_ms);
-        mistake!(RegistersAfterPausesOnly => return period);
+        inject_bug!(RegistersAfterPausesOnly => return period);
         self.registered.map_or(Duration::ZERO, |at| period.saturating_sub(at.elapsed()))
     }
 }

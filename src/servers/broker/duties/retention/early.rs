@@ -18,7 +18,7 @@ const ABSENT_WAIT: Duration = Duration::from_secs(300);
 /// Returns the usage of the fullest disk in the majority with the most room.
 pub(super) fn majority_used_percent(member: &Member) -> u8 {
     let own = member.disk.used_percent();
-    mistake!(RemovesForOneDisk => return own.max(member.disks.borrow().needed_used_percent));
+    inject_bug!(RemovesForOneDisk => return own.max(member.disks.borrow().needed_used_percent));
     let disk_of = |id: &u64| match *id == member.config.raft_id() {
         true => (own, Duration::ZERO),
         false => (member.replica.disk_use_of(*id), member.replica.absence_of(*id)),

@@ -162,7 +162,7 @@ pub async fn carry_below(
 ) -> Option<(Position, MutexGuard<'_, ()>)> {
     let member = &retention.member;
     let carried = async {
-        mistake!(RetainsBeforeCarry => return Ok((position, retention.policy.kept_topics.turn.lock().await)));
+        inject_bug!(RetainsBeforeCarry => return Ok((position, retention.policy.kept_topics.turn.lock().await)));
         let (term, segment_bytes) =
             (member.status.borrow().term, member.config.mapped_file_size_commit_log);
         check_carry_frees_space(&retention.policy, 0)?;

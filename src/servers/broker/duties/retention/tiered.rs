@@ -89,7 +89,7 @@ async fn offload<D: Disk>(
         return Err("the leader's log begins later than the group's".to_owned());
     }
     let archived = written.segments.end;
-    mistake!(OffloadsUnarchived => let archived = due);
+    inject_bug!(OffloadsUnarchived => let archived = due);
     let until = due.min(archived);
     if until <= member.view.local_position() {
         return Ok(false);

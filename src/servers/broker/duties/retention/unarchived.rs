@@ -23,7 +23,7 @@ fn yields(member: &Member, archived_until: Position) -> bool {
 
 /// The end of the uploaded segments, if the later ones must stay.
 pub(super) fn pinned_from(storage: &Storage) -> Option<Position> {
-    mistake!(RetainsUnarchived => return None);
+    inject_bug!(RetainsUnarchived => return None);
     let end = storage.status.lock().written.as_ref().map_or(Position(0), |it| it.segments.end);
     (holds(&storage.member) && !yields(&storage.member, end)).then_some(end)
 }

@@ -67,7 +67,7 @@ impl Queue {
 
 /// Rewrites unacked AMQP messages below `position`; see [`carry_below`].
 pub async fn carry_amqp_below(retention: &Retention, position: Position) -> Option<Position> {
-    mistake!(RemovesQueued => return Some(position));
+    inject_bug!(RemovesQueued => return Some(position));
     let queues = retention.member.view.with_state(Queue::of_amqp);
     carry_below(retention, &queues, retention.member.view.min_position()..position, u64::MAX).await
 }

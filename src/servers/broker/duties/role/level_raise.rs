@@ -64,7 +64,7 @@ pub async fn raise_in_time(member: Arc<Member>) {
 /// does this, until one has succeeded.
 pub async fn begin(member: Arc<Member>, term: Term) {
     let leads = |status: &ReplicaStatus| status.serving && status.term == term;
-    mistake!(RaisesInFirstTermOnly => if term.0 > 1 { return });
+    inject_bug!(RaisesInFirstTermOnly => if term.0 > 1 { return });
     let can_rise = |status: &ReplicaStatus| all_connected(status) && known_by_all(status) > 0;
     let mut status = member.status.clone();
     while member.leads_in(term) {

@@ -289,7 +289,7 @@ pub(super) async fn prune_in_time(storage: Arc<Storage>, archive: Archive) {
     loop {
         sleep(std::mem::replace(&mut pause, hour)).await;
         let reserved_ms = reserved_ms(member.settings().archive_reserved_time_hours.unsigned_abs());
-        mistake!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
+        inject_bug!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
         if reserved_ms > 0
             && writes_archive(member)
             && let Err(error) = archive.prune(member.replica.now_ms() - reserved_ms).await

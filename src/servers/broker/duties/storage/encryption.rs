@@ -62,12 +62,12 @@ async fn switch(storage: &Storage, seal: Seal) -> Result<(), String> {
         return Err(format!("the group is below feature level {}", level::ENCRYPTION));
     }
     let is_retired = storage.keys.is_retired(seal.key);
-    mistake!(ReturnsToRetiredKey => let is_retired = false);
+    inject_bug!(ReturnsToRetiredKey => let is_retired = false);
     if is_retired {
         return Err(format!("key {} is retired, and is never used again", seal.key));
     }
     let answers = query_peer_lists(&storage.member, KNOWN_KEYS, &seal.key.to_string()).await;
-    mistake!(EncryptsUnasked => let answers = answers.into_iter().take(0).collect());
+    inject_bug!(EncryptsUnasked => let answers = answers.into_iter().take(0).collect());
     match answers.iter().find(|(_, knows)| *knows != Some(true)) {
         Some((member, Some(_))) => return Err(format!("{member} lacks key {}", seal.key)),
         Some((member, None)) => return Err(format!("{member} does not answer")),

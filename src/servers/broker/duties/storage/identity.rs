@@ -22,7 +22,7 @@ const ABSENT: &str =
 
 /// Checks that the archive is there now.
 pub(super) async fn check(archive: &Archive) -> Result<(), Failure> {
-    mistake!(TakesEmptyForArchive => return Ok(()));
+    inject_bug!(TakesEmptyForArchive => return Ok(()));
     match checked(archive.identity().await)? {
         Err(ArchiveError::Missing(_)) => Err(ABSENT.into()),
         _ => Ok(()),
@@ -70,7 +70,7 @@ pub(super) fn is_expected(storage: &Storage) -> bool {
 /// Returns whether a missing identity object may be created. An earlier version's archive has none, but holds the runs
 /// with the offloaded segments.
 async fn may_begin(storage: &Storage, archive: &Archive) -> Result<bool, ArchiveError> {
-    mistake!(TakesEmptyForArchive => return Ok(true));
+    inject_bug!(TakesEmptyForArchive => return Ok(true));
     match storage.member.view.with_state(|state| state.tiers().last().cloned()) {
         _ if is_expected(storage) => Ok(false),
         Some(tier) => Ok(archive.runs().await?.iter().any(|run| run.name() == tier.run)),

@@ -49,7 +49,7 @@ pub async fn read_back<D: Disk>(
     written: &UploadProgress,
     wanted: Position,
 ) -> Position {
-    mistake!(RemovesUnread => return wanted);
+    inject_bug!(RemovesUnread => return wanted);
     let (mut reached, began) =
         (storage.member.view.local_position().max(written.segments.start), Instant::now());
     let Some((archive, _)) = &storage.archive else { return reached.min(wanted) };
@@ -94,7 +94,7 @@ impl<D: Disk> Checker<'_, D> {
     /// Verifies the restore point at a segment's start, and the segment's blocks in `positions`.
     pub async fn check(&self, positions: Range<u64>) -> Result<Pass, Failure> {
         let (segment_bytes, mut pass) = (self.written.manifest.segment_bytes, Pass::default());
-        mistake!(TrustsFailedUploads => return Ok(pass));
+        inject_bug!(TrustsFailedUploads => return Ok(pass));
         pass.errors.extend(self.check_point(positions.start).await?);
         let mut walk = self.run.walk(segment_bytes, positions);
         while let Some((start, block)) = walk.next().await? {

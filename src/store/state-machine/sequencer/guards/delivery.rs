@@ -24,7 +24,7 @@ impl GroupSequencer {
             Advance::Level { queue_id, from, until }
                 if self.delay_level_offset(*queue_id) == *from =>
             {
-                mistake!(DeliversBeforeAdvance => return Ok(Vec::new()));
+                inject_bug!(DeliversBeforeAdvance => return Ok(Vec::new()));
                 Command::advance_schedule(*queue_id, *from, *until)
             }
             Advance::Timers(advance) if self.can_advance_timers(advance) => advance.command(),

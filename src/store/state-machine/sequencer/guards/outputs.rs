@@ -66,7 +66,7 @@ impl GroupSequencer {
         topic.filter(|it| it.created_position <= input.position).ok_or(WriteError::Stale)?;
         match state.done_inputs().get(&input.pipeline, input.offset) {
             InputState::Open => {
-                mistake!(MissesOutputsInFlight => return Ok(false));
+                inject_bug!(MissesOutputsInFlight => return Ok(false));
                 Ok(self.overlay.in_flight.has(key))
             }
             InputState::Done => Ok(true),

@@ -120,7 +120,7 @@ impl OpenExtent {
             }
         }
         for (light_queue, offset) in record.light_places() {
-            mistake!(LosesLightUnits => if offset % 16 == 15 { continue });
+            inject_bug!(LosesLightUnits => if offset % 16 == 15 { continue });
             self.append(light_queue, LIGHT_QUEUE_ID, offset, unit);
         }
     }

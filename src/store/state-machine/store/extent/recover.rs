@@ -101,7 +101,7 @@ impl Extents {
     }
 
     fn index_of_missing(&self, number: u64) -> Result<OpenExtent, StoreError> {
-        mistake!(LeavesIndexesEmpty => return Ok(OpenExtent::new(number, self.extent_bytes)));
+        inject_bug!(LeavesIndexesEmpty => return Ok(OpenExtent::new(number, self.extent_bytes)));
         self.rebuild_index(number)
     }
 

@@ -140,7 +140,7 @@ impl Extents {
             if number > open.number {
                 self.close_below(&mut open, number);
             }
-            mistake!(LosesUnits => if record.queue_offset % 64 == 63 { continue });
+            inject_bug!(LosesUnits => if record.queue_offset % 64 == 63 { continue });
             if number == open.number {
                 open.insert(record);
             }

@@ -111,7 +111,7 @@ impl Run<'_> {
     /// Returns the offsets in the run that belong to the topic that was created at `created`.
     pub(super) fn offsets_since(&self, created: Position) -> Range<i64> {
         let former = self.units.first_at_or_above(created);
-        mistake!(HidesNewLife => if former > 0 { return 0..0 });
+        inject_bug!(HidesNewLife => if former > 0 { return 0..0 });
         self.first_offset + former as i64..self.end_offset()
     }
 

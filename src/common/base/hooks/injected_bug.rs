@@ -1,31 +1,31 @@
-//! Bugs that a simulation injects into the broker to show that its checks detect them. The `mistake!` macro marks each
-//! injection site.
+//! Bugs that a simulation injects into the broker to show that its checks detect them. The `inject_bug!` macro marks
+//! each injection site.
 
 use std::cell::Cell;
 
-macro_rules! mistakes {
-    ($($(#[$what:meta])* $mistake:ident = $name:literal,)*) => {
+macro_rules! bugs {
+    ($($(#[$what:meta])* $bug:ident = $name:literal,)*) => {
         /// A bug that a simulation can inject.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Mistake {
-            $($(#[$what])* $mistake,)*
+        pub enum Bug {
+            $($(#[$what])* $bug,)*
         }
 
-        impl Mistake {
+        impl Bug {
             /// All injectable bugs.
-            pub const ALL: &'static [Mistake] = &[$(Mistake::$mistake,)*];
+            pub const ALL: &'static [Bug] = &[$(Bug::$bug,)*];
 
             /// Returns the name used on the simulation's command line.
             pub fn name(self) -> &'static str {
                 match self {
-                    $(Mistake::$mistake => $name,)*
+                    $(Bug::$bug => $name,)*
                 }
             }
         }
     };
 }
 
-mistakes! {
+bugs! {
     /// A member reports entries as stored before it synced them.
     ReportsBeforeSync = "reports-before-sync",
     /// A member sends its vote before the vote is durable.
@@ -222,17 +222,17 @@ mistakes! {
 
 thread_local! {
     /// Thread-local because a simulation runs on a single thread.
-    static MADE: Cell<Option<Mistake>> = const { Cell::new(None) };
+    static INJECTED: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
 /// Selects the bug to inject. `None` disables injection.
-pub fn make(mistake: Option<Mistake>) {
-    MADE.set(mistake);
-    raft_log::fault::BELIEVES_FILES.set(made(Mistake::ServesUnchecked));
-    raft_log::fault::REPAIRS_WITHOUT_SYNC.set(made(Mistake::RepairsWithoutSync));
+pub fn inject(bug: Option<Bug>) {
+    INJECTED.set(bug);
+    raft_log::fault::BELIEVES_FILES.set(is_injected(Bug::ServesUnchecked));
+    raft_log::fault::REPAIRS_WITHOUT_SYNC.set(is_injected(Bug::RepairsWithoutSync));
 }
 
 /// Returns whether this bug is being injected.
-pub fn made(mistake: Mistake) -> bool {
-    MADE.get() == Some(mistake)
+pub fn is_injected(bug: Bug) -> bool {
+    INJECTED.get() == Some(bug)
 }

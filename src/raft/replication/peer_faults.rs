@@ -24,7 +24,7 @@ const SMALL_MTU_BYTES: usize = 1_400;
 
 /// Fault rates, per thousand messages.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Mischief {
+pub struct FaultRates {
     /// Rate of duplicated messages.
     pub repeated_permille: u32,
     /// Rate of reordered messages.
@@ -39,8 +39,8 @@ type Connection = (NodeId, String);
 
 thread_local! {
     /// Thread-local because a simulation runs on a single thread.
-    static MADE: Cell<Mischief> = const {
-        Cell::new(Mischief { repeated_permille: 0, reordered_permille: 0, lost_permille: 0 })
+    static RATES: Cell<FaultRates> = const {
+        Cell::new(FaultRates { repeated_permille: 0, reordered_permille: 0, lost_permille: 0 })
     };
     static HELD: RefCell<BTreeMap<Connection, Vec<Message>>> = const { RefCell::new(BTreeMap::new()) };
     static SLOW_MS: RefCell<BTreeMap<Link, u64>> = const { RefCell::new(BTreeMap::new()) };
@@ -50,8 +50,8 @@ thread_local! {
 }
 
 /// Sets the message fault rates.
-pub fn set(mischief: Mischief) {
-    MADE.set(mischief);
+pub fn set(rates: FaultRates) {
+    RATES.set(rates);
 }
 
 /// Delays each write from a node to member `to` by up to `longest_ms`. Zero removes the delay.
@@ -107,22 +107,22 @@ pub(crate) async fn until_stalled(
     if let Some(error) = ended.await {
         return error;
     }
-    mistake!(TrustsWrites => std::future::pending::<()>().await);
+    inject_bug!(TrustsWrites => std::future::pending::<()>().await);
     sleep(user_timeout).await;
     io::ErrorKind::TimedOut.into()
 }
 
 /// Stops injecting message faults, delays and hidden closes.
 pub fn stop() {
-    set(Mischief::default());
+    set(FaultRates::default());
     SLOW_MS.take();
     SMALL_MTU.take();
     hide_ends(false);
 }
 
 /// Randomly drops, duplicates or reorders a message to `to`. Returns the messages to send now.
-pub(crate) fn upset(to: &str, message: Message) -> Vec<Message> {
-    let Mischief { repeated_permille, reordered_permille, lost_permille } = MADE.get();
+pub(crate) fn inject(to: &str, message: Message) -> Vec<Message> {
+    let FaultRates { repeated_permille, reordered_permille, lost_permille } = RATES.get();
     let connection = (madsim::plugin::node(), to.to_owned());
     let happens = |permille| permille > 0 && thread_rng().gen_ratio(permille, 1_000);
     if happens(lost_permille) {
