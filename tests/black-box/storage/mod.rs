@@ -5,8 +5,8 @@ mod backup;
 mod damage;
 mod encryption;
 mod histories;
+mod operator_errors;
 mod restore;
-mod slips;
 mod tiered;
 
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-"""Sets conf/cluster up with the usual slips, and checks that the start or `doctor` names each."""
+"""Sets conf/cluster up with the usual misconfigurations, and checks that the start or `doctor` names each."""
 
 import subprocess
 from pathlib import Path
