@@ -96,7 +96,7 @@ struct Queue {
     records: BTreeMap<i64, Record>,
     newest: BTreeMap<String, i64>,
     expired_below: i64,
-    carried_below: i64,
+    rewritten_below: i64,
 }
 
 #[derive(Default)]
@@ -212,7 +212,7 @@ impl Ledger {
             Kind::Carry(carry) => {
                 let Some(id) = self.queue_id(group, &carry.topic, carry.queue_id) else { return };
                 let queue = self.queues.entry(id).or_default();
-                queue.carried_below = queue.carried_below.max(carry.until);
+                queue.rewritten_below = queue.rewritten_below.max(carry.until);
             }
             Kind::Expire(expire) => {
                 for (id, below) in &expire.offsets {
@@ -292,7 +292,7 @@ impl Ledger {
             (_, RetentionPolicy::ForEver, _) => None,
             (_, RetentionPolicy::NewestOfEachKey, key) => {
                 let is_live = key.as_ref().is_some_and(|key| queue.newest[key] == offset);
-                let was_sifted = has_left_log || offset < queue.carried_below;
+                let was_sifted = has_left_log || offset < queue.rewritten_below;
                 (was_sifted && (!is_live || record.is_tombstone)).then_some(Rule::Compaction)
             }
             (_, RetentionPolicy::AsTheLog | RetentionPolicy::Briefly, _) => {
@@ -334,8 +334,8 @@ impl Ledger {
     }
 
     /// Returns whether any messages of a queue were rewritten to the end of the log.
-    pub fn was_carried(&self, id: QueueId) -> bool {
-        self.queues[&id].carried_below > 0
+    pub fn was_rewritten(&self, id: QueueId) -> bool {
+        self.queues[&id].rewritten_below > 0
     }
 
     /// Returns the offset and log position of a queue's last expired message below an offset.

@@ -246,8 +246,8 @@ fn apply(
     let mut runs: Vec<QueueRun> = Vec::new();
     let first = stored.len();
     // Skip records rewritten from earlier in the log: they already have their queue offsets.
-    let carried = payload::carried_at_ms(&entry.payload).map_err(|error| error.to_string())?;
-    for record in records(&parsed.records).filter(|_| carried.is_none()) {
+    let rewritten = payload::carried_at_ms(&entry.payload).map_err(|error| error.to_string())?;
+    for record in records(&parsed.records).filter(|_| rewritten.is_none()) {
         take(&record.map_err(|error| error.to_string())?, &mut runs, stored);
     }
     let entering = payload::entering_light_queues(&entry.payload);

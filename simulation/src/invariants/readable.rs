@@ -68,7 +68,7 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
         if parsed.batch.commands.iter().any(|it| matches!(it.kind, Some(Kind::CarryQueued(_)))) {
             continue;
         }
-        let is_carried = payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_some());
+        let is_rewritten = payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_some());
         let entering = payload::entering_light_queues(&entry.payload).unwrap_or_default();
         for (number, record) in (0..).zip(records(&parsed.records).map_while(Result::ok)) {
             let mut enter = |topic: &str, queue_id, offset| {
@@ -78,7 +78,7 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
                     queues.entry(topic.to_owned()).or_default().entry(queue_id).or_default();
                 // A rewritten record replaces its original.
                 match queue.binary_search_by_key(&offset, |known| known.offset) {
-                    Ok(at) if is_carried => queue[at] = Record { offset, position, bytes },
+                    Ok(at) if is_rewritten => queue[at] = Record { offset, position, bytes },
                     _ => queue.push(Record { offset, position, bytes }),
                 }
             };
@@ -93,19 +93,19 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
 }
 
 /// Returns each delay level's cursor at its last rewrite. Delivered messages before that cursor may be gone.
-fn carried_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
-    let (mut cursors, mut carried) = (BTreeMap::new(), BTreeMap::new());
+fn rewritten_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
+    let (mut cursors, mut rewritten) = (BTreeMap::new(), BTreeMap::new());
     let parsed = entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok());
     for command in parsed.flat_map(|it| it.batch.commands) {
         match command.kind {
             Some(Kind::AdvanceSchedule(it)) => _ = cursors.insert(it.queue_id, it.until),
             Some(Kind::Carry(it)) if it.topic == SCHEDULE_TOPIC => {
-                carried.extend(cursors.get_key_value(&it.queue_id))
+                rewritten.extend(cursors.get_key_value(&it.queue_id))
             }
             _ => {}
         }
     }
-    carried
+    rewritten
 }
 
 /// Reads all queues of a member. `committed` are the entries of its group from the first one on.
@@ -118,7 +118,7 @@ pub fn read(
     verified: &mut Verified,
 ) -> Result<(), ReadFailure> {
     let applied = committed.len().min(view.applied().0 as usize);
-    let carried = carried_from(&committed[..applied]);
+    let rewritten = rewritten_from(&committed[..applied]);
     // Skip queues with their own retention rules: the `ledger` module checks them.
     let mut all = queues_of(&committed[..applied]);
     all.retain(|topic, _| view.rules(topic).is_none() && !gateway::is_queue(topic));
@@ -129,7 +129,7 @@ pub fn read(
             if is_staging_topic(topic) { view.local_position() } else { view.min_position() }.0;
         for (queue_id, queue) in queues {
             let first =
-                carried.get(queue_id).copied().filter(|_| topic == SCHEDULE_TOPIC).unwrap_or(0);
+                rewritten.get(queue_id).copied().filter(|_| topic == SCHEDULE_TOPIC).unwrap_or(0);
             let gone = queue.iter().rposition(|it| it.position < kept_from || it.offset < first);
             let left = &queue[gone.map_or(0, |last| last + 1)..];
             // The archive may still serve delivered messages that were rewritten.

@@ -144,10 +144,10 @@ impl Inspector {
                     world.findings.report(HIDDEN, format!("{name} shows the one at {position}"));
                 }
                 match ledger.keeps(topic) {
-                    RetentionPolicy::ForEver if ledger.was_carried(id) => {
+                    RetentionPolicy::ForEver if ledger.was_rewritten(id) => {
                         world.cluster.work.did(Feature::LongTime)
                     }
-                    RetentionPolicy::NewestOfEachKey if ledger.was_carried(id) => {
+                    RetentionPolicy::NewestOfEachKey if ledger.was_rewritten(id) => {
                         world.cluster.work.did(Feature::Compaction)
                     }
                     _ => {}

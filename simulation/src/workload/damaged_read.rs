@@ -53,12 +53,12 @@ pub async fn reread(
     let has_records = answer.code == response::SUCCESS && !answer.body.is_empty();
     // A member that has not applied a rewrite yet still returns the original. So does a topic after a rewrite for an
     // AMQP queue.
-    let is_carried = RecordView::parse(&answer.body).is_ok_and(|given| {
-        is_carried_copy(given, record)
-            || is_carried_copy(record, given)
+    let is_rewritten = RecordView::parse(&answer.body).is_ok_and(|given| {
+        is_rewritten_copy(given, record)
+            || is_rewritten_copy(record, given)
             || code == request::PULL_MESSAGE && skips_only_delivered(&cluster, group, given, record)
     });
-    if has_records && is_kept && !is_carried && !answer.body.starts_with(&stored) {
+    if has_records && is_kept && !is_rewritten && !answer.body.starts_with(&stored) {
         let byte = stored.iter().zip(&answer.body).position(|(right, given)| right != given);
         let what = format!(
             "n{member} answers request {code} for position {position} with another byte {byte:?}"
@@ -84,7 +84,7 @@ fn skips_only_delivered(
 
 /// Returns whether `given` is `original` rewritten at a later position. A delayed message then also records its
 /// original position. The copy's store time is earlier if the log's time was set back in between.
-fn is_carried_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
+fn is_rewritten_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
     let RecordView {
         bytes, physical_offset, prepared_transaction_offset, store_timestamp_ms, ..
     } = original;
