@@ -117,7 +117,7 @@ impl<A: Args> Tool<A> {
         match self.tls.apply() {
             Ok(()) => run(self.arguments),
             Err(error) => {
-                output::remark(format_args!("raftmq: TLS cannot be used: {error}"));
+                output::diagnostic(format_args!("raftmq: TLS cannot be used: {error}"));
                 ExitCode::FAILURE
             }
         }
@@ -282,7 +282,7 @@ fn with_hints(command: clap::Command) -> clap::Command {
 fn print(text: impl std::fmt::Display) -> ExitCode {
     match output::answer(text) {
         Err(unwritten) if !unwritten.is_unread() => {
-            output::remark(format_args!("raftmq: {unwritten}"));
+            output::diagnostic(format_args!("raftmq: {unwritten}"));
             ExitCode::FAILURE
         }
         _ => ExitCode::SUCCESS,
@@ -332,7 +332,7 @@ fn redirect_logging(
     }
     logging.write_to(directory, name, files_max).map_err(|error| {
         let directory = directory.display();
-        output::remark(format_args!(
+        output::diagnostic(format_args!(
             "raftmq: logDir={directory}: {error}; name a directory that this user may write to"
         ));
         ExitCode::from(EXIT_CONFIGURATION)
@@ -503,7 +503,7 @@ fn announce(path: &Path) {
 }
 
 fn misconfigured(error: &ConfigError) -> ExitCode {
-    output::remark(format_args!("raftmq: {error}"));
+    output::diagnostic(format_args!("raftmq: {error}"));
     ExitCode::from(EXIT_CONFIGURATION)
 }
 
@@ -515,7 +515,7 @@ fn run<E: std::error::Error>(
     let runtime = match allocator::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
-            output::remark(format_args!("raftmq: the runtime did not start: {error}"));
+            output::diagnostic(format_args!("raftmq: the runtime did not start: {error}"));
             return ExitCode::FAILURE;
         }
     };
@@ -523,7 +523,7 @@ fn run<E: std::error::Error>(
     match runtime.block_on(allocator::releasing_memory(server)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::remark(format_args!("raftmq: {error}"));
+            output::diagnostic(format_args!("raftmq: {error}"));
             u8::try_from(exit_code(&error)).map_or(ExitCode::FAILURE, ExitCode::from)
         }
     }

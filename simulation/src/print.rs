@@ -20,7 +20,7 @@ pub fn line(line: impl Display) {
 pub fn text(text: impl Display) {
     if let Err(unwritten) = output::answer(text) {
         if !unwritten.is_unread() {
-            output::remark(&unwritten);
+            output::diagnostic(&unwritten);
         }
         process::exit(UNREAD);
     }
@@ -28,6 +28,6 @@ pub fn text(text: impl Display) {
 
 /// Prints an error message and returns the failure exit code.
 pub fn failure(why: impl Display) -> ExitCode {
-    output::remark(why);
+    output::diagnostic(why);
     ExitCode::FAILURE
 }

@@ -108,7 +108,7 @@ impl Sweep {
                     Ok(output) => totals.take(seed, &output, options, &self.keep),
                     Err(error) => {
                         stop.store(true, Ordering::Relaxed);
-                        output::remark(format_args!("seed {seed} cannot be run: {error}"));
+                        output::diagnostic(format_args!("seed {seed} cannot be run: {error}"));
                         totals.failed.push(seed);
                     }
                 }

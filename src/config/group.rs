@@ -26,14 +26,14 @@ macro_rules! group_settings {
     (|$file:ident| $($field:ident: $kind:ty = $key:expr, $value:expr, $safer:expr;)*) => {
         /// The values of the group-wide settings.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub struct GroupSettings {
+        pub struct BrokerGroupSettings {
             $(pub $field: $kind,)*
         }
 
-        impl GroupSettings {
+        impl BrokerGroupSettings {
             /// Extracts the group-wide settings from one member's configuration.
-            pub fn of($file: &BrokerConfig) -> GroupSettings {
-                GroupSettings { $($field: $value,)* }
+            pub fn of($file: &BrokerConfig) -> BrokerGroupSettings {
+                BrokerGroupSettings { $($field: $value,)* }
             }
 
             /// Every value as text, by key.
@@ -42,16 +42,16 @@ macro_rules! group_settings {
             }
 
             /// Returns these settings overridden by the given values. Unparsable values are ignored.
-            pub fn with<'a>(self, given: impl Fn(&str) -> Option<&'a str>) -> GroupSettings {
-                GroupSettings {
+            pub fn with<'a>(self, given: impl Fn(&str) -> Option<&'a str>) -> BrokerGroupSettings {
+                BrokerGroupSettings {
                     $($field: given($key).and_then(|text| Setting::parse(text).ok()).unwrap_or(self.$field),)*
                 }
             }
 
             /// Merges two sets of settings, taking for each retention key the value that keeps more messages. Other
             /// keys keep the value of `self`.
-            pub fn merge_max_retention(self, other: GroupSettings) -> GroupSettings {
-                GroupSettings { $($field: $safer(self.$field, other.$field),)* }
+            pub fn merge_max_retention(self, other: BrokerGroupSettings) -> BrokerGroupSettings {
+                BrokerGroupSettings { $($field: $safer(self.$field, other.$field),)* }
             }
 
             /// Sets one value, validated as in a configuration file. Returns false if the key is not group-wide.
@@ -87,19 +87,19 @@ group_settings! { |file|
     gateway_state_bytes_max: usize = "gatewayStateBytesMax", file.gateway_state_bytes_max, first;
 }
 
-impl GroupSettings {
+impl BrokerGroupSettings {
     /// Parses the settings that a broker reports. Keys that it lacks have their defaults.
-    pub fn reported(texts: &BTreeMap<String, String>) -> GroupSettings {
+    pub fn reported(texts: &BTreeMap<String, String>) -> BrokerGroupSettings {
         let (defaults, _) =
             BrokerConfig::with_warnings(&Properties::default(), &Environment::fixed())
                 .expect("the defaults are valid");
-        GroupSettings::of(&defaults).with(|key| texts.get(key).map(String::as_str))
+        BrokerGroupSettings::of(&defaults).with(|key| texts.get(key).map(String::as_str))
     }
 
     /// Returns the retention keys with which `other` keeps fewer messages, each with this value and the other one.
-    pub fn shortened_by(self, other: GroupSettings) -> Vec<(&'static str, String, String)> {
+    pub fn shortened_by(self, other: BrokerGroupSettings) -> Vec<(&'static str, String, String)> {
         // Whether there is an archive follows from the files alone: no value can stand in for a location.
-        let other = GroupSettings { has_archive: self.has_archive, ..other };
+        let other = BrokerGroupSettings { has_archive: self.has_archive, ..other };
         let (kept, mut shorter) = (other.merge_max_retention(self).texts(), other.texts());
         shorter.retain(|key, text| kept[key] != *text);
         shorter.into_iter().map(|(key, text)| (key, kept[key].clone(), text)).collect()

@@ -6,14 +6,14 @@
 use std::fmt;
 
 use crate::TieredStorageLevel;
-use crate::group::GroupSettings;
+use crate::group::BrokerGroupSettings;
 
 /// What the check compares of a group, or of the member that is to follow it.
 #[derive(Debug, Clone)]
 pub struct Profile {
     pub name: String,
     /// The values in effect of a group, or those in a member's file.
-    pub settings: GroupSettings,
+    pub settings: BrokerGroupSettings,
     pub has_accounts: bool,
     pub has_key: bool,
     /// Whether some messages are only in the archive.
@@ -71,7 +71,7 @@ impl Preflight {
         let settings = voters
             .iter()
             .map(|it| it.settings)
-            .fold(group.settings, GroupSettings::merge_max_retention);
+            .fold(group.settings, BrokerGroupSettings::merge_max_retention);
         let full = Vec::from_iter(
             voters.iter().filter(|it| it.used_percent >= settings.disk_space_clean_forcibly_ratio),
         );
@@ -122,7 +122,7 @@ mod tests {
     use crate::{BrokerConfig, Configuration as _};
 
     fn profile(lines: &str, used_percent: u8) -> Profile {
-        let settings = GroupSettings::of(&BrokerConfig::from_text(lines).unwrap());
+        let settings = BrokerGroupSettings::of(&BrokerConfig::from_text(lines).unwrap());
         Profile {
             name: "n0".to_owned(),
             settings,

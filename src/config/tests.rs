@@ -429,7 +429,7 @@ fn every_documented_key_is_read_by_code() {
 
 #[test]
 fn config_keys_declared_group_wide_are_exactly_the_replicated_settings() {
-    let mut stored = group::GroupSettings::of(&BrokerConfig::from_text("").unwrap()).texts();
+    let mut stored = group::BrokerGroupSettings::of(&BrokerConfig::from_text("").unwrap()).texts();
     stored.remove(group::HAS_ARCHIVE);
     let keys = BrokerConfig::KEYS.iter().map(|spec| spec.key);
     let marked = BTreeSet::from_iter(keys.filter(|key| KeyTrait::Group.applies_to(key)));

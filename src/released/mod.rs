@@ -168,7 +168,9 @@ pub mod open_files {
 }
 
 pub mod output {
-    pub use raftmq_base::output::{Unwritten, announce, answer, has_colours, line, remark};
+    pub use raftmq_base::output::{
+        Unwritten, announce, answer, diagnostic as remark, has_colours, line,
+    };
 }
 
 pub mod process {

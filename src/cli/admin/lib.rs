@@ -58,7 +58,7 @@ fn run_to_end(name: &str, command: impl Future<Output = Result<(), AdminError>>)
         // A closed output pipe is not an error.
         Err(AdminError::Unwritten(unwritten)) if unwritten.is_unread() => ExitCode::SUCCESS,
         Err(error) => {
-            output::remark(format_args!("{name}: {error}"));
+            output::diagnostic(format_args!("{name}: {error}"));
             error.exit_code()
         }
     }

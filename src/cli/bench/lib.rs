@@ -99,7 +99,7 @@ pub fn run(arguments: BenchArgs) -> ExitCode {
     match done {
         Ok(code) => code,
         Err(error) => {
-            output::remark(format_args!("bench: {error}"));
+            output::diagnostic(format_args!("bench: {error}"));
             ExitCode::FAILURE
         }
     }

@@ -64,7 +64,7 @@ pub(super) async fn copied_topics(
         .partition(|topic| permission::is_readable(topic.perm));
     for TopicConfig { topic_name, .. } in others {
         if told.insert(topic_name.clone()) {
-            output::remark(format_args!(
+            output::diagnostic(format_args!(
                 "mirror: {topic_name} of {} is left out until it is readable (updateTopicPerm -p 6)",
                 link.source.name
             ));
@@ -101,7 +101,7 @@ impl Catalog {
         }
         let told = std::mem::replace(&mut link.state.lock().omissions, omissions.clone());
         for omission in omissions.difference(&told) {
-            output::remark(format_args!(
+            output::diagnostic(format_args!(
                 "mirror: {}: {}",
                 link.source.name,
                 output::escaped(omission)

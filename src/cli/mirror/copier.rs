@@ -232,7 +232,7 @@ impl Copier<'_> {
         }
         if expired > 0 {
             state.expired += expired;
-            output::remark(format_args!(
+            output::diagnostic(format_args!(
                 "mirror: {} removed {expired} messages of {} before they were copied",
                 self.link.source.name, self.queue
             ));

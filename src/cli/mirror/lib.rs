@@ -50,7 +50,7 @@ const DIFFERENT: u8 = 3;
 pub fn run(arguments: MirrorArgs) -> ExitCode {
     let runtime = tokio::runtime::Runtime::new().map_err(MirrorError::from);
     runtime.and_then(|runtime| runtime.block_on(work(&arguments))).unwrap_or_else(|error| {
-        output::remark(format_args!("mirror: {error}"));
+        output::diagnostic(format_args!("mirror: {error}"));
         ExitCode::FAILURE
     })
 }

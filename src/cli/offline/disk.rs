@@ -57,7 +57,7 @@ pub fn run(arguments: &DiskArgs) -> ExitCode {
             DiskCommand::Replace { directories, .. } => replace(&settings, directories),
         });
     let Err(error) = outcome else { return ExitCode::SUCCESS };
-    output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
+    output::diagnostic(format_args!("raftmq: {}", output::escaped(&error.to_string())));
     match error {
         Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,

@@ -88,7 +88,7 @@ pub fn run(arguments: &KeyArgs) -> ExitCode {
         }
     };
     let Err(error) = outcome else { return ExitCode::SUCCESS };
-    output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
+    output::diagnostic(format_args!("raftmq: {}", output::escaped(&error.to_string())));
     match error {
         Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,

@@ -90,7 +90,7 @@ pub fn init(arguments: &InitArgs) -> ExitCode {
 
 fn finish(outcome: Result<(), Error>) -> ExitCode {
     let Err(error) = outcome else { return ExitCode::SUCCESS };
-    output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
+    output::diagnostic(format_args!("raftmq: {}", output::escaped(&error.to_string())));
     match error {
         Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,
@@ -141,7 +141,7 @@ async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
     plan.known.extend(runs.iter().flatten().flat_map(Runs::histories).cloned());
     successor::check(&mut plan, 0).await;
     // On standard error, because scripts read the table.
-    plan.found.to_string().lines().for_each(|line| output::remark(format_args!("{line}")));
+    plan.found.to_string().lines().for_each(|line| output::diagnostic(format_args!("{line}")));
     if flags.check {
         return Ok(());
     }

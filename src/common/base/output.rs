@@ -16,7 +16,7 @@ tokio::task_local! {
 #[derive(Debug, Default)]
 pub struct Captured {
     pub answer: String,
-    pub remarks: Vec<String>,
+    pub diagnostics: Vec<String>,
 }
 
 /// Runs `work` and captures its output and diagnostics instead of printing them.
@@ -71,8 +71,8 @@ pub fn announce(text: impl Display) {
 }
 
 /// Writes a line to standard error. Errors are ignored.
-pub fn remark(line: impl Display) {
-    if CAPTURED.try_with(|kept| kept.borrow_mut().remarks.push(line.to_string())).is_err() {
+pub fn diagnostic(line: impl Display) {
+    if CAPTURED.try_with(|kept| kept.borrow_mut().diagnostics.push(line.to_string())).is_err() {
         let _ = writeln!(io::stderr().lock(), "{}", as_lines(&line.to_string()));
     }
 }

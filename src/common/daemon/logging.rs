@@ -90,7 +90,7 @@ impl Logging {
         });
         if let Err(error) = moved {
             // This happens only when the subscriber no longer exists. Then nothing is logged anywhere.
-            output::remark(format_args!("raftmq: the log stays on standard error: {error}"));
+            output::diagnostic(format_args!("raftmq: the log stays on standard error: {error}"));
         }
         Ok(())
     }

@@ -53,7 +53,7 @@ impl StopRequest {
         }
         tokio::spawn(async move {
             let name = any_signal(&mut signals).await;
-            raftmq_base::output::remark(format_args!(
+            raftmq_base::output::diagnostic(format_args!(
                 "raftmq: stopped at once by a further {name}"
             ));
             std::process::exit(1);

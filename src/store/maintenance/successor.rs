@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use raft_log::{Disk, Fork, History, Log};
 use raftmq_config::BrokerConfig;
-use raftmq_config::group::{ARCHIVE_SEEN_AT, GroupSettings, KEPT_FROM_MS};
+use raftmq_config::group::{ARCHIVE_SEEN_AT, BrokerGroupSettings, KEPT_FROM_MS};
 use raftmq_config::preflight::{Preflight, Profile};
 use raftmq_encryption::{KeyError, Keys};
 use raftmq_replication::history::random_id;
@@ -52,7 +52,7 @@ pub struct Successor {
     /// The findings of the check.
     pub found: Preflight,
     /// The settings that the group had last. They may keep more than those at the cut.
-    pub(crate) settings: GroupSettings,
+    pub(crate) settings: BrokerGroupSettings,
     /// Whether retention counts from now on.
     pub is_old_restore_point: bool,
     /// Whether an empty location is still refused where the group has seen its archive.
@@ -64,8 +64,8 @@ pub struct Successor {
 }
 
 /// Returns the settings of a state. Those that it lacks come from the file.
-fn settings_in(state: &State, config: &BrokerConfig) -> GroupSettings {
-    GroupSettings::of(config).with(|key| Some(&state.settings().get(key)?.value))
+fn settings_in(state: &State, config: &BrokerConfig) -> BrokerGroupSettings {
+    BrokerGroupSettings::of(config).with(|key| Some(&state.settings().get(key)?.value))
 }
 
 impl Successor {
@@ -99,7 +99,7 @@ impl Successor {
         let (config, state) = (&self.config, &self.cut.state);
         let next = Profile {
             name: config.member_id().to_owned(),
-            settings: GroupSettings::of(config),
+            settings: BrokerGroupSettings::of(config),
             has_accounts: config.authentication_enabled,
             has_key: !config.encryption_key_file.as_os_str().is_empty(),
             has_tiers: false,

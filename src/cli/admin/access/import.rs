@@ -29,7 +29,7 @@ pub async fn run(admin: &Admin, arguments: &ImportAclArgs) -> Result<(), AdminEr
     let ImportAclArgs { common, place, file } = arguments;
     let accounts = read(file)?;
     for what in &accounts.left_out {
-        output::remark(format_args!("not taken: {what}"));
+        output::diagnostic(format_args!("not taken: {what}"));
     }
     let import = async |address: &str| {
         for (user, acl) in &accounts.users {

@@ -69,7 +69,7 @@ async fn list_once(
         let info = match admin.runtime_info(&broker.address).await {
             Ok(info) => info,
             Err(error) => {
-                output::remark(format_args!(
+                output::diagnostic(format_args!(
                     "admin: {} {}: {error}",
                     broker.broker_name, broker.broker_id
                 ));

@@ -101,7 +101,7 @@ pub async fn of_topic(admin: &Admin, arguments: &CheckMsgSendRtArgs) -> Result<(
             }));
         }
         if let Err(error) = sent {
-            output::remark(format_args!("admin: {error}"));
+            output::diagnostic(format_args!("admin: {error}"));
         }
     }
     producer.shutdown().await;
@@ -148,7 +148,7 @@ async fn clusters_once(
             let sent = producer.send(&message).await;
             taken.add(sent.is_ok(), began.elapsed());
             if let Err(error) = sent {
-                output::remark(format_args!("admin: {error}"));
+                output::diagnostic(format_args!("admin: {error}"));
             }
         }
         let (cluster, name, average_ms) = (broker.cluster, broker.broker_name, taken.average_ms());

@@ -21,7 +21,7 @@ pub fn settings_to_keep<T>(
     match read {
         Err(error) if error.code() == Some(TOPIC_NOT_EXIST) => Ok(None),
         Err(error) if error.code() == Some(NO_PERMISSION) => {
-            raftmq_base::output::remark(format_args!(
+            raftmq_base::output::diagnostic(format_args!(
                 "no Get permission: unspecified settings are reset to their defaults"
             ));
             Ok(None)
@@ -37,7 +37,7 @@ pub fn warn_of_labels(changes: &std::collections::BTreeMap<String, String>) {
             .strip_prefix('+')
             .filter(|key| raftmq_protocol::attributes::Attributes::is_label(key, value))
         {
-            raftmq_base::output::remark(format_args!(
+            raftmq_base::output::diagnostic(format_args!(
                 "{key:?} is no known attribute: it is stored as a label, without effect"
             ));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use raftmq_base::output;
 use raftmq_client::{Admin, ClientError};
-use raftmq_config::group::GroupSettings;
+use raftmq_config::group::BrokerGroupSettings;
 use raftmq_config::preflight::{Preflight, Profile};
 
 use super::AdminError;
@@ -17,14 +17,14 @@ pub struct Reported<'a> {
 
 impl Reported<'_> {
     /// The group's settings in effect.
-    pub fn in_effect(&self) -> GroupSettings {
+    pub fn in_effect(&self) -> BrokerGroupSettings {
         let lacks_archive = self.runtime.get("lacksArchive").is_some_and(|it| it == "true");
         let has_archive = lacks_archive || self.runtime.contains_key("archiveIntervalMs");
-        GroupSettings { has_archive, ..GroupSettings::reported(self.config) }
+        BrokerGroupSettings { has_archive, ..BrokerGroupSettings::reported(self.config) }
     }
 
     /// The settings in the broker's file.
-    pub fn in_file(&self) -> GroupSettings {
+    pub fn in_file(&self) -> BrokerGroupSettings {
         let file = self.runtime.get("fileSettings").and_then(|it| serde_json::from_str(it).ok());
         let file: BTreeMap<String, String> = file.unwrap_or_default();
         self.in_effect().with(|key| file.get(key).map(String::as_str))
@@ -36,7 +36,7 @@ pub async fn ask(
     admin: &Admin,
     name: &str,
     address: &str,
-    settings: fn(&Reported<'_>) -> GroupSettings,
+    settings: fn(&Reported<'_>) -> BrokerGroupSettings,
 ) -> Result<Profile, ClientError> {
     let (config, runtime) =
         (&admin.broker_config(address).await?, &admin.runtime_info(address).await?);
@@ -54,6 +54,6 @@ pub async fn ask(
 
 /// Prints the findings on standard error, and fails if they refuse the command.
 pub fn conclude(found: &Preflight, is_forced: bool) -> Result<(), AdminError> {
-    found.to_string().lines().for_each(|line| output::remark(format_args!("{line}")));
+    found.to_string().lines().for_each(|line| output::diagnostic(format_args!("{line}")));
     found.verdict(is_forced).map_err(AdminError::Impossible)
 }

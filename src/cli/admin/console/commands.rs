@@ -87,7 +87,7 @@ impl CommandRequest {
             output::captured(Box::pin(crate::execute_command(admin, &command))).await;
         Ok(json!({
             "answer": serde_json::from_str::<Value>(&written.answer).ok(),
-            "remarks": written.remarks,
+            "remarks": written.diagnostics,
             "failure": done.err().map(|error| error.to_string()),
         }))
     }

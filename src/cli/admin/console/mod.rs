@@ -107,7 +107,7 @@ pub fn run(arguments: ConsoleArgs) -> ExitCode {
     match runtime.map_err(ConsoleError::from).and_then(|runtime| runtime.block_on(serve)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::remark(format_args!("console: {error}"));
+            output::diagnostic(format_args!("console: {error}"));
             ExitCode::FAILURE
         }
     }

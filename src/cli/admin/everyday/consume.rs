@@ -156,7 +156,7 @@ impl ConsumeArgs {
                             return Err(error.into());
                         }
                         Err(error) => {
-                            output::remark(format_args!("consume: {error}; trying again"))
+                            output::diagnostic(format_args!("consume: {error}; trying again"))
                         }
                     }
                 }

@@ -56,7 +56,7 @@ async fn list(
             match admin.table(&broker.address, &format!("{subject}_TABLE"), "").await {
                 Ok(rows) => serde_json::from_slice(&rows)?,
                 Err(error) => {
-                    output::remark(format_args!("{} is left out: {error}", broker.broker_name));
+                    output::diagnostic(format_args!("{} is left out: {error}", broker.broker_name));
                     silent += 1;
                     continue;
                 }

@@ -115,7 +115,7 @@ fn explain(error: &ClientError) -> String {
 pub async fn run(admin: &Admin, arguments: ProduceArgs) -> Result<(), AdminError> {
     let producer = Producer::start(admin.client(), ProducerOptions::new("raftmq_produce"))?;
     if std::io::stdin().is_terminal() {
-        output::remark("Each line is a message. End with Ctrl-D.");
+        output::diagnostic("Each line is a message. End with Ctrl-D.");
     }
     let (mut input, mut count) = (BufReader::new(tokio::io::stdin()), 0_u64);
     for number in 1_u64.. {
@@ -157,7 +157,7 @@ pub async fn run(admin: &Admin, arguments: ProduceArgs) -> Result<(), AdminError
         }
     }
     producer.shutdown().await;
-    output::remark(format_args!("sent {count} to {}", arguments.topic));
+    output::diagnostic(format_args!("sent {count} to {}", arguments.topic));
     Ok(())
 }
 

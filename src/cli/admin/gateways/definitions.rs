@@ -37,11 +37,11 @@ pub async fn import(admin: &Admin, arguments: &ImportDefinitionsArgs) -> Result<
         problems.extend(done.problems);
     }
     if has_users {
-        output::remark(
+        output::diagnostic(
             "not taken: users and permissions, because the file has no passwords; use createUser and createAcl",
         );
     }
-    problems.iter().for_each(|problem| output::remark(format_args!("not taken: {problem}")));
+    problems.iter().for_each(|problem| output::diagnostic(format_args!("not taken: {problem}")));
     print(
         &group.common,
         || format!("exchanges, queues and bindings declared: {count}\n"),

@@ -48,7 +48,7 @@ pub async fn status(admin: &Admin, arguments: &GatewayStatusArgs) -> Result<(), 
             Err(error) if error.code() == Some(response::SYSTEM_ERROR) => continue,
             Err(error) => error.to_string(),
         };
-        output::remark(format_args!("admin: {}: {problem}", broker.broker_name));
+        output::diagnostic(format_args!("admin: {}: {problem}", broker.broker_name));
         silent += 1;
     }
     let as_json = |(broker_name, report): &(String, Report)| {

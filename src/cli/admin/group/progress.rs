@@ -181,7 +181,7 @@ async fn all_groups(admin: &Admin, arguments: &ConsumerProgressArgs) -> Result<(
         for group in &groups {
             match stats(admin, group, arguments.topic.as_deref()).await {
                 Ok((stats, connection)) => listed.push((*group, stats, connection)),
-                Err(error) => output::remark(format_args!("admin: group {group}: {error}")),
+                Err(error) => output::diagnostic(format_args!("admin: group {group}: {error}")),
             }
             asked.set(asked.get() + 1);
         }

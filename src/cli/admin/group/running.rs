@@ -89,7 +89,7 @@ async fn ask_all(
                 answers.infos.insert(member.client_id.clone(), (member.version, info));
             }
             Err(error) => {
-                output::remark(format_args!("admin: {}: {error}", member.client_id));
+                output::diagnostic(format_args!("admin: {}: {error}", member.client_id));
                 answers.silent += 1;
             }
         }

@@ -79,7 +79,7 @@ pub(super) async fn query_by_id(
             }
             Err(error) => {
                 if let Err(earlier) = std::mem::replace(&mut failed, Err(error)) {
-                    output::remark(format_args!("admin: {earlier}"));
+                    output::diagnostic(format_args!("admin: {earlier}"));
                 }
             }
         }

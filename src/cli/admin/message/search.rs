@@ -59,7 +59,7 @@ pub async fn run(admin: &Admin, arguments: &SearchMsgArgs) -> Result<(), AdminEr
         )
     };
     progress::during(searching, line).await?;
-    output::remark(line());
+    output::diagnostic(line());
     Ok(())
 }
 

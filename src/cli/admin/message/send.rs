@@ -18,7 +18,7 @@ const GROUP: &str = "CLIENT_INNER_PRODUCER";
 
 pub async fn send(admin: &Admin, arguments: &SendMessageArgs) -> Result<(), AdminError> {
     if arguments.body == "-" {
-        raftmq_base::output::remark(
+        raftmq_base::output::diagnostic(
             "admin: the body is a dash; raftmq produce reads standard input",
         );
     }

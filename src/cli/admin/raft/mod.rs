@@ -54,7 +54,7 @@ pub(super) async fn status(admin: &Admin, arguments: &RaftStatusArgs) -> Result<
         match admin.raft_status(&address).await {
             Ok(status) => members.push(Member { address, status }),
             Err(error) => {
-                output::remark(format_args!("admin: {error}"));
+                output::diagnostic(format_args!("admin: {error}"));
                 silent += 1;
             }
         }

@@ -194,7 +194,7 @@ pub(super) async fn delete(admin: &Admin, arguments: &DeleteTopicArgs) -> Result
         matches!(it, raftmq_client::ClientError::NoRoute(_))
             || it.code() == Some(response::TOPIC_NOT_EXIST)
     }) {
-        output::remark(format_args!(
+        output::diagnostic(format_args!(
             "admin: warning: the name servers know no topic {topic}; raftmq topics lists them"
         ));
     }
@@ -228,7 +228,7 @@ pub(super) async fn delete_in_brokers(
             Ok(()) => deleted.push(broker.address.clone()),
             Err(error) if broker.broker_id == MASTER_ID => return Err(error.into()),
             Err(error) if error.code() == Some(response::TOPIC_NOT_EXIST) => {}
-            Err(error) => output::remark(format_args!("admin: {}: {error}", broker.address)),
+            Err(error) => output::diagnostic(format_args!("admin: {}: {error}", broker.address)),
         }
     }
     if deleted.is_empty() {

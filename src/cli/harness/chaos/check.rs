@@ -58,7 +58,7 @@ impl Outcome {
             }
             _ if line.is_empty() => {}
             _ => {
-                output::remark(format_args!("check: {line}"));
+                output::diagnostic(format_args!("check: {line}"));
                 self.last_line = format!(": {}", output::escaped(line));
             }
         }

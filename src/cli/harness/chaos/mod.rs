@@ -132,7 +132,7 @@ pub fn run(mut arguments: ChaosArgs) -> ExitCode {
     arguments.seed.get_or_insert(clock::now_ms().unsigned_abs() % SEEDS);
     let runtime = tokio::runtime::Runtime::new().map_err(Failure::from);
     runtime.and_then(|runtime| runtime.block_on(arguments.play())).unwrap_or_else(|error| {
-        output::remark(format_args!("chaos: {error}"));
+        output::diagnostic(format_args!("chaos: {error}"));
         ExitCode::from(EXIT_NO_VERDICT)
     })
 }
@@ -178,7 +178,7 @@ impl ChaosArgs {
             // No certificate has the run's addresses.
             settings.tls.retain(|key, _| self.keep_tls && !key.ends_with("authServerName"));
         }
-        scenario.warnings().into_iter().for_each(output::remark);
+        scenario.warnings().into_iter().for_each(output::diagnostic);
         Ok(scenario)
     }
 
@@ -262,7 +262,7 @@ impl ChaosArgs {
         }
         run.environment
             .iter()
-            .for_each(|(name, value)| output::remark(format_args!("{name}={value}")));
+            .for_each(|(name, value)| output::diagnostic(format_args!("{name}={value}")));
         run.play(scenario).await?;
         Ok(if run.verdict.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
@@ -270,7 +270,7 @@ impl ChaosArgs {
     async fn cluster(&self, scenario: &Scenario) -> Result<Cluster, Failure> {
         let parent = self.dir.clone().unwrap_or_else(std::env::temp_dir);
         let site = Site::build(&parent, self.port.unwrap_or(0), scenario)?;
-        output::remark(format_args!(
+        output::diagnostic(format_args!(
             "{}\ndirectory: {}",
             scenario.title,
             site.dir.path().display()

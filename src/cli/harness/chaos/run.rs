@@ -216,7 +216,7 @@ impl Run<'_> {
                     statistics.iter().map(|(name, value)| format!("{name} {value}")),
                 )
                 .join(", ");
-                output::remark(format_args!(
+                output::diagnostic(format_args!(
                     "{:>9} s  of {}: {statistics}",
                     progress_at.as_secs(),
                     duration.as_secs()
@@ -385,7 +385,7 @@ impl Run<'_> {
 
     pub(super) fn tell(&self, line: &str) {
         let RunRecords { began, run_record, .. } = &mut *self.records.lock();
-        output::remark(format_args!("{:>9.3} s  {line}", began.elapsed().as_secs_f64()));
+        output::diagnostic(format_args!("{:>9.3} s  {line}", began.elapsed().as_secs_f64()));
         run_record.story.push((began.elapsed(), line.to_owned()));
     }
 

@@ -27,13 +27,13 @@ const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
 
 /// Runs the demo and prints its table.
 pub(super) async fn run(layout: Layout, messages: u32) -> Result<ExitCode, QuickstartError> {
-    output::remark(format_args!(
+    output::diagnostic(format_args!(
         "starting a NameServer and three brokers in {}",
         layout.dir.display()
     ));
     let mut group = Group::start(layout.clone()).await?;
     let roles = group.await_leader().await?;
-    output::remark(group.describe(&roles));
+    output::diagnostic(group.describe(&roles));
     let (queues, records) = (create_topic(&group).await?, RunRecords::shared(MEMBERS.into()));
     let options = LoadOptions { messages_max: messages as usize, ..LOAD };
     let mut load = Load::start(&group.client, queues, options, &records).await?;
@@ -88,7 +88,7 @@ async fn kill_leader_midway(
             return killed_at;
         }
         if shown_at.elapsed() >= PROGRESS_PERIOD {
-            output::remark(format_args!(
+            output::diagnostic(format_args!(
                 "{acknowledged}/{messages} acknowledged, {consumed} consumed"
             ));
             shown_at = Instant::now();
@@ -99,7 +99,7 @@ async fn kill_leader_midway(
         {
             killed_at = Some(began.elapsed());
             group.supervisor.kill(leader.into());
-            output::remark(format_args!("kill -9 of the leader, broker n{leader}"));
+            output::diagnostic(format_args!("kill -9 of the leader, broker n{leader}"));
         }
         sleep(POLL_PERIOD).await;
     }

@@ -93,7 +93,7 @@ pub fn run(arguments: QuickstartArgs) -> ExitCode {
     match runtime.map_err(QuickstartError::from).and_then(run) {
         Ok(code) => code,
         Err(error) => {
-            output::remark(format_args!("quickstart: {error}"));
+            output::diagnostic(format_args!("quickstart: {error}"));
             ExitCode::FAILURE
         }
     }

@@ -250,7 +250,7 @@ async fn run_restore(
         return Ok(());
     }
     // Scripts read the result from the first line of the standard output.
-    output::remark(format_args!("{}", text.trim_end()));
+    output::diagnostic(format_args!("{}", text.trim_end()));
     successor.found.verdict(flags.force).map_err(RestoreError::Refused)?;
     let (start, position) = (plan.start(), AtomicU64::new(0));
     let line = || {
@@ -298,7 +298,7 @@ fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(Error::Output(unwritten)) if unwritten.is_unread() => ExitCode::SUCCESS,
         Err(error) => {
-            output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
+            output::diagnostic(format_args!("raftmq: {}", output::escaped(&error.to_string())));
             match error {
                 Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
                 _ => ExitCode::FAILURE,

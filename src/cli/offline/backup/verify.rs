@@ -167,5 +167,9 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
 }
 
 pub(super) fn report(run: &Run, what: impl Display) {
-    output::remark(format_args!("raftmq: {}: {}", run.name(), output::escaped(&what.to_string())));
+    output::diagnostic(format_args!(
+        "raftmq: {}: {}",
+        run.name(),
+        output::escaped(&what.to_string())
+    ));
 }

@@ -71,7 +71,7 @@ pub struct ImportArgs {
 pub fn run(arguments: ImportArgs) -> ExitCode {
     open_files::raise_limit();
     let Err(error) = with_progress(arguments) else { return ExitCode::SUCCESS };
-    output::remark(format_args!("raftmq: {error}"));
+    output::diagnostic(format_args!("raftmq: {error}"));
     match error {
         ImportError::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,
@@ -100,7 +100,7 @@ fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportEr
     };
     if !config.encryption_key_file.as_os_str().is_empty() {
         // Members must independently produce identical bytes, and encrypted entries would differ.
-        output::remark(format_args!(
+        output::diagnostic(format_args!(
             "encryptionKeyFile applies only once the broker starts: imported messages stay plain until retention \
              removes them; raftmq mirror stores them encrypted"
         ));
@@ -115,7 +115,7 @@ fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportEr
     refuse_unsafe_target(arguments, config)?;
     let (marker, start) = Marker::open(config, Bookmark::first(&source, config))?;
     if start.position > source.start {
-        output::remark(format_args!("the import goes on at position {}", start.position));
+        output::diagnostic(format_args!("the import goes on at position {}", start.position));
     }
     let mut target = Target::open(config, marker, start.written.entries)?;
     let report = copy(source, config, start, &mut target, percent)?;

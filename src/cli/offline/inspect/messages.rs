@@ -27,7 +27,7 @@ pub fn list(
         let Some(replayed) = replay.next_entry()? else {
             for (run, positions) in replay.tiers() {
                 let (run, end) = (raftmq_base::output::escaped(&run), positions.end);
-                raftmq_base::output::remark(format_args!(
+                raftmq_base::output::diagnostic(format_args!(
                     "raftmq: messages below position {end} are kept in run {run} of the archive"
                 ));
             }

@@ -114,7 +114,7 @@ pub fn run(arguments: &InspectArgs) -> ExitCode {
         Ok(()) => {}
         Err(InspectError::Output(unwritten)) if unwritten.is_unread() => {}
         Err(error) => {
-            output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
+            output::diagnostic(format_args!("raftmq: {}", output::escaped(&error.to_string())));
             return match error {
                 InspectError::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
                 _ => ExitCode::FAILURE,
@@ -124,7 +124,7 @@ pub fn run(arguments: &InspectArgs) -> ExitCode {
     if flaws == 0 {
         return ExitCode::SUCCESS;
     }
-    output::remark(format_args!(
+    output::diagnostic(format_args!(
         "raftmq: the store is damaged (flaws: {flaws}); a member repairs its entries from the others \
          when it is started in its group"
     ));
@@ -143,7 +143,7 @@ fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError>
     };
     let is_in_use = is_log_in_use(&directory);
     if is_in_use {
-        output::remark(format_args!(
+        output::diagnostic(format_args!(
             "raftmq: a running broker has {} open, so its files change while they are read",
             output::escaped(&directory.to_string_lossy())
         ));

@@ -135,7 +135,7 @@ impl<'a> Replay<'a> {
     }
 
     fn note_flaw(&mut self, flaw: &str) {
-        output::remark(format_args!("raftmq: {}", output::escaped(flaw)));
+        output::diagnostic(format_args!("raftmq: {}", output::escaped(flaw)));
         *self.flaws += 1;
         self.state = None;
     }

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use raft_log::Term;
-use raftmq_config::group::GroupSettings;
+use raftmq_config::group::BrokerGroupSettings;
 use raftmq_state_machine::state::{StoredSetting, StoredSettings, level};
 use tokio::time::{Duration, sleep};
 
@@ -27,14 +27,14 @@ const POLL_PERIOD: Duration = Duration::from_millis(250);
 /// Returns the setting changes on which all voters' config files agree. A key's first value needs no agreement. The
 /// files of `new_voters` were not edited, so their shorter values are only recorded.
 pub fn adopted(
-    own: GroupSettings,
-    others: &[GroupSettings],
+    own: BrokerGroupSettings,
+    others: &[BrokerGroupSettings],
     stored: &StoredSettings,
     new_voters: bool,
 ) -> StoredSettings {
     inject_bug!(AdoptsUneditedFiles => let new_voters = false);
-    let chosen = others.iter().copied().fold(own, GroupSettings::merge_max_retention);
-    let files = Vec::from_iter(others.iter().chain([&own]).map(GroupSettings::texts));
+    let chosen = others.iter().copied().fold(own, BrokerGroupSettings::merge_max_retention);
+    let files = Vec::from_iter(others.iter().chain([&own]).map(BrokerGroupSettings::texts));
     let shortened = chosen.with(|key| Some(&stored.get(key)?.value)).shortened_by(chosen);
     let setting = |(key, file_value): (&str, String)| {
         let is_agreed =
@@ -123,8 +123,8 @@ mod tests {
     const YEAR: &str = "tieredStoreFilePath=/a\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime=8760\n\
                         cleanFileForciblyEnable=false\nfileReservedTime=100";
 
-    fn file(lines: &str) -> GroupSettings {
-        GroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
+    fn file(lines: &str) -> BrokerGroupSettings {
+        BrokerGroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
     }
 
     #[test]

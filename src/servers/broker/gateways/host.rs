@@ -127,7 +127,12 @@ impl Host for BrokerHost {
         Some(topic.created_position.0)
     }
 
-    fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
+    fn check_publish(
+        &self,
+        user: &User,
+        target: &Target<'_>,
+        body_bytes: usize,
+    ) -> Result<(), Refusal> {
         let (gateways, topic) = (&self.gateways, target.topic);
         self.check(user, Permission::Send(target)).map_err(|reason| {
             self.note_denied(user, &reason);

@@ -1,11 +1,11 @@
-//! The effective [`GroupSettings`]: those in the log, and this member's own until the log has a value.
+//! The effective [`BrokerGroupSettings`]: those in the log, and this member's own until the log has a value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use raftmq_base::read_lock::RwLock;
-use raftmq_config::group::GroupSettings;
+use raftmq_config::group::BrokerGroupSettings;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use raftmq_state_machine::state::StoredSettings;
@@ -28,38 +28,38 @@ pub struct LiveSettings {
 }
 
 struct Cache {
-    own: GroupSettings,
+    own: BrokerGroupSettings,
     /// What `effective` was computed from.
     stored: Arc<StoredSettings>,
-    effective: GroupSettings,
+    effective: BrokerGroupSettings,
 }
 
 impl Cache {
-    fn new(own: GroupSettings) -> Cache {
+    fn new(own: BrokerGroupSettings) -> Cache {
         Cache { own, stored: Arc::default(), effective: own }
     }
 }
 
 impl LiveSettings {
     /// Creates the settings from this member's config file.
-    pub fn new(own: GroupSettings) -> LiveSettings {
+    pub fn new(own: BrokerGroupSettings) -> LiveSettings {
         LiveSettings { cache: RwLock::new(Cache::new(own)), turn: tokio::sync::Mutex::default() }
     }
 
     /// Returns this member's locally configured settings.
-    pub fn own(&self) -> GroupSettings {
+    pub fn own(&self) -> BrokerGroupSettings {
         self.cache.read().own
     }
 
     /// Overrides this member's local settings until the process exits.
-    pub fn set_own(&self, own: GroupSettings) {
+    pub fn set_own(&self, own: BrokerGroupSettings) {
         *self.cache.write() = Cache::new(own);
     }
 }
 
 impl Member {
     /// The settings in effect. This reads the state, so it must not be called from a query of the state.
-    pub fn settings(&self) -> GroupSettings {
+    pub fn settings(&self) -> BrokerGroupSettings {
         let cached = self.view.with_state(|state| {
             let cache = self.live.cache.read();
             Arc::ptr_eq(&cache.stored, state.settings()).then_some(cache.effective)
@@ -90,10 +90,10 @@ impl Member {
 /// Computes the effective settings. A local value that is not adopted yet already applies if it retains more messages,
 /// or if it is not about retention and this member is the only voter.
 pub fn effective(
-    own: GroupSettings,
+    own: BrokerGroupSettings,
     stored: &StoredSettings,
     is_only_voter: bool,
-) -> GroupSettings {
+) -> BrokerGroupSettings {
     let of_group = own.with(|key| Some(&stored.get(key)?.value));
     let pending = pending(own, stored);
     let wanted = of_group.with(|key| pending.get(key).map(String::as_str));
@@ -105,7 +105,10 @@ pub fn effective(
 }
 
 /// Returns the config file values that the group has not adopted.
-pub fn pending(file: GroupSettings, stored: &StoredSettings) -> BTreeMap<&'static str, String> {
+pub fn pending(
+    file: BrokerGroupSettings,
+    stored: &StoredSettings,
+) -> BTreeMap<&'static str, String> {
     let mut texts = file.texts();
     texts.retain(|key, text| stored.get(*key).is_none_or(|known| known.file_value != *text));
     texts

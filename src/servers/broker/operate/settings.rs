@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 
 use raftmq_access::Principal;
-use raftmq_config::group::GroupSettings;
+use raftmq_config::group::BrokerGroupSettings;
 use raftmq_config::{BrokerConfig, Configuration as _, Problem, Properties};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_state_machine::state::{StoredSetting, StoredSettings, level};
@@ -24,7 +24,7 @@ const CHANGE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Debug, PartialEq)]
 struct Change {
-    settings: GroupSettings,
+    settings: BrokerGroupSettings,
     /// The keys of these settings that the request names.
     keys: Vec<&'static str>,
     name_servers: Option<Vec<String>>,
@@ -49,7 +49,7 @@ pub async fn update(
     let (before, Change { settings: after, keys, .. }) = (in_effect, change);
     member.live.set_own(after);
     member.registrar.register_now().await;
-    let text = |settings: GroupSettings| {
+    let text = |settings: BrokerGroupSettings| {
         Vec::from_iter(keys.iter().map(|key| format!("{key}={}", settings.texts()[key]))).join(" ")
     };
     tracing::warn!(
@@ -97,7 +97,7 @@ async fn store(
 }
 
 /// Reads a change to these settings, in the form of a properties file.
-fn changed(mut settings: GroupSettings, change: &[u8]) -> Result<Change, Failure> {
+fn changed(mut settings: BrokerGroupSettings, change: &[u8]) -> Result<Change, Failure> {
     if change.len() > CHANGE_BYTES_MAX {
         let remark = format!("the change is longer than {CHANGE_BYTES_MAX} bytes");
         return Err(Failure::invalid(remark));
@@ -135,8 +135,8 @@ mod tests {
     use super::*;
     use raftmq_config::group::HAS_ARCHIVE;
 
-    fn file(lines: &str) -> GroupSettings {
-        GroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
+    fn file(lines: &str) -> BrokerGroupSettings {
+        BrokerGroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
     }
 
     #[test]

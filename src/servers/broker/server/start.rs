@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use raftmq_config::BrokerConfig;
-use raftmq_config::group::GroupSettings;
+use raftmq_config::group::BrokerGroupSettings;
 use raftmq_maintenance::MemberOptions as _;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, Security};
 use raftmq_replication::history::Bootstrap;
@@ -94,7 +94,7 @@ pub async fn start<H: Host>(
             &port.advertised_address,
             side_ports.metrics_address(),
         ),
-        live: LiveSettings::new(GroupSettings::of(&config)),
+        live: LiveSettings::new(BrokerGroupSettings::of(&config)),
         disk: LogDisk::new(host.disk_space()),
         disks: replica.disks(),
         client: forwarding_client(&config, &security),

@@ -173,7 +173,7 @@ impl Amqp {
             topic: &checked.topic,
             ..self.target(context, place, &content.exchange, &content.routing_key)
         };
-        let admitted = context.host.admit(&connection.user, &target, content.body.len());
+        let admitted = context.host.check_publish(&connection.user, &target, content.body.len());
         let channel = self.channel(place);
         let is_taken = match admitted {
             Err(Refusal::Busy(_)) if channel.confirmed.is_some() => false,

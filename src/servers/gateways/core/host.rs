@@ -135,7 +135,12 @@ pub trait Host: Send + Sync {
     ///
     /// # Errors
     /// The reason for the rejection.
-    fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal>;
+    fn check_publish(
+        &self,
+        user: &User,
+        target: &Target<'_>,
+        body_bytes: usize,
+    ) -> Result<(), Refusal>;
 
     /// Whether a user has reached its rate limit, so that its next publish must wait.
     fn is_throttled(&self, user: &User) -> bool;

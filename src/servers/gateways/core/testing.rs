@@ -115,7 +115,12 @@ impl Host for Mutex<World> {
         self.has_extensions()
     }
 
-    fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
+    fn check_publish(
+        &self,
+        user: &User,
+        target: &Target<'_>,
+        body_bytes: usize,
+    ) -> Result<(), Refusal> {
         self.check(user, Permission::Send(target)).map_err(Refusal::Denied)?;
         if body_bytes > LIMITS.message_bytes_max {
             return Err(Refusal::Invalid("too large".to_owned()));

@@ -166,7 +166,7 @@ impl Mqtt {
             )));
         }
         message.stored_in = target_of(&*context.host, &message.topic).topic.to_owned();
-        context.host.admit(user, &message.target(), message.payload.len())?;
+        context.host.check_publish(user, &message.target(), message.payload.len())?;
         let too_long = || Refusal::Invalid("the properties of a message are too long".to_owned());
         let record = message.record(user.address).ok_or_else(too_long)?;
         if message.is_retained {
