@@ -186,7 +186,7 @@ impl Ledger {
             for kind in parsed.batch.commands.iter().filter_map(|command| command.kind.as_ref()) {
                 self.take_command(group, kind, entry.position.0, parsed.batch.store_timestamp_ms);
             }
-            if payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_none()) {
+            if payload::rewritten_at_ms(&entry.payload).is_ok_and(|at| at.is_none()) {
                 for record in records(&parsed.records).map_while(Result::ok) {
                     self.take_record(group, &record);
                 }

@@ -246,7 +246,7 @@ fn apply(
     let mut runs: Vec<QueueRun> = Vec::new();
     let first = stored.len();
     // Skip records rewritten from earlier in the log: they already have their queue offsets.
-    let rewritten = payload::carried_at_ms(&entry.payload).map_err(|error| error.to_string())?;
+    let rewritten = payload::rewritten_at_ms(&entry.payload).map_err(|error| error.to_string())?;
     for record in records(&parsed.records).filter(|_| rewritten.is_none()) {
         take(&record.map_err(|error| error.to_string())?, &mut runs, stored);
     }

@@ -68,7 +68,7 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
         if parsed.batch.commands.iter().any(|it| matches!(it.kind, Some(Kind::CarryQueued(_)))) {
             continue;
         }
-        let is_rewritten = payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_some());
+        let is_rewritten = payload::rewritten_at_ms(&entry.payload).is_ok_and(|at| at.is_some());
         let entering = payload::entering_light_queues(&entry.payload).unwrap_or_default();
         for (number, record) in (0..).zip(records(&parsed.records).map_while(Result::ok)) {
             let mut enter = |topic: &str, queue_id, offset| {

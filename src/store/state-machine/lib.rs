@@ -58,7 +58,7 @@ pub use self::read::{
     QueueBounds, Reindexing, Timeline, WaitingTimer, Wanted,
 };
 pub use self::retention::{
-    Carried, DiskUse, Keeps, KeyTable, OldTimers, RetentionSettings, SegmentAge, retain_position,
+    DiskUse, Keeps, KeyTable, OldTimers, RetentionSettings, Rewrite, SegmentAge, retain_position,
 };
 pub use self::sequencer::GroupSequencer;
 pub use self::shared::{

@@ -22,7 +22,8 @@ pub struct ClientWrites(AtomicUsize);
 impl ClientWrites {
     /// Counts a write, unless it is the leader's own.
     pub fn count(&self, write: &Write) {
-        if !matches!(write.guard, Guard::Advance { .. } | Guard::Carry(_)) && write.has_records() {
+        if !matches!(write.guard, Guard::Advance { .. } | Guard::Rewrite(_)) && write.has_records()
+        {
             self.0.fetch_add(write.weight(), Ordering::Relaxed);
         }
     }

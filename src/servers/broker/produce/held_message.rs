@@ -27,7 +27,7 @@ pub fn find(
     let consumed = view.topics_of_group(group);
     let is_carried = |record: RecordView<'_>| {
         let until = view.with_state(|state| {
-            Some(state.kept_queues().get(record.topic, record.queue_id)?.carried_until())
+            Some(state.kept_queues().get(record.topic, record.queue_id)?.rewritten_until())
         });
         record.property(UNIQ_KEY) == Some(id) && Some(record.queue_offset) < until
     };

@@ -75,14 +75,14 @@ fn topic_size(view: &GroupView, kept_topics: &KeptTopics, topic: &str) -> Outcom
         .mapping
         .as_ref()
         .map(|it| Vec::from_iter(it.led_queues().map(|(logical, _)| logical)));
-    let (carried_bytes, pipeline_count) = view.with_state(|state| {
+    let (rewritten_bytes, pipeline_count) = view.with_state(|state| {
         let pipelines = state.done_inputs().pipelines().filter(|it| it.topic == topic);
         let ways = BTreeSet::from_iter(pipelines.map(|it| (&it.group, &it.output_topic)));
-        (rules.has_own_retention().then(|| state.kept_queues().carried_bytes(topic)), ways.len())
+        (rules.has_own_retention().then(|| state.kept_queues().rewritten_bytes(topic)), ways.len())
     });
     success_json(&(
         stored::size_bytes(view, topic)?,
-        carried_bytes,
+        rewritten_bytes,
         keys,
         live_bytes,
         logical,

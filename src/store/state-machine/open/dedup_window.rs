@@ -126,7 +126,7 @@ fn add_rewritten(
             break;
         }
     }
-    Ok(kept.carried_until())
+    Ok(kept.rewritten_until())
 }
 
 /// Reads the log entries that contain given records, in log order.

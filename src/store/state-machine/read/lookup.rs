@@ -220,7 +220,7 @@ impl GroupView {
         let Some(topic) = self.topic(query.topic) else { return Ok(result) };
         // A rewritten message is indexed twice: under the time of the rewrite, and at its previous position.
         let has_rewritten =
-            self.with_state(|state| state.kept_queues().carried_bytes(query.topic) > 0);
+            self.with_state(|state| state.kept_queues().rewritten_bytes(query.topic) > 0);
         let is_rewound = self
             .with_state(|state| state.time_rewinds().has_any_within(query.begin_ms, query.end_ms));
         let range =

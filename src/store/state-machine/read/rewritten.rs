@@ -12,7 +12,7 @@ use raftmq_protocol::record::{RecordView, records};
 
 use super::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted, empty};
 use super::view::{GroupView, QueueBounds};
-use crate::state::{CarriedRange, KeptQueue, State};
+use crate::state::{KeptQueue, RewrittenRange, State};
 use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit};
 use crate::store::log::CommittedLog as _;
@@ -37,7 +37,7 @@ impl KeptBounds {
 /// The location of the first message at or after an offset.
 pub(crate) enum MessageLocation {
     /// In this range of rewritten messages.
-    Rewritten(CarriedRange),
+    Rewritten(RewrittenRange),
     /// At its original log position, starting at this offset.
     InPlace(i64),
 }
@@ -56,7 +56,7 @@ impl GroupView {
         queue_id: i32,
     ) -> Option<KeptBounds> {
         let queue = state.kept_queues().get(topic, queue_id)?;
-        let (kept_from, rewritten_until) = (self.shared.kept_from(state), queue.carried_until());
+        let (kept_from, rewritten_until) = (self.shared.kept_from(state), queue.rewritten_until());
         let lacks_log = kept_from > state.min_position();
         let lacked = lacks_log.then(|| queue.end_of_ranges_before(kept_from)).flatten();
         let first = queue.ranges_from(0).next().filter(|_| self.is_open());
@@ -79,7 +79,9 @@ impl GroupView {
         let kept = state.kept_queues().get(queue.topic, queue.queue_id);
         match kept.and_then(|kept| kept.ranges_from(offset).next()) {
             Some(stretch) => MessageLocation::Rewritten(stretch),
-            None => MessageLocation::InPlace(offset.max(kept.map_or(0, KeptQueue::carried_until))),
+            None => {
+                MessageLocation::InPlace(offset.max(kept.map_or(0, KeptQueue::rewritten_until)))
+            }
         }
     }
 
@@ -87,7 +89,7 @@ impl GroupView {
     pub(crate) fn read_rewritten_range(
         &self,
         queue: QueueKey<'_>,
-        stretch: CarriedRange,
+        stretch: RewrittenRange,
     ) -> Result<Bytes, StoreError> {
         let position = Position(stretch.position);
         let stored = self.shared.log.read(position, stretch.bytes as usize)?;
@@ -105,7 +107,7 @@ impl GroupView {
     /// Fetches the matching messages of a rewritten range, starting at an offset.
     pub(super) fn fetch_rewritten(
         &self,
-        (queue, stretch): (QueueKey<'_>, CarriedRange),
+        (queue, stretch): (QueueKey<'_>, RewrittenRange),
         offset: i64,
         bounds: QueueBounds,
         limits: FetchLimits,
@@ -147,7 +149,7 @@ impl GroupView {
     pub(super) fn rewritten_units(
         &self,
         queue: QueueKey<'_>,
-        stretch: CarriedRange,
+        stretch: RewrittenRange,
         (from, count): (i64, i64),
     ) -> Result<Vec<Unit>, StoreError> {
         let stored = self.read_rewritten_range(queue, stretch)?;

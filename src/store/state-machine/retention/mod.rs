@@ -10,7 +10,7 @@ mod timers_to_rewrite;
 use raft_log::Position;
 
 pub use self::compaction::KeyTable;
-pub use self::rewrite::{Carried, Keeps};
+pub use self::rewrite::{Keeps, Rewrite};
 pub use self::timers_to_rewrite::OldTimers;
 
 /// A segment of the log that is no longer written.

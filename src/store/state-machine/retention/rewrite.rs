@@ -13,10 +13,10 @@ use raftmq_protocol::retention::is_deletion;
 
 use super::compaction::{KeyTable, key_of};
 use crate::read::{FetchLimits, GroupView, MessageLocation, QueueBounds, Wanted, from_offset};
-use crate::state::{CarriedRange, Carry, LIGHT_QUEUE_ID};
+use crate::state::{Carry, LIGHT_QUEUE_ID, RewrittenRange};
 use crate::store::StoreError;
 use crate::store::extent::{QueueKey, set_store_timestamp_ms};
-use crate::write::{CarryPart, MessageKey, origin_marker};
+use crate::write::{MessageKey, RewritePart, origin_marker};
 
 /// Maximum size of a rewritten range of several messages. A pull reads a whole range, and each range takes one state
 /// item.
@@ -43,9 +43,9 @@ pub enum Keeps<'a> {
 }
 
 /// The next rewrite entry to propose for a queue.
-pub struct Carried {
+pub struct Rewrite {
     /// What to propose.
-    pub part: CarryPart,
+    pub part: RewritePart,
     /// The offset at which rewriting continues.
     pub until: i64,
     /// The bytes that were read.
@@ -132,7 +132,7 @@ impl GroupView {
         offset: i64,
         below: Position,
         keeps: Keeps<'_>,
-    ) -> Result<Option<Carried>, StoreError> {
+    ) -> Result<Option<Rewrite>, StoreError> {
         let read_at = self.applied();
         let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(None) };
         let from = self.first_offset_to_rewrite(queue, offset.max(bounds.min), below);
@@ -168,7 +168,7 @@ impl GroupView {
             }
         }
         let RecordCollector { records, offsets, deleted, .. } = collector;
-        let stretch = offsets.first().zip(offsets.last()).map(|(first, last)| CarriedRange {
+        let stretch = offsets.first().zip(offsets.last()).map(|(first, last)| RewrittenRange {
             first_offset: *first,
             last_offset: *last,
             position: 0,
@@ -177,8 +177,8 @@ impl GroupView {
         let carry = Carry { topic: topic.to_owned(), queue_id, from, until, stretch };
         let (bytes, record_count) = (records.len(), offsets.len());
         let part =
-            CarryPart { carry, records, record_count, created_position: queue.created, read_at };
-        Ok((until > from).then_some(Carried { part, until, read_bytes, bytes, deleted }))
+            RewritePart { carry, records, record_count, created_position: queue.created, read_at };
+        Ok((until > from).then_some(Rewrite { part, until, read_bytes, bytes, deleted }))
     }
 
     /// Returns the size of a queue's messages that would be rewritten for the first time, from `offset` on and before
@@ -226,7 +226,7 @@ impl GroupView {
             return offset;
         };
         let due = kept.ranges_from(offset).find(|stretch| stretch.position < below.0);
-        due.map_or(offset.max(kept.carried_until()), |stretch| stretch.first_offset)
+        due.map_or(offset.max(kept.rewritten_until()), |stretch| stretch.first_offset)
     }
 
     /// Collects messages stored before `below`. Returns the offset after the last one, if any, and the bytes read.

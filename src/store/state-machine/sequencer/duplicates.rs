@@ -51,7 +51,7 @@ impl GroupSequencer {
             | Guard::Rewind { .. }
             | Guard::Mirror { .. }
             | Guard::Outputs(_)
-            | Guard::Carry(_)
+            | Guard::Rewrite(_)
             | Guard::Gateway(_) => return false,
         }
         inject_bug!(StoresCopies => let count = 0);

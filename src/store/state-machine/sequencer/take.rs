@@ -76,7 +76,7 @@ impl GroupSequencer {
                 self.guard_transaction(change, &mut write.records, now_ms)
             }
             Guard::Mirror { origin, span } => self.guard_mirror(origin, span, &write.records[0]),
-            Guard::Carry(part) => self.guard_rewrite(part),
+            Guard::Rewrite(part) => self.guard_rewrite(part),
             Guard::Gateway(step) => self.guard_step(step, &mut write.records),
         }
     }
@@ -106,7 +106,7 @@ impl GroupSequencer {
         let creates = Vec::from_iter(absent.map(|config| Command::create_topic_if_absent(config)));
         let mut bytes = match &write.guard {
             Guard::Outputs(inputs) => mark_bytes(inputs),
-            Guard::Carry(part) => part.records.len(),
+            Guard::Rewrite(part) => part.records.len(),
             _ => 0,
         };
         for command in progress.iter_mut().chain(&mut write.commands) {
@@ -169,7 +169,7 @@ impl GroupSequencer {
                 let key = self.mirror_key(&write.records[0]);
                 self.overlay.in_flight.add(key, slot.index);
             }
-            Guard::Carry(part) => {
+            Guard::Rewrite(part) => {
                 debug_assert!(plan.is_empty(), "a rewrite begins its entry");
                 self.rewritten_by = slot.index;
                 plan.rewrite(std::mem::take(&mut part.records), part.record_count);
@@ -269,7 +269,7 @@ fn may_join(plan: &Plan, write: &Write) -> bool {
     };
     match write.guard {
         // A gateway update changes the routes when it is checked, so it cannot be deferred afterwards.
-        Guard::Carry(_) | Guard::Gateway(_) | Guard::Rewind { .. } => plan.is_empty(),
+        Guard::Rewrite(_) | Guard::Gateway(_) | Guard::Rewind { .. } => plan.is_empty(),
         _ => plan.sends.is_empty() || !write.commands.iter().any(follows_sends),
     }
 }

@@ -171,7 +171,7 @@ impl Command {
             Kind::MarkInputs(_) => level::EXACTLY_ONCE,
             Kind::SetTopicRules(_) | Kind::Expire(_) | Kind::Carry(_) => level::TOPIC_RULES,
             Kind::ChangeRows(_) => level::GATEWAYS,
-            Kind::CarryQueued(_) => level::CARRIED_QUEUES,
+            Kind::CarryQueued(_) => level::REWRITTEN_QUEUES,
             Kind::SetSettings(_) => level::GROUP_SETTINGS,
             Kind::RewindTime(_) => level::TIME_REWINDS,
         }

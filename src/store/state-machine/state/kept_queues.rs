@@ -18,7 +18,7 @@ use super::{Command, Kind, LIGHT_QUEUE_ID, State};
 
 /// A range of rewritten records of one queue, contiguous in the log and in offset order.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct CarriedRange {
+pub struct RewrittenRange {
     /// The offset of the first record.
     #[prost(int64, tag = "1")]
     pub first_offset: i64,
@@ -48,7 +48,7 @@ pub struct Carry {
     pub until: i64,
     /// The rewritten records, or `None` if no message in the offset range survives.
     #[prost(message, optional, tag = "5")]
-    pub stretch: Option<CarriedRange>,
+    pub stretch: Option<RewrittenRange>,
 }
 
 impl Carry {
@@ -78,7 +78,7 @@ struct Bounds {
     expired_below: i64,
     /// Messages below this offset have been rewritten or dropped.
     #[prost(int64, tag = "2")]
-    carried_until: i64,
+    rewritten_until: i64,
 }
 
 /// The expiry bound and rewritten ranges of one queue.
@@ -86,7 +86,7 @@ struct Bounds {
 pub struct KeptQueue {
     bounds: Bounds,
     /// The rewritten ranges, keyed by last offset.
-    stretches: BTreeMap<i64, CarriedRange>,
+    stretches: BTreeMap<i64, RewrittenRange>,
 }
 
 impl KeptQueue {
@@ -96,12 +96,12 @@ impl KeptQueue {
     }
 
     /// Returns the offset below which messages have been rewritten or dropped.
-    pub fn carried_until(&self) -> i64 {
-        self.bounds.carried_until
+    pub fn rewritten_until(&self) -> i64 {
+        self.bounds.rewritten_until
     }
 
     /// Iterates over the rewritten ranges that end at or after `offset`.
-    pub fn ranges_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = CarriedRange> + '_ {
+    pub fn ranges_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = RewrittenRange> + '_ {
         self.stretches.range(offset..).map(|(_, stretch)| *stretch)
     }
 
@@ -128,7 +128,7 @@ impl KeptQueues {
     }
 
     /// Returns the total size of a topic's rewritten ranges.
-    pub fn carried_bytes(&self, topic: &str) -> u64 {
+    pub fn rewritten_bytes(&self, topic: &str) -> u64 {
         let queues = self.0.get(topic).into_iter().flat_map(BTreeMap::values);
         queues.flat_map(|queue| queue.stretches.values()).map(|it| u64::from(it.bytes)).sum()
     }
@@ -156,7 +156,7 @@ impl KeptQueues {
         let queue_id = parts.next().unwrap_or_default().parse().map_err(decode_error)?;
         let queue = self.queue_mut(&topic, queue_id);
         if parts.next().is_some() {
-            let stretch = CarriedRange::decode(value).map_err(decode_error)?;
+            let stretch = RewrittenRange::decode(value).map_err(decode_error)?;
             queue.stretches.insert(stretch.last_offset, stretch);
         } else {
             queue.bounds = Bounds::decode(value).map_err(decode_error)?;
@@ -192,12 +192,12 @@ impl State {
     pub(super) fn apply_rewrite(&mut self, carry: &Carry) {
         let Some(topic) = self.owner_of(&carry.topic, carry.queue_id) else { return };
         let (topic, queue_id) = (Arc::clone(topic), carry.queue_id);
-        if carry.from > self.kept_queues.queue_mut(&topic, queue_id).carried_until() {
+        if carry.from > self.kept_queues.queue_mut(&topic, queue_id).rewritten_until() {
             // The messages in the gap are gone: they expired, or the topic had no retention rule at the time.
             self.expire_queue(&topic, queue_id, carry.from);
         }
         let queue = self.kept_queues.queue_mut(&topic, queue_id);
-        queue.bounds.carried_until = queue.bounds.carried_until.max(carry.until);
+        queue.bounds.rewritten_until = queue.bounds.rewritten_until.max(carry.until);
         let replaced =
             queue.stretches.extract_if(carry.from..carry.until.max(carry.from), |_, _| true);
         let mut items = Vec::from_iter(replaced.map(|(last, _)| Some(last)));
@@ -254,7 +254,7 @@ impl State {
         let follows = last.and_then(|last| queue.stretches.get(&last)).is_none_or(|stretch| {
             let before = queue.stretches.range(..stretch.last_offset).next_back();
             before.is_none_or(|(last, _)| *last < stretch.first_offset)
-                && stretch.last_offset < queue.carried_until()
+                && stretch.last_offset < queue.rewritten_until()
         });
         follows && self.owner_of(topic, queue_id).is_some()
     }

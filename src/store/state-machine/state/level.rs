@@ -87,7 +87,7 @@ pub const GATEWAYS: u32 = 12;
 pub const GROUP_SETTINGS: u32 = 13;
 
 /// From this level on, pending messages in a gateway queue or delay level are rewritten to survive retention.
-pub const CARRIED_QUEUES: u32 = 13;
+pub const REWRITTEN_QUEUES: u32 = 13;
 
 /// From this level on, every leader retries a popped message that has expired in its topic.
 pub const EXPIRES_PAST_POPS: u32 = 13;

@@ -66,7 +66,7 @@ pub use self::done_inputs::{DoneInputs, InputState, MarkInputs, Pipeline, Pipeli
 pub use self::fit::{Misfit, VoidEntries};
 pub use self::gateways::{ChangeRows, Row, Rows};
 pub use self::groups::Groups;
-pub use self::kept_queues::{CarriedRange, Carry, Expire, KeptQueue, KeptQueues};
+pub use self::kept_queues::{Carry, Expire, KeptQueue, KeptQueues, RewrittenRange};
 pub use self::level::LEVEL;
 pub use self::light_queues::{LIGHT_QUEUE_ID, LightQueue, LightQueues};
 pub use self::locks::{GroupLocks, LOCK_BELIEF_MS, LOCK_LIFE_MS, Locks, QueueLock};

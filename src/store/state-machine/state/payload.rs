@@ -162,7 +162,7 @@ pub fn entering_light_queues(payload: &Bytes) -> Result<Vec<u32>, PayloadError> 
 ///
 /// # Errors
 /// Same as [`parse`].
-pub fn carried_at_ms(payload: &Bytes) -> Result<Option<(i64, bool)>, PayloadError> {
+pub fn rewritten_at_ms(payload: &Bytes) -> Result<Option<(i64, bool)>, PayloadError> {
     if header_level(payload) < TOPIC_RULES {
         return Ok(None);
     }

@@ -32,11 +32,11 @@ fn next_segment(node: &mut Node) -> Position {
     Position(next)
 }
 
-fn is_rewritten(node: &mut Node, rewrite: Carried) -> bool {
+fn is_rewritten(node: &mut Node, rewrite: Rewrite) -> bool {
     let outcome = Arc::new(Mutex::new(None));
     let told = Arc::clone(&outcome);
     let reply = Box::new(move |outcome| *told.lock() = Some(outcome));
-    node.propose(Write { reply, ..Write::new(Guard::Carry(Box::new(rewrite.part)), []) });
+    node.propose(Write { reply, ..Write::new(Guard::Rewrite(Box::new(rewrite.part)), []) });
     node.settle();
     outcome.lock().take().unwrap().is_ok()
 }
@@ -159,7 +159,7 @@ fn offline_log_replay_matches_the_live_state_digest_after_log_cleaning() {
     for entry in entries.iter().filter(|entry| !entry.payload.is_empty()) {
         parser.parse(entry).unwrap().apply_to(&mut state).unwrap();
     }
-    assert!(state.kept_queues().carried_bytes("t") > 0);
+    assert!(state.kept_queues().rewritten_bytes("t") > 0);
     assert_eq!(state.digest(), view.with_state(|it| it.digest()));
 }
 

@@ -29,7 +29,7 @@ pub enum Guard {
     /// dropped. The response then has no queue offset, and position 0 for that message.
     Outputs(Vec<Option<Input>>),
     /// Requires that the queue's rewritten ranges are unchanged since they were read.
-    Carry(Box<CarryPart>),
+    Rewrite(Box<RewritePart>),
     /// Requires that the term is still the one in which the gateway read its rows.
     Gateway(Box<GatewayStep>),
 }
@@ -69,7 +69,7 @@ pub struct Input {
 }
 
 /// The rewritten records that replace an offset range of a queue.
-pub struct CarryPart {
+pub struct RewritePart {
     /// The command. The rewritten range's position is not yet set.
     pub(crate) carry: Carry,
     /// The surviving records, as they were read.

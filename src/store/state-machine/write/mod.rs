@@ -19,7 +19,7 @@ use raftmq_replication::machine::{Refusal, Urgency};
 use smallvec::SmallVec;
 
 pub use self::advance::{Advance, Revival, TimersAdvance, TimersRead};
-pub use self::guard::{CarryPart, GatewayMessage, GatewayStep, Guard, Input, TransactionChange};
+pub use self::guard::{GatewayMessage, GatewayStep, Guard, Input, RewritePart, TransactionChange};
 pub use self::message_key::MessageKey;
 use self::messages::OVERHEAD_BYTES;
 pub use self::messages::{NewMessage, Records, Stored};
@@ -87,7 +87,7 @@ impl Write {
 
     /// Returns whether the write stores messages.
     pub fn has_records(&self) -> bool {
-        matches!(self.guard, Guard::Carry(_)) || self.messages().next().is_some()
+        matches!(self.guard, Guard::Rewrite(_)) || self.messages().next().is_some()
     }
 
     fn messages(&self) -> impl Iterator<Item = &NewMessage> {
@@ -109,7 +109,7 @@ impl Write {
             | Guard::Transaction(_)
             | Guard::Mirror { .. } => 0,
             Guard::Outputs(inputs) => inputs.len() * OVERHEAD_BYTES,
-            Guard::Carry(part) => part.records.len(),
+            Guard::Rewrite(part) => part.records.len(),
             Guard::Gateway(step) => step.rows.iter().map(|row| row.encoded_len()).sum(),
         };
         messages + commands + guard + OVERHEAD_BYTES
@@ -125,7 +125,7 @@ impl Write {
         };
         match &self.guard {
             // Retention cannot free space until these rewrites are done.
-            Guard::Carry(_) | Guard::Transaction(TransactionChange::Keep { .. }) => {
+            Guard::Rewrite(_) | Guard::Transaction(TransactionChange::Keep { .. }) => {
                 Urgency::MakesRoom
             }
             Guard::Advance { advance: Advance::Timers(it), .. } if it.rolls() => Urgency::MakesRoom,

@@ -105,10 +105,10 @@ fn needs_leader(member: &Member, checked: &CheckedPull) -> bool {
         || !member.is_member()
         || member.forwards_pulls()
         // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
-        || lacks_carried(&member.view, &checked.topic)
+        || lacks_rewritten(&member.view, &checked.topic)
 }
 
-fn lacks_carried(view: &GroupView, topic: &str) -> bool {
+fn lacks_rewritten(view: &GroupView, topic: &str) -> bool {
     view.rules(topic).is_some_and(|rules| rules.has_own_retention()) && view.lacks_kept_log()
 }
 

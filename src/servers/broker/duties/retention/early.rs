@@ -55,10 +55,10 @@ pub(super) fn unread_by(view: &GroupView, position: Position) -> String {
     let mut groups = BTreeSet::new();
     for (group, topic, queues) in all {
         let loses = |(queue_id, offset): (i32, i64)| {
-            let carried = view.with_state(|state| {
-                state.kept_queues().get(&topic, queue_id).map_or(0, |it| it.carried_until())
+            let rewritten = view.with_state(|state| {
+                state.kept_queues().get(&topic, queue_id).map_or(0, |it| it.rewritten_until())
             });
-            let first = view.min_offset(&topic, queue_id).unwrap_or(0).max(offset).max(carried);
+            let first = view.min_offset(&topic, queue_id).unwrap_or(0).max(offset).max(rewritten);
             view.offset_behind(&topic, queue_id, position).map_or(true, |kept| first < kept)
         };
         if !groups.contains(&group) && queues.into_iter().any(loses) {

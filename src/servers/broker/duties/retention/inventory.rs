@@ -25,7 +25,7 @@ impl LiveDataKind {
     pub fn pinned_from(self, storage: &Storage) -> Option<Position> {
         let member = &storage.member;
         match self {
-            Self::AmqpQueues | Self::Delayed if member.view.level() >= level::CARRIED_QUEUES => {
+            Self::AmqpQueues | Self::Delayed if member.view.level() >= level::REWRITTEN_QUEUES => {
                 None
             }
             Self::AmqpQueues => pins::first_queued(&member.view),
@@ -51,10 +51,10 @@ impl LiveDataKind {
     ) -> Option<Position> {
         let member = &retention.member;
         match self {
-            Self::AmqpQueues => waiting_queues::carry_amqp_below(retention, position).await,
-            Self::Delayed => waiting_queues::carry_delayed_below(retention, position).await,
+            Self::AmqpQueues => waiting_queues::rewrite_amqp_below(retention, position).await,
+            Self::Delayed => waiting_queues::rewrite_delayed_below(retention, position).await,
             Self::KeptTopics => {
-                let (reached, turn) = kept_topics::carry_below(retention, position).await?;
+                let (reached, turn) = kept_topics::rewrite_below(retention, position).await?;
                 guards.push(turn);
                 Some(reached)
             }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use raft_log::{Position, Term};
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_state_machine::state::{Expire, Kind, TopicRules};
-use raftmq_state_machine::{Boundary, Carried, GroupView, Guard, Keeps, KeyTable, Write};
+use raftmq_state_machine::{Boundary, GroupView, Guard, Keeps, KeyTable, Rewrite, Write};
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
@@ -33,7 +33,7 @@ const READ_PERIOD: Duration = Duration::from_millis(200);
 const PACED_BYTES_MIN: usize = 64 << 10;
 /// Read rate limit for rewriting messages under a light send load. Far below the consumers' limit, because every member
 /// writes and indexes the messages again.
-const CARRY_BYTES_PER_SECOND: u64 = 16 << 20;
+const REWRITE_BYTES_PER_SECOND: u64 = 16 << 20;
 /// If rewritten messages take more than this many eighths of the log, deleting segments frees no space.
 const EIGHTHS_MAX: u64 = 7;
 
@@ -156,45 +156,45 @@ pub(super) fn long_lived_topics(member: &Member) -> BTreeMap<Arc<str>, Arc<Topic
 
 /// Rewrites the live messages below `position`. Returns the position up to which the log may be deleted while the guard
 /// is held. Stops early after rewriting a segment's worth, because a full disk has no space for more.
-pub async fn carry_below(
+pub async fn rewrite_below(
     retention: &Retention,
     position: Position,
 ) -> Option<(Position, MutexGuard<'_, ()>)> {
     let member = &retention.member;
-    let carried = async {
+    let rewritten = async {
         inject_bug!(RetainsBeforeCarry => return Ok((position, retention.policy.kept_topics.turn.lock().await)));
         let (term, segment_bytes) =
             (member.status.borrow().term, member.config.mapped_file_size_commit_log);
-        check_carry_frees_space(&retention.policy, 0)?;
+        check_rewrite_frees_space(&retention.policy, 0)?;
         let (mut reached, mut bytes) = (member.view.min_position(), 0);
         while reached < position && bytes < segment_bytes {
             reached = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
-            bytes += carry_topics(retention, reached, term).await?;
+            bytes += rewrite_topics(retention, reached, term).await?;
         }
         let turn = retention.policy.kept_topics.turn.lock().await;
         // Second pass under the lock: a topic may have gained a retention rule meanwhile.
-        carry_topics(retention, reached, term).await?;
+        rewrite_topics(retention, reached, term).await?;
         Ok::<_, Failure>((reached.min(position), turn))
     };
     let tell = |failure: &Failure| {
-        if !failure.not_leader && retention.rewrites.warned.lock().is_due("carry".to_owned()) {
+        if !failure.not_leader && retention.rewrites.warned.lock().is_due("rewrite".to_owned()) {
             tracing::warn!(%position, reason = failure.remark, "retention is blocked by long-lived topics");
         }
     };
-    carried.await.inspect_err(tell).ok()
+    rewritten.await.inspect_err(tell).ok()
 }
 
 /// Fails if rewriting would free almost no space, because the topics' rewritten messages plus `other_bytes` fill most
 /// of the log.
-pub(super) fn check_carry_frees_space(
+pub(super) fn check_rewrite_frees_space(
     policy: &WritePolicy,
     other_bytes: u64,
 ) -> Result<(), Failure> {
     let member = &policy.member;
     let live = policy.kept_topics.sizes();
     let kept_bytes = long_lived_topics(member).into_keys().map(|topic| {
-        let carried = member.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
-        live.get(&topic).map_or(carried, |(_, live_bytes)| carried.min(*live_bytes))
+        let rewritten = member.view.with_state(|state| state.kept_queues().rewritten_bytes(&topic));
+        live.get(&topic).map_or(rewritten, |(_, live_bytes)| rewritten.min(*live_bytes))
     });
     let log_bytes = member.view.max_position().0.saturating_sub(member.view.min_position().0);
     match (other_bytes + kept_bytes.sum::<u64>()) / EIGHTHS_MAX > log_bytes / 8 {
@@ -206,14 +206,18 @@ pub(super) fn check_carry_frees_space(
 }
 
 /// Rewrites the live messages below `below` for all long-lived topics. Returns the bytes rewritten.
-async fn carry_topics(retention: &Retention, below: Position, term: Term) -> Result<u64, Failure> {
+async fn rewrite_topics(
+    retention: &Retention,
+    below: Position,
+    term: Term,
+) -> Result<u64, Failure> {
     let mut bytes = 0;
     for (topic, rules) in long_lived_topics(&retention.member) {
         if rules.is_compacted {
             read_keys(retention, &topic, term).await?;
         }
         for queue_id in queue_ids(&retention.member.view, &topic) {
-            bytes += carry_queue(
+            bytes += rewrite_queue(
                 retention,
                 (&topic, queue_id),
                 rules.is_compacted.then_some(term),
@@ -226,7 +230,7 @@ async fn carry_topics(retention: &Retention, below: Position, term: Term) -> Res
 }
 
 /// Rewrites one queue's live messages. `compacted_in` is the term of the key table, if the topic is compacted.
-async fn carry_queue(
+async fn rewrite_queue(
     retention: &Retention,
     (topic, queue_id): (&Arc<str>, i32),
     compacted_in: Option<Term>,
@@ -243,10 +247,10 @@ async fn carry_queue(
         Ok(retention.policy.kept_topics.with_table(member, (topic, term), newest)??)
     };
     let (mut offset, mut all_bytes) = (0, 0);
-    while let Some(mut carried) = repair_wait::retry(|| ready(read(offset))).await? {
-        let deleted = std::mem::take(&mut carried.deleted);
-        (offset, all_bytes) = (carried.until, all_bytes + carried.bytes as u64);
-        store(retention, carried).await?;
+    while let Some(mut rewritten) = repair_wait::retry(|| ready(read(offset))).await? {
+        let deleted = std::mem::take(&mut rewritten.deleted);
+        (offset, all_bytes) = (rewritten.until, all_bytes + rewritten.bytes as u64);
+        store(retention, rewritten).await?;
         if let Some(term) = compacted_in {
             retention
                 .policy
@@ -260,15 +264,15 @@ async fn carry_queue(
 /// Appends one entry of rewritten messages, then throttles.
 pub(super) async fn store(
     retention: &Retention,
-    Carried { part, read_bytes, .. }: Carried,
+    Rewrite { part, read_bytes, .. }: Rewrite,
 ) -> Result<(), Failure> {
     let member = &retention.member;
-    let write = Write::new(Guard::Carry(Box::new(part)), []);
+    let write = Write::new(Guard::Rewrite(Box::new(part)), []);
     member.write(WritePermit::ACCEPTED, write).await.map_err(|error| member.why_failed(error))?;
     let turns = retention
         .rewrites
         .turns
-        .get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
+        .get_or_init(|| CatchUp::new(REWRITE_BYTES_PER_SECOND, Instant::now()));
     pace(&member.view, turns, read_bytes).await;
     Ok(())
 }

@@ -55,7 +55,7 @@ pub fn unacked_blocking_expiry(state: &State, now_ms: i64) -> BTreeMap<(String, 
     in_flight(state, now_ms, |batch| {
         let kept = state.kept_queues().get(&batch.topic, batch.queue_id);
         state.level() < level::EXPIRES_PAST_POPS
-            || kept.is_some_and(|it| batch.start_offset < it.carried_until())
+            || kept.is_some_and(|it| batch.start_offset < it.rewritten_until())
     })
 }
 

@@ -14,7 +14,7 @@ use raftmq_state_machine::Keeps;
 use raftmq_state_machine::state::{LIGHT_QUEUE_ID, State, level};
 
 use super::Retention;
-use super::kept_topics::{check_carry_frees_space, queue_ids, store};
+use super::kept_topics::{check_rewrite_frees_space, queue_ids, store};
 use crate::member::repair_wait;
 use crate::policy::WritePolicy;
 use crate::request::answer::Failure;
@@ -56,7 +56,7 @@ impl Queue {
     }
 
     /// Returns the size of the queue's rewritten messages that are still live.
-    fn carried_bytes(&self, state: &State) -> u64 {
+    fn rewritten_bytes(&self, state: &State) -> u64 {
         let kept = state.kept_queues().get(&self.name, self.queue_id).into_iter();
         let stretches = kept.flat_map(|kept| kept.ranges_from(self.first_offset));
         let needed =
@@ -65,15 +65,16 @@ impl Queue {
     }
 }
 
-/// Rewrites unacked AMQP messages below `position`; see [`carry_below`].
-pub async fn carry_amqp_below(retention: &Retention, position: Position) -> Option<Position> {
+/// Rewrites unacked AMQP messages below `position`; see [`rewrite_below`].
+pub async fn rewrite_amqp_below(retention: &Retention, position: Position) -> Option<Position> {
     inject_bug!(RemovesQueued => return Some(position));
     let queues = retention.member.view.with_state(Queue::of_amqp);
-    carry_below(retention, &queues, retention.member.view.min_position()..position, u64::MAX).await
+    rewrite_below(retention, &queues, retention.member.view.min_position()..position, u64::MAX)
+        .await
 }
 
-/// Rewrites pending delayed messages below `position`; see [`carry_below`].
-pub async fn carry_delayed_below(retention: &Retention, position: Position) -> Option<Position> {
+/// Rewrites pending delayed messages below `position`; see [`rewrite_below`].
+pub async fn rewrite_delayed_below(retention: &Retention, position: Position) -> Option<Position> {
     let member = &retention.member;
     let (view, first) = (&member.view, member.view.local_position());
     let level = |queue_id| {
@@ -87,12 +88,12 @@ pub async fn carry_delayed_below(retention: &Retention, position: Position) -> O
     };
     let levels = Vec::from_iter(queue_ids(&member.view, SCHEDULE_TOPIC).filter_map(level));
     let bytes_max = view.max_position().0.saturating_sub(first.0) / LOG_PER_DELAYED;
-    carry_below(retention, &levels, first..position, bytes_max).await
+    rewrite_below(retention, &levels, first..position, bytes_max).await
 }
 
 /// Rewrites the queues' pending messages in a log range, stopping after a segment's worth. Returns the position up to
 /// which the log may be deleted. `bytes_max` bounds all rewritten messages of these queues.
-async fn carry_below(
+async fn rewrite_below(
     retention: &Retention,
     queues: &[Queue],
     Range { start: first, end: position }: Range<Position>,
@@ -100,7 +101,7 @@ async fn carry_below(
 ) -> Option<Position> {
     if queues.is_empty()
         || position <= first
-        || retention.member.view.level() < level::CARRIED_QUEUES
+        || retention.member.view.level() < level::REWRITTEN_QUEUES
     {
         // Below this feature level, the queues pin their segments instead.
         return Some(position);
@@ -109,7 +110,7 @@ async fn carry_below(
     let (mut reached, mut bytes) = (first, 0);
     while reached < position && bytes < segment_bytes {
         let below = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
-        match carry_segment(retention, queues, below, bytes_max).await {
+        match rewrite_segment(retention, queues, below, bytes_max).await {
             Ok(more) => (reached, bytes) = (below, bytes + more),
             Err(failure) => {
                 tracing::debug!(%below, failure.remark, "pending messages not rewritten");
@@ -121,7 +122,7 @@ async fn carry_below(
 }
 
 /// Rewrites one segment's pending messages. Returns the bytes rewritten.
-async fn carry_segment(
+async fn rewrite_segment(
     retention: &Retention,
     queues: &[Queue],
     below: Position,
@@ -139,13 +140,13 @@ async fn carry_segment(
             )?)
         };
         let mut offset = queue.first_offset;
-        while let Some(carried) = repair_wait::retry(|| ready(read(offset))).await? {
+        while let Some(rewritten) = repair_wait::retry(|| ready(read(offset))).await? {
             // Check the space only at the first pending message: a segment without any can always be deleted.
             if !std::mem::replace(&mut has_room, true) {
                 check_room(&retention.policy, queues, below, bytes_max)?;
             }
-            (offset, bytes) = (carried.until, bytes + carried.bytes as u64);
-            store(retention, carried).await?;
+            (offset, bytes) = (rewritten.until, bytes + rewritten.bytes as u64);
+            store(retention, rewritten).await?;
         }
     }
     if bytes > 0 {
@@ -162,9 +163,9 @@ fn check_room(
 ) -> Result<(), Failure> {
     let member = &policy.member;
     let view = &member.view;
-    let carried_bytes =
-        view.with_state(|state| queues.iter().map(|queue| queue.carried_bytes(state)).sum());
-    check_carry_frees_space(policy, carried_bytes)?;
+    let rewritten_bytes =
+        view.with_state(|state| queues.iter().map(|queue| queue.rewritten_bytes(state)).sum());
+    check_rewrite_frees_space(policy, rewritten_bytes)?;
     let mut bytes = 0;
     for queue in queues {
         bytes +=
@@ -176,7 +177,7 @@ fn check_room(
     // On a full disk, the copies must not take more space than the segment that they free.
     let spare_bytes = member.check_disk_space().map_or(0, |()| log_bytes / LOG_PER_COPIES);
     if bytes > spare_bytes.max(member.config.mapped_file_size_commit_log)
-        || carried_bytes + bytes > bytes_max
+        || rewritten_bytes + bytes > bytes_max
     {
         return Err(Failure::unavailable(format!("their copies would take {bytes} bytes")));
     }

@@ -17,7 +17,7 @@ pub(super) fn write(view: &GroupView, kept_topics: &KeptTopics, own: Labels<'_>,
     let help = "Bytes of a topic's messages that were stored again to outlive the log.";
     let mut family = page.family("raftmq_carried_bytes", Gauge, help, own);
     for (topic, _) in view.all_rules().iter().filter(|(_, rules)| rules.has_own_retention()) {
-        let bytes = view.with_state(|state| state.kept_queues().carried_bytes(topic));
+        let bytes = view.with_state(|state| state.kept_queues().rewritten_bytes(topic));
         family.sample(&[("topic", topic)], bytes);
     }
     let sizes = kept_topics.sizes();

@@ -5,11 +5,11 @@
 
 use crate::sequencer::GroupSequencer;
 use crate::state::{Command, LIGHT_QUEUE_ID};
-use crate::write::{CarryPart, WriteError};
+use crate::write::{RewritePart, WriteError};
 
 impl GroupSequencer {
     /// Returns whether the topic has not been deleted since it was read. A gateway never reuses a queue name.
-    fn is_same_incarnation(&mut self, part: &CarryPart) -> bool {
+    fn is_same_incarnation(&mut self, part: &RewritePart) -> bool {
         if part.carry.queue_id == LIGHT_QUEUE_ID {
             return true;
         }
@@ -21,7 +21,7 @@ impl GroupSequencer {
 
     pub(in crate::sequencer) fn guard_rewrite(
         &mut self,
-        part: &CarryPart,
+        part: &RewritePart,
     ) -> Result<Vec<Command>, WriteError> {
         let is_rewound = self.rewound_by.is_some_and(|entry| entry > part.read_at);
         if self.rewritten_by > part.read_at || is_rewound || !self.is_same_incarnation(part) {

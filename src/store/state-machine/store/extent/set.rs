@@ -501,7 +501,9 @@ pub(crate) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, Store
         return Err(bad(entry.payload_position, "bytes after its last record".to_owned()));
     }
     let undecoded = |error: payload::PayloadError| bad(entry.payload_position, error.to_string());
-    if let Some((at_ms, is_in_topic)) = payload::carried_at_ms(&entry.payload).map_err(undecoded)? {
+    if let Some((at_ms, is_in_topic)) =
+        payload::rewritten_at_ms(&entry.payload).map_err(undecoded)?
+    {
         return Ok(records
             .into_iter()
             .map(|record| record.rewritten_at(at_ms, is_in_topic))
