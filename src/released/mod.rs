@@ -99,12 +99,13 @@ pub mod engine {
         TransactionProposal, TransactionReply, open,
     };
     pub use raftmq_state_machine::{
-        Advance, Arrival, Boundary, DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, DiskUse,
-        EffectsSink, FetchLimits, FetchResult, FetchStatus, GroupMachine, GroupPending, GroupView,
-        KeyQuery, KeyQueryResult, Mark, MessageKey, NewMessage, OldTimers, QueueBounds,
-        RetentionSettings, Revival, SegmentAge, StateSnapshot, Stored, Timeline, TimersAdvance,
-        TimersRead, TopicRef, TransactionChange, Verdict, WaitingTimer, Wanted, deduplicates,
-        may_deduplicate, newest_snapshot, retain_position,
+        Advance, Arrival, Boundary, DEDUP_ATTRIBUTE, DedupLimits, DedupStatistics as DedupFigures,
+        DiskUse, DueTimers as Timeline, EffectsSink, FetchLimits, FetchResult, FetchStatus,
+        GroupMachine, GroupPending, GroupView, KeyQuery, KeyQueryResult, Mark, MessageKey,
+        NewMessage, QueueBounds, RetentionSettings, Revival, SegmentAge, StateSnapshot, Stored,
+        TimersAdvance, TimersRead, TimersToRewrite as OldTimers, TopicRef, TransactionChange,
+        Verdict, WaitingTimer, Wanted, deduplicates, may_deduplicate, newest_snapshot,
+        retain_position,
     };
 }
 

@@ -54,15 +54,16 @@ mod tests;
 pub use self::apply::{Arrival, EffectsSink, EntryParser, GroupMachine, ParsedEntry};
 pub use self::open::{Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open};
 pub use self::read::{
-    Boundary, FetchLimits, FetchResult, FetchStatus, GroupView, KeyQuery, KeyQueryResult,
-    QueueBounds, Reindexing, Timeline, WaitingTimer, Wanted,
+    Boundary, DueTimers, FetchLimits, FetchResult, FetchStatus, GroupView, KeyQuery,
+    KeyQueryResult, QueueBounds, Reindexing, WaitingTimer, Wanted,
 };
 pub use self::retention::{
-    DiskUse, Keeps, KeyTable, OldTimers, RetentionSettings, Rewrite, SegmentAge, retain_position,
+    DiskUse, Keeps, KeyTable, RetentionSettings, Rewrite, SegmentAge, TimersToRewrite,
+    retain_position,
 };
 pub use self::sequencer::GroupSequencer;
 pub use self::shared::{
-    DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, Mark, TopicRef, Verdict, deduplicates,
+    DEDUP_ATTRIBUTE, DedupLimits, DedupStatistics, Mark, TopicRef, Verdict, deduplicates,
     may_deduplicate,
 };
 pub use self::store::decrypting::store_timestamp_ms;

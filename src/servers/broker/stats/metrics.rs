@@ -330,13 +330,13 @@ fn transactions(member: &Member, page: &mut Page) {
 }
 
 fn dedup(view: &GroupView, own: Labels<'_>, page: &mut Page) {
-    let figures = view.dedup();
+    let measured = view.dedup();
     let help = "Messages that were sent again and not stored again, in topics with dedup=true.";
-    page.family("raftmq_dedup_copies_total", Counter, help, own).sample(&[], figures.copies);
+    page.family("raftmq_dedup_copies_total", Counter, help, own).sample(&[], measured.copies);
     let help = "Unique keys in the member's deduplication window.";
-    page.family("raftmq_dedup_keys", Gauge, help, own).sample(&[], figures.keys);
+    page.family("raftmq_dedup_keys", Gauge, help, own).sample(&[], measured.keys);
     let help = "Effective deduplication window. Below dedupWindowMs while there are too many keys.";
-    let seconds = figures.window_ms as f64 / 1000.0;
+    let seconds = measured.window_ms as f64 / 1000.0;
     page.family("raftmq_dedup_window_seconds", Gauge, help, own).sample(&[], seconds);
 }
 
@@ -498,15 +498,15 @@ fn raft(group_address: &GroupAddress, own: Labels<'_>, page: &mut Page) {
     let ahead_ms = member.replica.clock_ahead_ms();
     #[allow(clippy::cast_precision_loss)]
     page.family("raftmq_clock_ahead_seconds", Gauge, help, own).sample(&[], ahead_ms as f64 / 1e3);
-    let figures = member.replica.metrics();
+    let measured = member.replica.metrics();
     let mut counter = |name, help, value: u64| {
         page.family(name, Counter, help, own).sample(&[], value);
     };
     let help = "Terms in which the member stood for election.";
-    counter("raftmq_raft_elections_total", help, figures.elections());
-    counter("raftmq_raft_leaderships_total", "Terms led by the member.", figures.leaderships());
+    counter("raftmq_raft_elections_total", help, measured.elections());
+    counter("raftmq_raft_leaderships_total", "Terms led by the member.", measured.leaderships());
     let help = "How often the member saw another leader than before.";
-    counter("raftmq_raft_leader_changes_total", help, figures.leader_changes());
+    counter("raftmq_raft_leader_changes_total", help, measured.leader_changes());
 }
 
 fn peers(member: &Member, own: Labels<'_>, page: &mut Page) {
@@ -544,29 +544,29 @@ fn peers(member: &Member, own: Labels<'_>, page: &mut Page) {
 }
 
 fn work(replica: &ReplicaHandle<Write>, own: Labels<'_>, page: &mut Page) {
-    let figures = replica.metrics();
+    let measured = replica.metrics();
     let help = "Duration of a sync of the log to disk.";
     page.family("raftmq_log_sync_seconds", Histogram, help, own).histogram(
         &[],
-        &figures.sync_us.snapshot(),
+        &measured.sync_us.snapshot(),
         MICROSECONDS_PER_SECOND,
     );
     let help = "Time from an entry's proposal to its commit on the leader.";
     page.family("raftmq_raft_commit_seconds", Histogram, help, own).histogram(
         &[],
-        &figures.commit_us.snapshot(),
+        &measured.commit_us.snapshot(),
         MICROSECONDS_PER_SECOND,
     );
     let help = "Sends and commands in one log entry.";
     page.family("raftmq_raft_entry_proposals", Histogram, help, own).histogram(
         &[],
-        &figures.entry_proposals.snapshot(),
+        &measured.entry_proposals.snapshot(),
         1.0,
     );
     let help = "Size in bytes of an entry that the member proposed.";
     page.family("raftmq_raft_entry_bytes", Histogram, help, own).histogram(
         &[],
-        &figures.entry_bytes.snapshot(),
+        &measured.entry_bytes.snapshot(),
         1.0,
     );
 }

@@ -3,7 +3,7 @@
 //! However many timers are pending, the leader holds only a bounded number of those due in the next seconds. It finds
 //! them in the index, which stores due times, without reading any message.
 //!
-//! Invariant: up to `until`, the timeline has every timer that was pending when [`Timeline::read`] returned.
+//! Invariant: up to `until`, the timeline has every timer that was pending when [`DueTimers::read`] returned.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -25,7 +25,7 @@ const AHEAD_MIN_MS: i64 = 5_000;
 const AHEAD_MS: i64 = 30_000;
 
 /// The leader's in-memory window of the timers that are due next.
-pub struct Timeline {
+pub struct DueTimers {
     waiting: BTreeMap<TimerPlace, Source>,
     until: TimerPlace,
     rolled_to: Position,
@@ -57,15 +57,15 @@ pub struct WaitingTimer {
     pub offset: i64,
 }
 
-impl Default for Timeline {
-    fn default() -> Timeline {
-        Timeline::with_limit(TIMERS_MAX)
+impl Default for DueTimers {
+    fn default() -> DueTimers {
+        DueTimers::with_limit(TIMERS_MAX)
     }
 }
 
-impl Timeline {
-    pub(crate) fn with_limit(timers_max: usize) -> Timeline {
-        Timeline {
+impl DueTimers {
+    pub(crate) fn with_limit(timers_max: usize) -> DueTimers {
+        DueTimers {
             waiting: BTreeMap::new(),
             until: TimerPlace::default(),
             rolled_to: Position::default(),
@@ -97,7 +97,7 @@ impl Timeline {
         let (read, ends) = view.timers_and_ends();
         let outcome = self.read_until(view, &read, &ends, now_ms).await;
         if outcome.is_err() {
-            *self = Timeline::with_limit(self.timers_max);
+            *self = DueTimers::with_limit(self.timers_max);
         }
         debug_assert!(self.waiting.len() <= self.timers_max, "the timeline is bounded");
         debug_assert!(

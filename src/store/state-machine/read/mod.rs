@@ -15,7 +15,7 @@ mod timers;
 mod view;
 
 pub use self::archived::Reindexing;
-pub use self::due_timers::{Timeline, WaitingTimer};
+pub use self::due_timers::{DueTimers, WaitingTimer};
 #[cfg(test)]
 pub(crate) use self::fetch::IndexScan;
 pub use self::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted};

@@ -14,7 +14,7 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::{light_queue, mirror};
 use tokio::sync::watch;
 
-use crate::shared::{DedupFigures, Mark, Shared, TopicRef, Verdict};
+use crate::shared::{DedupStatistics, Mark, Shared, TopicRef, Verdict};
 use crate::state::{QueueLock, QueueProgress, State, TopicRules};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
@@ -51,7 +51,7 @@ impl GroupView {
     }
 
     /// Returns the deduplication statistics: key count and effective window.
-    pub fn dedup(&self) -> DedupFigures {
+    pub fn dedup(&self) -> DedupStatistics {
         self.shared.dedup.statistics()
     }
 

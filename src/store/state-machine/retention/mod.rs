@@ -11,7 +11,7 @@ use raft_log::Position;
 
 pub use self::compaction::KeyTable;
 pub use self::rewrite::{Keeps, Rewrite};
-pub use self::timers_to_rewrite::OldTimers;
+pub use self::timers_to_rewrite::TimersToRewrite;
 
 /// A segment of the log that is no longer written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

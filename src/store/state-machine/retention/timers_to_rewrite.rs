@@ -9,7 +9,7 @@ use crate::store::StoreError;
 use crate::write::TimersRead;
 
 /// The pending timers stored before a log position.
-pub struct OldTimers {
+pub struct TimersToRewrite {
     /// The applied timer state at the time of the scan.
     pub read: TimersRead,
     /// The oldest matching timers, in log order.
@@ -29,7 +29,7 @@ impl GroupView {
         &self,
         position: Position,
         count_max: usize,
-    ) -> Result<OldTimers, StoreError> {
+    ) -> Result<TimersToRewrite, StoreError> {
         let (read, ends) = self.timers_and_ends();
         let mut first: BTreeMap<Position, WaitingTimer> = BTreeMap::new();
         let (mut are_all, mut waiting_bytes) = (true, 0);
@@ -50,6 +50,6 @@ impl GroupView {
             };
             self.scan_timers(queue_id, (0, end), take).await?;
         }
-        Ok(OldTimers { read, timers: first.into_values().collect(), are_all, waiting_bytes })
+        Ok(TimersToRewrite { read, timers: first.into_values().collect(), are_all, waiting_bytes })
     }
 }

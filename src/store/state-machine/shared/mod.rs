@@ -29,7 +29,7 @@ use crate::store::tiered::TieredLog;
 use crate::store::void::VoidingLog;
 use crate::traffic::Traffic;
 
-pub use self::dedup::window::{DedupFigures, DedupLimits};
+pub use self::dedup::window::{DedupLimits, DedupStatistics};
 pub(crate) use self::dedup::window::{KeyWindow, RecordLocation, TransactionRole};
 pub use self::dedup::{DEDUP_ATTRIBUTE, deduplicates, may_deduplicate};
 pub(crate) use self::dedup::{Dedup, PendingDuplicate, WAITING_TOPICS};

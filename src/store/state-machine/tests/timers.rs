@@ -30,7 +30,7 @@ fn send(node: &mut Node, due_ms: i64) -> Stored {
 }
 
 /// Returns the times at which waiting timers are due, as the timeline has them.
-async fn waiting(node: &Node, timeline: &mut Timeline) -> (TimersRead, Vec<i64>) {
+async fn waiting(node: &Node, timeline: &mut DueTimers) -> (TimersRead, Vec<i64>) {
     let read = timeline.read(&node.group.view, node.now_ms).await.unwrap();
     (read, timeline.timers().map(|timer| timer.place.due_ms).collect())
 }
@@ -40,7 +40,7 @@ fn offer(
     node: &mut Node,
     outcomes: &Outcomes,
     read: TimersRead,
-    timeline: &Timeline,
+    timeline: &DueTimers,
     count: usize,
 ) {
     let next = || timeline.timers_behind(read.progress.delivered).take(count);
@@ -78,10 +78,10 @@ async fn timers_are_found_in_the_order_in_which_they_are_due() {
     let slot_ms = 1 << 22;
     let due_ms = [9_000, 2_000, slot_ms + 5, 2_000, slot_ms - 1, 257 * slot_ms];
     let mut node = with_timers(&due_ms);
-    let (_, soon) = waiting(&node, &mut Timeline::default()).await;
+    let (_, soon) = waiting(&node, &mut DueTimers::default()).await;
     assert_eq!(soon, [2_000, 2_000, 9_000]);
     node.now_ms = slot_ms - 10;
-    let mut timeline = Timeline::default();
+    let mut timeline = DueTimers::default();
     assert_eq!(waiting(&node, &mut timeline).await.1[3..], [slot_ms - 1, slot_ms + 5]);
     node.now_ms = 256 * slot_ms;
     let mut node = node.restart();
@@ -94,7 +94,7 @@ async fn timers_are_found_in_the_order_in_which_they_are_due() {
 async fn a_full_timer_cache_holds_the_earliest_timers_and_loads_the_rest_later() {
     let due_ms: Vec<i64> = (0..40).map(|n| 2_000 + n * 7 % 40).collect();
     let (mut node, outcomes) = (with_timers(&due_ms), Outcomes::default());
-    let mut timeline = Timeline::with_limit(8);
+    let mut timeline = DueTimers::with_limit(8);
     node.now_ms = 5_000;
     let mut delivered = 0;
     while delivered < 40 {
@@ -113,7 +113,7 @@ async fn a_full_timer_cache_holds_the_earliest_timers_and_loads_the_rest_later()
 #[tokio::test]
 async fn due_timers_are_delivered_exactly_once_in_a_single_entry() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_500, 1_600]), Outcomes::default());
-    let mut timeline = Timeline::default();
+    let mut timeline = DueTimers::default();
     let (read, _) = waiting(&node, &mut timeline).await;
     offer(&mut node, &outcomes, read, &timeline, 1);
     node.settle();
@@ -136,7 +136,7 @@ async fn due_timers_are_delivered_exactly_once_in_a_single_entry() {
 #[tokio::test]
 async fn timer_deliveries_can_be_pipelined() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_600]), Outcomes::default());
-    let mut timeline = Timeline::default();
+    let mut timeline = DueTimers::default();
     let (read, _) = waiting(&node, &mut timeline).await;
     node.now_ms = 1_600;
     offer(&mut node, &outcomes, read, &timeline, 1);
@@ -153,7 +153,7 @@ async fn timer_deliveries_can_be_pipelined() {
 #[tokio::test]
 async fn timer_delivery_does_not_skip_a_newly_stored_earlier_timer() {
     let (mut node, outcomes) = (with_timers(&[1_500]), Outcomes::default());
-    let mut timeline = Timeline::default();
+    let mut timeline = DueTimers::default();
     let (read, _) = waiting(&node, &mut timeline).await;
     // Store another timer that is due earlier.
     send(&mut node, 1_400);
@@ -185,18 +185,18 @@ async fn timer_delivery_does_not_skip_a_newly_stored_earlier_timer() {
 #[tokio::test]
 async fn a_message_scheduled_in_the_past_is_due_one_millisecond_after_it_is_stored() {
     let mut node = with_timers(&[900, 1_000]);
-    assert_eq!(waiting(&node, &mut Timeline::default()).await.1, [1_001, 1_001]);
+    assert_eq!(waiting(&node, &mut DueTimers::default()).await.1, [1_001, 1_001]);
     let slot_ms = 1 << 22;
     node.now_ms = slot_ms - 1;
     let stored = send(&mut node, 5);
     assert_eq!(stored.queue_id, 1, "the queue of its new time");
-    assert_eq!(waiting(&node, &mut Timeline::default()).await.1[2..], [slot_ms]);
+    assert_eq!(waiting(&node, &mut DueTimers::default()).await.1[2..], [slot_ms]);
 }
 
 #[tokio::test]
 async fn a_recalled_timer_is_not_delivered() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_600, 1_700]), Outcomes::default());
-    let mut timeline = Timeline::default();
+    let mut timeline = DueTimers::default();
     let (read, _) = waiting(&node, &mut timeline).await;
     let places: Vec<TimerPlace> = timeline.timers().map(|timer| timer.place).collect();
     node.now_ms = 1_600;
@@ -223,7 +223,7 @@ async fn a_recalled_timer_is_not_delivered() {
 #[tokio::test]
 async fn timer_messages_reappended_at_the_log_tail_are_delivered_exactly_once() {
     let (mut node, outcomes) = (with_timers(&[1_500, 1_600, 1_600]), Outcomes::default());
-    let mut timeline = Timeline::default();
+    let mut timeline = DueTimers::default();
     let (read, _) = waiting(&node, &mut timeline).await;
     node.now_ms = 1_600;
     offer(&mut node, &outcomes, read, &timeline, 1);
@@ -256,7 +256,7 @@ async fn timer_messages_reappended_at_the_log_tail_are_delivered_exactly_once() 
     node.settle();
     assert_eq!(outcomes.lock().pop(), Some(DELIVERED));
     assert_eq!(bodies(&node.fetch("t", 0, 0).records), ["1500", "1600", "1600"]);
-    assert!(waiting(&node.restart(), &mut Timeline::default()).await.1.is_empty());
+    assert!(waiting(&node.restart(), &mut DueTimers::default()).await.1.is_empty());
 }
 
 fn due_now(bodies: &[&str]) -> DueMessages {

@@ -9,7 +9,8 @@ use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::state::TimerProgress;
 use raftmq_state_machine::store::StoreError;
 use raftmq_state_machine::{
-    Advance, GroupView, Guard, NewMessage, OldTimers, Records, TimersAdvance, WaitingTimer, Write,
+    Advance, GroupView, Guard, NewMessage, Records, TimersAdvance, TimersToRewrite, WaitingTimer,
+    Write,
 };
 
 use super::Delivery;
@@ -65,8 +66,12 @@ pub async fn rewrite_below(
     }
 }
 
-async fn store_again(member: &Member, position: Position, old: OldTimers) -> Result<(), String> {
-    let OldTimers { mut read, timers, are_all, .. } = old;
+async fn store_again(
+    member: &Member,
+    position: Position,
+    old: TimersToRewrite,
+) -> Result<(), String> {
+    let TimersToRewrite { mut read, timers, are_all, .. } = old;
     let mut rest = &timers[..];
     while !rest.is_empty() {
         let recalled = recalled_until(&member.view, i64::MAX);

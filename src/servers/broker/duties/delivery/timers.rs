@@ -1,6 +1,6 @@
 //! Delivers timer messages (those scheduled for a specific time) when they are due.
 //!
-//! The leader holds the next few seconds' timers in memory ([`Timeline`]). The due ones become one entry, which also
+//! The leader holds the next few seconds' timers in memory ([`DueTimers`]). The due ones become one entry, which also
 //! advances the delivery cursor ([`raftmq_state_machine::TimersAdvance`]). Commits are slow on a busy machine, so
 //! entries are pipelined: each starts where the previous in-flight one ends.
 //!
@@ -19,7 +19,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_state_machine::state::{TimerPlace, TimerProgress, level};
 use raftmq_state_machine::store::StoreError;
 use raftmq_state_machine::{
-    Advance, FetchLimits, GroupView, Timeline, TimersAdvance, TimersRead, WaitingTimer,
+    Advance, DueTimers, FetchLimits, GroupView, TimersAdvance, TimersRead, WaitingTimer,
 };
 use tokio::time::{Duration, sleep, timeout};
 
@@ -48,7 +48,7 @@ const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1
 /// Delivers timers while this member leads in that term.
 pub async fn deliver(delivery: Arc<Delivery>, term: Term) {
     let member = &delivery.member;
-    let mut timeline = Timeline::default();
+    let mut due_timers = DueTimers::default();
     let mut pacer =
         Pacer::new(&member.client_writes, member.config.raft_entry_bytes_max, IN_FLIGHT_MAX);
     while member.leads_in(term) {
@@ -56,11 +56,11 @@ pub async fn deliver(delivery: Arc<Delivery>, term: Term) {
             let _turn = delivery.timers_turn.lock().await;
             if let Some(to_ms) = rewind_target_ms(member) {
                 match time_rewind::rewind(member, to_ms).await {
-                    Ok(()) => timeline = Timeline::default(),
+                    Ok(()) => due_timers = DueTimers::default(),
                     Err(reason) => tracing::debug!(reason, "the group's time is set back later"),
                 }
             }
-            take_turn(&delivery.policy, &mut timeline, &mut pacer).await
+            take_turn(&delivery.policy, &mut due_timers, &mut pacer).await
         };
         sleep(pause).await;
     }
@@ -75,7 +75,7 @@ pub fn may_wait(view: &GroupView) -> bool {
 /// Delivers due timers until none are left or the lock should be yielded. Returns the delay before the next round.
 async fn take_turn(
     policy: &WritePolicy,
-    timeline: &mut Timeline,
+    due_timers: &mut DueTimers,
     pacer: &mut Pacer<'_>,
 ) -> Duration {
     let mut in_flight = FuturesOrdered::new();
@@ -85,7 +85,7 @@ async fn take_turn(
     loop {
         let mut pause = None;
         if in_flight.len() < IN_FLIGHT_MAX && deliveries < DELIVERIES_A_TURN {
-            match poll(policy, timeline, progress, pacer.entry_bytes()).await {
+            match poll(policy, due_timers, progress, pacer.entry_bytes()).await {
                 Ok(due) => {
                     progress = Some(due.advance.until);
                     let is_cut_short = due.is_cut_short;
@@ -119,7 +119,7 @@ async fn take_turn(
 /// as of the last entry in flight.
 async fn poll(
     policy: &WritePolicy,
-    timeline: &mut Timeline,
+    due_timers: &mut DueTimers,
     progress: Option<TimerProgress>,
     bytes_max: usize,
 ) -> Result<Due, Duration> {
@@ -129,9 +129,9 @@ async fn poll(
     }
     let permit = policy.admit(Origin::Timer, None).map_err(|_| POLL_PERIOD)?;
     let now_ms = member.replica.wall_clock_ms();
-    let due = timeline.read(&member.view, now_ms).await.and_then(|read| {
+    let due = due_timers.read(&member.view, now_ms).await.and_then(|read| {
         let progress = progress.unwrap_or(read.progress);
-        due(member, permit, timeline, &TimersRead { progress, ..read }, now_ms, bytes_max)
+        due(member, permit, due_timers, &TimersRead { progress, ..read }, now_ms, bytes_max)
     });
     match due {
         Ok(Next::Due(due)) => Ok(due),
@@ -143,7 +143,7 @@ async fn poll(
     }
 }
 
-/// The result of checking the timeline for due timers.
+/// The result of looking for due timers.
 enum Next {
     Due(Due),
     /// Nothing is due before this time.
@@ -164,13 +164,13 @@ struct Due {
 fn due(
     member: &Member,
     permit: WritePermit,
-    timeline: &Timeline,
+    due_timers: &DueTimers,
     read: &TimersRead,
     now_ms: i64,
     bytes_max: usize,
 ) -> Result<Next, StoreError> {
     inject_bug!(DeliversTimersEarly => let now_ms = now_ms + 2_000);
-    let waiting = || timeline.timers_behind(read.progress.delivered);
+    let waiting = || due_timers.timers_behind(read.progress.delivered);
     let until_ms = now_ms.min(member.view.may_deliver_until(read));
     let Some(first) = waiting().next() else { return Ok(Next::NotBefore(i64::MAX)) };
     let first_ms = first.place.due_ms;

@@ -24,7 +24,7 @@ use raftmq_protocol::topic::TopicConfig;
 use raftmq_protocol::topic_policy::TopicPolicy;
 use raftmq_replication::machine::Refusal;
 
-use self::window::{DedupFigures, DedupLimits, KeyWindow, RecordLocation};
+use self::window::{DedupLimits, DedupStatistics, KeyWindow, RecordLocation};
 use crate::write::{MessageKey, Reply, Stored, WriteError, WriteOutcome, Written};
 
 pub use raftmq_protocol::attributes::DEDUP_ATTRIBUTE;
@@ -90,9 +90,9 @@ impl Dedup {
         query(&self.known.lock().window)
     }
 
-    pub fn statistics(&self) -> DedupFigures {
+    pub fn statistics(&self) -> DedupStatistics {
         let (keys, window_ms) = self.read(KeyWindow::extent);
-        DedupFigures { keys, window_ms, copies: self.copies.load(Ordering::Relaxed) }
+        DedupStatistics { keys, window_ms, copies: self.copies.load(Ordering::Relaxed) }
     }
 
     /// Builds the response to a send whose messages are all stored. `copies` is the number of duplicates among them.

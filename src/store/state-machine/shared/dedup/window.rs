@@ -30,7 +30,7 @@ impl Default for DedupLimits {
 
 /// The state of deduplication on one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct DedupFigures {
+pub struct DedupStatistics {
     /// The number of keys in memory.
     pub keys: usize,
     /// The effective deduplication window. Shorter than configured while there are too many keys.
