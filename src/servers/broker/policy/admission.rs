@@ -1,6 +1,7 @@
 //! Admission control for writes. Every rule matches exhaustively on every [`Origin`].
 //!
-//! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from [`WritePolicy::admit`].
+//! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from
+//! [`WritePolicy::admit`].
 
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_state_machine::NewMessage;

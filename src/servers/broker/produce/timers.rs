@@ -1,8 +1,8 @@
 //! Timers: messages with a delivery time of their own wait in the timer topic, with their destination in their
 //! properties.
 //!
-//! Invariant: a waiting message contains everything for its delivery, and [`crate::duties::delivery::timers`] uses nothing
-//! else. So any later leader can deliver it.
+//! Invariant: a waiting message contains everything for its delivery, and [`crate::duties::delivery::timers`] uses
+//! nothing else. So any later leader can deliver it.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Reacts to changes of this member's role.
 //!
-//! A role change releases long-polling clients, drops buffered offset commits, notifies the name servers, and starts the
-//! leader's tasks.
+//! A role change releases long-polling clients, drops buffered offset commits, notifies the name servers, and starts
+//! the leader's tasks.
 
 use std::sync::Arc;
 

@@ -19,8 +19,8 @@ use crate::member::Member;
 use crate::member::registrar::{NAME_SERVER_WAIT, Registrar};
 use crate::policy::restored::mark_set_back;
 
-/// How long a group smaller than [`BOOTSTRAP_MEMBERS_MIN`] delays its bootstrap to hear from members missing from its config.
-/// Those try to connect every second.
+/// How long a group smaller than [`BOOTSTRAP_MEMBERS_MIN`] delays its bootstrap to hear from members missing from its
+/// config. Those try to connect every second.
 const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_millis(1500);
 const BOOTSTRAP_MEMBERS_MIN: usize = 3;
 /// The longest wait for a name server that has just started.
