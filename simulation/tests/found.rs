@@ -37,6 +37,7 @@ macro_rules! parts {
     };
 }
 
+// ./check plays one part, and has their number in `samples`.
 parts! {
     regression_seeds_of_fixed_bugs_pass_part_1,
     regression_seeds_of_fixed_bugs_pass_part_2,
@@ -46,4 +47,12 @@ parts! {
     regression_seeds_of_fixed_bugs_pass_part_6,
     regression_seeds_of_fixed_bugs_pass_part_7,
     regression_seeds_of_fixed_bugs_pass_part_8,
+    regression_seeds_of_fixed_bugs_pass_part_9,
+    regression_seeds_of_fixed_bugs_pass_part_10,
+    regression_seeds_of_fixed_bugs_pass_part_11,
+    regression_seeds_of_fixed_bugs_pass_part_12,
+    regression_seeds_of_fixed_bugs_pass_part_13,
+    regression_seeds_of_fixed_bugs_pass_part_14,
+    regression_seeds_of_fixed_bugs_pass_part_15,
+    regression_seeds_of_fixed_bugs_pass_part_16,
 }
