@@ -1,7 +1,7 @@
 //! Real processes of the built program, driven from outside.
 //!
-//! `./check` runs these tests; `cargo test` runs only those in `smoke/`. `cargo test --test black-box paused::` runs
-//! one module.
+//! `./check` runs most of these tests, and `./check --all` the rest. `cargo test` runs only those in `smoke/`.
+//! `cargo test --test black-box paused::` runs one module.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
 
