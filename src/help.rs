@@ -1,12 +1,9 @@
 //! `raftmq --help`: lists the commands by task, as `raftmq admin --help` does.
 
-use std::fmt::Write as _;
-
+use clap::Subcommand;
 use clap::builder::StyledStr;
-use clap::{Command, Subcommand};
-
-/// Help template that replaces clap's command list with the one by task.
-pub const TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}{after-help}\n{options}";
+pub use raftmq_cli_common::help::TEMPLATE;
+use raftmq_cli_common::help::by_heading;
 
 /// The tasks in the order in which a new user meets them.
 const HEADINGS: [(&str, &[&str]); 7] = [
@@ -21,24 +18,12 @@ const HEADINGS: [(&str, &[&str]); 7] = [
 
 /// Renders the command list by task, followed by the "Options" heading.
 pub fn commands<C: Subcommand>() -> StyledStr {
-    let known = C::augment_subcommands(Command::new("raftmq"));
-    let heading = *known.get_styles().get_header();
-    let mut text = String::new();
-    for (title, names) in HEADINGS {
-        let _ = writeln!(text, "{heading}{title}:{heading:#}");
-        for command in names.iter().filter_map(|name| known.find_subcommand(name)) {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-            let _ = writeln!(text, "  {:<11} {about}", command.get_name());
-        }
-        text.push('\n');
-    }
-    let _ = write!(text, "{heading}Options:{heading:#}");
-    StyledStr::from(text)
+    by_heading::<C>(&HEADINGS, 11)
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
+    use clap::{Command, CommandFactory as _};
 
     use super::*;
     use crate::CommandLine;

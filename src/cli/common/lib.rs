@@ -1,4 +1,4 @@
-//! What the commands share: the ledger of a checked load, progress lines, credentials, and the flags for TLS.
+//! What the commands share: the ledger of a checked load, progress lines, credentials, the flags for TLS, and help.
 //!
 //! This crate is internal to raftmq: any release may change it.
 
@@ -8,6 +8,7 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+pub mod help;
 pub mod ledger;
 pub mod progress;
 pub mod sign_in;

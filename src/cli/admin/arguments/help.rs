@@ -2,14 +2,10 @@
 //!
 //! Invariant: every command appears under exactly one heading, with the same summary as in its own help.
 
-use std::fmt::Write as _;
-
+use clap::Subcommand;
 use clap::builder::StyledStr;
-use clap::{Command, Subcommand};
-
-/// Help template that replaces clap's command list with the categorized one.
-pub(super) const TEMPLATE: &str =
-    "{about-with-newline}\n{usage-heading} {usage}{after-help}\n{options}";
+pub(super) use raftmq_cli_common::help::TEMPLATE;
+use raftmq_cli_common::help::by_heading;
 
 const HEADINGS: [(&str, &[&str]); 9] = [
     (
@@ -159,24 +155,14 @@ const HEADINGS: [(&str, &[&str]); 9] = [
 
 /// Renders the categorized command list, followed by the "Options" heading.
 pub(super) fn commands<C: Subcommand>() -> StyledStr {
-    let known = C::augment_subcommands(Command::new("admin"));
-    let heading = *known.get_styles().get_header();
-    let mut text = String::new();
-    for (title, names) in HEADINGS {
-        let _ = writeln!(text, "{heading}{title}:{heading:#}");
-        for command in names.iter().filter_map(|name| known.find_subcommand(name)) {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-            let _ = writeln!(text, "  {:<23} {about}", command.get_name());
-        }
-        text.push('\n');
-    }
-    let _ = write!(text, "{heading}Options:{heading:#}");
-    StyledStr::from(text)
+    by_heading::<C>(&HEADINGS, 23)
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+
+    use clap::Command;
 
     use super::super::AdminCommand;
     use super::*;
