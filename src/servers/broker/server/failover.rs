@@ -100,7 +100,7 @@ fn shed(parts: &Parts, since: Option<Instant>) -> Instant {
     let Some(since) = since else {
         tracing::warn!(
             broker = parts.member.config.broker_name,
-            "this member is cut off from the leader or is shutting down, so it sheds its clients"
+            "this member is cut off from the leader or is shutting down, so its clients are sent away"
         );
         parts.consuming.release_waiting();
         return Instant::now();
