@@ -228,17 +228,10 @@ impl Machine for GroupMachine {
                 state.order_keys(&self.shared.keys);
             }
         }
-        let level = payload::level(&entry.payload);
-        assert!(
-            level <= LEVEL,
-            "committed entry {} at {} cannot be applied: an entry needs feature level {level}, this program knows \
-             {LEVEL}: a newer version wrote it. Start this member with the version the others have",
-            entry.index,
-            entry.position
-        );
         let (outcome, fits) = match self.validate_and_apply(&entry) {
             Ok(outcome) => (outcome, true),
             Err(reason) => {
+                assert_level_is_known(&entry);
                 self.leave_out(&entry, &reason);
                 (ApplyOutcome::default(), false)
             }
@@ -368,6 +361,19 @@ impl RecordSink for Candidate<'_> {
         self.misfit = checked.err();
         self.misfit.is_none()
     }
+}
+
+/// Stops the member if an entry failed only because a newer program wrote it. Such an entry is not void: the members
+/// that know its level apply it.
+fn assert_level_is_known(entry: &LogEntry) {
+    let level = payload::level(&entry.payload);
+    assert!(
+        level <= LEVEL,
+        "committed entry {} at {} cannot be applied: an entry needs feature level {level}, this program knows \
+         {LEVEL}: a newer version wrote it. Start this member with the version the others have",
+        entry.index,
+        entry.position
+    );
 }
 
 /// Keeps only the last arrival of each queue.

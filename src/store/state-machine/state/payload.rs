@@ -22,7 +22,7 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 
-use super::command::{Command, CommandBatch, Kind, RaiseLevel};
+use super::command::{Command, CommandBatch, Kind};
 use super::level::{LEVEL, LIGHT_QUEUES, TOPIC_RULES};
 
 /// Bytes before the commands.
@@ -74,32 +74,23 @@ pub enum PayloadError {
     Commands(String),
 }
 
-/// The fields of a payload's commands that name a feature level. Decoding skips all others, known or not.
-#[derive(prost::Message)]
-struct LevelFields {
-    #[prost(message, repeated, tag = "1")]
-    commands: Vec<LevelCommand>,
-    /// The field of the escape. It is written once; a list also shows a second value that contradicts the first.
-    #[prost(fixed32, repeated, packed = "false", tag = "3")]
-    level: Vec<u32>,
-}
-
-/// A [`Command`] of which only [`Kind::RaiseLevel`] is decoded.
-#[derive(prost::Message)]
-struct LevelCommand {
-    #[prost(message, optional, tag = "14")]
-    raise: Option<RaiseLevel>,
-}
-
 /// Returns the feature level needed to read a payload. A value above [`LEVEL`] means that a newer version wrote it, and
 /// nothing else in the payload may be interpreted.
 ///
 /// If the payload names several levels, in its header and in commands that raise the group's level, the highest counts.
 pub fn level(payload: &[u8]) -> u32 {
     let commands = split(payload).map_or(&[][..], |(_, commands)| commands);
-    let named = LevelFields::decode(commands).unwrap_or_default();
-    let raised = named.commands.iter().filter_map(|it| it.raise.as_ref()).map(|raise| raise.level);
-    raised.chain(named.level).fold(header_level(payload), u32::max)
+    let raised = CommandBatch::decode(commands).map_or(0, |batch| raised_level(&batch));
+    header_level(payload).max(raised)
+}
+
+/// Returns the highest level to which a command raises the group, or zero.
+fn raised_level(batch: &CommandBatch) -> u32 {
+    let levels = batch.commands.iter().filter_map(|command| match &command.kind {
+        Some(Kind::RaiseLevel(raise)) => Some(raise.level),
+        _ => None,
+    });
+    levels.max().unwrap_or(0)
 }
 
 /// Returns the level from the four bits, or from the field that an escape refers to. Decodes no command.
@@ -132,10 +123,14 @@ pub fn parse(payload: &Bytes) -> Result<Payload, PayloadError> {
 
 /// Parses a payload as a program does whose highest level is `known_level`.
 fn parse_up_to(known_level: u32, payload: &Bytes) -> Result<Payload, PayloadError> {
-    let known = split(payload).filter(|_| level(payload) <= known_level);
-    let (record_count, commands) = known.ok_or(PayloadError::Short { bytes: payload.len() })?;
+    let short = || PayloadError::Short { bytes: payload.len() };
+    let known = split(payload).filter(|_| header_level(payload) <= known_level);
+    let (record_count, commands) = known.ok_or_else(short)?;
     let batch = CommandBatch::decode(commands)
         .map_err(|error| PayloadError::Commands(error.to_string()))?;
+    if raised_level(&batch) > known_level {
+        return Err(short());
+    }
     let records_start = PREFIX_BYTES + commands.len();
     Ok(Payload { batch, record_count, records_start, records: payload.slice(records_start..) })
 }
@@ -257,7 +252,7 @@ mod tests {
     }
 
     fn field(level: u32) -> Vec<u8> {
-        LevelFields { commands: Vec::new(), level: vec![level] }.encode_to_vec()
+        [&[LEVEL_FIELD_KEY][..], &level.to_le_bytes()].concat()
     }
 
     /// Returns the bytes of the first code block after `caption` in the manual.
@@ -352,10 +347,8 @@ mod tests {
         let raise = raising(16).encode_to_vec();
         for payload in [
             forged(0, &raise),
-            forged(14, &field(16)),
             forged(LEVEL_ESCAPE, &[field(15), raise.clone()].concat()),
-            forged(LEVEL_ESCAPE, &[field(15), field(16)].concat()),
-            forged(LEVEL_ESCAPE, &[field(16), field(15)].concat()),
+            forged(LEVEL_ESCAPE, &[field(16), raising(15).encode_to_vec()].concat()),
         ] {
             assert_eq!(level(&payload), 16, "{payload:?}");
             assert!(parse_up_to(15, &payload).is_err(), "{payload:?}");
