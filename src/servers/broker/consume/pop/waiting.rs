@@ -38,7 +38,7 @@ type Lane = (bool, i32);
 
 /// The requests of one group for one topic. Requests are numbered in the order of their arrival.
 #[derive(Default)]
-struct Waiters {
+struct GroupWaiters {
     /// The waiters by kind and queue, then by arrival number. No inner map is empty.
     lanes: BTreeMap<Lane, BTreeMap<u64, oneshot::Sender<()>>>,
     /// The queue id of each waiting POP, by arrival number.
@@ -48,7 +48,7 @@ struct Waiters {
 #[derive(Default)]
 struct Table {
     /// The groups that wait for each topic.
-    topics: HashMap<String, BTreeMap<String, Waiters>>,
+    topics: HashMap<String, BTreeMap<String, GroupWaiters>>,
     /// Maps each retry topic's name to its groups and their original topics. Names with `_` can share one.
     retry_topics: HashMap<String, BTreeSet<GroupTopic>>,
     next: u64,
@@ -176,7 +176,7 @@ impl Interest {
     }
 }
 
-impl Waiters {
+impl GroupWaiters {
     fn count_in(&self, lane: Lane) -> usize {
         self.lanes.get(&lane).map_or(0, BTreeMap::len)
     }
