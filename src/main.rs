@@ -1,7 +1,7 @@
 //! The `raftmq` program: reads the command line and calls one function for each subcommand.
 //!
 //! Exit codes: 0 for success and 1 for failure. 2 to 9 are fatal errors of a broker's log; `raft_log::Fatal` gives the
-//! cause and remedy, and a restart helps only with 9. 64 is a usage error, and 78 a configuration error.
+//! cause and remedy, and of those a restart helps only with 9. 64 is a usage error, and 78 a configuration error.
 
 #![deny(
     clippy::print_stdout,
@@ -418,13 +418,23 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     {
         return print(config::reference("Every key of a broker", BrokerConfig::keys()));
     }
+    let only_prints = arguments.print || arguments.print_important;
     let brokers = match load_brokers(arguments) {
         Ok(brokers) => brokers,
+        // Service managers do not restart a process whose configuration is wrong, but the network may only be late.
+        Err(error) if error.problem.is_transient() && !only_prints => {
+            output::diagnostic(format_args!("raftmq: {error}"));
+            return ExitCode::FAILURE;
+        }
         Err(error) => return misconfigured(&error),
     };
-    if arguments.print || arguments.print_important {
+    if only_prints {
         let mut text = String::new();
         for (origin, settings) in &brokers {
+            if let Some(problem) = &settings.address_problem {
+                output::diagnostic(format_args!("raftmq: {origin}: {problem}"));
+                return ExitCode::from(EXIT_CONFIGURATION);
+            }
             let mut values = settings.as_file();
             if !arguments.print {
                 values.retain(|(spec, _)| config::KeyTrait::Important.applies_to(spec.key));

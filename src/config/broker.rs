@@ -29,6 +29,9 @@ settings_with_tls! {
         misread_switches: Vec<String>,
         /// The configured directories for new segments. Empty if the log uses only its main directory.
         segment_paths: Paths,
+        /// Why the member cannot start now: its name comes from its store, and this machine lacks its address. Commands
+        /// that only read the store need no address.
+        address_problem: Option<String>,
         /// The name server that this process hosts.
         name_server: Option<Box<super::NamesrvConfig>>,
     };
@@ -187,8 +190,9 @@ settings_with_tls! {
              must differ from every listenPort.";
         [Member, Important] dleger_self_id: String = "dLegerSelfId", "", "", Any,
             "The member of dLegerPeers that uses this file. At the name server the leader has \
-             brokerId 0, and a follower its member number plus one. Default: the member that has an address of this \
-             machine, which is then also the default of brokerIP1.";
+             brokerId 0, and a follower its member number plus one. Default: the member whose log is in \
+             storePathRootDir, else the one that has an address of this machine. That member's host is then also the \
+             default of brokerIP1.";
         [Member] raft_joins_group: bool = "raftJoinsGroup", "false", "", Any,
             "If true, a member with an empty directory does not bootstrap a group. It contacts the other members in \
              dLegerPeers, and waits until raftmq admin addMember or replaceMember has added it. Set it on every member \

@@ -126,9 +126,11 @@ impl Configuration for BrokerConfig {
         properties: &Properties,
         environment: &Environment,
     ) -> Result<(Self, Vec<Warning>), Problem> {
-        let properties = &shared_file::complete(properties, environment)?;
+        let completed = shared_file::complete(properties, environment)?;
+        let properties = &completed.properties;
         let (mut config, mut warnings) =
             BrokerConfig::read_among(Self::keys(), properties, environment)?;
+        config.address_problem = completed.address_problem;
         storage::check_separators(properties)?;
         super::group_address::check(&config)?;
         config.name_server = shared_file::name_server(&config, properties, environment)?;

@@ -4,6 +4,7 @@
 //! the largest message, and the heartbeat interval is well below the election timeout.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use raftmq_protocol::names;
 
@@ -26,6 +27,17 @@ const REFUSAL_MARGIN_PERCENT: u8 = 4;
 const WATCHDOG_TIMEOUT_MS_MIN: u64 = 100;
 const HOUR_MS: i64 = 3_600_000;
 
+/// With the member's name, this is the default directory of its log in `storePathRootDir`.
+pub(super) const LOG_DIRECTORY_PREFIX: &str = "dledger-";
+
+/// Returns `storePathRootDir`, or its default.
+pub(super) fn store_root(config: &BrokerConfig, environment: &Environment) -> PathBuf {
+    match config.store_path_root_dir.as_os_str().is_empty() {
+        true => environment.home.join("store"),
+        false => config.store_path_root_dir.clone(),
+    }
+}
+
 pub(super) fn given(properties: &Properties, key: &str) -> bool {
     properties.get(key).is_some_and(|value| !value.is_empty())
 }
@@ -47,11 +59,9 @@ pub fn complete(config: &mut BrokerConfig, properties: &Properties, environment:
     {
         config.namesrv_addr = addresses;
     }
-    if !given("storePathRootDir") {
-        config.store_path_root_dir = environment.home.join("store");
-    }
+    config.store_path_root_dir = store_root(config, environment);
     if !given("storePathDLedgerCommitLog") {
-        let directory = format!("dledger-{}", config.dleger_self_id);
+        let directory = format!("{LOG_DIRECTORY_PREFIX}{}", config.dleger_self_id);
         config.store_path_dledger_commit_log = config.store_path_root_dir.join(directory);
     }
     let segment_bytes = config.mapped_file_size_commit_log;

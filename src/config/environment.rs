@@ -3,8 +3,12 @@
 //! Only this file of `config` reads the process and the machine. So tests and the simulation read the same text in the
 //! same way everywhere.
 
+use std::fs::DirEntry;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+use super::broker_rules::LOG_DIRECTORY_PREFIX;
+use super::setting::member_number;
 
 const DISCARD_PORT: u16 = 9;
 
@@ -43,6 +47,26 @@ impl Environment {
         host == self.ip || *self != Environment::fixed() && resolved().any(is_local)
     }
 
+    /// Returns the names of the members whose logs are in a store, in order. [`Environment::fixed`] has no stores.
+    ///
+    /// A directory's name counts and not its file `identity`, which may be the one that is missing or damaged.
+    pub(crate) fn members_stored_in(&self, root: &Path) -> Vec<String> {
+        if *self == Environment::fixed() {
+            return Vec::new();
+        }
+        let entries =
+            |directory: &Path| std::fs::read_dir(directory).into_iter().flatten().flatten();
+        let member_of = |entry: DirEntry| {
+            let name = entry.file_name().to_str()?.strip_prefix(LOG_DIRECTORY_PREFIX)?.to_owned();
+            // An operator may have only created the directory, or mounted an empty file system there.
+            let is_used = || entries(&entry.path()).any(|file| file.file_name() != "lost+found");
+            (member_number(&name).is_some() && is_used()).then_some(name)
+        };
+        let mut names = Vec::from_iter(entries(root).filter_map(member_of));
+        names.sort();
+        names
+    }
+
     /// An environment that is the same on every machine.
     pub fn fixed() -> Environment {
         Environment {
@@ -66,4 +90,26 @@ fn source_towards(host: SocketAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind(if host.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
     socket.connect(host).ok()?;
     Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "the test makes a real store")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_used_directories_with_a_members_name_count_as_logs() {
+        let root = tempfile::tempdir().unwrap();
+        for directory in ["dledger-n0", "dledger-n1/lost+found"] {
+            std::fs::create_dir_all(root.path().join(directory)).unwrap();
+        }
+        for directory in ["dledger-n3", "dledger-n2", "dledger-n4.old", "dledger-group-n5"] {
+            std::fs::create_dir(root.path().join(directory)).unwrap();
+            std::fs::write(root.path().join(directory).join("history"), "").unwrap();
+        }
+        let machine = Environment { ip: "10.0.0.1".to_owned(), ..Environment::fixed() };
+        assert_eq!(machine.members_stored_in(root.path()), ["n2", "n3"]);
+        assert!(machine.members_stored_in(&root.path().join("absent")).is_empty());
+        assert!(Environment::fixed().members_stored_in(root.path()).is_empty());
+    }
 }

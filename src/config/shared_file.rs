@@ -1,27 +1,39 @@
 //! Lets all members of a group use the same file: each finds its own name, and can host a name server.
 
-use super::broker_rules::{contradiction, given};
+use super::broker_rules::{contradiction, given, store_root};
+use super::own_name::{self, OwnName};
 use super::{
     BrokerConfig, Configuration as _, Environment, NamesrvConfig, PeerAddress, Problem, Properties,
     Setting as _,
 };
 
-/// Returns the properties with those that follow from `dLegerPeers` and this machine's addresses.
-pub(super) fn complete(
-    file: &Properties,
-    environment: &Environment,
-) -> Result<Properties, Problem> {
-    let (config, mut all) = (BrokerConfig::read(file)?, file.clone());
+/// A file that is completed for one machine.
+pub(super) struct Completed {
+    pub properties: Properties,
+    /// See [`OwnName::address_problem`].
+    pub address_problem: Option<String>,
+}
+
+/// Adds the properties that follow from `dLegerPeers`, the store and this machine's addresses.
+pub(super) fn complete(file: &Properties, environment: &Environment) -> Result<Completed, Problem> {
+    let (config, mut properties) = (BrokerConfig::read(file)?, file.clone());
     let mut default = |key, value: &str| {
         if !given(file, key) {
-            all.set(key, value)
+            properties.set(key, value)
         }
     };
     let (peers, port) = (&config.dleger_peers, config.namesrv_listen_port);
+    let mut address_problem = None;
     if config.dleger_self_id.is_empty() && !peers.is_empty() && !config.dleger_group.is_empty() {
-        let own = own_peer(peers, environment)?;
-        default("dLegerSelfId", &own.name);
-        default("brokerIP1", own.host.trim_matches(['[', ']']));
+        // A log directory that the file names is the same for every name, and its identity refuses a wrong one.
+        let stored = match given(file, "storePathDLedgerCommitLog") {
+            true => Vec::new(),
+            false => environment.members_stored_in(&store_root(&config, environment)),
+        };
+        let own: OwnName = own_name::find(peers, &stored, |peer| environment.is_own(&peer.host))?;
+        default("dLegerSelfId", &own.peer.name);
+        default("brokerIP1", own.peer.host.trim_matches(['[', ']']));
+        address_problem = own.address_problem;
     }
     if port > 0 {
         let mut hosted =
@@ -30,25 +42,7 @@ pub(super) fn complete(
         hosted.extend(peers.is_empty().then(|| format!("127.0.0.1:{port}")));
         default("namesrvAddr", &hosted.render());
     }
-    Ok(all)
-}
-
-fn own_peer<'a>(
-    peers: &'a [PeerAddress],
-    environment: &Environment,
-) -> Result<&'a PeerAddress, Problem> {
-    let why = match Vec::from_iter(peers.iter().filter(|peer| environment.is_own(&peer.host)))[..] {
-        [own] => return Ok(own),
-        [] => "no member in dLegerPeers has an address of this machine".to_owned(),
-        [one, other, ..] => format!(
-            "{} and {} in dLegerPeers both have an address of this machine",
-            one.name, other.name
-        ),
-    };
-    let fix = format!(
-        "{why}: correct the addresses, or name the member that uses this file: dLegerSelfId=n0"
-    );
-    Err(Problem::Missing { key: "dLegerSelfId", fix })
+    Ok(Completed { properties, address_problem })
 }
 
 /// Returns the hosted name server's settings. It shares the broker's accounts and TLS.

@@ -83,6 +83,45 @@ fn a_data_directory_of_another_member_or_group_is_refused() {
     refused("broker", folder.path(), &settings(&ports, folder.path(), "G", 1), &store);
 }
 
+/// No interface has this address, and yet a connection to it would not leave the machine.
+const ELSEWHERE: &str = "0.0.0.0";
+
+#[test]
+fn a_member_keeps_the_name_in_its_store_and_exits_restartably_without_its_address() {
+    let folder = tempfile::tempdir().unwrap();
+    let (ports, store) = (HeldPorts::new(3), folder.path().join("store"));
+    let broker = |hosts: [&str; 2], flags: &[&str]| {
+        let [client, first, second] = ports.numbers()[..] else { unreachable!() };
+        let text = format!(
+            "dLegerGroup=G\ndLegerPeers=n0-{}:{first};n1-{}:{second}\nlistenPort={client}\n\
+             storePathRootDir={}\nmappedFileSizeCommitLog=1048576\n",
+            hosts[0],
+            hosts[1],
+            store.display()
+        );
+        std::fs::write(folder.path().join("shared.conf"), text).unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));
+        command.args(flags).args(["-c", "shared.conf"]).current_dir(folder.path());
+        command
+    };
+    let exit_codes = |hosts, named| {
+        [&["broker"][..], &["broker", "-p"]]
+            .map(|flags| ends_naming(broker(hosts, flags), folder.path(), named))
+    };
+    assert_eq!(exit_codes([ELSEWHERE; 2], "no member in dLegerPeers has an address"), [1, 78]);
+
+    assert!(broker(["127.0.0.1", ELSEWHERE], &["init"]).output().unwrap().status.success());
+    assert_eq!(exit_codes([ELSEWHERE; 2], "has the log of n0, but no member"), [1, 78]);
+    assert_eq!(exit_codes([ELSEWHERE, "127.0.0.1"], "has the address of n1"), [1, 78]);
+    assert!(!store.join("dledger-n1").exists());
+
+    // Both addresses are this machine's, so only the store can give the name.
+    let command = broker(["127.0.0.1"; 2], &["broker"]);
+    let member = Process::spawn("n0", command, &folder.path().join("n0.log"));
+    member.await_line("boot success", BOOT_LIMIT);
+    assert!(!store.join("dledger-n1").exists());
+}
+
 /// The configuration of one member of a group of three.
 fn settings(ports: &HeldPorts, folder: &Path, group: &str, member: usize) -> String {
     let ports = ports.numbers();
@@ -108,7 +147,8 @@ fn refused(role: &str, folder: &Path, text: &str, named: &str) {
     ends_naming(command, folder, named);
 }
 
-fn ends_naming(mut command: Command, folder: &Path, named: &str) {
+/// Returns the exit code.
+fn ends_naming(mut command: Command, folder: &Path, named: &str) -> i32 {
     let log = folder.join("bad.log");
     let file = std::fs::File::create(&log).unwrap();
     command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
@@ -120,7 +160,7 @@ fn ends_naming(mut command: Command, folder: &Path, named: &str) {
         child.wait().unwrap();
         panic!("goes on although {named} is wrong: {said}");
     };
-    assert!(status.code().is_some_and(|code| code != 0), "ended with {status}: {said}");
     assert!(said.contains(named), "the error does not name {named}: {said}");
     assert!(!said.contains("panicked"), "{said}");
+    status.code().filter(|code| *code != 0).unwrap_or_else(|| panic!("ended with {status}: {said}"))
 }

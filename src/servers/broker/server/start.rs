@@ -5,6 +5,7 @@
 //!
 //! Invariant: a starting broker serves nothing before its state is complete.
 
+use std::io;
 use std::sync::Arc;
 
 use raftmq_config::BrokerConfig;
@@ -62,6 +63,10 @@ pub async fn start<H: Host>(
     options: StartOptions<'_>,
 ) -> Result<Broker, BrokerError> {
     let StartOptions { listen, distrust, in_process } = options;
+    if let Some(problem) = &config.address_problem {
+        let action = format!("start member {}", config.member_id());
+        return Err(BrokerError::System { action, source: io::Error::other(problem.clone()) });
+    }
     let members_on_disk = disk_reserve::members_on_disk(host, in_process, &config);
     let side_ports = SidePorts::open(&config).await?;
     open::check_root(host, &config)?;
