@@ -27,6 +27,8 @@ settings_with_tls! {
         costly_keys: Vec<String>,
         /// Keys whose value is meant as true and counts as false, such as `true # on`.
         misread_switches: Vec<String>,
+        /// The keys of the group's settings that the file lacks. Their defaults shorten no retention.
+        absent_group_keys: BTreeSet<&'static str>,
         /// The configured directories for new segments. Empty if the log uses only its main directory.
         segment_paths: Paths,
         /// Why the member cannot start now: its name comes from its store, and this machine lacks its address. Commands

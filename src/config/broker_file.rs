@@ -1,5 +1,7 @@
 //! Reads a broker's configuration file into a [`BrokerConfig`], and derives the member's ids and ports from it.
 
+use std::collections::BTreeSet;
+
 use super::budget::ENTRY_BYTES_MAX;
 use super::{
     BrokerConfig, Configuration, Environment, KeySpec, KeyTrait, MetricsExporterType, PeerAddress,
@@ -135,10 +137,17 @@ impl Configuration for BrokerConfig {
         super::group_address::check(&config)?;
         config.name_server = shared_file::name_server(&config, properties, environment)?;
         config.segment_paths = storage::segment_paths(&config, properties, &mut warnings);
+        config.absent_group_keys = absent_group_keys(properties);
         config.costly_keys =
             warnings.iter().filter_map(dangerous_ignored_key).map(str::to_owned).collect();
         Ok((config, warnings))
     }
+}
+
+fn absent_group_keys(file: &Properties) -> BTreeSet<&'static str> {
+    let is_absent = |spec: &&KeySpec| !spec.names().any(|name| broker_rules::given(file, name));
+    let absent = BrokerConfig::KEYS.iter().filter(is_absent).map(|spec| spec.key);
+    absent.filter(|key| KeyTrait::Group.applies_to(key)).collect()
 }
 
 fn misread_switch(warning: &Warning) -> Option<String> {

@@ -23,6 +23,13 @@ fn with(lines: &str) -> String {
     format!("{}{lines}\n", dledger_file(0))
 }
 
+/// Asserts that a printed configuration reads as the original, although it states the keys that the file lacked.
+fn assert_same_values(printed: &str, original: &BrokerConfig) {
+    let (read, absent_group_keys) =
+        (BrokerConfig::from_text(printed).unwrap(), original.absent_group_keys.clone());
+    assert_eq!(BrokerConfig { absent_group_keys, ..read }, *original);
+}
+
 fn findings(text: &str) -> Vec<Finding> {
     let properties = Properties::parse(text).unwrap();
     <BrokerConfig as released::Configuration>::from_properties(&properties, &Environment::fixed())
@@ -131,7 +138,7 @@ fn the_printed_effective_config_round_trips() {
     let config = BrokerConfig::from_text(&text).unwrap();
     for explained in [false, true] {
         let printed = effective(&config.effective(), explained);
-        assert_eq!(BrokerConfig::from_text(&printed).unwrap(), config);
+        assert_same_values(&printed, &config);
     }
     let namesrv = NamesrvConfig::from_text("listenPort=0\nkvConfigPath=C:\\\\x").unwrap();
     let printed = effective(&namesrv.effective(), false);
@@ -325,7 +332,7 @@ fn a_config_without_dledger_keys_yields_a_single_node_group() {
     assert_eq!((config.member_id(), config.listen_port), ("n0", 10_911));
     assert!(warnings(text).contains(&Warning::Alone));
     let printed = effective(&config.effective(), false);
-    assert_eq!(BrokerConfig::from_text(&printed).unwrap(), config);
+    assert_same_values(&printed, &config);
 
     let nothing = BrokerConfig::from_text("enableDLegerCommitLog=false").unwrap();
     assert_eq!((&*nothing.broker_name, &*nothing.dleger_group), ("localhost", "DEFAULT_BROKER"));
@@ -443,7 +450,9 @@ fn the_legacy_config_struct_converts_to_the_current_one_without_loss() {
             .unwrap();
     let current = BrokerConfig::from_text(&with("storePathCommitLog=")).unwrap();
     assert!(released.effective().iter().all(|row| current.effective().contains(row)));
-    assert_eq!(BrokerConfig::from(released), current);
+    // A program that fills in the struct states every value.
+    let stated = BrokerConfig { absent_group_keys: BTreeSet::new(), ..current };
+    assert_eq!(BrokerConfig::from(released), stated);
 }
 
 #[test]

@@ -41,6 +41,27 @@ async fn a_runtime_config_update_overrides_config_files_until_every_members_file
 }
 
 #[tokio::test]
+async fn a_retention_key_that_is_mistyped_in_every_file_keeps_its_value() {
+    let lines = "fileReservedTime=8760\nlongPollingEnable=false";
+    let mut cluster = Cluster::start_with(3, "", lines).await;
+    // Only the log can tell this member the value, so the group has adopted the first files when it shows it.
+    cluster.restart_with(0, "fileReservedTime=1\n").await;
+    until_all_show(&cluster, "fileReservedTime=8760").await;
+    for member in 0..3 {
+        let edit = "fileReservedTime=\nfileReserveTime=8760\nlongPollingEnable=\n";
+        cluster.restart_with(member, edit).await;
+    }
+    // One entry adopts both keys.
+    until_all_show(&cluster, "longPollingEnable=true").await;
+    until_all_show(&cluster, "fileReservedTime=8760").await;
+
+    for member in 0..3 {
+        cluster.restart_with(member, "fileReservedTime=72\n").await;
+    }
+    until_all_show(&cluster, "fileReservedTime=72").await;
+}
+
+#[tokio::test]
 async fn a_preferred_leader_without_the_archive_configured_transfers_leadership() {
     let archive = tempfile::tempdir().unwrap();
     let lines =

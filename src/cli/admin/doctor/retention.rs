@@ -10,6 +10,10 @@ impl BrokerReport {
         Reported { config: &self.config, runtime: &self.runtime }
     }
 
+    fn file_lacks(&self, key: &str) -> bool {
+        self.runtime.get("absentKeys").is_some_and(|keys| keys.split(',').any(|it| it == key))
+    }
+
     fn shares_topics_with(&self, other: &BrokerReport) -> bool {
         let both = self.catalog.as_ref().zip(other.catalog.as_ref());
         self.config.get("brokerClusterName") == other.config.get("brokerClusterName")
@@ -35,7 +39,10 @@ pub(super) fn compare(groups: &[Group<'_>]) -> Vec<Finding> {
             .into_iter()
             .map(|(key, file, value)| (key, value, file));
         for (key, value, file) in in_effect.shortened_by(in_file).into_iter().chain(shorter) {
-            let what = what::file_overridden(key, value, file);
+            let what = match said.file_lacks(key) {
+                true => what::file_lacks_key(key, value, file),
+                false => what::file_overridden(key, value, file),
+            };
             findings.push(information(*name, what, advice::write_setting()).doctor_only());
         }
         let others = leaders.iter().filter(|(_, other)| said.shares_topics_with(other));

@@ -3,9 +3,11 @@
 //! A value is adopted when all voters' config files newly agree on it. Editing the files and doing a rolling restart
 //! thus changes it, but one wrong file does not.
 //!
-//! Invariant: retention is shortened only by an operator's request, or by an edit of the present voters' files. After a
-//! membership change, a recovery or a restore, the files are first recorded as they are found.
+//! Invariant: retention is shortened only by an operator's request, or by a value that an edit has written into the
+//! present voters' files. After a membership change, a recovery or a restore, the files are first recorded as they are
+//! found. So is the default of a key that a file lacks, because its name may be mistyped.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raft_log::Term;
@@ -17,35 +19,66 @@ use crate::duties::registration::name_server_list;
 use crate::group_address::{self, HELD_KEY};
 use crate::member::Member;
 use crate::member::audit_record::{Operator, on_behalf};
-use crate::member::settings::{files_of_other_voters, pending};
+use crate::member::settings::{ABSENT_KEYS, files_of_other_voters, pending};
 use crate::policy::settings::store_settings;
 
 /// Key of an internal replicated setting: the version of the membership whose files the settings record.
 const FILES_OF: &str = "filesOfMembers";
+/// Key of an internal replicated setting: the keys whose shorter default was only recorded, separated by commas.
+/// Writing such a key into the files is an edit, even if it gets that default.
+const RECORDED_DEFAULTS: &str = "recordedDefaults";
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 
-/// Returns the setting changes on which all voters' config files agree. A key's first value needs no agreement. The
-/// files of `new_voters` were not edited, so their shorter values are only recorded.
+/// Returns the setting changes on which all voters' config files agree. A key's first value needs no agreement. A
+/// shorter value is only recorded if nobody wrote it: the files are those of `new_voters`, or its key is `absent` from
+/// one of them.
 pub fn adopted(
     own: BrokerGroupSettings,
     others: &[BrokerGroupSettings],
     stored: &StoredSettings,
     new_voters: bool,
+    absent: &BTreeSet<&str>,
 ) -> StoredSettings {
     inject_bug!(AdoptsUneditedFiles => let new_voters = false);
     let chosen = others.iter().copied().fold(own, BrokerGroupSettings::merge_max_retention);
     let files = Vec::from_iter(others.iter().chain([&own]).map(BrokerGroupSettings::texts));
     let shortened = chosen.with(|key| Some(&stored.get(key)?.value)).shortened_by(chosen);
-    let setting = |(key, file_value): (&str, String)| {
+    let (mut edits, mut recorded) = (pending(chosen, stored), recorded_defaults(stored));
+    let is_written = |key: &str| recorded.contains(key) && !absent.contains(key);
+    edits.extend(chosen.texts().into_iter().filter(|(key, _)| is_written(key)));
+    let mut settings = StoredSettings::new();
+    for (key, file_value) in edits {
         let is_agreed =
             !stored.contains_key(key) || files.iter().all(|file| file[key] == file_value);
-        let value = match shortened.iter().find(|it| new_voters && it.0 == key) {
-            Some((_, kept, _)) => kept.clone(),
-            None => is_agreed.then(|| file_value.clone())?,
+        let kept = shortened.iter().find(|it| it.0 == key).map(|(_, kept, _)| kept);
+        let is_default = kept.is_some() && absent.contains(key);
+        let value = match kept {
+            Some(kept) if new_voters || (is_agreed && is_default) => kept.clone(),
+            _ if is_agreed => file_value.clone(),
+            _ => continue,
         };
-        Some((key.to_owned(), StoredSetting { value, file_value }))
-    };
-    pending(chosen, stored).into_iter().filter_map(setting).collect()
+        match is_default {
+            true => recorded.insert(key),
+            false => recorded.remove(key),
+        };
+        settings.insert(key.to_owned(), StoredSetting { value, file_value });
+    }
+    if recorded != recorded_defaults(stored) {
+        let value = Vec::from_iter(recorded).join(",");
+        settings.insert(
+            RECORDED_DEFAULTS.to_owned(),
+            StoredSetting { value, ..StoredSetting::default() },
+        );
+    }
+    settings
+}
+
+fn recorded_defaults(stored: &StoredSettings) -> BTreeSet<&str> {
+    stored
+        .get(RECORDED_DEFAULTS)
+        .into_iter()
+        .flat_map(|it| it.value.split_terminator(','))
+        .collect()
 }
 
 /// Adopts config file values into the log while this member leads in `term`.
@@ -54,6 +87,9 @@ pub async fn adopt_files(member: Arc<Member>, term: Term) {
     while member.leads_in(term) {
         let stored = member.stored_settings();
         let has_news = !pending(member.live.own(), &stored).is_empty()
+            || recorded_defaults(&stored)
+                .iter()
+                .any(|key| !member.config.absent_group_keys.contains(*key))
             || has_new_voters(&stored, member.members().version)
             || group_address::agreed(&member) != group_address::offered(&member)
             || name_server_list::is_outdated(&member, [&own_list].into_iter());
@@ -83,7 +119,9 @@ async fn adopt(member: &Member, own_list: &String) {
     let others =
         Vec::from_iter(files.iter().map(|file| own.with(|key| file.get(key).map(String::as_str))));
     let new_voters = has_new_voters(&stored, version);
-    let mut settings = adopted(own, &others, &stored, new_voters);
+    let absent = files.iter().flat_map(|file| file[ABSENT_KEYS].split_terminator(','));
+    let absent = absent.chain(member.config.absent_group_keys.iter().copied()).collect();
+    let mut settings = adopted(own, &others, &stored, new_voters, &absent);
     let lists = files.iter().filter_map(|file| file.get(name_server_list::KEY));
     if name_server_list::is_outdated(member, lists.chain([own_list])) {
         settings.insert(name_server_list::KEY.to_owned(), StoredSetting::default());
@@ -97,8 +135,10 @@ async fn adopt(member: &Member, own_list: &String) {
             StoredSetting { value: held.to_owned(), ..StoredSetting::default() },
         );
     }
-    let changes =
-        |key: &&String| stored.get(*key).is_some_and(|old| old.value != settings[*key].value);
+    let changes = |key: &&String| {
+        *key != RECORDED_DEFAULTS
+            && stored.get(*key).is_some_and(|old| old.value != settings[*key].value)
+    };
     let changed = Vec::from_iter(settings.keys().filter(changes).cloned());
     if new_voters {
         settings.insert(
@@ -125,6 +165,49 @@ mod tests {
 
     fn file(lines: &str) -> BrokerGroupSettings {
         BrokerGroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
+    }
+
+    /// Adopts files that have every key.
+    fn adopted(
+        own: BrokerGroupSettings,
+        others: &[BrokerGroupSettings],
+        stored: &StoredSettings,
+        new_voters: bool,
+    ) -> StoredSettings {
+        super::adopted(own, others, stored, new_voters, &BTreeSet::new())
+    }
+
+    /// Adopts a file that three voters share, and returns the settings in effect.
+    fn adopt_shared(lines: &str, stored: &mut StoredSettings) -> BrokerGroupSettings {
+        let (own, absent) =
+            (file(lines), BrokerConfig::from_text(lines).unwrap().absent_group_keys);
+        stored.extend(super::adopted(own, &[own, own], stored, false, &absent));
+        assert!(super::adopted(own, &[own, own], stored, false, &absent).is_empty(), "it settles");
+        effective(own, stored, false)
+    }
+
+    #[test]
+    fn an_absent_retention_key_keeps_its_value_and_other_keys_return_to_their_defaults() {
+        let kept = format!(
+            "{YEAR}\ndiskSpaceCleanForciblyRatio=88\narchiveReservedTime=87600\n\
+             compactionDeletionReservedMs=8640000000"
+        );
+        let mut stored = StoredSettings::new();
+        adopt_shared(&format!("{kept}\nautoCreateTopicEnable=false"), &mut stored);
+        let in_effect = adopt_shared("tieredStoreFilePath=/a\nfileReserveTime=100", &mut stored);
+        assert_eq!(file(&kept).shortened_by(in_effect), []);
+        assert!(in_effect.auto_create_topic_enable);
+    }
+
+    #[test]
+    fn writing_a_key_that_was_absent_shortens_retention_even_to_the_default() {
+        for hours in [24, 72] {
+            let mut stored = StoredSettings::new();
+            let mut adopt = |lines: &str| adopt_shared(lines, &mut stored).file_reserved_time_hours;
+            assert_eq!([adopt("fileReservedTime=8760"), adopt("")], [8760, 8760]);
+            assert_eq!(adopt(&format!("fileReservedTime={hours}")), hours);
+            assert_eq!(adopt(""), 72, "a default that keeps more applies");
+        }
     }
 
     #[test]

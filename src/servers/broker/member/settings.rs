@@ -15,6 +15,9 @@ use super::Member;
 
 /// `RAFT_STATUS` response field: the values in the member's config file, as a JSON object.
 pub const FILE_SETTINGS: &str = "fileSettings";
+/// `RAFT_STATUS` response field: the keys of [`FILE_SETTINGS`] that the file lacks, separated by commas. Earlier
+/// releases do not send it.
+pub const ABSENT_KEYS: &str = "absentKeys";
 /// `RAFT_STATUS` response field: the group has an archive, but the member's config file has none.
 pub const LACKS_ARCHIVE: &str = "lacksArchive";
 
@@ -82,6 +85,11 @@ impl Member {
         self.settings().has_archive && self.config.archive_location().is_none()
     }
 
+    /// Returns the value of [`ABSENT_KEYS`].
+    pub fn absent_keys(&self) -> String {
+        Vec::from_iter(self.config.absent_group_keys.iter().copied()).join(",")
+    }
+
     fn is_only_voter(&self) -> bool {
         self.members().voters.iter().eq([&self.config.raft_id()])
     }
@@ -114,14 +122,19 @@ pub fn pending(
     texts
 }
 
-/// Fetches the [`FILE_SETTINGS`] of each other voter; `None` for one that does not respond.
+/// Fetches the [`FILE_SETTINGS`] of each other voter, with an entry for its [`ABSENT_KEYS`]; `None` for one that does
+/// not respond.
 pub async fn files_of_other_voters(member: &Member) -> Vec<Option<BTreeMap<String, String>>> {
     let (status, members) = (&member.status.borrow().clone(), member.members());
     let ask = |id: u64| async move {
         let address = status.peers.iter().find(|peer| peer.id == id)?.client_addr.as_ref()?;
         let question = RemotingCommand::request(request::RAFT_STATUS);
         let answer = member.client.invoke(address, question, STATUS_TIMEOUT).await.ok()?;
-        serde_json::from_str(answer.ext_fields.get(FILE_SETTINGS)?).ok()
+        let mut file: BTreeMap<String, String> =
+            serde_json::from_str(answer.ext_fields.get(FILE_SETTINGS)?).ok()?;
+        let absent = answer.ext_fields.get(ABSENT_KEYS).unwrap_or_default();
+        file.insert(ABSENT_KEYS.to_owned(), absent.to_owned());
+        Some(file)
     };
     let asked =
         Vec::from_iter(members.voters.iter().copied().filter(|id| *id != status.member).map(ask));

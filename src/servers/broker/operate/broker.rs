@@ -26,7 +26,7 @@ use crate::duties::role::{Leadership, candidate};
 use crate::group_address;
 use crate::member::Member;
 use crate::member::counters::{BrokerStats, MidnightTotals, shown_rates};
-use crate::member::settings::{FILE_SETTINGS, LACKS_ARCHIVE};
+use crate::member::settings::{ABSENT_KEYS, FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::parts::Parts;
 use crate::policy::permissions::closed_topics;
 use crate::policy::retirement::is_retired;
@@ -118,6 +118,7 @@ pub fn raft_status(leadership: &Leadership) -> Outcome {
     let mut answer = success_with(body.encode());
     answer.ext_fields.insert("members", members.encode().as_str());
     answer.ext_fields.insert(FILE_SETTINGS, file_settings(&leadership.member).as_str());
+    answer.ext_fields.insert(ABSENT_KEYS, leadership.member.absent_keys().as_str());
     candidate::describe(leadership, &mut answer.ext_fields);
     history::describe(&leadership.member.replica, &mut answer);
     leadership.member.group_address().inspect(|it| answer.ext_fields.insert(ADDRESS, *it));
@@ -213,6 +214,7 @@ pub async fn runtime_info(parts: &Parts) -> Outcome {
     timer_stats(&member.view, &member.stats, &mut put);
     log_stats(member, &mut put);
     put(FILE_SETTINGS, file_settings(member));
+    put(ABSENT_KEYS, member.absent_keys());
     put(LACKS_ARCHIVE, member.lacks_archive().to_string());
     put("retired", is_retired(&member.view).to_string());
     put("unwritableTopics", closed_topics(member, permission::WRITE));

@@ -212,6 +212,9 @@ texts! {
     file_overridden(key, value, file):
         "{key}={value} is in effect, and the leader's file has {file}",
         "当前生效的是 {key}={value}，而主节点的配置文件中是 {file}";
+    file_lacks_key(key, value, default):
+        "{key}={value} stays in effect; the leader's file has {default} only by default, because it lacks the key",
+        "{key}={value} 继续生效；主节点的配置文件缺少该配置项，{default} 只是默认值";
     keeps_less(key, own, longer):
         "keeps less than a group with the same topics: {key}={own} instead of {longer}",
         "保留的消息少于拥有相同主题的另一个组：{key}={own}，而非 {longer}";
