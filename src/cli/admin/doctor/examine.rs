@@ -168,6 +168,12 @@ pub(super) fn information(place: impl Into<String>, what: Text, advice: Text) ->
     Finding { severity: Severity::Information, ..error(place, what, advice) }
 }
 
+impl BrokerReport {
+    fn is_recovering(&self) -> bool {
+        self.status.role.eq_ignore_ascii_case("recovering")
+    }
+}
+
 /// The members of one group.
 pub(super) struct Group<'a> {
     pub(super) name: &'a str,
@@ -219,7 +225,7 @@ impl<'a> Group<'a> {
                 || self.is_out_of_reach(**member),
                 |(_, said)| {
                     let reached = said.status.peers.iter().filter(|peer| peer.connected);
-                    !said.status.role.eq_ignore_ascii_case("recovering")
+                    !said.is_recovering()
                         && !said.is_stopping()
                         && self.voters_among(reached.map(|peer| &peer.member)) > 0
                 },
@@ -313,6 +319,13 @@ impl<'a> Group<'a> {
         held.map_or(0, |held| committed.saturating_sub(held))
     }
 
+    /// Returns whether all voters run, and too few of them trust their logs to elect a leader.
+    fn cannot_elect(&self) -> bool {
+        let intact = self.said.iter().filter(|(_, (_, said))| !said.is_recovering());
+        self.members.iter().all(|member| self.said.contains_key(member) || self.is_learner(*member))
+            && self.voters_among(intact.map(|(member, _)| member)) < self.quorum()
+    }
+
     fn leader(&self, findings: &mut Vec<Finding>) {
         let (newest, serving) = (self.newest_term(), self.leaders().count());
         let mut named = self.said.values().filter_map(|(_, said)| said.status.leader);
@@ -320,7 +333,11 @@ impl<'a> Group<'a> {
             && !named.any(|leader| self.is_out_of_reach(leader))
             && self.voters_among(self.said.keys()) >= self.quorum()
         {
-            findings.push(error(self.name, what::no_leader(), advice::wait_for_election()));
+            let advice = match self.cannot_elect() {
+                true => advice::recover_or_restore(),
+                false => advice::wait_for_election(),
+            };
+            findings.push(error(self.name, what::no_leader(), advice));
         }
         if serving > 1 {
             let what = what::several_leaders(serving, newest);
@@ -332,12 +349,12 @@ impl<'a> Group<'a> {
         let committed = self.committed();
         for (member, (_, said)) in &self.said {
             let status = &said.status;
-            if status.role.eq_ignore_ascii_case("recovering") {
-                findings.push(warning(
-                    self.place(*member),
-                    what::recovering(),
-                    advice::start_other_members(),
-                ));
+            if said.is_recovering() {
+                let advice = match self.cannot_elect() {
+                    true => advice::recover_or_restore(),
+                    false => advice::start_other_members(),
+                };
+                findings.push(warning(self.place(*member), what::recovering(), advice));
             }
             let stalled_s =
                 said.runtime.get("raftStalledSeconds").and_then(|it| it.parse::<u64>().ok());

@@ -140,6 +140,24 @@ fn doctor_reports_an_error_for_a_raft_group_with_zero_or_two_leaders() {
 }
 
 #[test]
+fn doctor_names_recover_and_restore_only_if_the_running_voters_cannot_elect_a_leader() {
+    for (recovering, is_named) in [(1, false), (2, true), (3, true)] {
+        let mut facts = healthy();
+        for broker in facts.brokers.values_mut() {
+            let status = &mut broker.said.as_mut().unwrap().status;
+            let role = if status.member <= recovering { "Recovering" } else { "Follower" };
+            (status.role, status.serving) = (role.to_owned(), false);
+        }
+        let findings = examine(&facts);
+        assert_eq!(findings.len() as u64, 1 + recovering, "{findings:?}");
+        for finding in findings {
+            let names = |command| finding.advice.contains(command);
+            assert_eq!(names("raftmq recover") && names("raftmq restore"), is_named, "{finding:?}");
+        }
+    }
+}
+
+#[test]
 fn doctor_names_the_affected_broker_for_faults_such_as_lag_or_a_full_disk() {
     let cases: [(&str, Finding); 6] = [
         ("entries behind", with(|said| said.status.applied = 20_000)),

@@ -62,6 +62,11 @@ texts! {
     start_other_members():
         "start all other members: it needs an answer from each of them",
         "请启动其他所有成员：它需要每个成员的答复";
+    recover_or_restore():
+        "all voters run. If this lasts, too many have lost their logs: bring back a lost directory, or stop them and \
+         run raftmq recover on the best log, or raftmq restore if none has one (docs/recover/recovery.md)",
+        "所有投票成员都在运行。若持续如此，说明丢失日志的成员过多：请找回丢失的目录，或停止各成员后对最新的日志运行 raftmq recover；若都没有日志，请运行 \
+         raftmq restore（docs/recover/recovery.md）";
     watch_lag():
         "it is catching up, or its disk or network is too slow: run this again, the number must fall",
         "它正在追赶，或其磁盘或网络太慢：请再次运行，该数字应当下降";
