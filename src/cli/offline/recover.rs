@@ -139,7 +139,8 @@ async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
         plan => plan?,
     };
     plan.known.extend(runs.iter().flatten().flat_map(Runs::histories).cloned());
-    successor::check(&mut plan, 0).await;
+    let survey = successor::survey(&plan.config).await;
+    successor::check(&mut plan, &survey, 0);
     // On standard error, because scripts read the table.
     plan.found.to_string().lines().for_each(|line| output::diagnostic(format_args!("{line}")));
     if flags.check {

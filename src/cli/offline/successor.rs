@@ -45,14 +45,14 @@ pub async fn survey(config: &BrokerConfig) -> Survey {
 }
 
 /// Completes the plan's check. `more_bytes` are still to be copied to this machine.
-pub async fn check(successor: &mut Successor, more_bytes: u64) {
+pub fn check(successor: &mut Successor, survey: &Survey, more_bytes: u64) {
     let mut directories = successor.config.directories().writable;
     if directories.is_empty() {
         directories.push(successor.config.directories().first);
     }
     let share_bytes = more_bytes / directories.len() as u64;
     let used_percent = directories.iter().filter_map(|it| used_percent_with(it, share_bytes)).min();
-    successor.check(&survey(&successor.config).await, used_percent.unwrap_or(0));
+    successor.check(survey, used_percent.unwrap_or(0));
 }
 
 fn used_percent_with(directory: &Path, more_bytes: u64) -> Option<u8> {

@@ -4,6 +4,7 @@
 //! refuses its old peers and waits, and the recovery can be run again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use raft::Storage as _;
@@ -25,6 +26,8 @@ const LEAP: u64 = 1_000;
 pub struct RunningPeer {
     pub id: u64,
     pub address: String,
+    /// Whether a successor has replaced its history.
+    pub is_fenced: bool,
     /// The history of a standby that is not fenced, and the term and index of its last entry.
     pub standby: Option<(History, (u64, u64))>,
 }
@@ -68,13 +71,22 @@ pub async fn running_peers<D: Disk>(
 ) -> Result<Vec<RunningPeer>, StartError> {
     let membership = membership_of(log, options)?;
     let roster = Roster::open(options, membership, log.history_file(), has_entries(log))?;
+    Ok(running_in(roster, options).await)
+}
+
+/// Returns the configured peers that run and have entries, for a member that has no log yet.
+pub async fn running_configured_peers(options: &ReplicaOptions) -> Vec<RunningPeer> {
+    running_in(Roster::without_log(options), options).await
+}
+
+async fn running_in(roster: Arc<Roster>, options: &ReplicaOptions) -> Vec<RunningPeer> {
     let (table, identity) = (roster.table(), &identity_of(options, roster));
     let asked = Vec::from_iter(table.values().map(|peer| async move {
         let (address, report) = dial::find_running(identity, peer).await?;
         let history = History::decode(&report.history)
             .filter(|_| report.standby_term > 0 && !report.is_fenced);
         let standby = history.map(|it| (it, (report.standby_term, report.standby_index)));
-        Some(RunningPeer { id: peer.id, address, standby })
+        Some(RunningPeer { id: peer.id, address, is_fenced: report.is_fenced, standby })
     }));
-    Ok(futures_util::future::join_all(asked).await.into_iter().flatten().collect())
+    futures_util::future::join_all(asked).await.into_iter().flatten().collect()
 }

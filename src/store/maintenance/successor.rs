@@ -12,8 +12,10 @@ use raftmq_config::BrokerConfig;
 use raftmq_config::group::{ARCHIVE_SEEN_AT, BrokerGroupSettings, KEPT_FROM_MS};
 use raftmq_config::preflight::{Preflight, Profile};
 use raftmq_encryption::{KeyError, Keys};
+use raftmq_net::tls::{Members, TlsError};
+use raftmq_replication::forced::{self, RunningPeer};
 use raftmq_replication::history::random_id;
-use raftmq_replication::{Listen, forced};
+use raftmq_replication::{Listen, MemberName, ReplicaOptions};
 use raftmq_state_machine::state::audit::AuditRecord;
 use raftmq_state_machine::state::{
     Command, CommandBatch, Kind, MarkRestored, SetSettings, State, StoredSetting, StoredSettings,
@@ -22,7 +24,7 @@ use raftmq_state_machine::state::{
 
 use crate::MemberOptions as _;
 use crate::restore::{Cut, RestoreError};
-use crate::survey::Survey;
+use crate::survey::{RunningMember, Survey};
 
 /// A log that ended longer ago than this is an old restore point, which retention must not remove at once.
 const OLD_RESTORE_POINT_MS: i64 = 3_600_000;
@@ -66,6 +68,13 @@ pub struct Successor {
 /// Returns the settings of a state. Those that it lacks come from the file.
 fn settings_in(state: &State, config: &BrokerConfig) -> BrokerGroupSettings {
     BrokerGroupSettings::of(config).with(|key| Some(&state.settings().get(key)?.value))
+}
+
+/// Returns the options with which a command asks the peers in a stopped member's name.
+pub(crate) fn offline_options(config: &BrokerConfig) -> Result<ReplicaOptions, TlsError> {
+    let mut options = config.replica_options(Listen::Address(config.own_peer().address()));
+    options.tls = Members::of_rules(config.member_tls_rules())?;
+    Ok(options)
 }
 
 impl Successor {
@@ -123,6 +132,53 @@ impl Successor {
                 "a name server in namesrvAddr knows the real group, and will fence the rehearsal";
             self.found.warnings.push(warning.to_owned());
         }
+    }
+
+    /// Asks the configured peers before a restore. A member without a leader serves nothing and may be in no route, but
+    /// its log can have more than the archive. `survey` adds the members that this machine's file omits.
+    pub async fn check_survivors(&mut self, survey: &Survey) {
+        if self.purpose == Purpose::Rehearse {
+            return;
+        }
+        let mut peers = match offline_options(&self.config) {
+            Ok(options) => forced::running_configured_peers(&options).await,
+            Err(error) => {
+                let warning =
+                    format!("the peers cannot be asked with the keys tls.peer.*: {error}");
+                self.found.warnings.push(warning);
+                Vec::new()
+            }
+        };
+        for RunningMember { address, status, .. } in &survey.members {
+            if status.last_index > self.fork.index && peers.iter().all(|it| it.id != status.member)
+            {
+                let (id, is_fenced) = (status.member, status.role == "Fenced");
+                peers.push(RunningPeer { id, address: address.clone(), is_fenced, standby: None });
+            }
+        }
+        let former_id = self.former.as_ref().map_or(0, |former| former.id);
+        let restored = Fork { parent: former_id, ..self.fork };
+        for peer in peers.iter().filter(|peer| !peer.is_fenced) {
+            if !peer.standby.as_ref().is_some_and(|(history, end)| restored.covers(history, *end)) {
+                self.note_loss_of(peer);
+            }
+        }
+    }
+
+    /// Records that a running peer may have entries after the cut.
+    pub(crate) fn note_loss_of(&mut self, RunningPeer { id, address, standby, .. }: &RunningPeer) {
+        let peer = MemberName(*id);
+        self.found.losses.push(match standby {
+            Some((_, (term, index))) => format!(
+                "the standby {peer} runs at {address}, and its log ends at {term}:{index}: stop it, and recover that \
+                 one"
+            ),
+            None => format!(
+                "member {peer} runs at {address} and has entries. If a majority of the members has its data, start \
+                 those: the group needs no recovery. Otherwise stop that member, and compare it with raftmq recover \
+                 --check"
+            ),
+        });
     }
 
     fn check_others(&mut self, survey: &Survey) {

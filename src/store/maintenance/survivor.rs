@@ -11,15 +11,15 @@ use raft_log::{
 };
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
-use raftmq_net::tls::{Members, TlsError};
+use raftmq_net::tls::TlsError;
 use raftmq_replication::forced::{self, RunningPeer};
-use raftmq_replication::{Listen, MemberName, ReplicaOptions, StartError};
+use raftmq_replication::{ReplicaOptions, StartError};
 use raftmq_state_machine::host::Host;
 
 use crate::KeyFile;
 use crate::MemberOptions as _;
 use crate::restore::{Cut, RestoreError};
-use crate::successor::{Purpose, Successor};
+use crate::successor::{Purpose, Successor, offline_options};
 
 /// Why a store cannot be recovered, or declared new.
 #[derive(Debug, thiserror::Error)]
@@ -78,8 +78,7 @@ impl<D: Disk> Survivor<D> {
         if log.last_index() == LogIndex(0) {
             return Err(RecoverError::Empty(dir.clone()));
         }
-        let mut options = config.replica_options(Listen::Address(config.own_peer().address()));
-        options.tls = Members::of_rules(config.member_tls_rules())?;
+        let options = offline_options(config)?;
         let keys =
             KeyFile::open(host.disk(), config).map(|it| Arc::clone(it.keys())).unwrap_or_default();
         Ok(Survivor {
@@ -167,25 +166,14 @@ impl<D: Disk> Survivor<D> {
             }
             return Ok(successor);
         }
-        for RunningPeer { id, address, standby } in peers {
-            let peer = MemberName(*id);
-            match standby {
-Some((history, end)) if successor.fork.covers(history, *end) => {
-// Beside a surviving voter, the standbys are at another site.
-if is_standby || self.members.goal.contains(id) {
-successor.joining.insert(*id, address.clone());
-}
-}
-                Some((_, (term, index))) => successor.found.losses.push(format!(
-                    "the standby {peer} runs at {address}, and its log ends at {term}:{index}: stop it, and recover \
-                     that one"
-                )),
-                None => successor.found.losses.push(format!(
-                    "member {peer} runs at {address} and has entries. If a majority of the members has its data, \
-                     start those: the group needs no recovery. Otherwise stop that member, and compare it with \
-                     raftmq recover --check"
-                )),
-}
+        for peer in peers {
+            let is_covered = |(history, end): &(History, _)| successor.fork.covers(history, *end);
+            if !peer.standby.as_ref().is_some_and(is_covered) {
+                successor.note_loss_of(peer);
+            } else if is_standby || self.members.goal.contains(&peer.id) {
+                // Beside a surviving voter, the standbys are at another site, and stay out.
+                successor.joining.insert(peer.id, peer.address.clone());
+            }
         }
         successor.found.check_voters(self.members.voters.len(), successor.joining.len() + 1);
         Ok(successor)

@@ -55,6 +55,24 @@ fn an_interrupted_restore_from_backup_resumes_instead_of_starting_over() {
 }
 
 #[test]
+fn a_restore_is_refused_while_a_member_with_entries_runs_without_a_leader() {
+    let vault = Vault::new();
+    let mut cluster = archived_group(built(), &vault, "");
+    send(&cluster, 0, 100, &mut Acknowledged::default());
+    await_archived(&cluster);
+    cluster.await_equal_logs(LIMIT);
+    for member in [0, 1] {
+        cluster.kill(member);
+        std::fs::remove_dir_all(store(&cluster, member)).unwrap();
+    }
+    // Only the peers' own ports can tell of the survivor now.
+    cluster.name_server_mut().kill();
+    expect(&cluster, "restore --to last", 1, "member n2 runs at");
+    assert!(!store(&cluster, 0).exists());
+    expect(&cluster, "restore --to last --force", 0, "Restored entry");
+}
+
+#[test]
 fn archives_of_releases_are_restored_with_tiering_and_a_rotated_key() {
     restore_an_archive_of(WITH_FIRST_ARCHIVE);
     restore_an_archive_of(WITH_FIRST_STANDBYS);

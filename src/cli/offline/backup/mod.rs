@@ -242,8 +242,10 @@ async fn run_restore(
     // An interrupted restore has already taken some of its space.
     let is_resumed =
         restore::refuse_unfinished(&RealDisk::new(), &settings.store_path_root_dir).is_err();
-    successor::check(&mut successor, if is_resumed { 0 } else { plan.cut.end - plan.start() })
-        .await;
+    let more_bytes = if is_resumed { 0 } else { plan.cut.end - plan.start() };
+    let survey = successor::survey(settings).await;
+    successor::check(&mut successor, &survey, more_bytes);
+    successor.check_survivors(&survey).await;
     let text = format!("{}\n{}", plan_text(&plan), successor.found);
     if flags.check {
         output::announce(format_args!("{}", text.trim_end()));

@@ -139,14 +139,24 @@ impl Lineage {
         if let Some(successor) = inner.fenced_by() {
             log_fence(group, successor);
         }
-        Ok(Lineage {
+        Ok(Lineage::new(group, inner, Box::new(move |record| file.store(record)), wake))
+    }
+
+    /// Returns the lineage of a process that has no log, and only asks the members about theirs.
+    pub(super) fn without_log(group: &str) -> Lineage {
+        let store: Store = Box::new(|_| unreachable!("a question adopts no history"));
+        Lineage::new(group, Inner::default(), store, Arc::default())
+    }
+
+    fn new(group: &str, inner: Inner, store: Store, wake: Arc<Notify>) -> Lineage {
+        Lineage {
             group: group.to_owned(),
             status: watch::Sender::new(inner.status()),
             inner: Mutex::new(inner),
             switch_count: AtomicU64::new(0),
-            store: Box::new(move |record| file.store(record)),
+            store,
             wake,
-        })
+        }
     }
 
     /// Subscribes to the history status.

@@ -51,6 +51,22 @@ impl Roster {
     ) -> Result<Arc<Roster>, LogError> {
         let wakeup = Arc::default();
         let lineage = Lineage::open(&options.group, history, has_entries, Arc::clone(&wakeup))?;
+        Ok(Roster::new(options, membership, lineage, wakeup))
+    }
+
+    /// Creates the roster of a process that has no log, with the configured members.
+    pub fn without_log(options: &ReplicaOptions) -> Arc<Roster> {
+        let voters = options.peers.keys().copied().chain([options.member]).collect();
+        let membership = GroupMembers::first(voters, options.peers.clone());
+        Roster::new(options, membership, Lineage::without_log(&options.group), Arc::default())
+    }
+
+    fn new(
+        options: &ReplicaOptions,
+        membership: GroupMembers,
+        lineage: Lineage,
+        wakeup: Arc<Notify>,
+    ) -> Arc<Roster> {
         let membership = Arc::new(membership);
         let roster = Roster {
             member: options.member,
@@ -66,7 +82,7 @@ impl Roster {
             leader_commit: AtomicU64::new(0),
         };
         roster.rebuild_peer_table(&membership);
-        Ok(Arc::new(roster))
+        Arc::new(roster)
     }
 
     /// The adopted membership.
