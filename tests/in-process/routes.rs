@@ -196,3 +196,14 @@ async fn a_broker_reregisters_when_the_name_server_loses_it_or_its_topics() {
         wait_for_leader(&ask, &name_server, "Many0", &at).await;
     }
 }
+
+#[tokio::test]
+async fn a_group_keeps_an_address_at_which_another_history_of_its_name_answers_out_of_its_routes() {
+    let original = Cluster::start(1, "").await;
+    original.leader().await;
+    let (_server, name_server, _directory) = name_server().await;
+    let copied = format!("groupAddress={}\ngroupAddressOnly=true", original.node(0).address);
+    let copy = Cluster::start_with(1, &name_server, &copied).await;
+    copy.leader().await;
+    wait_for_leader(&Ask::new(), &name_server, "TBW102", &copy.node(0).address).await;
+}

@@ -4,11 +4,13 @@
 
 use std::sync::Arc;
 
+use raft_log::History;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, Security};
 use raftmq_protocol::body::RaftStatus;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::group_address::ADDRESS;
+use raftmq_protocol::history::HISTORY;
 use tokio::time::{Duration, sleep};
 
 use super::GroupAddress;
@@ -65,9 +67,41 @@ async fn dial(member: &Member, client: &RemotingClient, address: &str) -> Result
     let status = RaftStatus::decode(&answer.body).ok().filter(|_| answer.code == response::SUCCESS);
     let name =
         status.ok_or_else(|| failed(format!("the answer has code {}", answer.code)))?.broker_name;
-    if name == member.config.broker_name {
-        return Ok(());
+    if name != member.config.broker_name {
+        let is_another_groups = answer.ext_fields.get(ADDRESS) == Some(address);
+        return Err(Failure { what: format!("the group {name} answers there"), is_another_groups });
     }
-    let is_another_groups = answer.ext_fields.get(ADDRESS) == Some(address);
-    Err(Failure { what: format!("the group {name} answers there"), is_another_groups })
+    let Some(theirs) = answer.ext_fields.get(HISTORY).and_then(History::decode) else {
+        return Ok(());
+    };
+    let own = member.replica.lineage().watch().borrow().history.clone();
+    // A new group has a leader before it has a history, and that leader is the first to learn it.
+    let leads = member.status.borrow().leader == Some(member.config.raft_id());
+    match own.map_or(leads, |own| is_foreign(&own, &theirs)) {
+        true => Err(Failure {
+            what: format!("another group named {name} answers there, with the history {theirs}"),
+            is_another_groups: true,
+        }),
+        false => Ok(()),
+    }
+}
+
+/// Returns whether `theirs` is another group, although it has the same name. A successor fences its predecessor, and
+/// takes over its address.
+fn is_foreign(own: &History, theirs: &History) -> bool {
+    own.id != theirs.id && (theirs.is_rehearsal() || !own.succeeds(Some(theirs)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_groups_own_history_and_its_predecessors_may_answer_at_its_address() {
+        let (first, copy) = (History::founded(1), History::founded(2));
+        let successor = History::successor_of(Some(&first), 3);
+        assert!(!is_foreign(&first, &first) && !is_foreign(&successor, &first));
+        assert!(is_foreign(&first, &copy) && is_foreign(&successor, &copy));
+        assert!(is_foreign(&first, &successor) && is_foreign(&first, &History::rehearsal(4)));
+    }
 }

@@ -82,7 +82,7 @@ impl GroupAddress {
         self.failure.lock().is_some() || self.obstacle.lock().is_some()
     }
 
-    /// Returns whether another group answers at the address and has it in its own files.
+    /// Returns whether another group answers at the address, and has it in its own files or has this group's name.
     pub fn is_another_groups(&self) -> bool {
         self.failure.lock().as_ref().is_some_and(|it| it.is_another_groups)
     }
