@@ -224,7 +224,7 @@ await run({
 
   async "the archive shows its run, its last restore point, its last check and its key"() {
     await open("archive");
-    for (const fact of [/restored20\d\d-/, /check20\d\d-/, /AES-256-GCM/, /runs\d{13}-/]) {
+    for (const fact of [/point20\d\d-/, /check20\d\d-/, /AES-256-GCM/, /runs\d{13}-/]) {
       await card("RaftNode00").filter({ hasText: fact }).waitFor();
     }
     await screenshot("archive");
