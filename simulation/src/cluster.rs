@@ -23,6 +23,7 @@ use raft_log::fault::BusError;
 use raft_log::{Fatal, GroupMembers, LogOptions};
 use raftmq_broker::BrokerError;
 use raftmq_broker::group::GroupView;
+use raftmq_config::group::BrokerGroupSettings;
 use raftmq_config::{BrokerConfig, MemoryShares};
 use raftmq_replication::ReplicaStatus;
 use raftmq_scenario::RunRecord;
@@ -424,8 +425,15 @@ impl Cluster {
 
     /// Edits the configuration files of these machines. Takes effect at the next restart.
     pub fn edit_files(&self, machines: &BTreeSet<usize>, edit: fn(&mut BrokerConfig)) {
+        let write = |config: &mut BrokerConfig| {
+            let before = BrokerGroupSettings::of(config).texts();
+            edit(config);
+            // A key whose value is edited is in the file from now on.
+            let after = BrokerGroupSettings::of(config).texts();
+            config.absent_group_keys.retain(|key| before.get(key) == after.get(key));
+        };
         for number in machines {
-            self.members[*number].files.send_modify(|configs| configs.iter_mut().for_each(edit));
+            self.members[*number].files.send_modify(|configs| configs.iter_mut().for_each(write));
         }
     }
 
