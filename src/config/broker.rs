@@ -45,7 +45,8 @@ settings_with_tls! {
             "The group's name in routes, the same in the files of all its members. Default: \
             dLegerGroup, else the host name. Give it the value of dLegerGroup.";
         [Member, Important] broker_ip1: String = "brokerIP1", "", "", Any,
-            "The address or host name at which clients reach this member. Default: this machine's network address.";
+            "The address or host name at which clients reach this member. Default: the address of this machine's \
+             default route, else the member's host in dLegerPeers.";
         [Member, Important] listen_port: u16 = "listenPort", "10911", "", Between(0, 65_535),
             "The port for clients, tools and forwarded requests. 0 takes any free port.";
         [Equal] vip_channel_enable: bool = "vipChannelEnable", "true", "", Any,

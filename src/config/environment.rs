@@ -4,6 +4,7 @@
 //! same way everywhere.
 
 use std::fs::DirEntry;
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
@@ -37,6 +38,11 @@ impl Environment {
         }
     }
 
+    /// Returns whether `ip` is only the fallback of a machine without a default route, as while its network is late.
+    pub(crate) fn lacks_network(&self) -> bool {
+        self.ip == Environment::fixed().ip && *self != Environment::fixed()
+    }
+
     /// Returns whether a host is this machine. [`Environment::fixed`] has only its own address.
     pub(crate) fn is_own(&self, host: &str) -> bool {
         let is_local =
@@ -54,15 +60,20 @@ impl Environment {
         if *self == Environment::fixed() {
             return Vec::new();
         }
-        let entries =
-            |directory: &Path| std::fs::read_dir(directory).into_iter().flatten().flatten();
         let member_of = |entry: DirEntry| {
             let name = entry.file_name().to_str()?.strip_prefix(LOG_DIRECTORY_PREFIX)?.to_owned();
-            // An operator may have only created the directory, or mounted an empty file system there.
-            let is_used = || entries(&entry.path()).any(|file| file.file_name() != "lost+found");
+            let is_used = || match std::fs::read_dir(entry.path()) {
+                // An operator may have only created the directory, or mounted an empty file system there.
+                Ok(mut files) => {
+                    files.any(|file| !file.is_ok_and(|it| it.file_name() == "lost+found"))
+                }
+                // A log may be behind wrong permissions, or on a volume that is not mounted yet.
+                Err(error) => error.kind() != ErrorKind::NotADirectory,
+            };
             (member_number(&name).is_some() && is_used()).then_some(name)
         };
-        let mut names = Vec::from_iter(entries(root).filter_map(member_of));
+        let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
+        let mut names = Vec::from_iter(entries.filter_map(member_of));
         names.sort();
         names
     }
@@ -107,8 +118,9 @@ mod tests {
             std::fs::create_dir(root.path().join(directory)).unwrap();
             std::fs::write(root.path().join(directory).join("history"), "").unwrap();
         }
+        std::os::unix::fs::symlink("not-mounted", root.path().join("dledger-n6")).unwrap();
         let machine = Environment { ip: "10.0.0.1".to_owned(), ..Environment::fixed() };
-        assert_eq!(machine.members_stored_in(root.path()), ["n2", "n3"]);
+        assert_eq!(machine.members_stored_in(root.path()), ["n2", "n3", "n6"]);
         assert!(machine.members_stored_in(&root.path().join("absent")).is_empty());
         assert!(Environment::fixed().members_stored_in(root.path()).is_empty());
     }

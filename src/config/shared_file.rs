@@ -34,6 +34,11 @@ pub(super) fn complete(file: &Properties, environment: &Environment) -> Result<C
         default("dLegerSelfId", &own.peer.name);
         default("brokerIP1", own.peer.host.trim_matches(['[', ']']));
         address_problem = own.address_problem;
+    } else if environment.lacks_network()
+        && let Some(own) = peers.iter().find(|peer| peer.name == config.dleger_self_id)
+    {
+        // Otherwise the member would give clients 127.0.0.1 until its next start.
+        default("brokerIP1", own.host.trim_matches(['[', ']']));
     }
     if port > 0 {
         let mut hosted =
@@ -104,5 +109,16 @@ mod tests {
         let hosted = config.name_server.unwrap();
         assert!(hosted.listen_port == 9 && hosted.authentication_enabled);
         assert_eq!(hosted.init_authentication_user, config.init_authentication_user);
+    }
+
+    #[test]
+    fn a_named_member_without_a_default_route_gives_clients_its_host_and_not_loopback() {
+        let file = "dLegerGroup=g\ndLegerPeers=n0-10.0.0.1:1;n1-10.0.0.2:1\ndLegerSelfId=n1";
+        let file = Properties::parse(file).unwrap();
+        for (of_route, given) in [("127.0.0.1", "10.0.0.2"), ("10.9.0.2", "10.9.0.2")] {
+            let (host_name, ip) = ("machine".to_owned(), of_route.to_owned());
+            let machine = Environment { host_name, ip, ..Environment::fixed() };
+            assert_eq!(BrokerConfig::with_warnings(&file, &machine).unwrap().0.broker_ip1, given);
+        }
     }
 }
