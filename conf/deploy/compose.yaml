@@ -173,6 +173,7 @@ configs:
       cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911
       dLegerSelfId=n0
+      raftBootstrapNeedsAll=true
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
@@ -190,6 +191,7 @@ configs:
       cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911
       dLegerSelfId=n1
+      raftBootstrapNeedsAll=true
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
@@ -207,6 +209,7 @@ configs:
       cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911
       dLegerSelfId=n2
+      raftBootstrapNeedsAll=true
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
@@ -224,6 +227,7 @@ configs:
       cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911;n3-broker-3:40911
       dLegerSelfId=n3
+      raftBootstrapNeedsAll=true
       raftJoinsGroup=true
       listenPort=10911
       grpcServerPort=8081
@@ -242,6 +246,7 @@ configs:
       cleanFileForciblyEnable=false
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911;n4-broker-4:40911
       dLegerSelfId=n4
+      raftBootstrapNeedsAll=true
       raftJoinsGroup=true
       listenPort=10911
       grpcServerPort=8081

@@ -106,6 +106,7 @@ data:
     cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n0
+    raftBootstrapNeedsAll=true
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
@@ -121,6 +122,7 @@ data:
     cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n1
+    raftBootstrapNeedsAll=true
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
@@ -136,6 +138,7 @@ data:
     cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n2
+    raftBootstrapNeedsAll=true
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
@@ -152,6 +155,7 @@ data:
     cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911;n3-raftmq-broker-3.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n3
+    raftBootstrapNeedsAll=true
     raftJoinsGroup=true
     listenPort=10911
     grpcServerPort=8081
@@ -168,6 +172,7 @@ data:
     cleanFileForciblyEnable=false
     dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911;n4-raftmq-broker-4.raftmq-broker.raftmq.svc.cluster.local:40911
     dLegerSelfId=n4
+    raftBootstrapNeedsAll=true
     raftJoinsGroup=true
     listenPort=10911
     grpcServerPort=8081

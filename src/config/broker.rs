@@ -200,6 +200,10 @@ settings_with_tls! {
             "If true, a member with an empty directory does not bootstrap a group. It contacts the other members in \
              dLegerPeers, and waits until raftmq admin addMember or replaceMember has added it. Set it on every member \
              of a group whose membership has changed. (Not a key of RocketMQ.)";
+        [Member] raft_bootstrap_needs_all: bool = "raftBootstrapNeedsAll", "false", "", Any,
+            "If true, members with empty directories bootstrap their group only when all of dLegerPeers are there, \
+             because an absent one may have the only copy of the log. If false, a majority is enough unless a name \
+             server remembers the group. raftmq init overrules both. (Not a key of RocketMQ.)";
         [Equal] preferred_leader_id: MemberIds = "preferredLeaderId", "", "", Any,
             "The preferred leader, or several members in order of preference. The leader transfers leadership as soon \
              as one of them is running, has caught up and has disk space. Default: no preference.";

@@ -69,8 +69,8 @@ settings_with_tls! {
         enable_topic_list: bool = "enableTopicList", "true", "", Any,
             "Whether requests for the other topic lists are allowed.";
         kv_config_path: PathBuf = "kvConfigPath", "", "", Any,
-            "The file that keeps the key-value settings made by tools. Default: \
-            namesrv/kvConfig.json under the home directory.";
+            "The file that keeps the key-value settings made by tools. The groups that have registered are kept \
+             beside it. Default: namesrv/kvConfig.json under the home directory.";
     }
 
     "Access" => {

@@ -6,6 +6,11 @@ pub const HISTORY: &str = "raftHistory";
 /// In a registration response: whether another member's registration proves that the sender's group is already
 /// bootstrapped.
 pub const GROUP_EXISTS: &str = "raftGroupExists";
+/// In a registration: the names of the group's voters and standbys, separated by commas. In its response: those that
+/// the name server knows, which may be none. The response lacks the field if the group has never registered there.
+pub const MEMBERS: &str = "raftMembers";
+/// In a registration: the version of [`MEMBERS`].
+pub const MEMBERS_VERSION: &str = "raftMembersVersion";
 /// In a registration response: how many more milliseconds a freshly started name server waits for running brokers to
 /// re-register. Until then it may not know that a group exists.
 pub const UNSURE_MS: &str = "raftUnsureMs";

@@ -3,7 +3,7 @@
 //!
 //! A member with an empty data directory requests its peers' recovery states and sends nothing else. If a majority
 //! including itself is new, and there is no other evidence that the group exists, the group bootstraps. Otherwise this
-//! member has lost its votes and log.
+//! member has lost its votes and log. If a group of that name has existed, all members must be new.
 //!
 //! A member that lost its disk must hear from **every** other member before it rejoins: a candidate may be the only one
 //! to know of its vote, and a former leader the only one to hold an entry that it acknowledged. The highest reported
@@ -119,6 +119,8 @@ pub(super) struct LocalState {
     pub claimed: Claim,
     /// Whether bootstrap is allowed, based on evidence from name servers and handshakes.
     pub bootstrap: Bootstrap,
+    /// A majority of the initial members may not bootstrap the group.
+    pub needs_all: bool,
     /// The member's log has no entry.
     pub is_empty: bool,
 }
@@ -177,8 +179,8 @@ pub(super) fn next(
             Some(RecoveryState::Voter)
         }
         RecoveryState::New => {
-            let has_enough =
-                everybody || (electorate.has_quorum(says(StatusReport::is_new)) && waited);
+            let has_majority = electorate.has_quorum(says(StatusReport::is_new)) && waited;
+            let has_enough = everybody || (has_majority && !own.needs_all);
             has_enough.then_some(RecoveryState::Founding)
         }
         RecoveryState::Founding => {
@@ -332,6 +334,15 @@ mod tests {
             ),
             Some(RecoveryState::Voter)
         );
+    }
+
+    #[test]
+    fn a_majority_does_not_bootstrap_a_group_that_needs_all_members() {
+        let own = LocalState { needs_all: true, ..LocalState::default() };
+        let next =
+            |heard: &[_]| next(RecoveryState::New, &reports(heard), 3, WaitStage::Spent, own);
+        assert_eq!(next(&[(2, new())]), None);
+        assert_eq!(next(&[(2, new()), (3, new())]), Some(RecoveryState::Founding));
     }
 
     #[test]

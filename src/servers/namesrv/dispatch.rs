@@ -155,12 +155,15 @@ impl Service {
                 format!("a member of that history is registered at {address}: stop it first");
             return Err(RequestError::new(response::SYSTEM_ERROR, remark));
         }
-        let Some(history) = self.histories.forget(&name).map(|it| it.to_string()) else {
+        let known = self.known.forget(&name).and_then(|it| raft_log::History::decode(&it.history));
+        let Some(history) = self.histories.forget(&name).or(known).map(|it| it.to_string()) else {
             return Ok(success());
         };
         let response =
             RemotingCommand::response(response::SUCCESS).with_ext(HISTORY, history.as_str());
-        Ok(Answer::from(response).with_change(format!("History:{name}"), history, ""))
+        let answer =
+            Answer { keep: Some(PendingWrite::Groups(self.known.clone())), ..response.into() };
+        Ok(answer.with_change(format!("History:{name}"), history, ""))
     }
 
     fn unit_topics(&self, which: UnitTopics) -> Result {

@@ -11,6 +11,7 @@ use raft_log::{History, Origin};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::history::{ANNOUNCED_HISTORY, HISTORY, IS_REMEMBERED};
 
+use super::known_groups::KnownGroups;
 use super::registration::Registration;
 use super::route_table::{ConnectionId, Departure, RouteTable};
 
@@ -48,6 +49,17 @@ pub(super) struct Histories {
 }
 
 impl Histories {
+    /// Returns the histories that an earlier process has listed. None of them has a registered member yet.
+    pub fn remembered(known: &KnownGroups, now_ms: i64) -> Histories {
+        let listed = known.histories().map(|(name, history)| {
+            (
+                name.clone(),
+                RegisteredHistory { history, addresses: BTreeSet::new(), confirmed_ms: now_ms },
+            )
+        });
+        Histories { listed: listed.collect(), ..Histories::default() }
+    }
+
     /// Checks a registration's history, evicts the brokers that it supersedes from the table, and returns them.
     ///
     /// # Errors

@@ -1,10 +1,10 @@
 //! The name server: who leads each broker group, and where each topic's queues are.
 //!
 //! Brokers register with every name server, and a client queries any one of them. Name servers do not talk to each
-//! other, and persist only the operators' key-value settings. `route_table` is the state, `service` handles the
-//! requests, and `server` owns the socket. Only `server` uses a clock, files or connections. `controller` serves
-//! RocketMQ controller requests by querying the brokers. `auth` authenticates callers, and `record` sends admin changes
-//! to a broker's audit log. `histories` fences a second group with the same name.
+//! other, and persist only the operators' key-value settings and the `known_groups`. `route_table` is the state,
+//! `service` handles the requests, and `server` owns the socket. Only `server` uses a clock, files or connections.
+//! `controller` serves RocketMQ controller requests by querying the brokers. `auth` authenticates callers, and `record`
+//! sends admin changes to a broker's audit log. `histories` fences a second group with the same name.
 //!
 //! Invariant: under each broker name, broker id 0 (master) belongs to the leader with the highest Raft term in the
 //! registered history.
@@ -28,6 +28,7 @@ mod exited_brokers;
 mod gateways;
 mod group_address;
 mod histories;
+mod known_groups;
 mod kv;
 #[cfg(madsim)]
 pub mod observe;

@@ -23,10 +23,11 @@ use raftmq_protocol::{alias, liveness};
 use thiserror::Error;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::auth::{self, AuthorizingHandler, Brokers};
 use super::controller;
+use super::known_groups::KnownGroups;
 use super::kv::{KvConfig, KvError, replace_file};
 use super::record;
 use super::service::{Answer, PendingWrite, Service};
@@ -75,6 +76,7 @@ impl NameServer {
         config_file: Option<PathBuf>,
     ) -> Result<NameServer, NamesrvError> {
         let kv = KvConfig::load(&disk, &config.kv_config_path)?;
+        let known = KnownGroups::load(&disk, &KnownGroups::path(&config));
         let address = SocketAddr::new(config.bind_address, config.listen_port);
         let tls = config.tls_rules();
         let port = Port::for_remoting(tls.clone())?;
@@ -93,7 +95,7 @@ impl NameServer {
         let security = Security { credentials, tls: Dialer::of_settings(tls)? };
         let brokers = RemotingClient::secured(ClientOptions::default(), security, None);
         let shared = Arc::new(Shared {
-            service: Mutex::new(Service::new(config, kv, 0)),
+            service: Mutex::new(Service::new(config, kv, known, 0)),
             started: Instant::now(),
             stock_clients: Mutex::default(),
             disk,
@@ -146,6 +148,7 @@ async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
             // refresh interval.
             shared.stock_clients.lock().values().for_each(|client| client.close());
         }
+        shared.save_groups(&mut service);
         if is_due {
             service.scan(shared.now_ms());
         }
@@ -183,17 +186,37 @@ impl<D: Disk> Shared<D> {
         i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
+    /// Stores the known groups if they have changed. No registration waits for that, because they are only a cache.
+    fn save_groups(&self, service: &mut Service) {
+        let Some(known) = service.take_unsaved_groups() else { return };
+        let (disk, path) = (self.disk.clone(), KnownGroups::path(&service.config));
+        let work = self.disk.offload(Lane::Prepare, move || {
+            if let Err(error) = known.save(&disk, &path) {
+                warn!(file = %path.display(), %error, "the known groups are not stored; check kvConfigPath");
+            }
+        });
+        // Submitted work runs even if its future is dropped.
+        drop(work);
+    }
+
     /// Hands the write to the disk's background thread, which keeps the order. Must be called under
     /// the service's lock, so that an earlier version never overwrites a later one.
     fn keep(
         &self,
-        kv_path: PathBuf,
+        config: &NamesrvConfig,
         keep: PendingWrite,
     ) -> Option<impl Future<Output = Result<(), String>> + Send + 'static> {
         let disk = self.disk.clone();
         let work: Box<dyn FnOnce() -> Result<(), String> + Send> = match keep {
             PendingWrite::Kv(kv) => {
-                Box::new(move || kv.save(&disk, &kv_path).map_err(|e| e.to_string()))
+                let path = config.kv_config_path.clone();
+                Box::new(move || kv.save(&disk, &path).map_err(|e| e.to_string()))
+            }
+            PendingWrite::Groups(known) => {
+                let path = KnownGroups::path(config);
+                Box::new(move || {
+                    known.save(&disk, &path).map_err(|e| format!("{}: {e}", path.display()))
+                })
             }
             PendingWrite::ConfigLines(lines) => {
                 let path = self.config_file.clone()?;
@@ -262,7 +285,7 @@ impl<D: Disk> RequestHandler for Shared<D> {
             let leaders = service.table.leaders().map(str::to_owned).collect();
             tokio::spawn(record::record(self.brokers.clone(), leaders, note));
         }
-        let kept = keep.and_then(|keep| self.keep(service.kv_path(), keep));
+        let kept = keep.and_then(|keep| self.keep(&service.config, keep));
         drop(service);
         let Some(kept) = kept else { return request.responder.respond(response) };
         // Operators' changes are rare, so each may have its own task.

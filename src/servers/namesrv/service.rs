@@ -3,8 +3,6 @@
 //! Invariant: every request gets exactly one response. Changes that must be persisted are returned with the response,
 //! which is sent only after they are stored.
 
-use std::path::PathBuf;
-
 use raft_log::History;
 use raftmq_config::NamesrvConfig;
 use raftmq_net::remoting::{FieldError, RemotingCommand};
@@ -15,13 +13,16 @@ use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::ended::ExitReport;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
 use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
-use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM, UNSURE_MS};
+use raftmq_protocol::history::{
+    GROUP_EXISTS, HIGHEST_TERM, HISTORY, MEMBERS, MEMBERS_VERSION, SET_BACK_FROM, UNSURE_MS,
+};
 use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::route::MASTER_ID;
 use tracing::{info, warn};
 
 use super::exited_brokers::ExitedBrokers;
 use super::histories::{Histories, HistoryClaim};
+use super::known_groups::{KnownGroup, KnownGroups};
 use super::kv::{KvConfig, ORDER_TOPIC_CONFIG};
 use super::readiness::Readiness;
 use super::record::Change;
@@ -62,6 +63,8 @@ impl RequestError {
 pub enum PendingWrite {
     /// The key-value settings.
     Kv(KvConfig),
+    /// The known groups, after an operator has removed one.
+    Groups(KnownGroups),
     /// Changed lines of the configuration file.
     ConfigLines(Vec<(String, String)>),
 }
@@ -90,6 +93,9 @@ pub struct Service {
     pub(super) config: NamesrvConfig,
     pub(super) table: RouteTable,
     pub(super) histories: Histories,
+    pub(super) known: KnownGroups,
+    /// Whether a registration has changed `known` since it was last stored.
+    has_unsaved_groups: bool,
     pub(super) ended: ExitedBrokers,
     /// The time of the last request or scan.
     now_ms: i64,
@@ -100,13 +106,15 @@ pub struct Service {
 
 impl Service {
     /// A name server that starts now and knows no brokers.
-    pub fn new(config: NamesrvConfig, kv: KvConfig, now_ms: i64) -> Service {
+    pub fn new(config: NamesrvConfig, kv: KvConfig, known: KnownGroups, now_ms: i64) -> Service {
         let expired_timeout_ms = i64::try_from(config.broker_expired_timeout_ms);
         let table = RouteTable::new(expired_timeout_ms.unwrap_or(i64::MAX));
         Service {
             config,
             table,
-            histories: Histories::default(),
+            histories: Histories::remembered(&known, now_ms),
+            known,
+            has_unsaved_groups: false,
             ended: ExitedBrokers::default(),
             now_ms,
             was_cut_off: false,
@@ -115,9 +123,9 @@ impl Service {
         }
     }
 
-    /// The path of the key-value settings.
-    pub fn kv_path(&self) -> PathBuf {
-        self.config.kv_config_path.clone()
+    /// Returns the known groups if registrations have changed them since the last call.
+    pub fn take_unsaved_groups(&mut self) -> Option<KnownGroups> {
+        std::mem::take(&mut self.has_unsaved_groups).then(|| self.known.clone())
     }
 
     /// Answers one request.
@@ -210,12 +218,9 @@ impl Service {
         let name = registration.broker_name.clone();
         let address = registration.broker_addr.clone();
         let (id, term) = (registration.broker_id, registration.raft_term);
-        match self.histories.check_registration(
-            now_ms,
-            &mut self.table,
-            &registration,
-            &claimed(command)?,
-        ) {
+        let claim = claimed(command)?;
+        let members_version = fields.get_i64(MEMBERS_VERSION)?.unwrap_or(0).unsigned_abs();
+        match self.histories.check_registration(now_ms, &mut self.table, &registration, &claim) {
             Ok(departures) => {
                 log_departures("its history was replaced or rolled back", &departures)
             }
@@ -232,6 +237,14 @@ impl Service {
         let mut answer = RemotingCommand::response(response::SUCCESS)
             .with_ext(GROUP_EXISTS, exists)
             .with_ext(UNSURE_MS, self.readiness.settle_remaining_ms(now_ms, &self.config));
+        if let Some(known) = self.known.get(&name) {
+            answer = answer.with_ext(MEMBERS, known.members.as_str());
+        }
+        if let Some(history) = &claim.history {
+            let members = fields.get(MEMBERS).unwrap_or_default().to_owned();
+            let group = KnownGroup { history: history.encode(), members_version, members };
+            self.has_unsaved_groups |= self.known.note(&name, group);
+        }
         if name_servers > 0 {
             self.table.expect_heartbeats(&name, &address, name_servers);
             answer = answer.with_ext(TAKES_HEARTBEATS, true);

@@ -80,6 +80,8 @@ struct Inner {
     /// The encoded [`Stamp`] of the record; empty without one.
     stamp: Bytes,
     bootstrap: Bootstrap,
+    /// A majority of the initial members may not bootstrap the group.
+    bootstrap_needs_all: bool,
     /// All members support history ids, so an existing log without an id may be assigned one.
     may_name: bool,
     /// Peers that run a version without history ids.
@@ -188,6 +190,16 @@ impl Lineage {
             inner.bootstrap = bootstrap;
             self.wake.notify_one();
         }
+    }
+
+    /// From now on only all initial members together bootstrap the group. An absent one may have its only copy.
+    #[doc(hidden)]
+    pub fn require_all_for_bootstrap(&self) {
+        self.inner.lock().bootstrap_needs_all = true;
+    }
+
+    pub(super) fn bootstrap_needs_all(&self) -> bool {
+        self.inner.lock().bootstrap_needs_all
     }
 
     /// Allows a leader to assign a history id to a non-empty log. Called once all members support history ids.

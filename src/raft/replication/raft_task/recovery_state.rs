@@ -94,6 +94,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             term: self.raft.raft.term,
             claimed: self.recovery.claims.remembered(),
             bootstrap: self.bootstrap(),
+            needs_all: self.lineage.bootstrap_needs_all(),
             is_empty: self.raft.raft.raft_log.last_index() == 0,
         };
         let next = recovery_state::next(state, &reports, electorate, patience, own);
@@ -295,6 +296,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         {
             "it bootstraps no group while a peer refuses it; correct dLegerPeers and dLegerGroup, or \
              run raftmq init if the group is new"
+        } else if self.recovery.state == RecoveryState::New && self.lineage.bootstrap_needs_all() {
+            "only all initial members together bootstrap this group, because a missing one may have \
+             its only copy; start them, or run raftmq init if the group is new"
         } else if self.peers.table().is_empty() {
             "its group exists, and dLegerPeers names no other member; list the group's members \
              there, or run raftmq init on an empty directory if the group is new"

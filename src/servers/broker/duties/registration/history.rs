@@ -7,9 +7,11 @@ use std::sync::Arc;
 
 use raft_log::{History, Term};
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, IS_REMEMBERED, UNSURE_MS};
-use raftmq_replication::ReplicaHandle;
+use raftmq_protocol::history::{
+    GROUP_EXISTS, HIGHEST_TERM, HISTORY, IS_REMEMBERED, MEMBERS, MEMBERS_VERSION, UNSURE_MS,
+};
 use raftmq_replication::history::Bootstrap;
+use raftmq_replication::{MemberName, ReplicaHandle};
 use raftmq_state_machine::Write;
 use raftmq_state_machine::state::level;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
@@ -35,6 +37,9 @@ const LEVEL_PERIOD: Duration = Duration::from_secs(1);
 pub async fn allow(storage: Arc<Storage>) {
     let member = &storage.member;
     let (started, lineage) = (Instant::now(), member.replica.lineage());
+    if member.config.raft_bootstrap_needs_all {
+        lineage.require_all_for_bootstrap();
+    }
     // Name servers that stay silent must not keep a new cluster from starting.
     let _ = timeout(NAME_SERVER_WAIT, member.registrar.first_answers()).await;
     if lineage.bootstrap() == Bootstrap::Waits && !member.config.is_standalone() {
@@ -73,6 +78,29 @@ pub fn describe(replica: &ReplicaHandle<Write>, registration: &mut RemotingComma
     history.inspect(|history| registration.ext_fields.insert(HISTORY, history.as_str())).is_some()
 }
 
+/// Adds the group's members to a registration, for the name server to remember.
+pub(super) fn describe_members(member: &Member, registration: &mut RemotingCommand) {
+    let members = member.members();
+    let names = Vec::from_iter(members.members().into_iter().map(|id| MemberName(id).to_string()));
+    registration.ext_fields.insert(MEMBERS, names.join(",").as_str());
+    registration.ext_fields.insert(MEMBERS_VERSION, members.version);
+}
+
+/// Restricts the bootstrap of a group that a name server remembers with these members.
+fn learn_members(replica: &ReplicaHandle<Write>, remembered: &str) {
+    let (lineage, own) = (replica.lineage(), Arc::clone(&replica.group_members().borrow()));
+    lineage.require_all_for_bootstrap();
+    let further =
+        remembered.split(',').filter_map(MemberName::parse).find(|it| !own.is_member(it.0));
+    if let Some(further) = further.filter(|_| lineage.bootstrap() != Bootstrap::Forbidden) {
+        tracing::warn!(
+            "a name server remembers this group with member {further}, which may have its log, so this empty member \
+             bootstraps no new one. If the group is new, stop it and run raftmq init"
+        );
+        lineage.set_bootstrap(Bootstrap::Forbidden);
+    }
+}
+
 /// Processes a registration response. Returns the competing history that the name server lists instead of this
 /// member's, if any.
 pub(super) fn learn(
@@ -85,6 +113,9 @@ pub(super) fn learn(
     let has_leader = || fields.get("masterAddr").is_some_and(|address| !address.is_empty());
     if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
         lineage.set_bootstrap(Bootstrap::Forbidden);
+    }
+    if let Some(remembered) = fields.get(MEMBERS) {
+        learn_members(replica, remembered);
     }
     let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
     registrar.note_warm_up_left(Duration::from_millis(unsure_ms).min(WARM_UP_MAX));

@@ -284,6 +284,7 @@ async fn register(
         fields.insert(alias::ADDRESSES, aliases.join(",").as_str());
     }
     let has_history = history::describe(&member.replica, &mut command);
+    history::describe_members(member, &mut command);
     command.body = match topics {
         Topics::Later => Bytes::new(),
         Topics::Same(version) => version_of_list(version).encode(),
