@@ -9,7 +9,7 @@
 //! - `storage/`: [`Log`] as raft's `Storage`.
 //! - `scrub/`: finds and repairs corrupt entries while the log is in use.
 //! - `open/`: opens a directory, recovers the log's tail and detects corruption before it.
-//! - `repair/`: repairs a corrupt log with data from peers, before the log is used.
+//! - `repair/`: repairs a corrupt log with data from peers before the log is used, and refills its start later.
 //! - `directories/`: [`SpreadDisk`], which spreads a log's segments over several directories.
 //! - `stopped/`: [`StoppedLog`], read-only access to a log's directory.
 //!
@@ -65,6 +65,7 @@ pub use read::LogReader;
 pub use read::fetch::Fetched;
 pub use released::{Membership, Standing};
 pub use repair::patch::{Patch, PatchRefused, Patched};
+pub use repair::refill::{Refill, RefillError};
 pub use scrub::mend::{MendError, Mended};
 pub use scrub::{DamagedEntry, Scrubbed};
 pub use stopped::{

@@ -36,7 +36,8 @@ impl<D: Disk> HeadlessLog<D> {
         lock: Arc<D::Lock>,
         position: Position,
     ) -> Result<Self, LogError> {
-        let first = first_entry(disk, dir, position)?;
+        let first =
+            first_entry(disk, dir, position)?.map(|it| (LogIndex(it.index), it.previous_crc));
         let (disk, dir, options) = (disk.clone(), dir.to_path_buf(), options.clone());
         Ok(Self { disk, dir, options, lock, position, first })
     }
@@ -61,12 +62,12 @@ impl<D: Disk> HeadlessLog<D> {
     }
 }
 
-/// Returns the index and previous-header checksum of the first entry in the segment at `position`.
-fn first_entry<D: Disk>(
+/// Returns the header of the first entry in the segment at `position`.
+pub(super) fn first_entry<D: Disk>(
     disk: &D,
     dir: &Path,
     position: Position,
-) -> Result<Option<(LogIndex, u32)>, LogError> {
+) -> Result<Option<EntryHeader>, LogError> {
     let path = files::segment_path(dir, position.0);
     if !files::exists(disk, &path)? {
         return Ok(None);
@@ -79,7 +80,5 @@ fn first_entry<D: Disk>(
         return Ok(None);
     }
     let header = EntryHeader::decode(&bytes).ok().map(|(header, _)| header);
-    let header =
-        header.filter(|header| header.position == position.0 && header.kind != EntryKind::Padding);
-    Ok(header.map(|header| (LogIndex(header.index), header.previous_crc)))
+    Ok(header.filter(|header| header.position == position.0 && header.kind != EntryKind::Padding))
 }

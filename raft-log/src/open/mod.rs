@@ -128,7 +128,13 @@ pub(crate) fn open_locked<D: Disk>(
         }
     }
     let mut inventory = Inventory::of(disk, dir)?;
+    if inventory.segments.is_empty() && !alone && recovery_state != RecoveryState::Lost {
+        tracing::error!(dir = %dir.display(), "all segments are missing; this member fetches the log again");
+        RecoveryState::Lost.store(disk, dir)?;
+        recovery_state = RecoveryState::Lost;
+    }
     if recovery_state == RecoveryState::Lost && is_discarded(disk, dir, options, &inventory)? {
+        promises::forget_entries(disk, dir, &mut hard_state, &mut inventory)?;
         files::remove_durably(disk, dir, &files::segment_path(dir, 0))?;
         drop(Segment::create(disk, dir, 0, options.segment_bytes)?);
         inventory.segments.insert(0);
@@ -144,8 +150,9 @@ pub(crate) fn open_locked<D: Disk>(
     }
     let commit = LogIndex(hard_state.durable().commit);
     let mut recovery = Recovery::new(disk, dir, options, inventory, commit, identity.voters);
-    let start = match recovery.start()? {
-        Start::At(start) => start,
+    let (start, has_snapshot) = match recovery.start()? {
+        Start::At(start) => (start, true),
+        Start::WithoutSnapshot(start) => (start, false),
         Start::Lost(position) => return headless(position),
     };
     let (table, verdict) = recovery.scan_and_classify(start)?;
@@ -161,6 +168,10 @@ pub(crate) fn open_locked<D: Disk>(
         }
         TailStatus::Missing(Missing { path, reason, durable_to }) => {
             let survey = recovery.survey(&table)?;
+            if !alone && survey.headers.is_empty() && recovery.lacks_last_segment(&table) {
+                // The newest sync marker was in that file, so a repair may end before the last acknowledged entry.
+                recovery_state.without_votes().store(disk, dir)?;
+            }
             let damage = Damage::of(path, reason, table.end, durable_to, &survey);
             return Ok(Opened::Damaged(Arc::new(DamagedLog {
                 disk: disk.clone(),
@@ -186,6 +197,9 @@ pub(crate) fn open_locked<D: Disk>(
     ));
     if let Some(noted) = &noted::load(disk, dir)? {
         shared.check_pages(noted);
+    }
+    if !has_snapshot {
+        shared.note_lost_snapshot(start.position);
     }
     let log = Log::new(shared, recovery_state, conf_state, options.boot.clone(), lock);
     log.shared.request_preparation();

@@ -7,10 +7,12 @@ use std::path::Path;
 
 use crate::disk::Disk;
 use crate::error::LogError;
-use crate::files::hard_state::HardStateFile;
+use crate::files;
+use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::recovery_state::RecoveryState;
 use crate::files::unsynced;
 use crate::memory::table::Table;
+use crate::open::inventory::Inventory;
 use crate::open::recovery::ChainEnd;
 
 /// Loads the hard state and the recovery state. If the hard state is unreadable, the member continues without it, but
@@ -86,4 +88,19 @@ pub(super) fn with_doubtful_end<D: Disk>(
     }
     RecoveryState::Doubtful.store(disk, dir)?;
     Ok(RecoveryState::Doubtful)
+}
+
+/// Removes what would imply that a log without segments has entries: the commit index and the index files.
+pub(super) fn forget_entries<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    hard_state: &mut HardStateFile<D::File>,
+    inventory: &mut Inventory,
+) -> Result<(), LogError> {
+    let value = hard_state.durable();
+    if value.commit > 0 {
+        hard_state.store(HardStateValue { commit: 0, ..value }, true)?;
+    }
+    let remove = |start| files::remove_durably(disk, dir, &files::index_path(dir, start));
+    std::mem::take(&mut inventory.indexes).into_iter().try_for_each(remove)
 }

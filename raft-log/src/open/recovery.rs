@@ -29,6 +29,7 @@ use crate::memory::table::{Table, TableSegment};
 use crate::memory::tail::Tail;
 use crate::open::create::is_all_zero;
 use crate::open::damage::{self, Survey};
+use crate::open::headless::first_entry;
 use crate::open::inventory::Inventory;
 use crate::open::scan::{Scan, scan};
 use crate::options::LogOptions;
@@ -57,6 +58,8 @@ pub(super) struct Recovery<'a, D: Disk> {
 /// Where the log begins.
 pub(super) enum Start {
     At(Boundary),
+    /// The snapshot at this boundary is missing, but a later one gives the state.
+    WithoutSnapshot(Boundary),
     /// The log starts at this position, but the snapshot there is unreadable.
     Lost(Position),
 }
@@ -142,13 +145,16 @@ impl<'a, D: Disk> Recovery<'a, D> {
 
     /// Determines the boundary at which the log starts.
     pub(super) fn start(&mut self) -> Result<Start, LogError> {
-        self.finish_compaction()?;
+        let without_snapshot = self.start_without_snapshot()?;
         let Some(&first) = self.inventory.segments.first() else {
             return Err(LogError::corrupt(self.dir, 0, "all segments are missing"));
         };
         // Remove index files left by an interrupted compaction.
         for stale in self.inventory.indexes.range(..first) {
             files::remove_if_exists(self.disk, &files::index_path(self.dir, *stale))?;
+        }
+        if let Some(boundary) = without_snapshot {
+            return Ok(Start::WithoutSnapshot(boundary));
         }
         if first == 0 {
             return Ok(Start::At(Boundary::default()));
@@ -164,22 +170,35 @@ impl<'a, D: Disk> Recovery<'a, D> {
         Ok(Start::At(boundary))
     }
 
-    /// Completes a multi-segment compaction that was interrupted at a segment without a snapshot. Its target has a
-    /// snapshot, and all earlier segments were due for removal.
-    fn finish_compaction(&mut self) -> Result<(), LogError> {
+    /// Returns the log's start if its snapshot is missing and a later segment has one. Either the file was deleted, or
+    /// a compaction was interrupted. Only the log's owner knows which, so the segments stay unless they are unreadable.
+    fn start_without_snapshot(&mut self) -> Result<Option<Boundary>, LogError> {
         let inventory = &mut self.inventory;
-        let Some(&first) = inventory.segments.first() else { return Ok(()) };
+        let Some(&first) = inventory.segments.first() else { return Ok(None) };
         if first == 0 || inventory.snapshots.contains(&first) {
-            return Ok(());
+            return Ok(None);
         }
         let target = inventory.snapshots.range(first..).find(|at| inventory.segments.contains(at));
-        let Some(&target) = target else { return Ok(()) };
+        let Some(&target) = target else { return Ok(None) };
+        let is_contiguous = inventory.segments.range(..target).count() as u64
+            == (target - first) / self.segment_bytes;
+        let header = first_entry(self.disk, self.dir, Position(first))?;
+        if let Some(header) = header.filter(|it| is_contiguous && it.index > 1) {
+            // Only the snapshot has the previous entry's term. If this one is wrong, no log has it at that index.
+            let (index, term) = (LogIndex(header.index - 1), Term(header.term));
+            return Ok(Some(Boundary {
+                index,
+                term,
+                position: Position(first),
+                chain_crc: header.previous_crc,
+            }));
+        }
         tracing::warn!(first, target, "no snapshot at the log's start, compacting to the next one");
         let kept = inventory.segments.split_off(&target);
         for start in std::mem::replace(&mut inventory.segments, kept) {
             files::remove_durably(self.disk, self.dir, &files::segment_path(self.dir, start))?;
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Follows the chain from segment to segment.
@@ -363,6 +382,15 @@ impl<'a, D: Disk> Recovery<'a, D> {
             }
         }
         Ok(false)
+    }
+
+    /// Returns whether the chain ends at a missing segment, and no later index file proves how far the log reached.
+    pub(super) fn lacks_last_segment(&self, table: &Table<D>) -> bool {
+        let last = table.segments.last().expect("the first one was found");
+        let next = last.segment.end();
+        last.index.is_sealed()
+            && !self.inventory.segments.contains(&next)
+            && self.inventory.indexes.range(next..).next().is_none()
     }
 
     /// Scans for intact entries after the break in the checksum chain.

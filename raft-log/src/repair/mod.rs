@@ -9,6 +9,7 @@ mod fork;
 mod headless;
 mod later_start;
 pub(crate) mod patch;
+pub(crate) mod refill;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

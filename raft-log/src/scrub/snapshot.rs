@@ -42,12 +42,20 @@ impl<D: Disk> Shared<D> {
         }
         self.check_writable()?;
         let snapshot = BoundarySnapshot::decode(encoded)?;
-        if Some(snapshot.boundary) != self.table().boundary_before(at.0)? {
+        let mut expected = self.table().boundary_before(at.0)?;
+        let is_first = at == self.table().start.position;
+        // A log that was opened without this snapshot has guessed the term.
+        if let Some(expected) = expected.as_mut().filter(|_| is_first) {
+            expected.term = expected.term.min(snapshot.boundary.term);
+        }
+        if Some(snapshot.boundary) != expected {
             return Err(LogError::BadSnapshot(format!("it does not match this log at {at}")));
         }
         // The next log write will detect a full or failing disk.
         self.snapshots.put(&snapshot)?;
-        if snapshot.boundary == self.table().start {
+        let mut table = self.table_mut();
+        if at == table.start.position {
+            table.start = snapshot.boundary;
             self.snapshot_lost.store(false, Ordering::Release);
         }
         Ok(snapshot.boundary)

@@ -17,6 +17,7 @@ mod heard;
 mod killed;
 mod lost_ends;
 mod memory;
+mod missing_files;
 mod real_disk;
 mod recovery_state;
 mod repair;
