@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::support::cluster::built;
 use crate::support::fleet::Fleet;
 use crate::support::load::{Acknowledged, Load};
 use crate::support::poll;
@@ -124,4 +125,23 @@ fn a_membership_change_can_be_cancelled_if_the_new_member_never_starts() {
     refused("removeMember", "two", "names such as n0");
     refused("addMember", "n3", "n0-host:port");
     group.assert_stored_by(&[0, 2]);
+}
+
+#[test]
+fn the_only_initial_member_does_not_lead_alone_when_its_members_file_is_missing() {
+    let mut group = Served::by(1);
+    (1..3).for_each(|machine| group.fleet.start(machine));
+    group.fleet.order(&format!("addMember -g {GROUP} -m {}", group.fleet.peers(GROUP, [1, 2])));
+    group.fleet.await_members(GROUP, &[0, 1, 2]);
+    group.send_through(0, |_| {});
+    group.fleet.kill(0);
+    let directory = group.fleet.directory().to_owned();
+    let file = |machine| directory.join(format!("n{machine}/{GROUP}/dledger-n{machine}/members"));
+    std::fs::remove_file(file(0)).unwrap();
+    group.fleet.spawn_as(0, built());
+    let has_refused = || group.fleet.process(0).said("lacks the file `members`").then_some(());
+    poll::until("the member refuses to start", LIMIT, has_refused);
+    std::fs::copy(file(group.fleet.await_leader(GROUP)), file(0)).unwrap();
+    group.fleet.start(0);
+    group.assert_stored_by(&[0, 1, 2]);
 }

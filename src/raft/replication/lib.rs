@@ -135,6 +135,7 @@ impl Replica {
         let heard = heard_file.load();
         log.read_beside_raft();
         let membership = membership_of(&log, &options)?;
+        refuse_without_members_file(&options, &membership, &heard)?;
         let roster =
             Roster::open(&options, membership.clone(), log.history_file(), has_entries(&log))?;
         roster.lineage.set_bootstrap(bootstrap);
@@ -260,6 +261,24 @@ fn membership_of<D: Disk>(
     let mut addresses = options.peers.clone();
     addresses.extend(own.map(|address| (options.member, address)));
     Ok(GroupMembers::first(log.initial_state()?.conf_state.voters.into_iter().collect(), addresses))
+}
+
+/// Refuses to start a group's only initial member if it has had peers but lacks the file `members`. It would elect
+/// itself beside their leader.
+fn refuse_without_members_file(
+    options: &ReplicaOptions,
+    membership: &GroupMembers,
+    heard: &raft_log::HeardOf,
+) -> Result<(), StartError> {
+    let is_alone = membership.version == 0 && membership.is_quorum(|id| id == options.member);
+    match heard.iter().find(|(_, claims)| is_alone && **claims != raft_log::Heard::default()) {
+        Some((peer, _)) => Err(StartError::Options(format!(
+            "the log's directory lacks the file `members`, although {} was a member: copy the leader's file there, or \
+             start this member with an empty directory",
+            MemberName(*peer)
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Refuses to start if a majority of the configured members is not in the stored membership. Those members could
