@@ -20,6 +20,10 @@ pub const HAS_ARCHIVE: &str = "hasArchive";
 pub const ARCHIVE_SEEN_AT: &str = "archiveSeenAt";
 /// Key of an internal replicated setting: when an old restore point was restored. Retention counts from then on.
 pub const KEPT_FROM_MS: &str = "keptFromMs";
+/// Key of an internal replicated setting: an operator set the log's time back from its `value` to its `file_value`.
+pub const REWOUND_FROM_MS: &str = "rewoundFromMs";
+/// Key of an internal replicated setting: the group gave up `value` bytes of its log at the time `file_value`.
+pub const LOST_LOG: &str = "lostLog";
 
 /// Each row has the form `field: Type = "key", value from the file, function that merges two values;`.
 macro_rules! group_settings {

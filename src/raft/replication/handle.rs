@@ -19,7 +19,9 @@ use super::history::Lineage;
 use super::machine::Refusal;
 use super::metrics::ReplicaMetrics;
 use super::peers::Roster;
+use super::peers::identity::Identity;
 use super::queue::ProposalQueue;
+use super::repair::refill::{self, Supply};
 
 /// The role of a member in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -133,6 +135,7 @@ struct Inner<P> {
     commands: mpsc::Sender<Command>,
     status: watch::Receiver<ReplicaStatus>,
     roster: Arc<Roster>,
+    identity: Arc<Identity>,
     client_addr: String,
     metrics: Arc<ReplicaMetrics>,
     clock: Arc<GroupClock>,
@@ -153,7 +156,7 @@ pub(super) struct HandleParts<P> {
     pub weight: fn(&P) -> usize,
     pub commands: mpsc::Sender<Command>,
     pub status: watch::Receiver<ReplicaStatus>,
-    pub roster: Arc<Roster>,
+    pub identity: Arc<Identity>,
     pub client_addr: String,
     pub metrics: Arc<ReplicaMetrics>,
     pub clock: Arc<GroupClock>,
@@ -169,7 +172,8 @@ impl<P> ReplicaHandle<P> {
             weight: parts.weight,
             commands: parts.commands,
             status: parts.status,
-            roster: parts.roster,
+            roster: Arc::clone(&parts.identity.roster),
+            identity: parts.identity,
             client_addr: parts.client_addr,
             metrics: parts.metrics,
             clock: parts.clock,
@@ -341,6 +345,15 @@ impl<P> ReplicaHandle<P> {
         LogIndex(
             self.inner.roster.table().get(&peer).map_or(0, |peer| peer.heard().current().index),
         )
+    }
+
+    /// Asks the peers for the segment before the start of this member's log.
+    #[doc(hidden)]
+    pub async fn fetch_earlier_segment<D: raft_log::Disk>(
+        &self,
+        log: &raft_log::LogReader<D>,
+    ) -> Supply {
+        refill::from_peers(&self.inner.identity, log).await
     }
 
     /// The history to which this member's log belongs.

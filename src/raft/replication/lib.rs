@@ -72,6 +72,7 @@ pub use options::{FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, hand
 pub use raft_task::linger;
 pub use raftmq_base::member_name::MemberName;
 pub use released::MemberChange;
+pub use repair::refill::Supply;
 pub use repair::{MendedLog, mend_log, open_log};
 
 use applier::{Applier, ApplierTask};
@@ -208,6 +209,7 @@ impl Replica {
         let client_addr = options.client_addr.clone();
         let disks = Arc::new(Disks::new());
         let metrics = Arc::new(ReplicaMetrics::default());
+        let identity = Arc::clone(peers.identity());
         let raft_task = RaftTask::new(RaftTaskParts {
             options,
             raft,
@@ -230,7 +232,7 @@ impl Replica {
             weight: S::weight,
             commands,
             status: status_seen,
-            roster,
+            identity,
             client_addr,
             metrics,
             clock,

@@ -10,7 +10,7 @@ use prost::Message as _;
 use raft::eraftpb::Entry;
 use raft_log::{
     DamagedLog, Disk, LogError, LogIndex, LogReader, MendError, Mended, Patch, PatchRefused,
-    Patched, Position,
+    Patched, Position, RefillError,
 };
 use raftmq_net::tls::Stream;
 
@@ -41,6 +41,8 @@ pub(super) enum RepairError {
     Refused(#[from] PatchRefused),
     #[error(transparent)]
     Mend(#[from] MendError),
+    #[error(transparent)]
+    Refill(#[from] RefillError),
     #[error("its log has no snapshot there")]
     NoSnapshot,
     #[error("the peer cannot read the snapshot either")]
@@ -50,12 +52,12 @@ pub(super) enum RepairError {
 }
 
 /// A connection for requests to one peer.
-struct RepairClient {
+pub(super) struct RepairClient {
     reader: FrameReader<Stream>,
 }
 
 impl RepairClient {
-    async fn connect(identity: &Identity, peer: &Peer) -> Result<RepairClient, RepairError> {
+    pub async fn connect(identity: &Identity, peer: &Peer) -> Result<RepairClient, RepairError> {
         let stream = connect(identity, peer, Purpose::Repair).await?;
         Ok(RepairClient { reader: FrameReader::new(stream, ANSWER_BYTES_MAX) })
     }
@@ -69,12 +71,28 @@ impl RepairClient {
         Ok(FetchResponse::decode(frame).map_err(WireError::from)?)
     }
 
-    async fn ask(&mut self, first: LogIndex, last: LogIndex) -> Result<FetchResponse, RepairError> {
+    /// Fails with `Compacted` if the peer's log begins after `first`.
+    pub async fn ask(
+        &mut self,
+        first: LogIndex,
+        last: LogIndex,
+    ) -> Result<FetchResponse, RepairError> {
         let answer = self.question(FetchRequest::entries(first, last)).await?;
         if answer.first_index > first.0 {
             return Err(RepairError::Compacted(answer.first_index));
         }
         Ok(answer)
+    }
+
+    pub async fn snapshot(&mut self, position: Position) -> Result<Bytes, RepairError> {
+        let answer = self.question(FetchRequest::snapshot(position)).await?;
+        if answer.lacks_snapshot {
+            return Err(RepairError::NoSnapshot);
+        }
+        if answer.snapshot.is_empty() {
+            return Err(RepairError::SnapshotLost);
+        }
+        Ok(answer.snapshot)
     }
 
     /// The entry at an index, if the peer has it, and the peer's commit index.
@@ -151,13 +169,5 @@ pub(super) async fn fetch_snapshot(
     peer: &Peer,
     position: Position,
 ) -> Result<Bytes, RepairError> {
-    let mut asking = RepairClient::connect(identity, peer).await?;
-    let answer = asking.question(FetchRequest::snapshot(position)).await?;
-    if answer.lacks_snapshot {
-        return Err(RepairError::NoSnapshot);
-    }
-    if answer.snapshot.is_empty() {
-        return Err(RepairError::SnapshotLost);
-    }
-    Ok(answer.snapshot)
+    RepairClient::connect(identity, peer).await?.snapshot(position).await
 }

@@ -11,10 +11,13 @@
 //! The snapshot at the log's start is fetched the same way, by position. Startup cannot proceed without it, because
 //! replay needs a base state. In a running member, followers that need it wait.
 //!
+//! A log that begins later than the group's gets its older segments by `refill`, while the member runs.
+//!
 //! Invariant: during a startup repair the raft node is not running, so the member neither votes nor acknowledges. It
 //! still serves repair requests, so that members corrupted in different places can repair each other.
 
 mod ask;
+pub(crate) mod refill;
 mod repairer;
 mod source;
 mod stage;

@@ -315,8 +315,7 @@ impl Machine for GroupMachine {
         self.shared.tiered.follow(&state);
         state.order_keys(&self.shared.keys);
         let kept_from = self.shared.kept_from(&state).min(log_start);
-        let archived = if self.shared.tiered.may_use_archive() { kept_from } else { log_start };
-        self.shared.extents.reset_keeping(archived..log_start, index);
+        self.shared.extents.reset_keeping(kept_from..log_start, index);
         self.checkpointer.replace(&mut state, index, log_start);
         *self.shared.state.write() = state;
         self.shared.publish_all_topics();

@@ -171,8 +171,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     }
     tiered.follow(&state);
     state.order_keys(&keys);
-    let kept_from =
-        if tiered.may_use_archive() { state.min_position() } else { Position(u64::MAX) };
+    let kept_from = state.min_position();
     let voids: Vec<Position> = state.void_entries().iter().map(|(_, position)| position).collect();
     let log = Arc::new(VoidingLog::new(Arc::clone(&options.log), voids.iter().copied())?);
     let extents = recover_extents(&options, &log, applied, kept_from)?;

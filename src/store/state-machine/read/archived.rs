@@ -35,6 +35,27 @@ impl GroupView {
         self.shared.state.read().local_position().max(self.shared.log.first_position())
     }
 
+    /// Returns the part of the log that members must have on their disks, and that this one lacks. After a snapshot
+    /// install that is usual, until the member has applied the entry that removed that part.
+    #[doc(hidden)]
+    pub fn missing_log(&self) -> Option<Range<Position>> {
+        let required = self.shared.state.read().local_position();
+        Some(required..self.shared.log.first_position()).filter(|it| !it.is_empty())
+    }
+
+    /// Builds the indexes of segments that were missing and are back. Blocks on the disk.
+    ///
+    /// # Errors
+    /// When the log cannot be read now.
+    #[doc(hidden)]
+    pub fn index_fetched_segments(&self) -> Result<(), StoreError> {
+        let Shared { log, extents, state, .. } = &*self.shared;
+        let voids =
+            Vec::from_iter(state.read().void_entries().iter().map(|(_, position)| position));
+        log.leave_out_at(voids.into_iter())?;
+        extents.index_missing_from_log()
+    }
+
     /// Returns the first entry timestamp at or after a position, scanning about `limit_bytes` of the local log. For an
     /// archived position, returns the store timestamp of the first message.
     pub fn stored_ms_from(&self, position: Position, limit_bytes: usize) -> Option<i64> {

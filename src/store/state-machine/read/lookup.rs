@@ -260,7 +260,7 @@ impl GroupView {
         offset: i64,
         timestamp_ms: i64,
     ) -> Result<Option<i64>, StoreError> {
-        if self.shared.tiered.may_use_archive()
+        if self.min_position() < self.shared.log.first_position()
             && matches!(self.locate(queue, offset), MessageLocation::InPlace(next) if next == offset)
             && let Some(unit) = self.shared.extents.unit(queue, offset)?
             && unit.position < self.shared.log.first_position()

@@ -67,11 +67,9 @@ impl GroupView {
         })
     }
 
-    /// Returns whether the state refers to messages that this member's log lacks. This holds after a snapshot install,
-    /// until the member has applied the entries that rewrite those messages.
+    /// Returns whether the state refers to messages that this member's log lacks; see [`GroupView::missing_log`].
     pub fn lacks_kept_log(&self) -> bool {
-        let state = self.shared.state.read();
-        self.shared.kept_from(&state) > state.min_position()
+        self.missing_log().is_some()
     }
 
     pub(crate) fn locate(&self, queue: QueueKey<'_>, offset: i64) -> MessageLocation {

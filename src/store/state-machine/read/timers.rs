@@ -61,6 +61,23 @@ impl GroupView {
         }
     }
 
+    /// Returns the applied timer state, and how many timers count as pending although the log no longer has them.
+    ///
+    /// # Errors
+    /// When an index cannot be read now.
+    #[doc(hidden)]
+    pub async fn lost_timers(&self) -> Result<(TimersRead, u64), StoreError> {
+        let (read, ends) = self.timers_and_ends();
+        let (counted, mut found) = (self.shared.state.read().timers().waiting(read.stored), 0);
+        for (queue_id, end) in (0..).zip(ends) {
+            let count = &mut |_, unit| {
+                found += u64::from(!read.progress.has_left(read.place(queue_id, unit)))
+            };
+            self.scan_timers(queue_id, (0, end), count).await?;
+        }
+        Ok((read, counted.saturating_sub(found)))
+    }
+
     /// Returns the number of pending timers.
     pub fn timers_waiting(&self) -> u64 {
         let stored = self.timers_and_ends().0.stored;

@@ -1,4 +1,4 @@
-//! Where the messages begin that this member serves, given its local log and its access to the archive.
+//! Where the messages begin that this member serves, whether or not its files have them.
 
 use std::sync::atomic::Ordering;
 
@@ -15,18 +15,24 @@ impl Shared {
     /// Returns the first position from which this member serves messages.
     pub(crate) fn kept_from(&self, state: &State) -> Position {
         inject_bug!(HidesArchived => return state.min_position().max(self.log.first_position()));
-        match self.reads_archive.load(Ordering::Acquire) && self.tiered.may_use_archive() {
-            true => state.min_position(),
-            false => state.min_position().max(self.log.first_position()),
+        self.served_from(state.min_position())
+    }
+
+    /// Like [`Shared::kept_from`], for one topic. Pending delayed and half messages are never offloaded, so their
+    /// delivery does not depend on the archive.
+    pub(crate) fn kept_from_in(&self, state: &State, topic: &str) -> Position {
+        match !state.tiers().is_empty() && WAITING_TOPICS.contains(&topic) {
+            true => self.served_from(state.local_position()),
+            false => self.kept_from(state),
         }
     }
 
-    /// Like [`Shared::kept_from`], for one topic. Pending delayed and half messages are always in the local log, so
-    /// their delivery never depends on the archive.
-    pub(crate) fn kept_from_in(&self, state: &State, topic: &str) -> Position {
-        match self.tiered.may_use_archive() && WAITING_TOPICS.contains(&topic) {
-            true => state.local_position().max(self.log.first_position()),
-            false => self.kept_from(state),
+    /// The replicated position counts even if this member's files begin later: a read must then fail, not skip. Only
+    /// the start of the member, which cannot wait, reads what is there.
+    fn served_from(&self, replicated: Position) -> Position {
+        match self.reads_archive.load(Ordering::Acquire) {
+            true => replicated,
+            false => replicated.max(self.log.first_position()),
         }
     }
 

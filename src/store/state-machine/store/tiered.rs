@@ -1,8 +1,8 @@
 //! Tiered storage: records before the start of the local log are read from the archive.
 //!
 //! A record that must be fetched first is reported as [`StoreError::Damaged`], like one under repair, so readers wait
-//! for it instead of treating it as deleted. Only records are read from the archive. Whole entries come from the local
-//! log alone.
+//! for it instead of treating it as deleted. So is a record of a missing segment. Only records are read from the
+//! archive. Whole entries come from the local log alone.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -60,13 +60,6 @@ impl TieredLog {
         *self.kept.write() = ArchivedRanges { from: state.min_position(), tiers: tiers.collect() };
     }
 
-    /// Returns whether retained messages may precede the local log. A configured archive suffices: after a snapshot
-    /// install, the local log starts at the snapshot before the member applies the entry that records the archived
-    /// range.
-    pub fn may_use_archive(&self) -> bool {
-        self.archive.is_some() || !self.kept.read().tiers.is_empty()
-    }
-
     /// Returns the archive run that contains a position, and the end of its archived range.
     pub fn tier_of(&self, position: Position) -> Option<(Arc<str>, Position)> {
         let kept = self.kept.read();
@@ -81,11 +74,9 @@ impl TieredLog {
             .is_some_and(|((run, until), it)| it.is_given_up(&run, until, position))
     }
 
-    /// Returns whether a retained position exists only in the archive.
+    /// Returns whether a retained position precedes the local log: it is offloaded, or its segment is missing.
     pub fn is_archived(&self, position: Position) -> bool {
-        self.may_use_archive()
-            && position >= self.kept.read().from
-            && position < self.local.first_position()
+        position >= self.kept.read().from && position < self.local.first_position()
     }
 
     /// Returns the archived entry with a byte at this position in its payload.

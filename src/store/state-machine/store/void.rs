@@ -33,13 +33,22 @@ impl VoidingLog {
         voids: impl Iterator<Item = Position>,
     ) -> Result<VoidingLog, StoreError> {
         let voiding = VoidingLog { log, voids: RwLock::default(), any: AtomicBool::new(false) };
-        let first = voiding.log.first_position();
+        voiding.leave_out_at(voids)?;
+        Ok(voiding)
+    }
+
+    /// Marks the entries at these positions as void, as far as the local log has them.
+    ///
+    /// # Errors
+    /// When one of the entries cannot be read.
+    pub fn leave_out_at(&self, voids: impl Iterator<Item = Position>) -> Result<(), StoreError> {
+        let first = self.log.first_position();
         for position in voids.filter(|position| *position >= first) {
-            if let Some(entry) = voiding.log.entries_from(position, 1)?.first() {
-                voiding.leave_out(entry);
+            if let Some(entry) = self.log.entries_from(position, 1)?.first() {
+                self.leave_out(entry);
             }
         }
-        Ok(voiding)
+        Ok(())
     }
 
     /// Marks an entry as void.

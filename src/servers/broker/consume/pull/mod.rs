@@ -18,8 +18,8 @@ use raftmq_net::remoting::{Language, Request};
 use raftmq_protocol::code::response;
 use raftmq_protocol::light_queue;
 use raftmq_protocol::topic::permission;
+use raftmq_state_machine::FetchLimits;
 use raftmq_state_machine::traffic::GroupTraffic;
-use raftmq_state_machine::{FetchLimits, GroupView};
 use tokio::time::{Duration, Instant};
 
 use self::serve::Step;
@@ -104,12 +104,8 @@ fn needs_leader(member: &Member, checked: &CheckedPull) -> bool {
         // A removed or stalled member gets no more messages, and clients may keep its address for half a minute.
         || !member.is_member()
         || member.forwards_pulls()
-        // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
-        || lacks_rewritten(&member.view, &checked.topic)
-}
-
-fn lacks_rewritten(view: &GroupView, topic: &str) -> bool {
-    view.rules(topic).is_some_and(|rules| rules.has_own_retention()) && view.lacks_kept_log()
+        // The leader may have the messages of the segments that this follower lacks.
+        || member.view.lacks_kept_log()
 }
 
 /// Returns the group's current offset, if this consumer may have missed an offset reset.

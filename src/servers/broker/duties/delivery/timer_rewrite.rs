@@ -10,7 +10,7 @@ use raftmq_state_machine::state::TimerProgress;
 use raftmq_state_machine::store::StoreError;
 use raftmq_state_machine::{
     Advance, GroupView, Guard, NewMessage, Records, TimersAdvance, TimersToRewrite, WaitingTimer,
-    Write,
+    Write, WriteError,
 };
 
 use super::Delivery;
@@ -39,6 +39,20 @@ pub async fn keep_below(delivery: &Delivery, position: Position) -> bool {
         tracing::warn!(%position, reason, "retention is blocked by pending timers");
     }
     kept.is_ok()
+}
+
+/// Ends the timers below `position`, whose segments are lost. They would count as pending for ever.
+pub async fn write_off_below(delivery: &Delivery, position: Position) -> Result<(), WriteError> {
+    let (member, _turn) = (&delivery.member, delivery.timers_turn.lock().await);
+    let (read, left) = member.view.lost_timers().await.map_err(|_| WriteError::Stale)?;
+    if left > 0 && read.progress.rolled_to < position {
+        let until = TimerProgress { rolled_to: position, ..read.progress };
+        let recalled = member.view.with_state(|state| state.timers().recalled_until(&until));
+        let advance = Advance::Timers(TimersAdvance { read, until, left, recalled });
+        member.change(Write::new(Guard::Advance { advance, due_ms: 0 }, [])).await?;
+        tracing::error!(count = left, "pending timers are lost with their segments");
+    }
+    Ok(())
 }
 
 /// Rewrites the pending timers below `position`, unless all timers exceed `bytes_max`. The caller holds the timer lock.

@@ -68,9 +68,10 @@ pub(super) fn unread_by(view: &GroupView, position: Position) -> String {
     Vec::from_iter(groups).join(",")
 }
 
-/// Returns the audit record of an early removal, if the group's feature level has an audit log.
+/// Returns the audit record of messages that go before their time, if the group's feature level has an audit log.
 pub(super) fn audit_command(
     member: &Member,
+    cause: &'static str,
     position: Position,
     unread_by: &str,
 ) -> Option<Command> {
@@ -79,7 +80,7 @@ pub(super) fn audit_command(
         before: Some(format!("begins={}", member.view.min_position())),
         after: Some(format!("begins={position} unreadBy={unread_by}")),
     };
-    let record = Operator::of_broker(member.identity.address, "EARLY_REMOVAL").record(change);
+    let record = Operator::of_broker(member.identity.address, cause).record(change);
     (member.view.level() >= level::AUDIT).then(|| Kind::NoteChange(record).into())
 }
 

@@ -9,6 +9,8 @@
 //! With an archive, a segment stays until it was read back from there, unless the disk is too full. With [`tiered`]
 //! storage, messages outlive their segments.
 //!
+//! Every member also compares its first segment with that replicated start, and fetches what is [`missing`].
+//!
 //! Invariants:
 //! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
 //!   it applies the entry.
@@ -17,6 +19,7 @@
 mod early;
 pub mod inventory;
 pub mod kept_topics;
+mod missing;
 mod pins;
 mod removal;
 mod tiered;
@@ -36,6 +39,7 @@ use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
 use self::kept_topics::Rewrites;
+use self::missing::MissingSegments;
 use self::removal::Removal;
 use crate::consume::catch_up::CatchUp;
 use crate::duties::delivery::Delivery;
@@ -146,6 +150,7 @@ pub async fn run<D: Disk>(
     let mut disks = member.replica.disks();
     let (mut asked, mut throttle) = (false, LogThrottle::default());
     let mut given_up: Option<Instant> = None;
+    let mut missing = MissingSegments::default();
     let note_use = || {
         // If the log cannot write, the disk counts as full, whatever the file system reports.
         let used = if log.has_space() { own_use(&retention.storage, &used_percent) } else { 100 };
@@ -154,6 +159,7 @@ pub async fn run<D: Disk>(
         used
     };
     loop {
+        while_measuring(missing.poll(&retention, &log), true, note_use).await;
         let used = note_use();
         let full_percent = member.settings().disk_space_clean_forcibly_ratio;
         log.set_ahead_at_rest_bytes(idle_preallocation_bytes(disk_bytes, used));
@@ -174,7 +180,7 @@ pub async fn run<D: Disk>(
                 false => is_settled && poll(&retention, &log, fullest, is_time).await,
             }
         };
-        let has_removed = while_measuring(&retention.storage, removal, note_use).await;
+        let has_removed = while_measuring(removal, retention.storage.has_archive(), note_use).await;
         if has_removed {
             given_up = Some(Instant::now());
         }
@@ -185,7 +191,8 @@ pub async fn run<D: Disk>(
         };
         let is_filling = used < member.config.disk_space_warning_level_ratio;
         let is_full = fullest.used_percent >= full_percent;
-        let pause = if is_full { period.min(FULL_POLL_PERIOD) } else { period };
+        let pause =
+            if is_full || missing.is_pending() { period.min(FULL_POLL_PERIOD) } else { period };
         asked = tokio::select! {
             biased;
             () = member.disk.retention_asked() => true,
@@ -196,19 +203,19 @@ pub async fn run<D: Disk>(
     }
 }
 
-/// Awaits a removal. The disk goes on filling while segments are read back from a slow archive, so it is measured
-/// meanwhile.
-async fn while_measuring(
-    storage: &Storage,
-    removal: impl Future<Output = bool>,
+/// Awaits work that fetches or reads back segments. The disk goes on filling meanwhile, so it is measured if the work
+/// `may_be_slow`.
+async fn while_measuring<T>(
+    work: impl Future<Output = T>,
+    may_be_slow: bool,
     measure: impl Fn() -> u8,
-) -> bool {
-    let mut removal = pin!(removal);
+) -> T {
+    let mut work = pin!(work);
     loop {
         tokio::select! {
             biased;
-            has_removed = &mut removal => return has_removed,
-            () = sleep(FULL_POLL_PERIOD), if storage.has_archive() => measure(),
+            outcome = &mut work => return outcome,
+            () = sleep(FULL_POLL_PERIOD), if may_be_slow => measure(),
         };
     }
 }

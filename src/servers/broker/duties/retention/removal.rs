@@ -137,9 +137,11 @@ impl Removal {
         }
         let unread_by = is_early.then(|| early::unread_by(&member.view, position));
         let mut write = Write::from(command);
-        write
-            .commands
-            .extend(unread_by.as_ref().and_then(|it| early::audit_command(member, position, it)));
+        write.commands.extend(
+            unread_by
+                .as_ref()
+                .and_then(|it| early::audit_command(member, "EARLY_REMOVAL", position, it)),
+        );
         if let Err(error) = member.change(write).await {
             tracing::debug!(%error, "retention is tried again later");
             return Ok(None);

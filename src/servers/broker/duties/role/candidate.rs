@@ -16,6 +16,7 @@ use crate::member::settings::LACKS_ARCHIVE;
 const IS_STALLED: &str = "isStalled";
 const MISSES_GATEWAY: &str = "missesGateway";
 const LACKS_ADDRESS: &str = "lacksGroupAddress";
+const LACKS_SEGMENTS: &str = "lacksSegments";
 const PREFERRED: &str = "preferredLeaders";
 
 /// The reasons why a member should not lead, the gravest first. Less is better.
@@ -24,6 +25,7 @@ pub(super) struct Handicap {
     lacks_address: bool,
     is_stalled: bool,
     misses_gateway: bool,
+    lacks_segments: bool,
     /// The share of its name servers that the member misses, if that is at least half.
     missed_percent: usize,
     /// Before free space, because retention waits for the archive.
@@ -39,7 +41,8 @@ impl Handicap {
 
     /// Returns whether a member with this handicap would serve clients that the leader does not.
     pub fn ends_outage_of(self, leader: Handicap) -> bool {
-        let gravest = |it: Handicap| (it.lacks_address, it.is_stalled, it.misses_gateway);
+        let gravest =
+            |it: Handicap| (it.lacks_address, it.is_stalled, it.misses_gateway, it.lacks_segments);
         gravest(self) < gravest(leader)
     }
 }
@@ -64,6 +67,7 @@ pub fn describe(leadership: &Leadership, fields: &mut ExtFields) {
     // returns for all members at once would cause a handover.
     let tolerated = if member.serving() { Reach::Fair } else { Reach::Good };
     fields.insert(MISSES_GATEWAY, leadership.group_address.reach() > tolerated);
+    fields.insert(LACKS_SEGMENTS, member.view.lacks_kept_log());
     fields.insert(NAME_SERVERS, member.registrar.addresses().len() as u64);
     fields.insert(NAME_SERVERS_REACHED, member.registrar.reached() as u64);
     fields.insert(LACKS_ARCHIVE, member.lacks_archive());
@@ -83,6 +87,7 @@ impl Candidate {
             lacks_address: text(LACKS_ADDRESS) == "true",
             is_stalled: text(IS_STALLED) == "true",
             misses_gateway: text(MISSES_GATEWAY) == "true",
+            lacks_segments: text(LACKS_SEGMENTS) == "true",
             missed_percent: if missed_percent >= 50 { missed_percent } else { 0 },
             lacks_archive: text(LACKS_ARCHIVE) == "true",
             is_full: text(DISK_IS_FULL) == "true",

@@ -25,6 +25,12 @@ pub async fn change_on_request(member: &Member, command: &RemotingCommand) -> Ou
         _ => feature_level::require(member.view.level(), level::STANDBYS, "a standby")?,
     }
     let change = parse(command).map_err(Failure::invalid)?;
+    let adds = command.ext_fields.get("add").is_some_and(|peers| !peers.trim().is_empty());
+    if adds && member.view.lacks_kept_log() {
+        return Err(Failure::invalid(
+            "the leader lacks segments that a new member needs; start the members that may have them, or remove those",
+        ));
+    }
     let before = member.members();
     let after = member.replica.reconfigure(change).await.map_err(|error| match error {
         ChangeError::Refused(refusal) => member.why_failed(refusal.into()),

@@ -7,6 +7,7 @@ mod encryption;
 mod identity;
 mod members;
 mod read_back;
+pub mod refill;
 mod reindex;
 pub mod report;
 mod scrub;

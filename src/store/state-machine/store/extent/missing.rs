@@ -1,4 +1,4 @@
-//! Archived extents whose index is missing. The broker rebuilds the index from the archive.
+//! Extents before the local log whose index is missing. The broker rebuilds it from the archive or a fetched segment.
 //!
 //! Invariant: the closed extents have no gap. A search that needs a missing index fails, and is repeated later.
 
@@ -116,6 +116,19 @@ impl Extents {
         let closed = self.closed.read();
         let below = &closed[..closed.partition_point(|it| self.start_of(it.number) < position)];
         Some(self.builder(below.iter().rfind(|extent| extent.is_missing())?.number))
+    }
+
+    /// Builds the missing indexes of extents that the local log has again.
+    pub(crate) fn index_missing_from_log(&self) -> Result<(), StoreError> {
+        let is_local = |it: &ExtentBuilder| it.stretch.start >= self.log.first_position();
+        while let Some(builder) = self.newest_missing().filter(is_local) {
+            let index = self.rebuild_index(builder.index.number)?;
+            // A snapshot install may have replaced the log during the scan.
+            if is_local(&builder) {
+                self.fill(ExtentBuilder { index, ..builder });
+            }
+        }
+        Ok(())
     }
 
     /// Drops the index of an archived extent, so that it is rebuilt.

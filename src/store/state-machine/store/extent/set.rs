@@ -74,7 +74,7 @@ pub(super) struct Extent {
 pub(super) enum IndexLocation {
     Memory(Arc<OpenExtent>),
     File(Arc<SealedFile>),
-    /// There is no index, and the extent's entries are only in the archive.
+    /// There is no index, and the local log lacks the extent's entries.
     Missing,
 }
 
