@@ -1,8 +1,11 @@
 //! Chooses the run (contiguous archived copy of the log) to restore from. The runs' histories form a tree, and only one
 //! branch is the live group's.
 //!
-//! Invariant: nothing is guessed. A history counts as abandoned only if its successor began after its last entry, or
-//! went on after that entry and wrote to the archive last.
+//! Invariant: nothing is guessed. A history counts as abandoned only if its successor began after its last entry. Or
+//! the successor went on after that entry and wrote to the archive last, and the history was seen fenced or took no
+//! more messages.
+
+use std::collections::BTreeSet;
 
 use raft_log::History;
 
@@ -72,6 +75,8 @@ pub struct Runs {
     pub last_writer: Option<History>,
     /// See [`Archive::successor`].
     pub successor: Option<History>,
+    /// The runs that took messages after their successor began, and were then seen fenced.
+    fenced: BTreeSet<String>,
 }
 
 impl Archive {
@@ -83,11 +88,26 @@ impl Archive {
         let last_writer = checked(self.identity().await)?.ok().flatten();
         // It only orders successors, so a restore can do without it.
         let successor = self.successor().await.unwrap_or_default();
-        let mut runs = Runs { heads: Vec::new(), unreadable: Vec::new(), last_writer, successor };
+        let mut runs = Runs {
+            heads: Vec::new(),
+            unreadable: Vec::new(),
+            last_writer,
+            successor,
+            fenced: BTreeSet::new(),
+        };
         for run in self.runs().await? {
             match run.head().await {
                 Ok(head) => runs.heads.extend(head),
                 Err(flaw) => runs.unreadable.push((run, flaw)),
+            }
+        }
+        for head in &runs.heads {
+            let is_late = runs.last_writer.as_ref().is_some_and(|last| {
+                last.succeeds(Some(&head.history)) && head.last_message_ms() > runs.begun_ms(last)
+            });
+            // Without an answer the run stays a doubt.
+            if is_late && head.was_seen_fenced().await.unwrap_or(false) {
+                runs.fenced.insert(head.run.name().to_owned());
             }
         }
         let is_fatal = |(run, error): &&(Run, ArchiveError)| {
@@ -185,9 +205,12 @@ impl Runs {
                 || (is_unrelated && is_later && target != Target::Last))
                 && head.last().stored_ms <= self.begun_ms(later)
         };
-        // A lost site may archive a few more entries before it is fenced.
+        // A lost site may archive a few more entries before it is fenced. One that was never fenced may be the real
+        // group, and its successor a drill.
         let outlasts = |later: &Head, head: &Head| {
-            self.is_last_writer(&later.history)
+            (head.last_message_ms() <= self.begun_ms(&later.history)
+                || self.fenced.contains(head.run.name()))
+                && self.is_last_writer(&later.history)
                 && later.history.succeeds(Some(&head.history))
                 && head.last().stored_ms < later.last().stored_ms
                 && target.includes(head.last())
@@ -232,8 +255,8 @@ fn furthest<'a>(runs: &[&'a Head]) -> Result<&'a Head, RunChoiceError> {
     furthest.filter(has_all).ok_or_else(|| RunChoiceError::Incomplete(runs[0].history.clone()))
 }
 
-/// Returns the run of one history that was being written at `time_ms`. If that part was pruned, falls back to `others`,
-/// which may have a copy.
+/// Returns the runs of one history that were being written at `time_ms`. If that part was pruned, falls back to
+/// `others`, which may have a copy.
 fn at_time<'a>(runs: &[&'a Head], time_ms: i64, others: Vec<&'a Head>) -> Vec<&'a Head> {
     let target = Target::Time(time_ms);
     let mut within = runs.iter().copied().filter(|head| target.is_within(head));
@@ -242,7 +265,15 @@ fn at_time<'a>(runs: &[&'a Head], time_ms: i64, others: Vec<&'a Head>) -> Vec<&'
         .rfind(|head| head.run.began_ms() <= Some(time_ms))
         .or_else(|| within.next())
     {
-        Some(head) => vec![head],
+        // A run that went on beyond the start of this one may have other entries at that time.
+        Some(head) => {
+            let overlaps = |it: &&Head| {
+                it.run.name() < head.run.name()
+                    && it.last().index > head.began_index()
+                    && target.is_within(it)
+            };
+            runs.iter().copied().filter(overlaps).chain([head]).collect()
+        }
         None if runs.iter().any(|head| target.is_reached_by(head)) => others,
         None => Vec::new(),
     }

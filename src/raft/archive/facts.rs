@@ -58,6 +58,9 @@ pub struct Manifest {
     pub end: Mark,
     /// The last store timestamp up to `end`.
     pub last_stored_ms: i64,
+    /// The store timestamp of the last entry with messages, if it is known. Earlier versions omit this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_message_ms: Option<i64>,
     /// The version of the group's membership.
     pub members_version: u64,
     /// The former master keys, wrapped.

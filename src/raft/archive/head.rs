@@ -8,6 +8,7 @@ use crate::facts::{Floor, TailMetadata};
 use crate::run::{FLOOR, TAIL};
 use crate::{ArchiveError, Block, Manifest, PointInTime, Run, checked};
 
+const FENCED: &str = "fenced";
 /// Maximum attempts to read the tail, whose chunks the leader may replace concurrently.
 const TAIL_ATTEMPTS: usize = 5;
 
@@ -34,6 +35,26 @@ impl Head {
     /// The last point in time that can be restored.
     pub fn last(&self) -> PointInTime {
         PointInTime { index: self.manifest.end.index, stored_ms: self.manifest.last_stored_ms }
+    }
+
+    /// Returns a time after which the run has no message.
+    pub(crate) fn last_message_ms(&self) -> i64 {
+        let known_ms = self.manifest.last_message_ms.filter(|_| self.flaw.is_none());
+        known_ms.unwrap_or(i64::MAX).min(self.manifest.last_stored_ms)
+    }
+
+    /// Records that a member with the run's last entry is fenced. Later entries outdate the record.
+    ///
+    /// # Errors
+    /// When an object store request fails.
+    pub async fn note_fenced(&self) -> Result<(), ArchiveError> {
+        self.run
+            .put(&crate::run::numbered(FENCED, self.manifest.end.index), &(), bytes::Bytes::new())
+            .await
+    }
+
+    pub(crate) async fn was_seen_fenced(&self) -> Result<bool, ArchiveError> {
+        Ok(self.run.numbers(FENCED).await?.contains(&self.manifest.end.index))
     }
 
     /// Returns false while a new run has not yet reached its earliest restorable point.

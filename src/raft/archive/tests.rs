@@ -309,6 +309,29 @@ async fn restore_picks_the_archived_log_covering_the_restore_point_or_fails_if_a
 }
 
 #[tokio::test]
+async fn a_history_that_went_on_after_its_successor_began_is_a_doubt_unless_it_was_seen_fenced() {
+    let (_, archive) = in_memory();
+    let note_fenced = async || archive.heads().await.unwrap()[0].note_fenced().await.unwrap();
+    copy(&archive, &log_of(0), 15).await.unwrap();
+    note_fenced().await;
+    copy(&archive, &log_of(0), 20).await.unwrap();
+    copy_as(&restored_at(10), &archive, &log_of(1), 30).await.unwrap();
+    archive.set_identity(Some(&restored_at(10))).await.unwrap();
+    assert_eq!(chosen(&archive, Target::Last).await, Err(RunChoiceError::Ambiguous));
+    note_fenced().await;
+    assert_eq!(chosen(&archive, Target::Last).await, Ok(vec![8]));
+}
+
+#[tokio::test]
+async fn two_runs_of_one_history_that_were_written_at_one_time_are_both_candidates() {
+    let (_, archive) = in_memory();
+    copy(&archive, &log_of(0), 20).await.unwrap();
+    copy(&archive, &log_of(1), 30).await.unwrap();
+    assert_eq!(chosen(&archive, Target::Time(15)).await, Ok(vec![7, 7]));
+    assert_eq!(chosen(&archive, Target::Time(25)).await, Ok(vec![7]));
+}
+
+#[tokio::test]
 async fn restore_does_not_fall_back_to_an_older_archived_log_if_the_newest_is_corrupt() {
     let ((store, archive), second) = (in_memory(), restored_at(25));
     copy(&archive, &log_of(0), 20).await.unwrap();

@@ -26,6 +26,8 @@ const MERGED_RATIO_MAX: usize = 2;
 pub struct GroupMetadata {
     /// The last store timestamp up to the last entry that was pushed.
     pub last_stored_ms: i64,
+    /// See [`Manifest::last_message_ms`].
+    pub last_message_ms: Option<i64>,
     /// The version of the group's membership.
     pub members_version: u64,
     /// The former master keys, wrapped.
@@ -233,9 +235,16 @@ impl Writer {
             (start, before) = (piece.bytes.start, piece.span.before);
             self.replaced.push(piece.name);
         }
-        let GroupMetadata { last_stored_ms, members_version, former_keys, tiers } = present.clone();
-        let manifest =
-            Manifest { last_stored_ms, members_version, former_keys, tiers, ..self.pushed.clone() };
+        let GroupMetadata { last_stored_ms, last_message_ms, members_version, former_keys, tiers } =
+            present.clone();
+        let manifest = Manifest {
+            last_stored_ms,
+            last_message_ms,
+            members_version,
+            former_keys,
+            tiers,
+            ..self.pushed.clone()
+        };
         let earlier = self.pieces.iter().map(|piece| piece.name.clone()).collect();
         let facts = TailMetadata { manifest, span: Span { before, last }, earlier };
         let name = format!("{:020}-{:020}", last.index, self.term);

@@ -8,6 +8,7 @@ mod corrected_runs;
 mod cut;
 mod gaps;
 mod plan;
+mod target;
 #[cfg(test)]
 mod tests;
 mod verify;

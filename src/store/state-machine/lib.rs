@@ -66,6 +66,6 @@ pub use self::shared::{
     DEDUP_ATTRIBUTE, DedupLimits, DedupStatistics, Mark, TopicRef, Verdict, deduplicates,
     may_deduplicate,
 };
-pub use self::store::decrypting::store_timestamp_ms;
+pub use self::store::decrypting::{message_timestamp_ms, store_timestamp_ms};
 pub use self::store::losses::{Losses, Lost};
 pub use self::write::*;

@@ -79,6 +79,9 @@ fn a_replaced_run_with_late_or_unreadable_objects_spoils_no_restore() {
     await_archived(&cluster);
     cluster.kill_all();
     start_restored(&mut cluster);
+    await_archived(&cluster);
+    expect(&cluster, "backup verify", 1, "--run");
+    cluster.restart_all(&[1, 2]);
     await_verified(&cluster);
     destroy(&mut cluster);
     for object in vault.objects(&former) {

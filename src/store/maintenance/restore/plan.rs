@@ -13,8 +13,8 @@ use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 use raftmq_state_machine::state::State;
 
-use super::corrected_runs::corrected_runs;
 use super::gaps::Gaps;
+use super::target::{Evidence, RestorePoint};
 use super::{Cut, RestoreError, start_of};
 use crate::KeyFile;
 use crate::successor::{Purpose, Successor};
@@ -89,36 +89,15 @@ impl<'a> Planner<'a> {
     /// # Errors
     /// If the target is not in the archive, is ambiguous, or needs data that is missing.
     pub async fn plan(&self, target: Target, run: Option<&str>) -> Result<Plan<'_>, RestoreError> {
-        // If no time decides the choice, another run whose blocks the store refuses must not prevent the restore.
-        let is_explicit = run.is_some() || matches!(target, Target::Index(_));
-        let (runs, errors) = corrected_runs(&self.runs, target, &self.keys).await;
-        let (mut choice, mut gaps) = (runs.choose(target, run), Gaps::default());
-        // Naming a run is the operator's way around damage in the others.
-        if run.is_some() && choice.is_err() && !errors.is_empty() {
-            choice = self.runs.choose(target, run);
-            gaps.found.warnings.push(UNCORRECTED_TIMES.to_owned());
-        }
-        if (!is_explicit || choice.is_err())
-            && let Some(error) = errors.into_iter().find(RestoreError::is_resumable)
-        {
-            return Err(error);
-        }
-        let mut heads = choice.map_err(|doubt| refusal(&runs, &doubt))?;
-        let chosen = heads.pop().map(|head| head.run.name());
-        let head = self.runs.heads.iter().find(|head| Some(head.run.name()) == chosen);
-        let head = head.expect("a choice has a run");
+        let point = Evidence::gather(&self.runs, &self.keys, target, run).await?.resolve()?;
+        let RestorePoint { head, cut, corrected: runs, newest, is_uncorrected } = point;
+        let mut gaps = Gaps::default();
+        gaps.found.warnings.extend(is_uncorrected.then(|| UNCORRECTED_TIMES.to_owned()));
         let segment_bytes = head.manifest.segment_bytes;
         if segment_bytes != self.config.mapped_file_size_commit_log {
             return Err(RestoreError::Refused(format!(
                 "the archived log has segments of another size: set mappedFileSizeCommitLog={segment_bytes}"
             )));
-        }
-        let newest = self.newest_state(head, target).await?;
-        let cut = Cut::find(head, target, &self.keys, newest.time_rewinds()).await?;
-        for other in heads {
-            if Cut::find(other, target, &self.keys, newest.time_rewinds()).await?.last != cut.last {
-                return Err(refusal(&runs, &RunChoiceError::Ambiguous));
-            }
         }
         let lost_tiers = self.pass_lost_tiers(head, &cut, &mut gaps).await?;
         for (run, positions) in cut.tiers().into_iter().skip(lost_tiers) {
@@ -143,15 +122,6 @@ impl<'a> Planner<'a> {
         let snapshot = self.pass_lost_blocks(head, from, &cut, &mut gaps).await?.or(snapshot);
         snapshot.iter().try_for_each(|snapshot| self.keys.check_known(&snapshot.state))?;
         Ok(Plan { planner: self, runs, head, snapshot, cut: Arc::new(cut), newest, gaps })
-    }
-
-    /// Returns the state at the run's end if that is after the target and readable, and otherwise an empty state.
-    async fn newest_state(&self, head: &Head, target: Target) -> Result<Box<State>, RestoreError> {
-        if target == Target::Last {
-            return Ok(Box::default());
-        }
-        let end = Cut::if_readable(head, Target::Last, &self.keys).await?;
-        Ok(end.map(|cut| cut.state).unwrap_or_default())
     }
 
     /// Looks up a run with offloaded segments. They are not copied, so the member's configured archive must have them.

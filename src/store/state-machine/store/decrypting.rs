@@ -60,12 +60,24 @@ pub fn decrypt_snapshot(keys: &Keys, index: LogIndex, state: Bytes) -> Result<By
 /// # Errors
 /// When the entry is encrypted and cannot be decrypted.
 pub fn store_timestamp_ms(keys: &Keys, entry: &StoredEntry) -> Result<Option<i64>, KeyError> {
+    Ok(parsed(keys, entry)?.map(|payload| payload.batch.store_timestamp_ms))
+}
+
+/// Like [`store_timestamp_ms`], but `None` also for an entry without messages.
+///
+/// # Errors
+/// When the entry is encrypted and cannot be decrypted.
+pub fn message_timestamp_ms(keys: &Keys, entry: &StoredEntry) -> Result<Option<i64>, KeyError> {
+    Ok(parsed(keys, entry)?.filter(|it| it.record_count > 0).map(|it| it.batch.store_timestamp_ms))
+}
+
+fn parsed(keys: &Keys, entry: &StoredEntry) -> Result<Option<payload::Payload>, KeyError> {
     if entry.kind != raft_log::EntryKind::Normal {
         return Ok(None);
     }
     let (mut position, mut bytes) = (entry.payload_position, entry.payload.clone());
     decrypt_payload(keys, entry.index, &mut position, &mut bytes)?;
-    Ok(payload::parse(&bytes).ok().map(|payload| payload.batch.store_timestamp_ms))
+    Ok(payload::parse(&bytes).ok())
 }
 
 pub(crate) fn key_error(position: Position, error: KeyError) -> StoreError {

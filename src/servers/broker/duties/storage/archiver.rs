@@ -9,11 +9,11 @@ use raft_log::{
     BoundarySnapshot, Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry,
     Term,
 };
-use raftmq_archive::{Archive, GroupMetadata, Location, PointInTime, StateFacts, Writer};
+use raftmq_archive::{Archive, GroupMetadata, Location, PointInTime, StateFacts, Writer, checked};
 use raftmq_maintenance::state_facts;
 use raftmq_replication::ReplicaStatus;
 use raftmq_state_machine::state::Command;
-use raftmq_state_machine::store_timestamp_ms;
+use raftmq_state_machine::{message_timestamp_ms, store_timestamp_ms};
 use tokio::time::{Duration, Instant, sleep};
 
 use super::{Failure, Storage, UploadProgress, identity, note};
@@ -54,7 +54,7 @@ pub(super) async fn run<D: Disk>(
         snapshots: &snapshots,
         interval,
     };
-    let mut role = member.status.clone();
+    let (mut role, mut has_noted_fence) = (member.status.clone(), false);
     loop {
         let ReplicaStatus { term, serving: serves, .. } = *role.borrow();
         let outcome = match member.leads_in(term) && !is_rehearsal(&member.replica) {
@@ -66,6 +66,9 @@ pub(super) async fn run<D: Disk>(
                 looked = archiver.look() => looked,
             },
         };
+        if !has_noted_fence {
+            has_noted_fence = archiver.note_fence().await.unwrap_or(false);
+        }
         let (serves, leads) = (member.serving(), writes_archive(member));
         let is_urgent = outcome.is_err() || has_tiers(member);
         {
@@ -104,6 +107,26 @@ impl<D: Disk> Archiver<'_, D> {
         Ok(())
     }
 
+    /// If a successor has fenced this member, records that in the run that ends in its log. A restore then knows that
+    /// this history did not go on. Returns whether the member is fenced.
+    async fn note_fence(&self) -> Result<bool, Failure> {
+        let replica = &self.storage.member.replica;
+        let Some(successor) = replica.lineage().watch().borrow().fenced_by.clone() else {
+            return Ok(false);
+        };
+        for run in self.archive.runs().await?.iter().rev().filter(|_| !is_rehearsal(replica)) {
+            if let Ok(Some(head)) = checked(run.head().await)?
+                && successor.succeeds(Some(&head.history))
+                && self.log.chain_crc_at(LogIndex(head.manifest.end.index))
+                    == Some(head.manifest.end.crc)
+            {
+                head.note_fenced().await?;
+                break;
+            }
+        }
+        Ok(true)
+    }
+
     /// Uploads the log until the term ends or an error occurs.
     async fn lead(&self, term: Term) -> Result<(), Failure> {
         let storage = self.storage;
@@ -120,6 +143,7 @@ impl<D: Disk> Archiver<'_, D> {
         let Some(mut writer) = self.writer(&history, term).await? else { return Ok(()) };
         let mut present = GroupMetadata {
             last_stored_ms: writer.written().last_stored_ms,
+            last_message_ms: writer.written().last_message_ms,
             ..GroupMetadata::default()
         };
         let (mut end, mut due) = (Position(writer.written().blocks_end), Instant::now());
@@ -255,6 +279,12 @@ impl<D: Disk> Archiver<'_, D> {
         for entry in entries.iter().rev() {
             if let Some(stored_ms) = store_timestamp_ms(keys, entry)? {
                 present.last_stored_ms = stored_ms;
+                break;
+            }
+        }
+        for entry in entries.iter().rev() {
+            if let Some(stored_ms) = message_timestamp_ms(keys, entry)? {
+                present.last_message_ms = Some(stored_ms);
                 break;
             }
         }
