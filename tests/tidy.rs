@@ -68,7 +68,7 @@ const MODULE_LAYERS: &[(&str, &str)] = &[
     (
         "src/servers/broker",
         "error request monitoring member access policy other_groups group_address clients static_topics \
-         consume produce gateways duties::consistency duties::storage duties::registration \
+         consume produce gateways duties::storage duties::consistency duties::registration \
          duties::config_adoption duties::role duties::delivery duties::retention duties parts stats operate \
          server released",
     ),

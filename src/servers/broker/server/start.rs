@@ -119,7 +119,7 @@ pub async fn start<H: Host>(
     side_ports.export_metrics(&parts);
 
     let registering = Some(tasks::register(&parts, &security));
-    let mut tasks = tasks::of_every_member(&parts);
+    let mut tasks = tasks::of_every_member(&parts, reader.clone());
     let (gauge, hour) = (host.disk_gauge(), host.hour_of_day());
     let retaining =
         retention::run(parts.retention.clone(), reader.clone(), gauge, disk_bytes, hour);

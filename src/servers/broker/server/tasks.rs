@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raft_log::{Disk, LogReader};
 use raftmq_grpc::FrontEnd;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, Security};
 use tokio::spawn;
@@ -26,7 +27,10 @@ pub(super) fn register(parts: &Parts, security: &Security) -> JoinHandle<()> {
     spawn(name_servers::run(parts.registration.clone(), own_client(security)))
 }
 
-pub(super) fn of_every_member(parts: &Arc<Parts>) -> Vec<JoinHandle<()>> {
+pub(super) fn of_every_member<D: Disk>(
+    parts: &Arc<Parts>,
+    log: LogReader<D>,
+) -> Vec<JoinHandle<()>> {
     vec![
         spawn(pull::answer_woken(parts.consuming.clone())),
         spawn(forwarding::run(parts.producing.clone())),
@@ -36,7 +40,7 @@ pub(super) fn of_every_member(parts: &Arc<Parts>) -> Vec<JoinHandle<()>> {
         spawn(flush::flush_commits(parts.consuming.clone())),
         spawn(role_change::follow_role(parts.clone())),
         spawn(history::allow(parts.storage.clone())),
-        spawn(comparison::keep(parts.consistency.clone())),
+        spawn(comparison::keep(parts.consistency.clone(), parts.storage.clone(), log)),
         spawn(preferred_leader::keep_preferred(parts.leadership.clone())),
         spawn(level_raise::raise_in_time(parts.member.clone())),
     ]

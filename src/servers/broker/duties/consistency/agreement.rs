@@ -2,7 +2,7 @@
 //!
 //! Invariant: a member serves as leader only in a term in which its state was confirmed.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use raft_log::{LogIndex, Term};
 use raftmq_base::read_lock::Watched;
@@ -31,6 +31,7 @@ pub struct Agreement {
     /// The state was rebuilt from the log, because it had differed from that of the others.
     pub(super) rebuilt: bool,
     pub(super) distrust: watch::Sender<Option<Distrust>>,
+    is_archive_checked: AtomicBool,
 }
 
 impl Agreement {
@@ -43,6 +44,7 @@ impl Agreement {
             questioned: watch::Sender::new(LogIndex(0)),
             rebuilt,
             distrust: watch::Sender::new(None),
+            is_archive_checked: AtomicBool::new(false),
         }
     }
 
@@ -79,6 +81,16 @@ impl Agreement {
             Ok(Some(distrust)) => distrust,
             _ => std::future::pending().await,
         }
+    }
+
+    /// Returns whether a leader has asked the archive since all members last started. Members tell each other, so that
+    /// no later election waits for the archive.
+    pub(super) fn is_archive_checked(&self) -> bool {
+        self.is_archive_checked.load(Ordering::Acquire)
+    }
+
+    pub(super) fn note_archive_checked(&self, is_archive_checked: bool) {
+        self.is_archive_checked.fetch_or(is_archive_checked, Ordering::AcqRel);
     }
 
     pub(super) fn agree(&self, index: LogIndex) {

@@ -13,9 +13,9 @@ use std::sync::atomic::Ordering;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use raft_log::{LogIndex, Term};
+use raft_log::{Disk, LogIndex, LogReader, Term};
 use raftmq_config::BrokerConfig;
-use raftmq_net::remoting::{FieldError, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_state_machine::store::checkpoint::StateDigest;
 use raftmq_state_machine::{GroupView, Verdict};
@@ -23,7 +23,7 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::Consistency;
 use super::agreement::{Agreement, Distrust};
-use crate::member::Member;
+use crate::duties::storage::{Storage, set_back};
 use crate::request::answer::{Failure, Outcome, success};
 
 /// If no member reports another state, a new leader waits at most this long for a majority to confirm its own. The
@@ -44,6 +44,8 @@ const SUM: &str = "sum";
 const FITS: &str = "fits";
 const REBUILT: &str = "rebuilt";
 const LEADS: &str = "leads";
+/// In request and response: see [`Agreement::is_archive_checked`].
+const ARCHIVE_CHECKED: &str = "archiveChecked";
 
 /// Another member's report of its state at a log index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,13 +79,17 @@ enum ComparisonResult {
 }
 
 /// Compares states while the broker runs, until this member's state is found to be wrong.
-pub async fn keep(consistency: Arc<Consistency>) {
+pub async fn keep<D: Disk>(
+    consistency: Arc<Consistency>,
+    storage: Arc<Storage>,
+    log: LogReader<D>,
+) {
     let member = &consistency.member;
     let agreement = &consistency.agreement;
     let (mut marked, mut questioned) = (member.view.marked(), agreement.questioned.subscribe());
     loop {
         let trusted = match agreement.unconfirmed_term() {
-            Some(term) => confirm(&consistency, term).await,
+            Some(term) => confirm(&consistency, (&storage, &log), term).await,
             None => {
                 let index = (*marked.borrow_and_update()).max(*questioned.borrow_and_update());
                 index.0 <= agreement.agreed.load(Ordering::Acquire)
@@ -116,7 +122,11 @@ fn give_up(view: &GroupView, config: &BrokerConfig, agreement: &Agreement) {
 }
 
 /// Confirms the state of a new leader while it leads in that term. Returns false if it must not lead.
-async fn confirm(consistency: &Consistency, term: Term) -> bool {
+async fn confirm<D: Disk>(
+    consistency: &Consistency,
+    (storage, log): (&Storage, &LogReader<D>),
+    term: Term,
+) -> bool {
     let member = &consistency.member;
     let agreement = &consistency.agreement;
     let since = Instant::now();
@@ -129,7 +139,9 @@ async fn confirm(consistency: &Consistency, term: Term) -> bool {
         // The term's opening digest is missing only if a later snapshot replaced the state.
         let opening = member.view.newest_term().filter(|mark| mark.term == term);
         let index = opening.map_or(member.view.applied(), |mark| mark.index);
-        match compare_states(member, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
+        // A new group has no past to which it could have been set back.
+        agreement.note_archive_checked(index == LogIndex(1) || !storage.has_archive());
+        match compare_states(consistency, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
             ComparisonResult::Odd => return false,
             // The other member has rebuilt its state and it still differs, so this member's state is wrong.
             ComparisonResult::Disputed { rebuilt: true, .. } if !agreement.rebuilt => return false,
@@ -145,6 +157,15 @@ async fn confirm(consistency: &Consistency, term: Term) -> bool {
             }
             ComparisonResult::Unheard if since.elapsed() < CONFIRMED_WITHIN => {
                 sleep(RETRY_BACKOFF).await
+            }
+            // The next comparison tells the other members.
+            ComparisonResult::Agreed | ComparisonResult::Unheard
+                if !agreement.is_archive_checked() =>
+            {
+                match set_back::check(storage, log).await {
+                    Ok(()) => agreement.note_archive_checked(true),
+                    Err(_) => sleep(RETRY_BACKOFF).await,
+                }
             }
             ComparisonResult::Unheard => {
                 tracing::warn!(
@@ -165,7 +186,7 @@ async fn confirm(consistency: &Consistency, term: Term) -> bool {
 
 /// Compares the members' states at a log index. Returns false if this member's state is wrong.
 async fn poll(consistency: &Consistency, index: LogIndex) -> bool {
-    match compare_states(&consistency.member, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
+    match compare_states(consistency, index, Instant::now() + PEER_REQUEST_TIMEOUT).await {
         ComparisonResult::Agreed => consistency.agreement.agree(index),
         ComparisonResult::Unheard => {}
         ComparisonResult::Odd => return false,
@@ -180,7 +201,12 @@ async fn poll(consistency: &Consistency, index: LogIndex) -> bool {
 }
 
 /// Queries the other members' states at a log index, until the responses are conclusive or the deadline passes.
-async fn compare_states(member: &Member, index: LogIndex, until: Instant) -> ComparisonResult {
+async fn compare_states(
+    consistency: &Consistency,
+    index: LogIndex,
+    until: Instant,
+) -> ComparisonResult {
+    let member = &consistency.member;
     let own = member.view.verdict(index);
     let (group, peers) = (member.members(), member.status.borrow().peers.clone());
     let members = group.voters.len();
@@ -190,7 +216,7 @@ async fn compare_states(member: &Member, index: LogIndex, until: Instant) -> Com
         .filter(|peer| !group.is_standby(peer.id))
         .filter_map(|peer| peer.client_addr);
     let mut asked: FuturesUnordered<_> =
-        others.map(|address| ask(&member.client, address, index, own)).collect();
+        others.map(|address| ask(consistency, address, index, own)).collect();
     let mut answers = Vec::new();
     loop {
         let judgement = judgement(own, &answers, members);
@@ -243,17 +269,19 @@ fn differs(one: Verdict, other: Verdict) -> bool {
 }
 
 async fn ask(
-    client: &RemotingClient,
+    Consistency { member, agreement }: &Consistency,
     address: String,
     index: LogIndex,
     own: Verdict,
 ) -> PeerReport {
     let mut question = RemotingCommand::request(request::COMPARE_STATE).with_ext(INDEX, index.0);
     put(&mut question, own);
-    match client.invoke(&address, question, PEER_REQUEST_TIMEOUT).await {
+    question.ext_fields.insert(ARCHIVE_CHECKED, agreement.is_archive_checked());
+    match member.client.invoke(&address, question, PEER_REQUEST_TIMEOUT).await {
         Ok(answer) if answer.code == response::SUCCESS => match taken(&answer) {
             Ok(verdict) => {
                 let said = |name| answer.ext_fields.get(name) == Some("true");
+                agreement.note_archive_checked(said(ARCHIVE_CHECKED));
                 PeerReport::Has { verdict, rebuilt: said(REBUILT), leads: said(LEADS) }
             }
             Err(_) => PeerReport::Silent,
@@ -268,6 +296,9 @@ pub async fn answer(consistency: &Consistency, command: &RemotingCommand) -> Out
     let member = &consistency.member;
     let index = LogIndex(number(command, INDEX)?.ok_or(FieldError::Missing { field: INDEX })?);
     let theirs = taken(command)?;
+    consistency
+        .agreement
+        .note_archive_checked(command.ext_fields.get(ARCHIVE_CHECKED) == Some("true"));
     let applied = async {
         let (mut marked, mut role) = (member.view.marked(), consistency.agreement.role.clone());
         while member.view.verdict(index) == Verdict::Unknown && member.view.applied() <= index {
@@ -293,6 +324,7 @@ pub async fn answer(consistency: &Consistency, command: &RemotingCommand) -> Out
     }
     let mut answer = success();
     put(&mut answer, own);
+    answer.ext_fields.insert(ARCHIVE_CHECKED, consistency.agreement.is_archive_checked());
     answer.ext_fields.insert(REBUILT, consistency.agreement.rebuilt);
     answer.ext_fields.insert(LEADS, consistency.agreement.role.borrow().serving);
     Ok(answer)

@@ -11,6 +11,7 @@ pub mod refill;
 mod reindex;
 pub mod report;
 mod scrub;
+pub mod set_back;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
