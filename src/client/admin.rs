@@ -406,6 +406,17 @@ impl Admin {
         Ok(answer.number("target")?.unsigned_abs())
     }
 
+    /// Sets the time of a broker's group back to its clocks. Returns by how many milliseconds.
+    pub async fn rewind_time(&self, address: &str) -> Result<i64, ClientError> {
+        self.broker(address, &Ask::new(request::REWIND_TIME)).await?.number("byMs")
+    }
+
+    /// Ends the retention hold that follows a restore or a rewind. Returns whether the broker's group had one.
+    pub async fn end_retention_hold(&self, address: &str) -> Result<bool, ClientError> {
+        let answer = self.broker(address, &Ask::new(request::END_RETENTION_HOLD)).await?;
+        Ok(answer.number("ended")? > 0)
+    }
+
     /// Raises the feature level of a broker's group at once. Returns the new level.
     pub async fn raise_feature_level(&self, address: &str) -> Result<u32, ClientError> {
         let answer = self.broker(address, &Ask::new(request::RAISE_FEATURE_LEVEL)).await?;

@@ -164,6 +164,8 @@ pub(crate) async fn execute_command(
         }
         C::AddStandby(a) => raft::members::add_standbys(admin, a).await,
         C::SwitchSite(a) => raft::members::switch_site(admin, a).await,
+        C::RewindTime(a) => raft::time::rewind(admin, a).await,
+        C::EndRetentionHold(a) => raft::time::end_hold(admin, a).await,
         C::ForgetHistory(a) => raft::history::forget(admin, a).await,
         C::CreateUser(a) => access::users::create(admin, a).await,
         C::UpdateUser(a) => access::users::update(admin, a).await,

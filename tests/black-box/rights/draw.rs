@@ -93,7 +93,9 @@ fn fields_of(code: i32) -> &'static str {
         | 9006
         | 9021
         | 9024
-        | 9044 => "",
+        | 9044
+        | 9046
+        | 9047 => "",
         // Only clients handle these requests.
         40 | 220 | 221 | 326 | 200_073 => "consumerGroup topic",
         _ => panic!("the test of rights does not know {:?}: add it here", request::name(code)),

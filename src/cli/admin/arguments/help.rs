@@ -110,6 +110,8 @@ const HEADINGS: [(&str, &[&str]); 9] = [
             "addStandby",
             "switchSite",
             "forgetHistory",
+            "rewindTime",
+            "endRetentionHold",
             "raiseFeatureLevel",
             "getBrokerEpoch",
             "getSyncStateSet",

@@ -167,7 +167,15 @@ pub enum AdminCommand {
     /// Promote standbys to voters and demote the voters to standbys.
     SwitchSite(SwitchSiteArgs),
     /// Make the name servers forget an abandoned recovery or restore.
-    ForgetHistory(ForgetHistoryArgs),
+    ForgetHistory(BrokerGroupArgs),
+    /// Set a group's time back to its clocks, after they were ahead.
+    ///
+    /// Check first that the clocks are right. Until then the group refuses timers that would come late.
+    RewindTime(BrokerGroupArgs),
+    /// Let messages expire that are held after a restore or rewindTime.
+    ///
+    /// Messages that are older than their retention time are then deleted.
+    EndRetentionHold(BrokerGroupArgs),
     /// Create a user.
     CreateUser(CreateUserArgs),
     /// Change a user's password, type or status.
@@ -305,7 +313,9 @@ impl AdminCommand {
             C::WaitUntilBack(a) => (&a.wait.common.namesrv, &None),
             C::AddBrokerGroup(a) => (&a.common.namesrv, &None),
             C::RetireBrokerGroup(a) => (&a.common.namesrv, &None),
-            C::ForgetHistory(a) => (&a.common.namesrv, &None),
+            C::ForgetHistory(a) | C::RewindTime(a) | C::EndRetentionHold(a) => {
+                (&a.common.namesrv, &None)
+            }
             C::ResendLost(a) => (&a.common.namesrv, &None),
             C::SearchMsg(a) => (&a.common.namesrv, &None),
             C::PurgeQueue(a) | C::DeleteQueue(a) => (&a.group.common.namesrv, &None),

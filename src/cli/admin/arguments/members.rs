@@ -60,9 +60,9 @@ pub struct SwitchSiteArgs {
     pub force: bool,
 }
 
-/// Arguments of `forgetHistory`.
+/// Arguments of the commands that name only a broker group.
 #[derive(Debug, Clone, Args)]
-pub struct ForgetHistoryArgs {
+pub struct BrokerGroupArgs {
     #[command(flatten)]
     pub common: CommonArgs,
     /// Name of the broker group.

@@ -4,10 +4,10 @@ use futures_util::future::join_all;
 use raftmq_client::Admin;
 use serde_json::json;
 
-use crate::arguments::ForgetHistoryArgs;
+use crate::arguments::BrokerGroupArgs;
 use crate::common::{AdminError, print};
 
-pub(crate) async fn forget(admin: &Admin, arguments: &ForgetHistoryArgs) -> Result<(), AdminError> {
+pub(crate) async fn forget(admin: &Admin, arguments: &BrokerGroupArgs) -> Result<(), AdminError> {
     let (name_servers, group) = (admin.name_servers(), &arguments.broker_name);
     // All are asked even if one fails: after a disaster, some are down.
     let answers = join_all(name_servers.iter().map(|at| admin.forget_history(at, group))).await;

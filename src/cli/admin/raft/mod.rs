@@ -6,6 +6,7 @@ pub mod ha;
 pub mod history;
 pub mod members;
 pub mod terms;
+pub mod time;
 
 use raftmq_base::member_name::MemberName;
 use raftmq_base::output;

@@ -151,6 +151,10 @@ requests! {
         /// raftmq extension: the group, or its `topic`, is about to be closed, and shall take sends until clients have
         /// new routes. The response has `waitMs`.
         DRAIN_SENDS = 9045: Leader, Change, Json, [Cluster(Update)];
+        /// raftmq extension: the leader sets the log's time back to the clocks. The response has the field `byMs`.
+        REWIND_TIME = 9046: Leader, Change, Json, [Cluster(Update)];
+        /// raftmq extension: messages expire by their own timestamps again. The response has the field `ended`.
+        END_RETENTION_HOLD = 9047: Leader, Change, Json, [Cluster(Update)];
         POP_MESSAGE = 200_050: Leader, Traffic, Json, [Consumes("consumerGroup", Sub)];
         ACK_MESSAGE = 200_051: Leader, Other, Json, [Consumes("consumerGroup", Sub)];
         PEEK_MESSAGE = 200_052: Leader, Other, Json, [Consumes("consumerGroup", Sub)];

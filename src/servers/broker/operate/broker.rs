@@ -412,6 +412,10 @@ fn queue_stats(config: &BrokerConfig, replica: &ReplicaHandle<Write>, put: Put<'
 
 fn log_stats(member: &Member, put: Put<'_>) {
     let status = member.status.borrow().clone();
+    let lead_ms = crate::produce::timers::lead_ms(member);
+    if lead_ms > crate::produce::timers::LATE_MS_MAX {
+        put("logTimeAheadSeconds", (lead_ms / 1_000).to_string());
+    }
     put("commitLogMinOffset", member.view.min_position().to_string());
     put("commitLogMaxOffset", member.view.max_position().to_string());
     let ratio = f64::from(member.disk.used_percent()) / 100.0;

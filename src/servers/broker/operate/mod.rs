@@ -12,5 +12,6 @@ pub mod replication;
 pub mod retirement;
 pub mod settings;
 pub mod static_topic;
+pub mod time;
 pub mod topic;
 pub mod upkeep;

@@ -13,6 +13,7 @@ pub mod message_size;
 pub mod observe;
 pub mod permissions;
 pub mod restored;
+pub mod retention_hold;
 pub mod retention_time;
 pub mod retirement;
 pub mod settings;

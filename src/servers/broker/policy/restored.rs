@@ -6,7 +6,6 @@
 
 use raft_log::Position;
 use raftmq_config::BrokerConfig;
-use raftmq_config::group::KEPT_FROM_MS;
 use raftmq_replication::ReplicaHandle;
 use raftmq_state_machine::state::{Command, Kind, MarkRestored, level};
 use raftmq_state_machine::{GroupView, Write};
@@ -69,19 +68,6 @@ pub fn offset_after_restore(
         "a consumer was ahead of the restored queue and goes back"
     );
     Some(offset)
-}
-
-/// Returns the store time up to which messages are older than `reserved_ms`. Those of an old restore point count as
-/// stored at the restore.
-pub fn expired_until_ms(member: &Member, reserved_ms: i64) -> i64 {
-    let until_ms = member.replica.now_ms().saturating_sub(reserved_ms);
-    inject_bug!(ExpiresRestoredMoment => return until_ms);
-    let kept_from_ms = member.view.with_state(|state| {
-        let restored_ms: i64 = state.settings().get(KEPT_FROM_MS)?.value.parse().ok()?;
-        // The clock of the machine that ran the command may have been far ahead.
-        Some(restored_ms.min(state.last_restore()?.resumed_ms.unwrap_or(i64::MAX)))
-    });
-    if kept_from_ms.is_some_and(|ms| ms > until_ms) { i64::MIN } else { until_ms }
 }
 
 /// Protects consumers after all members were set back to copies of their directories, as after a restore.

@@ -100,7 +100,28 @@ fn illegal(remark: String) -> Failure {
 }
 
 /// A smaller lead of the log's time over the clocks is slewed away.
-const LEAD_MS_MIN: i64 = 10_000;
+pub const LEAD_MS_MIN: i64 = 10_000;
+/// A new timer is refused if the log's time would delay it by more than this.
+pub const LATE_MS_MAX: i64 = 60_000;
+
+/// Returns how far the log's time is ahead of the clocks. It is zero except on a leader.
+pub fn lead_ms(member: &Member) -> i64 {
+    (member.replica.now_ms() - member.replica.wall_clock_ms()).max(0)
+}
+
+/// Refuses a new timer that would come late. Its entry postpones it to the log's time, because the cursor may be there.
+pub fn refuse_if_late(member: &Member, at_ms: i64) -> Result<(), Failure> {
+    refuse_before_rewind(member, at_ms)?;
+    match member.replica.now_ms().saturating_sub(at_ms) {
+        ..=LATE_MS_MAX => Ok(()),
+        late_ms => Err(Failure::unavailable(format!(
+            "the message would come {} s late, because the log's time is ahead of the clocks; correct the clocks, or if \
+             they are right, run raftmq admin rewindTime -g {}",
+            late_ms / 1_000,
+            member.config.broker_name
+        ))),
+    }
+}
 
 /// Returns the time to which the log should be set back now.
 pub fn rewind_target_ms(member: &Member) -> Option<i64> {

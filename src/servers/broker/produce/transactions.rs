@@ -325,6 +325,7 @@ fn committed(member: &Member, half: &Half, record: &RecordView<'_>) -> Result<Wr
     } else if let Some(due_ms) =
         timers::due_ms(record.properties, now_ms)?.filter(|at| *at > now_ms)
     {
+        // A timer that will be late is committed all the same: a refusal for hours would abandon its transaction.
         refuse_before_rewind(member, due_ms)?;
         place = timers::park(&member.view, &place, due_ms, &mut message, &mut create_topics);
     }

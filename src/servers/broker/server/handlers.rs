@@ -229,6 +229,8 @@ pub async fn call_handler(
             role::members::change_on_request(member, command).await
         }
         Task::DRAIN_SENDS => permissions::begin_send_drain(member, command).await,
+        Task::REWIND_TIME => operate::time::rewind(&parts.delivery).await,
+        Task::END_RETENTION_HOLD => operate::time::end_retention_hold(member).await,
         Task::SET_RETIRED => operate::retirement::set(member, command).await,
         Task::UPDATE_GATEWAY => gateways::operate(&parts.gateways, command).await,
         Task::GET_REMAINS => operate::retirement::remains(&parts.consuming).await,

@@ -1,21 +1,33 @@
 //! The leader sets the log's time back when clocks that had jumped ahead are corrected.
 //!
-//! Invariant: a rewind only undoes a jump that the log shows. Clocks that fall behind a log without one may be the
-//! wrong ones, and following them would make stored messages seem older than they are.
+//! Invariant: without an operator's word, a rewind only undoes a jump that the log shows. Clocks that fall behind a log
+//! without one may be the wrong ones, and following them would make stored messages seem older than they are.
 
 use raft_log::Position;
 use raftmq_state_machine::state::{Command, RewindTime};
 use raftmq_state_machine::{Guard, Write};
 
-use super::timer_rewrite;
+use super::{Delivery, timer_rewrite};
 use crate::member::Member;
-use crate::produce::timers::rewind_target_ms;
 
-/// Sets the log's time back. The caller holds the timer lock.
+/// Sets the log's time back to the clocks, whether or not the log shows a jump.
 ///
 /// # Errors
 /// Why that has to be tried again.
-pub async fn rewind(member: &Member, to_ms: i64) -> Result<(), String> {
+pub async fn on_request(delivery: &Delivery, to_ms: i64) -> Result<(), String> {
+    let _turn = delivery.timers_turn.lock().await;
+    rewind(&delivery.member, to_ms, |member| member.replica.confirmed_clock_ms()).await
+}
+
+/// Sets the log's time back. `target_ms` gives `to_ms` anew after the preparations. The caller holds the timer lock.
+///
+/// # Errors
+/// Why that has to be tried again.
+pub async fn rewind(
+    member: &Member,
+    to_ms: i64,
+    target_ms: fn(&Member) -> Option<i64>,
+) -> Result<(), String> {
     // A barrier, after which no delivery is in flight.
     member.propose(Command::retain(Position(0))).await.map_err(|error| error.to_string())?;
     let progress = || member.view.with_state(|state| state.timers().progress());
@@ -26,7 +38,7 @@ pub async fn rewind(member: &Member, to_ms: i64) -> Result<(), String> {
     }
     let (timers, from_ms) = (progress(), member.replica.now_ms());
     let to_ms =
-        rewind_target_ms(member).filter(|now_ms| *now_ms >= to_ms && timers.delivered == delivered);
+        target_ms(member).filter(|now_ms| *now_ms >= to_ms && timers.delivered == delivered);
     let rewind = RewindTime {
         to_ms: to_ms.ok_or("the clocks have changed again")?,
         timers_rolled_to: end.0,

@@ -48,17 +48,22 @@ const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1
 /// Delivers timers while this member leads in that term.
 pub async fn deliver(delivery: Arc<Delivery>, term: Term) {
     let member = &delivery.member;
-    let mut due_timers = DueTimers::default();
+    let last_rewind_ms = || member.view.with_state(|state| state.time_rewinds().last_ms());
+    let (mut due_timers, mut rewound_ms) = (DueTimers::default(), last_rewind_ms());
     let mut pacer =
         Pacer::new(&member.client_writes, member.config.raft_entry_bytes_max, IN_FLIGHT_MAX);
     while member.leads_in(term) {
         let pause = {
             let _turn = delivery.timers_turn.lock().await;
-            if let Some(to_ms) = rewind_target_ms(member) {
-                match time_rewind::rewind(member, to_ms).await {
-                    Ok(()) => due_timers = DueTimers::default(),
-                    Err(reason) => tracing::debug!(reason, "the group's time is set back later"),
-                }
+            if let Some(to_ms) = rewind_target_ms(member)
+                && let Err(reason) = time_rewind::rewind(member, to_ms, rewind_target_ms).await
+            {
+                tracing::debug!(reason, "the group's time is set back later");
+            }
+            // The timeline may end at the wrong time. An operator's request rewinds too.
+            let now_rewound_ms = last_rewind_ms();
+            if std::mem::replace(&mut rewound_ms, now_rewound_ms) != now_rewound_ms {
+                due_timers = DueTimers::default();
             }
             take_turn(&delivery.policy, &mut due_timers, &mut pacer).await
         };

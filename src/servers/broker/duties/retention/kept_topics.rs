@@ -22,7 +22,7 @@ use crate::consume::catch_up::CatchUp;
 use crate::member::propose::WritePermit;
 use crate::member::{Member, repair_wait};
 use crate::policy::WritePolicy;
-use crate::policy::restored::expired_until_ms;
+use crate::policy::retention_hold::expired_until_ms;
 use crate::policy::retention_time::reserved_ms;
 use crate::request::answer::Failure;
 use crate::static_topics;

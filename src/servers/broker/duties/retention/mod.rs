@@ -47,7 +47,7 @@ use crate::duties::storage::Storage;
 use crate::member::Member;
 use crate::member::disk::LogDisk;
 use crate::policy::WritePolicy;
-use crate::policy::restored::expired_until_ms;
+use crate::policy::retention_hold::{expired_until_ms, held_until_ms};
 use crate::policy::retention_time::{has_tiers, reserved_ms};
 use crate::static_topics::StaticTopics;
 

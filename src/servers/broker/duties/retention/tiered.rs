@@ -11,7 +11,7 @@ use super::removal::Removal;
 use super::{FullestDisk, Retention, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments};
 use crate::duties::storage::archive_visibility_problem;
 use crate::member::Member;
-use crate::policy::restored::expired_until_ms;
+use crate::policy::retention_hold::expired_until_ms;
 use crate::policy::retention_time::reserved_ms;
 
 /// Checks message age and disk usage. Returns whether segments were offloaded.

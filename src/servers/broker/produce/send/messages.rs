@@ -12,7 +12,7 @@ use super::SendRequest;
 use crate::member::{Identity, Member};
 use crate::policy::message_size::check_body;
 use crate::produce::delayed;
-use crate::produce::timers::{self, refuse_before_rewind};
+use crate::produce::timers::{self, refuse_if_late};
 use crate::request::answer::Failure;
 
 /// Maximum number of messages in one batch.
@@ -75,7 +75,7 @@ pub(super) fn single_message(
             given,
             member.replica.wall_clock_ms(),
         )?;
-        features.due_ms.map_or(Ok(()), |due_ms| refuse_before_rewind(member, due_ms))?;
+        features.due_ms.map_or(Ok(()), |due_ms| refuse_if_late(member, due_ms))?;
     }
     let mut properties = completed(&member.identity, given, &features);
     if features.request {
