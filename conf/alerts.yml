@@ -98,6 +98,26 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.member }} of {{ $labels.node_id }} is more than 2 s off."
           runbook: "docs/operate/alerts.md#raftmqclockwrong"
+      - alert: RaftmqLogTimeAhead
+        expr: max by (cluster, node_id) (raftmq_log_time_ahead_seconds) > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The log's time of {{ $labels.node_id }} is ahead of the clocks, so timers are refused."
+          runbook: "docs/operate/alerts.md#raftmqlogtimeahead"
+      - alert: RaftmqSegmentsMissing
+        expr: max by (cluster, node_id, member) (raftmq_log_missing_bytes) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.node_id }} lacks segments of the log."
+          runbook: "docs/operate/alerts.md#raftmqsegmentsmissing"
+      - alert: RaftmqSegmentsLost
+        expr: max by (cluster, node_id) (raftmq_log_lost_bytes) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node_id }} has lost segments of its log."
+          runbook: "docs/operate/alerts.md#raftmqsegmentslost"
       - alert: RaftmqSendsRefused
         expr: sum by (cluster, node_id) (rate(raftmq_sends_refused_total[5m])) > 0
         for: 10m

@@ -32,6 +32,12 @@ tests:
         values: 0+100x60
       - series: 'raftmq_clock_ahead_seconds{cluster="C",node_id="a",member="n0"}'
         values: -1x60
+      - series: 'raftmq_log_time_ahead_seconds{cluster="C",node_id="a",member="n0"}'
+        values: 60x60
+      - series: 'raftmq_log_missing_bytes{cluster="C",node_id="a",member="n0"}'
+        values: 0x60
+      - series: 'raftmq_log_lost_bytes{cluster="C",node_id="a",member="n0"}'
+        values: 0x60
       - series: 'raftmq_sends_refused_total{cluster="C",node_id="a",member="n0"}'
         values: 0x25 9x35
       - series: 'raftmq_clients_refused_total{cluster="C",node_id="a",member="n0"}'
@@ -79,6 +85,12 @@ tests:
         values: 0+100x60
       - series: 'raftmq_clock_ahead_seconds{cluster="C",node_id="a",member="n0"}'
         values: -3x60
+      - series: 'raftmq_log_time_ahead_seconds{cluster="C",node_id="a",member="n0"}'
+        values: 61x60
+      - series: 'raftmq_log_missing_bytes{cluster="C",node_id="a",member="n0"}'
+        values: 1x60
+      - series: 'raftmq_log_lost_bytes{cluster="C",node_id="a",member="n0"}'
+        values: 1x60
       - series: 'raftmq_sends_refused_total{cluster="C",node_id="a",member="n0"}'
         values: 0+9x60
       - series: 'raftmq_clients_refused_total{cluster="C",node_id="a",member="n0"}'
@@ -189,6 +201,27 @@ tests:
             exp_annotations:
               summary: "The clock of n0 of a is more than 2 s off."
               runbook: "docs/operate/alerts.md#raftmqclockwrong"
+      - alertname: RaftmqLogTimeAhead
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
+            exp_annotations:
+              summary: "The log's time of a is ahead of the clocks, so timers are refused."
+              runbook: "docs/operate/alerts.md#raftmqlogtimeahead"
+      - alertname: RaftmqSegmentsMissing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "C", node_id: "a", member: "n0"}
+            exp_annotations:
+              summary: "n0 of a lacks segments of the log."
+              runbook: "docs/operate/alerts.md#raftmqsegmentsmissing"
+      - alertname: RaftmqSegmentsLost
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
+            exp_annotations:
+              summary: "a has lost segments of its log."
+              runbook: "docs/operate/alerts.md#raftmqsegmentslost"
       - alertname: RaftmqSendsRefused
         eval_time: 30m
         exp_alerts:

@@ -30,6 +30,30 @@ impl Group<'_> {
                     what::retention_held(holding),
                     advice::release_or_enlarge(),
                 ));
+            } else if let Some(left_s) = number("retentionHoldSeconds") {
+                let what = what::retention_hold(left_s.div_ceil(3_600));
+                findings.push(information(place(), what, advice::end_hold()).doctor_only());
+            }
+            if let Some(bytes) = number("logMissingBytes") {
+                let finding = if said.status.serving { error } else { warning };
+                findings.push(finding(
+                    place(),
+                    what::segments_missing(bytes.div_ceil(1 << 20)),
+                    advice::supply_segments(),
+                ));
+            }
+            if let Some(bytes) = number("logLostBytes") {
+                findings.push(
+                    error(
+                        place(),
+                        what::segments_lost(bytes.div_ceil(1 << 20)),
+                        advice::see_lost_segments(),
+                    )
+                    .doctor_only(),
+                );
+            }
+            if let Some(lead_s) = number("logTimeAheadSeconds") {
+                findings.push(error(place(), what::log_time_ahead(lead_s), advice::rewind_time()));
             }
             if fact("lacksArchive").is_some_and(|it| it == "true") {
                 findings.push(warning(place(), what::archive_not_set(), advice::set_archive()));
@@ -131,6 +155,9 @@ mod tests {
     fn doctor_reports_each_storage_problem_with_its_cause_and_severity() {
         for (key, value, severity) in [
             ("unusedDirectories", "/b/dledger-g-n0", Severity::Warning),
+            ("retentionHoldSeconds", "1", Severity::Information),
+            ("logLostBytes", "1", Severity::Error),
+            ("logTimeAheadSeconds", "28800", Severity::Error),
             ("archiveFailure", "connection refused", Severity::Warning),
             ("archiveBehindSeconds", "31", Severity::Warning),
             ("archiveUnseenSeconds", "31", Severity::Warning),

@@ -197,6 +197,8 @@ impl<'a> PolledState<'a> {
             lacks("is not connected with the leader")
         } else if said.status.applied < committed {
             lacks(&format!("is {} entries behind", committed - said.status.applied))
+        } else if said.runtime.contains_key("logMissingBytes") {
+            lacks("lacks segments of the log")
         } else if !group.is_standby(member)
             && !self.facts.listed.iter().all(|addresses| addresses.contains(*address))
         {

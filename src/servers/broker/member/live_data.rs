@@ -19,6 +19,8 @@ macro_rules! live_data_kinds {
 }
 
 live_data_kinds! {
+    /// Segments that the leader lacks. They may have any other kind.
+    MissingSegments,
     /// Unacked messages in AMQP queues.
     AmqpQueues,
     /// Messages in delay levels.
@@ -37,6 +39,8 @@ live_data_kinds! {
     MqttState,
     /// Segments that the archive does not have yet.
     Unarchived,
+    /// Messages that outlast their retention time after a restore or a rewind.
+    RetentionHold,
 }
 
 /// The storage tier in which a kind of live data must stay.
@@ -56,10 +60,15 @@ impl LiveDataKind {
     /// Returns the storage tier that this kind requires; see [`RequiredTier`].
     pub fn needs(self) -> RequiredTier {
         match self {
-            Self::Transactions | Self::Timers | Self::Delayed => RequiredTier::LocalLog,
+            Self::Transactions | Self::Timers | Self::Delayed | Self::MissingSegments => {
+                RequiredTier::LocalLog
+            }
             Self::AmqpQueues | Self::KeptTopics | Self::Popped => RequiredTier::AnyTier,
             Self::Unarchived => RequiredTier::Archive,
-            Self::Backlogs | Self::LogicalQueues | Self::MqttState => RequiredTier::Nothing,
+            // A hold only delays expiry, so a full disk may still remove its messages early.
+            Self::Backlogs | Self::LogicalQueues | Self::MqttState | Self::RetentionHold => {
+                RequiredTier::Nothing
+            }
         }
     }
 
@@ -75,6 +84,8 @@ impl LiveDataKind {
             | Self::Backlogs
             | Self::LogicalQueues
             | Self::MqttState
+            | Self::MissingSegments
+            | Self::RetentionHold
             | Self::Unarchived => false,
         }
     }
@@ -89,6 +100,8 @@ impl LiveDataKind {
             | Self::Backlogs
             | Self::LogicalQueues
             | Self::MqttState
+            | Self::MissingSegments
+            | Self::RetentionHold
             | Self::Unarchived => false,
         }
     }
@@ -103,6 +116,12 @@ impl LiveDataKind {
             Self::Delayed => "delayed messages: shorten messageDelayLevel",
             Self::Popped => "popped messages: acknowledge them sooner",
             Self::Unarchived => "the archive: repair it, or wait until it has caught up",
+            Self::MissingSegments => {
+                "missing segments: start the members that may have them, or remove those"
+            }
+            Self::RetentionHold => {
+                "the hold after a restore or rewindTime: run raftmq admin endRetentionHold"
+            }
             Self::Backlogs => "backlogs: consume or skip them",
             Self::LogicalQueues => "logical queues: move them with remappingStaticTopic",
             Self::MqttState => {

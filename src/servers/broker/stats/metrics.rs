@@ -29,6 +29,7 @@ use crate::clients::Clients;
 use crate::clients::manager::Client;
 use crate::consume::Consuming;
 use crate::consume::backlog::{self, Progress};
+use crate::duties::storage::report;
 use crate::group_address::GroupAddress;
 use crate::member::Member;
 use crate::member::topics::is_system_topic;
@@ -498,6 +499,14 @@ fn raft(group_address: &GroupAddress, own: Labels<'_>, page: &mut Page) {
     let ahead_ms = member.replica.clock_ahead_ms();
     #[allow(clippy::cast_precision_loss)]
     page.family("raftmq_clock_ahead_seconds", Gauge, help, own).sample(&[], ahead_ms as f64 / 1e3);
+    let help = "Seconds that the log's time is ahead of what most members' clocks show.";
+    let lead_s = crate::produce::timers::lead_ms(member).unsigned_abs() / 1_000;
+    page.family("raftmq_log_time_ahead_seconds", Gauge, help, own).sample(&[], lead_s);
+    let help = "Bytes at the start of the log that this member must have, and lacks.";
+    page.family("raftmq_log_missing_bytes", Gauge, help, own)
+        .sample(&[], report::missing_bytes(&member.view));
+    let help = "Bytes of the log that no member and no archive had, until they would have expired.";
+    page.family("raftmq_log_lost_bytes", Gauge, help, own).sample(&[], report::lost_bytes(member));
     let measured = member.replica.metrics();
     let mut counter = |name, help, value: u64| {
         page.family(name, Counter, help, own).sample(&[], value);

@@ -100,6 +100,18 @@ texts! {
     release_or_enlarge():
         "do that, or enlarge the disk",
         "请按上述提示处理，或扩大磁盘";
+    end_hold():
+        "raftmq admin endRetentionHold lets them expire by their own timestamps",
+        "raftmq admin endRetentionHold 可让消息按自身的时间戳过期";
+    supply_segments():
+        "it fetches them by itself once a member or the archive that has them answers; remove a member that is gone",
+        "拥有这些段的成员或归档一旦响应，它会自行获取；请移除不再返回的成员";
+    see_lost_segments():
+        "raftmq admin auditLog names the consumer groups that had not read them; find out who deleted the files",
+        "raftmq admin auditLog 会列出尚未读取这些消息的消费组；请查明是谁删除了文件";
+    rewind_time():
+        "correct the clocks, or if they are right, run raftmq admin rewindTime",
+        "请校正时钟；若时钟正确，请运行 raftmq admin rewindTime";
     set_archive():
         "give it the tieredStoreFilePath or objectStoreBucket of the others, and restart it",
         "请为它配置与其他成员相同的 tieredStoreFilePath 或 objectStoreBucket，然后重启";

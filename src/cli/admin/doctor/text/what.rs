@@ -90,6 +90,18 @@ texts! {
     retention_held(holding):
         "its disk fills, because the oldest segment stays for {holding}",
         "磁盘即将写满，因为最旧的段仍被占用：{holding}";
+    retention_hold(hours):
+        "after a restore or rewindTime, messages do not expire for {hours} more hours",
+        "恢复或 rewindTime 之后，消息在 {hours} 小时内不会过期";
+    segments_missing(mib):
+        "it lacks the first {mib} MiB of the log, and cannot serve their messages",
+        "它缺少日志开头的 {mib} MiB，无法提供其中的消息";
+    segments_lost(mib):
+        "no member and no archive had the first {mib} MiB of the log: their messages are lost, and consumers skip them",
+        "所有成员和归档都没有日志开头的 {mib} MiB：其中的消息已丢失，消费者会跳过它们";
+    log_time_ahead(seconds):
+        "the log's time is {seconds} s ahead of the clocks, so timers that would come late are refused",
+        "日志时间比时钟快 {seconds} 秒，因此会迟到的定时消息将被拒绝";
     archive_not_set():
         "its file names no archive, so the backup stops while it leads",
         "它的配置文件未指定归档，因此它担任主节点期间备份会停止";

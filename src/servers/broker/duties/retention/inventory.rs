@@ -29,6 +29,7 @@ impl LiveDataKind {
                 None
             }
             Self::AmqpQueues => pins::first_queued(&member.view),
+            Self::MissingSegments => Some(member.view.missing_log()?.start),
             Self::Unarchived => unarchived::pinned_from(storage),
             Self::Delayed => pins::first_delayed(&member.view),
             Self::Popped => pins::first_in_flight(&member.view, &member.replica),
@@ -37,7 +38,8 @@ impl LiveDataKind {
             | Self::Timers
             | Self::Backlogs
             | Self::LogicalQueues
-            | Self::MqttState => None,
+            | Self::MqttState
+            | Self::RetentionHold => None,
         }
     }
 
@@ -76,9 +78,12 @@ impl LiveDataKind {
                     .is_none_or(|first| first >= position)
                     .then_some(position)
             }
-            Self::Backlogs | Self::LogicalQueues | Self::MqttState | Self::Unarchived => {
-                Some(position)
-            }
+            Self::Backlogs
+            | Self::LogicalQueues
+            | Self::MqttState
+            | Self::Unarchived
+            | Self::MissingSegments
+            | Self::RetentionHold => Some(position),
         }
     }
 
@@ -94,7 +99,7 @@ impl LiveDataKind {
             Self::Timers => remains.waiting += member.view.timers_waiting().cast_signed(),
             Self::Delayed => counts::delayed(&member.view, remains),
             // These messages are counted in their consumer groups' backlogs.
-            Self::Popped | Self::Unarchived => {}
+            Self::Popped | Self::Unarchived | Self::MissingSegments | Self::RetentionHold => {}
             Self::Backlogs => counts::backlogs(&member.view, &member.config, remains)?,
             Self::LogicalQueues => counts::logical_queues(&member.view, remains),
             Self::MqttState => counts::mqtt_state(&member.view, remains),

@@ -46,6 +46,7 @@ use crate::duties::delivery::Delivery;
 use crate::duties::storage::Storage;
 use crate::member::Member;
 use crate::member::disk::LogDisk;
+use crate::member::live_data::LiveDataKind;
 use crate::policy::WritePolicy;
 use crate::policy::retention_hold::{expired_until_ms, held_until_ms};
 use crate::policy::retention_time::{has_tiers, reserved_ms};
@@ -303,7 +304,8 @@ async fn poll<D: Disk>(
 ) -> bool {
     let member = &retention.member;
     let Some((removal, position)) = choose(member, log, fullest, is_time) else {
-        member.disk.note_retention(false, None);
+        let is_held = member.serving() && held_until_ms(member).is_some();
+        member.disk.note_retention(false, is_held.then_some(LiveDataKind::RetentionHold));
         member.disk.note_leaving_below(Position(0));
         return false;
     };

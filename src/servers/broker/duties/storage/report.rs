@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use raftmq_config::group::LOST_LOG;
 use raftmq_state_machine::GroupView;
 
 use super::Storage;
-use crate::member::is_rehearsal;
+use crate::member::{Member, is_rehearsal};
+use crate::policy::retention_hold::held_until_ms;
+use crate::policy::retention_time::reserved_ms;
 
 /// Keys of the runtime information that other members read.
 pub(super) const SEEN_RUNS: &str = "archiveRuns";
@@ -34,6 +37,24 @@ pub fn tiered_bytes(view: &GroupView) -> u64 {
     view.with_state(|state| state.local_position().0 - state.min_position().0)
 }
 
+/// Returns the size of the log that this member should have on its disk, and lacks.
+pub fn missing_bytes(view: &GroupView) -> u64 {
+    view.missing_log().map_or(0, |missing| missing.end.0 - missing.start.0)
+}
+
+/// Returns the size of the log that the group last gave up, until all of it would have expired.
+pub fn lost_bytes(member: &Member) -> u64 {
+    let oldest_ms = member
+        .replica
+        .now_ms()
+        .saturating_sub(reserved_ms(member.settings().file_reserved_time_hours));
+    let settings = member.stored_settings();
+    let lost = settings
+        .get(LOST_LOG)
+        .filter(|it| it.file_value.parse().is_ok_and(|at_ms: i64| at_ms > oldest_ms));
+    lost.and_then(|it| it.value.parse().ok()).unwrap_or(0)
+}
+
 /// Returns the storage status fields for `brokerStatus` and `doctor`, omitting those that do not apply.
 pub fn runtime_info(storage: &Storage) -> BTreeMap<String, String> {
     let member = &storage.member;
@@ -55,6 +76,7 @@ pub fn runtime_info(storage: &Storage) -> BTreeMap<String, String> {
     let (is_rehearsal, unseen_s) = (is_rehearsal(&member.replica), unseen_seconds(storage));
     let is_filling =
         member.disk.used_percent() >= member.settings().disk_space_clean_forcibly_ratio;
+    let held_s = held_until_ms(member).map(|until_ms| (until_ms - member.replica.now_ms()) / 1_000);
     let (serving, status) = (member.serving(), storage.status.lock());
 
     let failures = [&status.archive_failure, &status.read_back_failure, &status.scrub_failure];
@@ -86,7 +108,10 @@ pub fn runtime_info(storage: &Storage) -> BTreeMap<String, String> {
             member.disk.held_by().filter(|_| is_filling).map(|kind| kind.remedy().to_owned()),
         ),
         ("tieredBytes", positive(tiered)),
-        ("tieredUnindexedBytes", positive(unindexed)),
+        ("tieredUnindexedBytes", positive(unindexed).filter(|_| tiered > 0)),
+        ("logMissingBytes", positive(missing_bytes(&member.view))),
+        ("logLostBytes", positive(lost_bytes(member)).filter(|_| serving)),
+        ("retentionHoldSeconds", held_s.filter(|_| serving).map(|seconds| seconds.to_string())),
         ("tieredObstacle", status.offload_obstacle.clone().filter(|_| serving)),
         (KNOWN_KEYS, joined(storage.keys.known().iter().map(ToString::to_string).collect())),
         ("encryptionFileKey", storage.keys.current().map(|key| key.to_string())),
