@@ -1,16 +1,17 @@
 //! `resendLost`: sends the messages of `raftmq inspect --lost-after` again, in their order and with their ids.
 //!
 //! What the broker wrote by itself is not sent, because the successor repeats it. Nothing is sent unless the whole file
-//! can be read.
+//! can be read. A message for light queues, such as those of MQTT and AMQP, counts only if it has reached them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use raftmq_base::{output, text_file};
-use raftmq_client::{Admin, Message};
+use raftmq_client::{Admin, Message, SendResult};
+use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::properties::{
-    DELAY, REAL_QID, REAL_TOPIC, TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS, TIMER_OUT_MS,
-    TRAN_MSG, UNIQ_KEY,
+    DELAY, INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET, REAL_QID, REAL_TOPIC, TIMER_DELAY_MS,
+    TIMER_DELAY_SEC, TIMER_DELIVER_MS, TIMER_OUT_MS, TRAN_MSG, UNIQ_KEY,
 };
 use raftmq_protocol::{names, sysflag};
 use serde::Deserialize;
@@ -33,6 +34,9 @@ struct Exported {
     properties: BTreeMap<String, String>,
     body: Option<String>,
     body_base64: Option<String>,
+    /// A timer that its producer has recalled, or the broker's copy of a timer.
+    #[serde(default)]
+    obsolete: bool,
 }
 
 /// The messages to send, each with its line number and queue, and the number left out by topic.
@@ -53,6 +57,7 @@ impl Exported {
         let has_waited =
             get(REAL_TOPIC) == Some(&self.topic) && get(DELAY).or(get(TIMER_OUT_MS)).is_some();
         let (topic, queue_id) = match &*self.topic {
+            _ if self.obsolete => return None,
             names::TRANSACTION_HALF_TOPIC => {
                 halves.insert(id.to_owned());
                 return None;
@@ -124,6 +129,7 @@ pub async fn resend(admin: &Admin, arguments: &ResendLostArgs) -> Result<(), Adm
     }
     messages.retain(|(number, ..)| number >= from_line);
     let producer = super::resend::producer(admin)?;
+    let mut missed = Vec::new();
     for (number, queue_id, message) in &messages {
         let queues = producer.queues(&message.topic).await.unwrap_or_default();
         let sent = match queues
@@ -133,19 +139,47 @@ pub async fn resend(admin: &Admin, arguments: &ResendLostArgs) -> Result<(), Adm
             Some(queue) => producer.send_to(message, queue).await,
             None => producer.send(message).await,
         };
-        sent.map_err(|error| {
+        let sent = sent.map_err(|error| {
             AdminError::Impossible(format!(
                 "line {number}: {error}; go on with --fromLine {number}"
             ))
         })?;
+        if !has_reached_light_queues(admin, message, &sent).await {
+            missed.push(*number);
+        }
     }
+    let count = messages.len() - missed.len();
     let text = || {
         let line = |(topic, count): (&String, _)| {
-            format!("Left out as the broker's own writes: {count} of {}.\n", output::escaped(topic))
+            format!(
+                "Left out as the broker's own writes, or as recalled: {count} of {}.\n",
+                output::escaped(topic)
+            )
         };
-        format!("Sent again: {}.\n{}", messages.len(), String::from_iter(left_out.iter().map(line)))
+        format!("Sent again: {count}.\n{}", String::from_iter(left_out.iter().map(line)))
     };
-    print(common, text, || json!({"sent": messages.len(), "leftOut": left_out}))
+    print(common, text, || json!({"sent": count, "leftOut": left_out, "missedLines": missed}))?;
+    let Some(first) = missed.first() else { return Ok(()) };
+    Err(AdminError::Impossible(format!(
+        "{} messages are in their topics, but not known to be in all their queues of AMQP or MQTT or light queues; the \
+         first is in line {first}, and -o json lists all. Publish them again by their own protocol",
+        missed.len()
+    )))
+}
+
+/// Returns whether the stored message names all light queues that the lost one did. Only a gateway writes to a queue of
+/// AMQP, unless a binding of the shared exchange routes the message there.
+async fn has_reached_light_queues(admin: &Admin, lost: &Message, sent: &SendResult) -> bool {
+    let Some(wanted) = lost.property(INNER_MULTI_DISPATCH) else { return true };
+    let Ok(id) = OffsetMessageId::decode(&sent.offset_message_id) else { return false };
+    let Ok(stored) = admin.view_message(&id).await else { return false };
+    // The broker adds the offsets when it dispatches the message. Without them the list is only the producer's text.
+    let dispatched = stored
+        .message
+        .property(INNER_MULTI_QUEUE_OFFSET)
+        .and(stored.message.property(INNER_MULTI_DISPATCH));
+    let reached = BTreeSet::from_iter(dispatched.unwrap_or_default().split(','));
+    wanted.split(',').all(|queue| queue.is_empty() || reached.contains(queue))
 }
 
 #[cfg(test)]

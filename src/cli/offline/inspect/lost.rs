@@ -2,14 +2,17 @@
 //!
 //! Invariant: every committed message that the recovered log lacks is listed, or the command fails.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use raft_log::{Depth, LogIndex, StoredEntry, Term};
 use raftmq_encryption::Keys;
-use raftmq_protocol::record::records;
+use raftmq_protocol::names::TIMER_TOPIC;
+use raftmq_protocol::record::{RecordView, records};
 use raftmq_replication::MemberName;
+use raftmq_state_machine::state::Kind;
 
-use super::replay::Replay;
+use super::replay::{Replay, Replayed};
 use super::terminal::{Terminal, quoted};
 use super::{InspectError, Log, messages};
 
@@ -47,12 +50,8 @@ pub fn list(
     flaws: &mut u64,
     out: &mut Terminal,
 ) -> Result<(), InspectError> {
-    let mut replay = Replay::new(log, keys, end.index, flaws)?;
-    let mut next = replay.next_entry()?;
-    if next.as_ref().is_none_or(|it| end.lacks(&it.entry)) {
-        replay = Replay::new(log, keys, LogIndex(0), flaws)?;
-        next = replay.next_entry()?;
-    }
+    let recalled = recalled_timers(log, keys, end)?;
+    let (mut replay, mut next) = replay_from(log, keys, end, flaws)?;
     let begins_late =
         next.as_ref().is_none_or(|it| end.lacks(&it.entry) && it.entry.index > LogIndex(1));
     let (mut is_reached, commits_alone) = (false, commits_alone(log)?);
@@ -80,7 +79,17 @@ pub fn list(
                     messages::text(&replayed, &record, &body)
                 )]
             };
-            out.print(text, || messages::json(&replayed, record.topic, &record, &body))?;
+            let json = || {
+                let mut json = messages::json(&replayed, record.topic, &record, &body);
+                if record.topic == TIMER_TOPIC
+                    && (original_of(&record).is_some()
+                        || recalled.contains(&record.physical_offset))
+                {
+                    json["obsolete"] = true.into();
+                }
+                json
+            };
+            out.print(text, json)?;
         }
         next = replay.next_entry()?;
     }
@@ -88,6 +97,46 @@ pub fn list(
         return Err(InspectError::BeginsLate(end.index));
     }
     if is_reached { Ok(()) } else { Err(InspectError::EndsEarly(end.term, end.index)) }
+}
+
+/// Returns a replay that begins before the lost entries if it can, and its first entry.
+fn replay_from<'a>(
+    log: &'a Log,
+    keys: &'a Keys,
+    end: LogEnd,
+    flaws: &'a mut u64,
+) -> Result<(Replay<'a>, Option<Replayed>), InspectError> {
+    let first = Replay::new(log, keys, end.index, &mut 0)?.next_entry()?;
+    let from = if first.is_none_or(|it| end.lacks(&it.entry)) { LogIndex(0) } else { end.index };
+    let mut replay = Replay::new(log, keys, from, flaws)?;
+    let next = replay.next_entry()?;
+    Ok((replay, next))
+}
+
+/// Returns where a timer was first stored, if this record is a copy that retention has made.
+fn original_of(timer: &RecordView<'_>) -> Option<i64> {
+    (timer.prepared_transaction_offset < 0).then(|| -timer.prepared_transaction_offset)
+}
+
+/// Returns the first positions of the timers that the lost entries recall.
+fn recalled_timers(log: &Log, keys: &Keys, end: LogEnd) -> Result<BTreeSet<i64>, InspectError> {
+    let (mut originals, mut recalled, mut flaws) = (BTreeMap::new(), BTreeSet::new(), 0);
+    let (mut replay, mut next) = replay_from(log, keys, end, &mut flaws)?;
+    while let Some(replayed) = next {
+        if let Some(payload) =
+            replayed.payload.as_ref().filter(|_| replayed.is_void() != Some(true))
+        {
+            let timers = records(&payload.records).flatten().filter(|it| it.topic == TIMER_TOPIC);
+            originals.extend(timers.filter_map(|it| Some((it.physical_offset, original_of(&it)?))));
+            for command in &payload.batch.commands {
+                let Some(Kind::RecallTimers(recall)) = &command.kind else { continue };
+                let positions = recall.positions.iter().map(|at| at.cast_signed());
+                recalled.extend(positions.map(|at| originals.get(&at).copied().unwrap_or(at)));
+            }
+        }
+        next = replay.next_entry()?;
+    }
+    Ok(recalled)
 }
 
 /// Returns whether the group had one voter. Each entry that this voter has stored is committed.
