@@ -5,7 +5,9 @@ mod backup;
 mod damage;
 mod encryption;
 mod histories;
+mod missing_files;
 mod operator_errors;
+mod restarts;
 mod restore;
 mod tiered;
 
