@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
-use raft_log::fault::BusError;
+use raft_log::fault::{BusError, SimDisk};
 use raft_log::{Fatal, GroupMembers, LogOptions};
 use raftmq_broker::BrokerError;
 use raftmq_broker::group::GroupView;
@@ -221,6 +221,7 @@ pub struct Cluster {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     name_server_up: AtomicBool,
+    name_server_disk: SimDisk,
     /// Set during a power outage of all machines, to disable automatic restarts.
     dark: AtomicBool,
     /// By group, the position below which retention has removed the log.
@@ -238,7 +239,7 @@ impl Cluster {
         findings: Findings,
     ) -> Arc<Cluster> {
         crate::clients::set_signing(parameters.has(Feature::Accounts));
-        let name_server = start_name_server(&parameters);
+        let (name_server, name_server_disk) = start_name_server(&parameters);
         let members: Vec<Member> =
             (0..parameters.members).map(|number| start_member(&parameters, number)).collect();
         let mut nodes: Vec<NodeId> = members.iter().map(|member| member.node).collect();
@@ -271,6 +272,7 @@ impl Cluster {
             deleted_light_ends: vec![0; parameters.groups].into(),
             parameters,
             name_server_up,
+            name_server_disk,
             dark: AtomicBool::new(false),
             given_up,
         });
@@ -424,7 +426,7 @@ impl Cluster {
     }
 
     /// Edits the configuration files of these machines. Takes effect at the next restart.
-    pub fn edit_files(&self, machines: &BTreeSet<usize>, edit: fn(&mut BrokerConfig)) {
+    pub fn edit_files(&self, machines: &BTreeSet<usize>, edit: impl Fn(&mut BrokerConfig)) {
         let write = |config: &mut BrokerConfig| {
             let before = BrokerGroupSettings::of(config).texts();
             edit(config);
@@ -433,7 +435,7 @@ impl Cluster {
             config.absent_group_keys.retain(|key| before.get(key) == after.get(key));
         };
         for number in machines {
-            self.members[*number].files.send_modify(|configs| configs.iter_mut().for_each(write));
+            self.members[*number].files.send_modify(|configs| configs.iter_mut().for_each(&write));
         }
     }
 
@@ -502,6 +504,16 @@ impl Cluster {
     pub fn start_name_server_again(&self) {
         if !self.name_server_up.swap(true, Ordering::Relaxed) {
             self.trace.tell(format_args!("the name server starts again, empty"));
+            self.name_server_disk.wipe();
+            self.network.was_unreachable(self.name_server);
+            Handle::current().restart(self.name_server);
+        }
+    }
+
+    /// Starts the name server again, on the files that it has written.
+    pub fn start_name_server_with_directory(&self) {
+        if !self.name_server_up.swap(true, Ordering::Relaxed) {
+            self.trace.tell(format_args!("the name server starts again with its directory"));
             self.network.was_unreachable(self.name_server);
             Handle::current().restart(self.name_server);
         }

@@ -137,6 +137,18 @@ features! {
     PacketLoss = "packet-loss", Needs(4, Parameters::keeps_log_in_epilogue);
     /// In the final phase, the leader's links to its peers drop large packets.
     SmallMtu = "small-mtu", Needs(4, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, one file of a member's store is deleted, and the member is asked to lead.
+    MissingFile = "missing-file", Needs(1, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, the machines restart with each other's addresses, or get theirs late.
+    ChangedAddresses = "changed-addresses", Needs(2, |it| {
+        it.keeps_log_in_epilogue() && !(it.has(Disks) || it.has(Members))
+    });
+    /// In the final phase, the name server restarts together with a majority of empty members.
+    EmptyMajority = "empty-majority", Needs(3, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, all clocks are ahead for hours, and an operator sets the log's time back.
+    WrongForHours = "wrong-for-hours", Needs(2, |it| it.keeps_log_in_epilogue() && !it.has_wrong_clocks());
+    /// In the final phase, the name of the retention key is mistyped in all files.
+    MistypedKey = "mistyped-key", Needs(4, Parameters::keeps_log_in_epilogue);
 }
 
 /// The simulated length of an hour of retention with [`Feature::Turnover`].

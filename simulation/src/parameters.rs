@@ -11,7 +11,7 @@ use raftmq_base::hooks::threshold::Threshold;
 
 use crate::dice::Dice;
 use crate::faults::Kind;
-use crate::features::Features;
+use crate::features::{Feature, Features};
 use crate::machine::{DiskSpeed, InjectedBug};
 
 /// At this disk use groups remove old segments whatever their age, but refuse no sends yet.
@@ -355,6 +355,12 @@ impl Parameters {
     /// Whether the time of a broker group may jump.
     pub fn has_wrong_clocks(&self) -> bool {
         self.faults.iter().any(|kind| matches!(kind, Kind::ClockJump | Kind::WrongHour))
+    }
+
+    /// Whether the files have `raftBootstrapNeedsAll`, so that no name server needs to remember the group. The key
+    /// does not protect a group that has grown beyond the members that its files list.
+    pub fn bootstrap_needs_all(&self) -> bool {
+        self.has(Feature::EmptyMajority) && !self.changes_members() && self.seed.is_multiple_of(2)
     }
 
     /// Returns the number of concurrent fault injectors.

@@ -33,7 +33,7 @@ pub mod group;
 mod group_address;
 mod ignored;
 mod namesrv;
-mod own_name;
+pub mod own_name;
 pub mod preflight;
 mod properties;
 mod proxy;

@@ -13,19 +13,26 @@ const NO_OWN_ADDRESS: &str = "no member in dLegerPeers has an address of this ma
 
 /// The member that this machine runs.
 #[derive(Debug)]
-pub(super) struct OwnName<'a> {
+pub struct OwnName<'a> {
     pub peer: &'a PeerAddress,
     /// Why the member cannot start now, if this machine lacks the member's address.
     pub address_problem: Option<String>,
 }
 
 /// Chooses the member. `stored` has the names of the members whose logs are in the store.
-pub(super) fn find<'a>(
+///
+/// # Errors
+/// If neither the store nor an address names exactly one member.
+pub fn find<'a>(
     peers: &'a [PeerAddress],
     stored: &[String],
     has_address: impl Fn(&PeerAddress) -> bool,
 ) -> Result<OwnName<'a>, Problem> {
     let addressed = Vec::from_iter(peers.iter().filter(|peer| has_address(peer)));
+    raftmq_base::inject_bug!(NamesByAddress => let stored = &stored[..0]);
+    raftmq_base::inject_bug!(GivesUpWithoutAddress => if addressed.is_empty() {
+        return Err(Problem::Missing { key: KEY, fix: String::new() });
+    });
     let why = match (stored, &addressed[..]) {
         ([name], _) => match peers.iter().find(|peer| peer.name == *name) {
             Some(peer) => {

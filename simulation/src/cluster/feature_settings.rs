@@ -69,6 +69,7 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
                  tieredStoreLocalBytesMax={}",
                 parameters.segment_bytes * dice.between(1, 4)
             ),
+            Feature::EmptyMajority => format!("raftBootstrapNeedsAll={}", parameters.bootstrap_needs_all()),
             Feature::Pruning => format!("archiveReservedTime={ARCHIVED_HOURS}"),
             Feature::Disks if !is_forgotten => {
                 let paths = DISKS.map(|disk| format!("/n{number}/{}/{disk}", GROUPS[group]));

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures_util::future::join_all;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
+use raft_log::fault::SimDisk;
 use raftmq_broker::{Broker, Distrust, keep};
 use raftmq_config::{BrokerConfig, Configuration, NamesrvConfig};
 use raftmq_namesrv::NameServer;
@@ -18,10 +19,10 @@ use crate::features::Feature;
 use crate::machine::{InjectedBug, Machine};
 use crate::parameters::Parameters;
 
-pub(super) fn start_name_server(parameters: &Parameters) -> NodeId {
+pub(super) fn start_name_server(parameters: &Parameters) -> (NodeId, SimDisk) {
     let machine =
         Machine::new("namesrv", 0, parameters.seed, parameters.disk.clone(), 0, false, None);
-    let text = name_server_settings(parameters);
+    let (text, disk) = (name_server_settings(parameters), machine.disk.clone());
     let init = move || {
         let (machine, text) = (machine.clone(), text.clone());
         async move {
@@ -33,7 +34,7 @@ pub(super) fn start_name_server(parameters: &Parameters) -> NodeId {
         }
     };
     let ip = "10.0.1.1".parse().expect("an address");
-    Handle::current().create_node().name("namesrv").ip(ip).init(init).build().id()
+    (Handle::current().create_node().name("namesrv").ip(ip).init(init).build().id(), disk)
 }
 
 pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Member {

@@ -43,6 +43,7 @@ impl KnownGroups {
     }
 
     pub fn load<D: Disk>(disk: &D, path: &Path) -> KnownGroups {
+        inject_bug!(ForgetsGroups => return KnownGroups::default());
         read(disk, path).unwrap_or_else(|error| {
             tracing::warn!(file = %path.display(), %error, "the known groups are unreadable, and are learned again");
             KnownGroups::default()

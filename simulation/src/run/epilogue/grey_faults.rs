@@ -10,7 +10,7 @@ use raftmq_replication::peer_faults;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Epilogue, GROUP, QUIET};
+use super::{Epilogue, GROUP, QUIET, STEP_LIMIT};
 use crate::clients;
 use crate::cluster::{client_address, member_ip};
 use crate::features::Feature;
@@ -83,6 +83,10 @@ impl Epilogue<'_> {
 
     /// Waits until all members are connected and have caught up, and returns the leader.
     async fn whole_group(&self) -> Option<usize> {
+        self.whole_group_within(STEP_LIMIT).await
+    }
+
+    pub(super) async fn whole_group_within(&self, limit: Duration) -> Option<usize> {
         let commit =
             self.cluster.members[self.acknowledges(&self.all()).await?].status(GROUP)?.commit;
         let is_whole = || {
@@ -92,7 +96,7 @@ impl Epilogue<'_> {
                 })
             })
         };
-        self.until("a member does not catch up", is_whole).await?;
+        self.within(limit, "a member does not catch up", is_whole).await?;
         self.acknowledges(&self.all()).await
     }
 

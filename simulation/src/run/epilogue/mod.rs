@@ -1,6 +1,6 @@
 //! The epilogue is the final phase of a run that has passed all checks. The group restarts from its disks, and an
-//! operator misconfigures machines, recovers or restores the group, or deletes everything. No other fault is injected
-//! meanwhile.
+//! operator misconfigures machines, recovers or restores the group, or deletes everything. Then machines restart with
+//! nobody watching. No other fault is injected meanwhile.
 //!
 //! The pinned producer continuously sends to every machine. The group's log is what its members apply. Machines with
 //! a different log (strangers) are excluded until their disks are wiped.
@@ -14,6 +14,7 @@ mod cleanup;
 mod grey_faults;
 mod operator_errors;
 mod recovery;
+mod restarts;
 mod restore;
 mod wrong_files;
 
@@ -118,6 +119,7 @@ impl Epilogue<'_> {
         if !self.change_members(&all, &all, CHANGE_LIMIT).await {
             return self.fail("not all machines become members");
         }
+        self.restart_unattended().await?;
         self.acknowledges(&all).await?;
         Handle::current().kill(self.client.id());
         liveness::converges_all(self.world, &mut RecoveryTimes::default()).await?;

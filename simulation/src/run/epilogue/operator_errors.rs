@@ -26,7 +26,7 @@ const ON_TIME: &str = "timers and lookups by time are right after the clocks are
 const ALARM_TOPIC: &str = "alarms";
 const CLOCKS_AHEAD_MS: i64 = 8 * 3_600_000;
 /// Longer than members take to sample each other's clocks, or to bootstrap a group.
-const NOTICED: Duration = Duration::from_secs(8);
+pub(super) const NOTICED: Duration = Duration::from_secs(8);
 
 impl Epilogue<'_> {
     /// Called while all processes are down.
@@ -65,11 +65,11 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    fn has(&self, feature: Feature) -> bool {
+    pub(super) fn has(&self, feature: Feature) -> bool {
         self.world.parameters.has(feature)
     }
 
-    fn view(&self) -> Option<GroupView> {
+    pub(super) fn view(&self) -> Option<GroupView> {
         Some(self.cluster.members[self.leader(&self.all())?].live(GROUP)?.view)
     }
 
@@ -130,18 +130,22 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    async fn send_alarm(&self, property: &str, value: &str) -> Option<()> {
+    pub(super) fn alarm(&self, property: &str, value: &str) -> RemotingCommand {
         let mut properties = PropertiesBuilder::new();
         properties.put(property, value);
         let body = message::body(0, self.world.parameters.body_bytes_max);
-        let send = message::request("witnesses", ALARM_TOPIC, properties, body).with_ext("e", 0);
+        message::request("witnesses", ALARM_TOPIC, properties, body).with_ext("e", 0)
+    }
+
+    async fn send_alarm(&self, property: &str, value: &str) -> Option<()> {
+        let send = self.alarm(property, value);
         self.operate(async move |clients| {
             drop(clients.retry_request(GROUP, send, &[response::SUCCESS]).await)
         })
         .await
     }
 
-    async fn alarms_before(&self, time_ms: i64) -> Option<i64> {
+    pub(super) async fn alarms_before(&self, time_ms: i64) -> Option<i64> {
         let look_up = || self.view()?.offset_by_time(ALARM_TOPIC, 0, time_ms, Boundary::Lower).ok();
         // Offloaded messages are fetched first.
         self.until("no leader looks up a time", || look_up().is_some()).await?;

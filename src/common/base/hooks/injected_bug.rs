@@ -218,6 +218,18 @@ bugs! {
     ConfirmsDeniedRoute = "confirms-denied-route",
     /// A new topic takes the messages of every AMQP queue of its name.
     BridgesAnyQueue = "bridges-any-queue",
+    /// A member takes its name from its address, whatever its store holds.
+    NamesByAddress = "names-by-address",
+    /// A missing address counts as a mistake in the file, so the service is not restarted.
+    GivesUpWithoutAddress = "gives-up-without-address",
+    /// A member takes its first segment for the start of the group's log.
+    BelievesOwnFiles = "believes-own-files",
+    /// A name server knows no groups after its restart.
+    ForgetsGroups = "forgets-groups",
+    /// A retention key that the files lack takes its default.
+    AdoptsAbsentKeys = "adopts-absent-keys",
+    /// A timer is accepted although the log's time is hours ahead of it.
+    AcceptsLateTimers = "accepts-late-timers",
 }
 
 thread_local! {

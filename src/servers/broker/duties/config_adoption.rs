@@ -40,6 +40,7 @@ pub fn adopted(
     absent: &BTreeSet<&str>,
 ) -> StoredSettings {
     inject_bug!(AdoptsUneditedFiles => let new_voters = false);
+    inject_bug!(AdoptsAbsentKeys => let absent = &BTreeSet::<&str>::new());
     let chosen = others.iter().copied().fold(own, BrokerGroupSettings::merge_max_retention);
     let files = Vec::from_iter(others.iter().chain([&own]).map(BrokerGroupSettings::texts));
     let shortened = chosen.with(|key| Some(&stored.get(key)?.value)).shortened_by(chosen);

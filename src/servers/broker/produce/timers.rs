@@ -112,6 +112,7 @@ pub fn lead_ms(member: &Member) -> i64 {
 /// Refuses a new timer that would come late. Its entry postpones it to the log's time, because the cursor may be there.
 pub fn refuse_if_late(member: &Member, at_ms: i64) -> Result<(), Failure> {
     refuse_before_rewind(member, at_ms)?;
+    inject_bug!(AcceptsLateTimers => return Ok(()));
     match member.replica.now_ms().saturating_sub(at_ms) {
         ..=LATE_MS_MAX => Ok(()),
         late_ms => Err(Failure::unavailable(format!(

@@ -39,6 +39,7 @@ impl GroupView {
     /// install that is usual, until the member has applied the entry that removed that part.
     #[doc(hidden)]
     pub fn missing_log(&self) -> Option<Range<Position>> {
+        inject_bug!(BelievesOwnFiles => return None);
         let required = self.shared.state.read().local_position();
         Some(required..self.shared.log.first_position()).filter(|it| !it.is_empty())
     }

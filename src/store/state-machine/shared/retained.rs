@@ -30,6 +30,7 @@ impl Shared {
     /// The replicated position counts even if this member's files begin later: a read must then fail, not skip. Only
     /// the start of the member, which cannot wait, reads what is there.
     fn served_from(&self, replicated: Position) -> Position {
+        inject_bug!(BelievesOwnFiles => return replicated.max(self.log.first_position()));
         match self.reads_archive.load(Ordering::Acquire) {
             true => replicated,
             false => replicated.max(self.log.first_position()),
