@@ -8,6 +8,8 @@ use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use raftmq_config::Environment;
+
 use super::QuickstartError;
 use crate::supervisor::WORKSTATION_DISK;
 
@@ -22,6 +24,8 @@ const RAFT_PORT_STEP: u16 = 10;
 const GRPC_PORT_DEFAULT: u16 = 8081;
 /// The name server's usual port.
 pub(super) const BASE_PORT_DEFAULT: u16 = 9876;
+/// The name server's key-value data. Its file of known groups lies beside it.
+const KEY_VALUE_FILE: &str = "kvConfig.json";
 /// The first line of each file.
 const HEADER: &str =
     "# Each start of the quickstart rewrites these lines. Add your own settings at the end.";
@@ -166,14 +170,32 @@ impl Layout {
         let file = |path: &Path, source| QuickstartError::File { path: path.to_owned(), source };
         fs::create_dir_all(&self.dir).map_err(|source| file(&self.dir, source))?;
         let absolute = self.dir.canonicalize().map_err(|source| file(&self.dir, source))?;
-        let name_server =
-            format!("bindAddress={}\nlistenPort={}\n", self.bind_address, self.base_port);
+        let key_values = absolute.join(KEY_VALUE_FILE);
+        self.adopt_key_values(&Environment::of_process().home)
+            .map_err(|source| file(&key_values, source))?;
+        let name_server = format!(
+            "bindAddress={}\nlistenPort={}\nkvConfigPath={}\n",
+            self.bind_address,
+            self.base_port,
+            key_values.display()
+        );
         let path = self.name_server_config();
         write_file(&path, &name_server).map_err(|source| file(&path, source))?;
         for member in 0..MEMBERS {
             let path = self.broker_config(member);
             let text = self.broker_text(member, &absolute);
             write_file(&path, &text).map_err(|source| file(&path, source))?;
+        }
+        Ok(())
+    }
+
+    /// Copies the key-value data of a folder whose name server kept it at the default path, as those of releases did.
+    fn adopt_key_values(&self, home: &Path) -> io::Result<()> {
+        let default = home.join("namesrv").join(KEY_VALUE_FILE);
+        let used_default = fs::read(self.name_server_config())
+            .is_ok_and(|text| !String::from_utf8_lossy(&text).contains("kvConfigPath"));
+        if used_default && default.exists() {
+            fs::copy(default, self.dir.join(KEY_VALUE_FILE))?;
         }
         Ok(())
     }
@@ -239,7 +261,7 @@ fn write_file(path: &Path, text: &str) -> io::Result<()> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
+#[allow(clippy::unwrap_used, clippy::disallowed_methods)]
 mod tests {
     use super::*;
 
@@ -279,5 +301,22 @@ mod tests {
         layout.clear().unwrap();
         assert!(!layout.dir.exists());
         layout.clear().unwrap();
+    }
+
+    #[test]
+    fn key_values_at_the_default_path_are_copied_only_for_a_folder_that_used_them() {
+        let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        fs::create_dir(home.path().join("namesrv")).unwrap();
+        fs::write(home.path().join("namesrv/kvConfig.json"), "stored").unwrap();
+        let layout = Layout::new(dir.path().to_owned(), 9876).unwrap();
+        let adopted = || {
+            layout.adopt_key_values(home.path()).unwrap();
+            fs::read_to_string(dir.path().join(KEY_VALUE_FILE)).ok()
+        };
+        assert_eq!(adopted(), None);
+        layout.write().unwrap();
+        assert_eq!(adopted(), None);
+        fs::write(layout.name_server_config(), "listenPort=9876\n").unwrap();
+        assert_eq!(adopted().as_deref(), Some("stored"));
     }
 }
