@@ -62,7 +62,8 @@ def wrong_starts(servers: Servers) -> None:
 def first_takeover(servers: Servers) -> None:
     *first, last = servers.machines
     for machine in first:
-        servers.start_member(machine)
+        # The sample would wait for the third member before it bootstraps.
+        servers.start_member(machine, "raftBootstrapNeedsAll=false")
     doctor_says(servers, "not all voters run with groupAddressHeldByLeader")
     servers.start_member(last, "groupAddressHeldByLeader=false")
     doctor_says(servers, "groupAddressHeldByLeader=false on n2")
