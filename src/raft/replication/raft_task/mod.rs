@@ -13,6 +13,7 @@ mod committed;
 mod disk_space;
 mod duties;
 mod early_election;
+mod election;
 mod fetch;
 mod hard_state_tracker;
 mod history;
@@ -30,6 +31,7 @@ mod slow_disk_detector;
 mod status;
 mod status_publisher;
 mod transfer;
+mod vote_wait;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -60,11 +62,12 @@ use crate::alarm::Alarm;
 use commit_notices::CommitNotices;
 use duties::{Fetches, HistoryIdEntry, Leading, Members, Transfer};
 use early_election::EarlyElection;
+use election::Election;
 use hard_state_tracker::HardStateTracker;
 use persist::Persist;
 use proposals::Proposals;
 use reads::Reads;
-use recovery_tracker::{RecoveryTracker, ReportKind};
+use recovery_tracker::RecoveryTracker;
 use slow_disk_detector::SlowDiskDetector;
 use status_publisher::StatusPublisher;
 
@@ -95,14 +98,6 @@ struct Applying<P> {
     task: JoinHandle<()>,
     /// The applied index when the Raft task last checked.
     applied: LogIndex,
-}
-
-/// State for campaigning before the election timeout.
-#[derive(Default)]
-struct Election {
-    early: Option<EarlyElection>,
-    /// A majority was connected when a connection last changed.
-    assembled: bool,
 }
 
 /// Deadlines of the Raft task's periodic work.
@@ -380,6 +375,11 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if message.term >= self.raft.raft.term && !self.lineage.admits(&message) {
             return;
         }
+        if kind == MessageType::MsgRequestVoteResponse
+            && self.raft.raft.state == StateRole::PreCandidate
+        {
+            self.election.votes.came_late(Instant::now(), message.term);
+        }
         let sent_before = self.raft.raft.msgs.len();
         if let Err(error) = self.raft.step(message) {
             tracing::debug!(group = %self.options.group, reason = %error, "message rejected");
@@ -427,7 +427,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         #[cfg(madsim)]
         let tick_ms = raftmq_base::hooks::buggify::tick_ms(tick_ms);
         self.timers.next_tick = now + Duration::from_millis(tick_ms);
-        if self.recovery.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced() {
+        let may_stand =
+            self.recovery.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced();
+        if may_stand && !self.awaits_stored_votes(now) {
             let leader = self.raft.raft.leader_id;
             self.raft.tick();
             if leader != raft::INVALID_ID && self.raft.raft.state == StateRole::PreCandidate {
@@ -462,87 +464,6 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let leads = self.leading.is_some();
         if self.commit_notices.is_overdue(leads.then_some(committed), Instant::now()) {
             self.raft.ping();
-        }
-    }
-
-    fn campaign(&mut self) {
-        if !self.raft.raft.promotable() || self.would_lead_unsynced() || self.lineage.is_fenced() {
-            return;
-        }
-        if let Err(error) = self.raft.campaign() {
-            tracing::debug!(group = %self.options.group, reason = %error, "cannot campaign");
-        }
-        self.observe_role();
-    }
-
-    /// Handles the end of the connection on which the peer sent its messages.
-    fn peer_closed(&mut self, peer: u64) {
-        let raft = &mut self.raft.raft;
-        if raft.leader_id != peer || raft.state != StateRole::Follower {
-            return;
-        }
-        tracing::info!(
-            group = %self.options.group, leader = %MemberName(peer), term = raft.term,
-            "the leader's connection closed, standing for election soon"
-        );
-        // Without a leader there is no lease, so this member grants the pre-votes of the others.
-        let term = raft.term;
-        raft.become_follower(term, raft::INVALID_ID);
-        self.election.early =
-            Some(EarlyElection::leader_gone(Instant::now(), self.rank_without(peer)));
-    }
-
-    fn reachable(&mut self, peer: u64) {
-        let assembled = self.members.current.is_quorum(|id| self.is_connected(id));
-        if assembled && !self.election.assembled && self.raft.raft.leader_id == raft::INVALID_ID {
-            self.election.early =
-                Some(EarlyElection::group_assembled(Instant::now(), self.rank_without(0)));
-        }
-        self.election.assembled = assembled;
-        if self.peers.table().get(&peer).is_some_and(|peer| !peer.connected()) {
-            self.unreachable.insert(peer);
-        } else {
-            self.hear_claim(peer);
-            let report_kind =
-                if self.recovery.asks() { ReportKind::Question } else { ReportKind::Update };
-            self.report_to(peer, report_kind);
-        }
-    }
-
-    /// This member's rank among the voters that remain without `gone`.
-    fn rank_without(&self, gone: u64) -> u32 {
-        let own = self.options.member;
-        let before =
-            self.members.current.voters.iter().filter(|&&id| id < own && id != gone).count();
-        u32::try_from(before).unwrap_or(u32::MAX)
-    }
-
-    fn campaign_if_due(&mut self) {
-        let Some(early) = &mut self.election.early else { return };
-        let raft = &self.raft.raft;
-        if raft.leader_id != raft::INVALID_ID || raft.state == StateRole::Leader {
-            self.election.early = None;
-            return;
-        }
-        let now = Instant::now();
-        if !self.recovery.is_whole() {
-            early.postpone(now);
-            return;
-        }
-        if !early.due(now) {
-            return;
-        }
-        let (breaks_tie, silent) = (early.breaks_tie(), early.silent);
-        if early.exhausted() {
-            self.election.early = None;
-        }
-        // A new election would invalidate outstanding vote requests. If none is outstanding, the vote was split.
-        let awaits_vote = self.peers.table().iter().any(|(id, peer)| {
-            let is_asked = peer.connected() && self.members.current.votes(*id);
-            is_asked && silent != Some(*id) && !raft.prs().votes().contains_key(id)
-        });
-        if raft.state != StateRole::Candidate || (breaks_tie && !awaits_vote) {
-            self.campaign();
         }
     }
 

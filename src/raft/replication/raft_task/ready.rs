@@ -8,7 +8,7 @@
 use std::task::Poll;
 
 use raft::eraftpb::{Message, MessageType};
-use raft::{Ready, Storage as _};
+use raft::{Ready, StateRole, Storage as _};
 use raft_log::{BoundarySnapshot, Disk, LogError, LogIndex, Term};
 use tokio::time::Instant;
 
@@ -157,6 +157,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let now = Instant::now();
         *self.metrics.syncing_since.lock() = None;
         self.slow_disk.ended(now);
+        if self.raft.raft.state == StateRole::Candidate && !self.stores_term() {
+            self.election.votes.asked(now, self.raft.raft.term);
+        }
         if let Some(began) = released.began {
             self.recovery.claims.synced();
             self.metrics.sync_us.observe(microseconds(now - began));

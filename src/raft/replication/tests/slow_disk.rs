@@ -152,3 +152,17 @@ async fn a_leader_resigns_only_if_the_others_are_a_majority() {
         assert_eq!(cluster.handle(leader).confirm_lead().await.is_err(), is_whole);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_election_ends_although_a_vote_takes_longer_to_store_than_its_timeout() {
+    for slow_survivors in [1, 2] {
+        let settings = Settings { election_timeout_ms: 300, ..Settings::default() };
+        let mut cluster = Cluster::running_on(settings, |_| HeldDisk::default()).await;
+        let first = cluster.leader().await;
+        cluster.converge(first).await;
+        let survivors = (1..=3).filter(|id| *id != first);
+        survivors.take(slow_survivors).for_each(|id| cluster.disk(id).delay(900));
+        cluster.kill(first).await;
+        cluster.leader_except(first).await;
+    }
+}
