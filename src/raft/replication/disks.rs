@@ -7,10 +7,12 @@
 //! leader.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+
+use crate::succession::Figures;
 
 /// The group's disk usage as seen by the leader. On other members all disks are reported as empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -32,6 +34,10 @@ pub(super) struct Disks {
     /// The last report of each peer.
     peers_used_percent: Mutex<BTreeMap<u64, u8>>,
     group: watch::Sender<GroupDisks>,
+    /// The voters' disks and logs as of the last tick, while this member leads.
+    pub figures: Mutex<Option<Figures>>,
+    /// Whether the caller decides on handovers, because it has further figures.
+    pub caller_hands_over: AtomicBool,
 }
 
 impl Disks {
@@ -43,6 +49,8 @@ impl Disks {
             full_percent: AtomicU8::new(100),
             peers_used_percent: Mutex::default(),
             group,
+            figures: Mutex::default(),
+            caller_hands_over: AtomicBool::new(false),
         }
     }
 

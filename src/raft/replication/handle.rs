@@ -22,6 +22,7 @@ use super::peers::Roster;
 use super::peers::identity::Identity;
 use super::queue::ProposalQueue;
 use super::repair::refill::{self, Supply};
+use super::succession::Figures;
 
 /// The role of a member in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -262,6 +263,18 @@ impl<P> ReplicaHandle<P> {
     #[doc(hidden)]
     pub fn is_fuller(&self, peer: u64) -> bool {
         self.inner.disks.is_fuller(peer)
+    }
+
+    /// Returns what this member knows about its voters' disks and logs, if it leads.
+    #[doc(hidden)]
+    pub fn disk_figures(&self) -> Option<Figures> {
+        self.inner.disks.figures.lock().clone()
+    }
+
+    /// Ends the handovers that this member begins by itself when its disk is slow.
+    #[doc(hidden)]
+    pub fn leave_succession_to_caller(&self) {
+        self.inner.disks.caller_hands_over.store(true, Ordering::Relaxed);
     }
 
     /// Subscribes to the disk usage of the members needed for a quorum.

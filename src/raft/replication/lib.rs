@@ -50,6 +50,7 @@ mod recovery_state;
 mod released;
 mod repair;
 mod slog_bridge;
+pub mod succession;
 #[cfg(test)]
 mod tests;
 mod versions;

@@ -72,7 +72,7 @@ pub struct ReplicaOptions {
     pub election_timeout_ms: u64,
     /// How often the leader sends heartbeats.
     pub heartbeat_interval_ms: u64,
-    /// A leader transfers leadership when its fsyncs take at least this long, and far longer than its followers'. Zero
+    /// A leader transfers leadership when its fsyncs take at least this long, and far longer than a quorum's. Zero
     /// disables the check.
     pub slow_sync_ms: u64,
     /// How long a member with asynchronous flush waits after a power loss for the remaining peers, once a majority has

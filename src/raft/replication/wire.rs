@@ -267,6 +267,9 @@ pub(super) struct StatusReport {
     /// The index of the sender's last entry, if it is behind its target.
     #[prost(uint64, tag = "17")]
     pub held_index: u64,
+    /// An upper estimate of the sender's syncs. Absent from versions that do not report it.
+    #[prost(uint64, optional, tag = "18")]
+    pub sync_ms: Option<u64>,
 }
 
 impl Hello {

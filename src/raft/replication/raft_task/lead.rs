@@ -72,7 +72,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// is unknown.
     pub(super) fn end_leading(&mut self) {
         let Some(ended) = self.leading.take() else { return };
-        self.slow_disk.left();
+        self.disks.figures.lock().take();
         self.disks.publish(GroupDisks::default());
         tracing::warn!(
             group = %self.options.group, term = ended.term, in_flight = self.proposals.in_flight(),

@@ -27,9 +27,9 @@ mod reads;
 mod ready;
 mod recovery_state;
 mod recovery_tracker;
-mod slow_disk_detector;
 mod status;
 mod status_publisher;
+mod sync_times;
 mod transfer;
 mod vote_wait;
 
@@ -59,6 +59,7 @@ use super::queue::ProposalQueue;
 use super::wire::Envelope;
 use crate::MemberName;
 use crate::alarm::Alarm;
+use crate::succession::Succession;
 use commit_notices::CommitNotices;
 use duties::{Fetches, HistoryIdEntry, Leading, Members, Transfer};
 use early_election::EarlyElection;
@@ -68,8 +69,8 @@ use persist::Persist;
 use proposals::Proposals;
 use reads::Reads;
 use recovery_tracker::RecoveryTracker;
-use slow_disk_detector::SlowDiskDetector;
 use status_publisher::StatusPublisher;
+use sync_times::SyncTimes;
 
 /// Maximum peer events per loop iteration, before ticks, proposals and disk I/O are handled.
 const EVENTS_PER_TURN: usize = 128;
@@ -135,7 +136,8 @@ pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     recovery: RecoveryTracker,
     /// The leader's log contradicts an entry that is committed here.
     contradicted: Option<MemberError>,
-    slow_disk: SlowDiskDetector,
+    sync_times: SyncTimes,
+    succession: Succession,
     metrics: Arc<ReplicaMetrics>,
     clock: Arc<GroupClock>,
     disks: Arc<Disks>,
@@ -174,7 +176,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             lineage: Arc::clone(&parts.peers.roster().lineage),
             naming: None,
             status: StatusPublisher::new(parts.status, parts.options.member),
-            slow_disk: SlowDiskDetector::new(parts.options.slow_sync_ms),
+            sync_times: SyncTimes::default(),
+            succession: Succession::default(),
             options: parts.options,
             recovery: RecoveryTracker::new(parts.raft.store(), now),
             reader: parts.raft.store().reader(),
@@ -440,7 +443,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.request_reports();
         self.announce_claim(now);
         self.report_space();
-        self.check_slow_disk(now);
+        self.compare_disks(now);
         self.observe_role();
         self.expire_transfer();
         self.status.tick();

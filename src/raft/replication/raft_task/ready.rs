@@ -156,7 +156,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.hard_state.stored(released.term);
         let now = Instant::now();
         *self.metrics.syncing_since.lock() = None;
-        self.slow_disk.ended(now);
+        self.sync_times.ended(now, self.options.slow_sync_ms);
         if self.raft.raft.state == StateRole::Candidate && !self.stores_term() {
             self.election.votes.asked(now, self.raft.raft.term);
         }

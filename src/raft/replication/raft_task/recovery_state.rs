@@ -342,6 +342,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             held_term: held.0,
             held_index: held.1,
             yields: self.recovery.yields,
+            sync_ms: Some(self.sync_times.told_ms),
             asks: report_kind == ReportKind::Question,
             answers: report_kind == ReportKind::Answer,
             claim_term: claim.term,

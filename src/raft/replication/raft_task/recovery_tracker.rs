@@ -41,10 +41,8 @@ pub(super) struct RecoveryTracker {
     /// Whether a new report is waiting to be evaluated.
     pub(super) has_new_report: bool,
     pub claims: Claims,
-    /// Whether this member declines leadership.
+    /// Whether this member declines leadership, because it is shutting down.
     pub yields: bool,
-    /// Whether this member declines leadership permanently, because it is shutting down.
-    pub yields_for_good: bool,
     /// The free-space level and disk usage in percent last reported to the peers.
     pub told_disk: (DiskSpace, u8),
 }
@@ -62,7 +60,6 @@ impl RecoveryTracker {
             warn_at: now + FIRST_WARNING,
             has_new_report: true,
             yields: false,
-            yields_for_good: false,
             told_disk: (DiskSpace::Ample, 0),
         }
     }

@@ -75,7 +75,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                 matched: LogIndex(progress.map_or(0, |progress| progress.matched)),
                 state: progress.map_or(PeerState::Unknown, |progress| peer_state(progress.state)),
                 connected: peer.connected(),
-                may_lead: self.may_lead(peer.id),
+                may_lead: self.may_lead(peer.id) && !self.has_slow_disk(peer.id),
                 client_addr: peer.client_addr(),
                 level: peer.level(),
             }

@@ -1,9 +1,11 @@
-//! Leadership transfer, used to avoid an election timeout on planned shutdown, and when this member's disk is slow
-//! ([`super::slow_disk_detector`]).
+//! Leadership transfer, used to avoid an election timeout on planned shutdown, and when another member
+//! [should lead](crate::succession).
 //!
 //! Invariant: a transfer ends, one way or the other, within [`handover_limit`].
 
-use raft::ProgressTracker;
+use std::sync::atomic::Ordering;
+
+use raft::{ProgressState, ProgressTracker};
 use raft_log::Disk;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -14,7 +16,11 @@ use super::persist::Durability;
 use super::recovery_tracker::ReportKind;
 use crate::machine::{Refusal, Sequencer};
 use crate::options::FlushMode;
+use crate::succession::{Figures, Standing, Voter};
 use crate::{MemberName, handover_limit};
+
+/// A member may lack this many entries and still count as up to date.
+const LAG_ENTRIES_MAX: u64 = 256;
 
 /// The connected member whose log is most complete.
 fn most_caught_up(progress: &ProgressTracker, connected: impl Iterator<Item = u64>) -> Option<u64> {
@@ -41,11 +47,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             let with_room = candidates.clone().filter(|id| !self.disks.is_full(*id));
             // A full member is the last resort of a leader that cannot stay.
             let is_leaving = self.stopping.is_some()
-                || self.recovery.yields_for_good
+                || self.recovery.yields
                 || !self.members.current.voters.contains(&self.options.member);
             let others = candidates.filter(|id| is_leaving || !self.disks.is_fuller(*id));
             let progress = self.raft.raft.prs();
-            most_caught_up(progress, with_room).or_else(|| most_caught_up(progress, others))
+            let fast = with_room.clone().filter(|id| !self.has_slow_disk(*id));
+            most_caught_up(progress, fast)
+                .or_else(|| most_caught_up(progress, with_room))
+                .or_else(|| most_caught_up(progress, others))
         });
         let refusal = match (self.leading, &self.transfer, to) {
             (None, ..) => Some(self.not_leader()),
@@ -94,51 +103,64 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             return;
         }
         *self.metrics.syncing_since.lock() = Some(now);
-        let upto = self.raft.store().last_index().0;
-        match (self.leading, self.flush_mode(), kind) {
-            (None, ..) => {}
-            (_, FlushMode::Async, Durability::Durable) => {
-                self.slow_disk.began_in_background(now, upto)
-            }
-            _ => self.slow_disk.began(now, upto),
+        let is_background = self.flush_mode() == FlushMode::Async && kind == Durability::Durable;
+        self.sync_times.began(now, is_background);
+    }
+
+    /// Called at every tick. Tells the peers how fast this member's disk is, and lets a leader compare.
+    pub(super) fn compare_disks(&mut self, now: Instant) {
+        if self.sync_times.has_news(now) {
+            self.report_to_all(ReportKind::Update);
+        }
+        let figures = self.leading.map(|_| self.disk_figures(now));
+        // A program that embeds a member without a broker has no other figures.
+        if !self.disks.caller_hands_over.load(Ordering::Relaxed)
+            && self.transfer.is_none()
+            && self.stopping.is_none()
+            && let Some(handover) = self.succession.due(now, figures.as_ref())
+        {
+            tracing::warn!(group = %self.options.group, reason = ?handover.reason, "this leader serves badly");
+            self.start_transfer(Some(handover.to), None);
+        }
+        *self.disks.figures.lock() = figures;
+    }
+
+    /// What a leader knows of its voters without asking them.
+    fn disk_figures(&self, now: Instant) -> Figures {
+        let (raft, own) = (&self.raft.raft, self.options.member);
+        let (voters, last) = (&self.members.current.voters, raft.raft_log.last_index());
+        let follower = |&id: &u64| {
+            let progress = raft.prs().get(id).filter(|_| id != own && self.is_connected(id))?;
+            let is_ready = self.may_lead(id)
+                && !self.disks.is_fuller(id)
+                && progress.matched + LAG_ENTRIES_MAX >= last;
+            // Raft probes a peer that has all entries until the next one.
+            let standing =
+                match progress.state == ProgressState::Replicate || progress.matched >= last {
+                    true if is_ready => Standing::Ready,
+                    true => Standing::LastResort,
+                    false => Standing::Unfit,
+                };
+            let sync_ms = self.recovery.reports.get(&id).and_then(|it| it.sync_ms);
+            Some(Voter { id, standing, sync_ms, ..Voter::default() })
+        };
+        let sync_ms = Some(self.sync_times.estimate_ms(now));
+        Figures {
+            leader: Voter { id: own, sync_ms, ..Voter::default() },
+            followers: voters.iter().filter_map(follower).collect(),
+            voters: voters.len(),
+            slow_sync_ms: self.options.slow_sync_ms,
+            lasting_sync_ms: self.sync_times.lasting_ms(now),
+            holds_address: false,
         }
     }
 
-    /// Called at every tick. Hands leadership over when this member's disk has been slow for a while.
-    pub(super) fn check_slow_disk(&mut self, now: Instant) {
-        if self.leading.is_some() {
-            if self.slow_disk.needs_follower_sample() {
-                let own = self.options.member;
-                let others = self
-                    .raft
-                    .raft
-                    .prs()
-                    .iter()
-                    .filter(|(id, _)| **id != own && !self.members.current.is_standby(**id));
-                let matched = others.map(|(_, progress)| progress.matched).max().unwrap_or(0);
-                self.slow_disk.followed(now, matched);
-            }
-            let under_way = self.transfer.is_some() || self.stopping.is_some();
-            if !under_way && self.slow_disk.kept(now) {
-                self.set_yields(false);
-            }
-            if !under_way && self.slow_disk.should_transfer(now) {
-                self.transfer_for_slow_disk(now);
-            }
-        } else if self.recovery.yields && self.slow_disk.may_lead_again(now) {
-            self.set_yields(false);
-        }
-    }
-
-    fn transfer_for_slow_disk(&mut self, now: Instant) {
-        tracing::warn!(
-            group = %self.options.group, sync_ms = self.slow_disk.own_us / 1000,
-            follower_ms = self.slow_disk.follower_us / 1000,
-            "this leader's disk is slow and a follower's is not: letting another member lead"
-        );
-        self.slow_disk.gave(now);
-        self.start_transfer(None, None);
-        self.set_yields(self.transfer.is_some());
+    /// Returns whether this leader knows that a follower's disk is slow.
+    pub(super) fn has_slow_disk(&self, peer: u64) -> bool {
+        self.disks.figures.lock().as_ref().is_some_and(|group| {
+            let reported = group.followers.iter().find(|it| it.id == peer && it.sync_ms.is_some());
+            reported.is_some_and(|it| group.has_slow_disk(it))
+        })
     }
 
     /// Does nothing unless the connected peers are a majority by themselves.
@@ -153,13 +175,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     }
 
     pub(super) fn give_up_leading(&mut self) {
-        self.recovery.yields_for_good = true;
-        self.set_yields(true);
-    }
-
-    fn set_yields(&mut self, yields: bool) {
-        let yields = yields || self.recovery.yields_for_good;
-        if std::mem::replace(&mut self.recovery.yields, yields) != yields {
+        if !std::mem::replace(&mut self.recovery.yields, true) {
             self.report_to_all(ReportKind::Update);
         }
     }

@@ -56,6 +56,7 @@ fn a_recovery_status_report_round_trips() {
         is_behind_target: true,
         held_term: 3,
         held_index: 4,
+        sync_ms: Some(0),
         members_version: 4,
         first_voters: vec![1, 2],
         members: "text".to_owned(),
