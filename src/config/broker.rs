@@ -92,7 +92,7 @@ settings_with_tls! {
              and CAP_NET_RAW.";
         [Equal] group_address_check_enable: bool = "groupAddressCheckEnable", "true", "", Any,
             "Whether members and doctor connect to groupAddress, and report if this group does not answer there. \
-             Switch it off if only clients can reach the load balancer.";
+             A leader that holds the address hands over if no follower can connect any more. Switch it off if only clients can reach the load balancer.";
         [Equal] group_address_only: bool = "groupAddressOnly", "false", "", Any,
             "Whether routes for applications list only groupAddress and no member addresses. Use it for clients that \
              cannot reach the members, or should not wait for an unresponsive member. The leader's value applies.";
@@ -215,9 +215,9 @@ settings_with_tls! {
             "How often the leader sends a heartbeat to its followers; at most a third of \
              raftElectionTimeoutMs. (Not a key of RocketMQ.)";
         [Equal] raft_slow_sync_ms: u64 = "raftSlowSyncMs", "100", "ms", Between(0, 60_000),
-            "If the leader's fsync takes at least this long, averaged over two seconds, and a follower's takes a \
-             quarter of that or less, the leader transfers leadership to the most up-to-date follower. It does so at \
-             most once a minute. 0: only if its disk stalls. (Not a key of RocketMQ.)";
+            "If the leader's fsync takes at least this long, averaged over two seconds, and those of a majority take a \
+             quarter of that or less, the leader transfers leadership to a faster member. 0: only if its disk \
+             stalls. (Not a key of RocketMQ.)";
         [Equal] raft_doubt_wait_ms: u64 = "raftDoubtWaitMs", "30000", "ms", Between(0, 604_800_000),
             "A member whose log may lack its end, as after a power loss, rejoins once all other voters have reported \
              where their logs end. If one of them does not respond for this long, the member continues with a \

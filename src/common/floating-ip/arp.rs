@@ -1,6 +1,6 @@
 //! Probes and announcements of an address, as in RFC 5227.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd as _;
 
@@ -42,15 +42,21 @@ impl Arp {
 
     /// Asks who has the address, without changing any neighbour's cache.
     pub fn probe(&self) -> io::Result<()> {
-        self.request(Ipv4Addr::UNSPECIFIED)
+        self.request(Ipv4Addr::UNSPECIFIED, self.ip, 0)
     }
 
     /// Tells all neighbours that the address is here.
     pub fn announce(&self) -> io::Result<()> {
-        self.request(self.ip)
+        self.request(self.ip, self.ip, 0)
     }
 
-    fn request(&self, sender: Ipv4Addr) -> io::Result<()> {
+    /// Sends a request that is padded to `bytes_min`.
+    pub(crate) fn request(
+        &self,
+        sender: Ipv4Addr,
+        target: Ipv4Addr,
+        bytes_min: usize,
+    ) -> io::Result<()> {
         let header = Ethernet2Header {
             source: self.mac,
             destination: [0xff; 6],
@@ -61,26 +67,53 @@ impl Arp {
             sender_mac: self.mac,
             sender_ipv4: sender.octets(),
             target_mac: [0; 6],
-            target_ipv4: self.ip.octets(),
+            target_ipv4: target.octets(),
         };
-        SockRef::from(&self.socket)
-            .send(&[&header.to_bytes()[..], &packet.to_bytes()].concat())
-            .map(drop)
+        let mut frame = [&header.to_bytes()[..], &packet.to_bytes()].concat();
+        frame.resize(frame.len().max(Ethernet2Header::LEN + bytes_min), 0);
+        SockRef::from(&self.socket).send(&frame).map(drop)
+    }
+
+    /// Reads all waiting frames, and returns whether one is a reply of `ip`.
+    pub(crate) fn has_reply_of(&self, ip: Ipv4Addr) -> bool {
+        let (mut frame, mut is_found) = ([0; FRAME_BYTES], false);
+        while let Ok(bytes) = (&*SockRef::from(&self.socket)).read(&mut frame) {
+            is_found |= parse(&frame[..bytes]).is_some_and(|it| {
+                it.operation == ArpOperation::REPLY && it.sender_ipv4 == ip.octets()
+            });
+        }
+        is_found
     }
 
     /// Waits until another machine says that it has the address, and returns its MAC address. Cancel safe.
     pub async fn claim(&self) -> io::Result<String> {
+        self.sender_of(|it| it.sender_ipv4 == self.ip.octets()).await
+    }
+
+    /// Like [`Arp::claim`], but also hears a machine that probes for the address at the same time. Of two such machines
+    /// the one with the lower MAC address goes on.
+    pub async fn rival(&self) -> io::Result<String> {
+        let ip = self.ip.octets();
+        self.sender_of(|it| {
+            let probes = it.sender_ipv4 == [0; 4] && it.target_ipv4 == ip;
+            it.sender_ipv4 == ip || probes && it.sender_mac < self.mac
+        })
+        .await
+    }
+
+    async fn sender_of(&self, matches: impl Fn(&ArpEthIpv4Packet) -> bool) -> io::Result<String> {
         let mut frame = [0; FRAME_BYTES];
         loop {
             let bytes = self.socket.recv(&mut frame).await?;
-            let packet = frame
-                .get(Ethernet2Header::LEN..bytes)
-                .and_then(|it| ArpPacket::from_slice(it).ok()?.try_eth_ipv4().ok());
             if let Some(other) =
-                packet.filter(|it| it.sender_ipv4 == self.ip.octets() && it.sender_mac != self.mac)
+                parse(&frame[..bytes]).filter(|it| it.sender_mac != self.mac && matches(it))
             {
                 return Ok(other.sender_mac.map(|byte| format!("{byte:02x}")).join(":"));
             }
         }
     }
+}
+
+fn parse(frame: &[u8]) -> Option<ArpEthIpv4Packet> {
+    ArpPacket::from_slice(frame.get(Ethernet2Header::LEN..)?).ok()?.try_eth_ipv4().ok()
 }

@@ -32,8 +32,17 @@ fn assigned() -> io::Result<Vec<Assigned>> {
     Ok(all.collect())
 }
 
+/// Returns a test for whether an address is in none of this machine's subnets.
+pub(crate) fn is_routed() -> io::Result<impl Fn(Ipv4Addr) -> bool> {
+    let assigned = assigned()?;
+    Ok(move |ip: Ipv4Addr| assigned.iter().all(|(_, own, mask)| own & mask != ip & mask))
+}
+
 fn interface_for(ip: Ipv4Addr, assigned: &[Assigned]) -> Result<String, String> {
     let subnets = assigned.iter().filter(|(_, own, mask)| *own != ip && own & mask == ip & mask);
+    // The kernel takes the longest prefix too.
+    let longest = subnets.clone().map(|it| it.2).max();
+    let subnets = subnets.filter(|it| Some(it.2) == longest);
     if subnets.clone().any(|(_, _, mask)| ip == ip & mask || ip == ip | !mask) {
         return Err(format!("{ip} is the first or last address of its subnet: choose another"));
     }
@@ -119,5 +128,12 @@ mod tests {
         assert!(find(1, 9).unwrap_err().contains("b, c"));
         assert!(find(2, 9).unwrap_err().contains("no interface"));
         assert!(find(0, 255).unwrap_err().contains("last address"));
+    }
+
+    #[test]
+    fn the_longest_prefix_decides_between_nested_subnets() {
+        let assigned = [("wide", [255, 0, 0, 0]), ("narrow", [255, 255, 255, 0])]
+            .map(|(name, mask)| (name.to_owned(), [10, 0, 0, 1].into(), mask.into()));
+        assert_eq!(interface_for([10, 0, 0, 9].into(), &assigned).unwrap(), "narrow");
     }
 }

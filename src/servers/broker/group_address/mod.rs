@@ -16,8 +16,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+#[cfg(not(madsim))]
+pub use raftmq_floating_ip as kernel;
 use raftmq_net::remoting::RemotingCommand;
-use tokio::sync::{Notify, watch};
+use raftmq_replication::succession::Dials;
+use tokio::sync::watch;
 
 use crate::member::Member;
 use crate::request::answer::{Failure, success, success_with};
@@ -39,6 +42,14 @@ pub enum Reach {
     Silent,
 }
 
+/// What the probes of the gateway have found.
+#[derive(Debug, Clone, Copy, Default)]
+struct GatewayState {
+    ip: Option<std::net::Ipv4Addr>,
+    reach: Reach,
+    ignores_pings: bool,
+}
+
 /// What a member knows about its group's address.
 pub struct GroupAddress {
     pub member: Arc<Member>,
@@ -47,9 +58,8 @@ pub struct GroupAddress {
     /// Why this leader does not hold the address, or not alone.
     obstacle: Mutex<Option<String>>,
     failure: Mutex<Option<check::Failure>>,
-    gateway: Mutex<(Option<std::net::Ipv4Addr>, Reach)>,
-    /// Notified when the gateway's reach gets worse.
-    pub reach_fell: Notify,
+    dials: Mutex<check::DialRecord>,
+    gateway: Mutex<GatewayState>,
 }
 
 impl GroupAddress {
@@ -60,7 +70,7 @@ impl GroupAddress {
             obstacle: Mutex::default(),
             failure: Mutex::default(),
             gateway: Mutex::default(),
-            reach_fell: Notify::new(),
+            dials: Mutex::default(),
         }
     }
 
@@ -74,7 +84,13 @@ impl GroupAddress {
     }
 
     pub fn reach(&self) -> Reach {
-        self.gateway.lock().1
+        self.gateway.lock().reach
+    }
+
+    /// Returns how this member's connection attempts at the address fare under the present leader.
+    pub fn dials(&self) -> Dials {
+        let leader = self.member.status.borrow().leader;
+        self.dials.lock().under(leader)
     }
 
     #[cfg(not(madsim))]
@@ -124,12 +140,13 @@ pub fn check_staying(group_address: &GroupAddress) -> Result<(), Failure> {
 
 /// What `doctor` needs to know, as a part of the runtime information.
 pub fn runtime_info(group_address: &GroupAddress) -> BTreeMap<String, String> {
-    let (gateway, reach) = *group_address.gateway.lock();
+    let gateway = *group_address.gateway.lock();
+    let unreached = gateway.ip.filter(|_| gateway.reach >= Reach::Lossy || gateway.ignores_pings);
     let all = [
         ("groupAddress", group_address.member.group_address().map(str::to_owned)),
         ("groupAddressFailure", group_address.failure.lock().as_ref().map(|it| it.what.clone())),
         ("groupAddressObstacle", group_address.obstacle.lock().clone()),
-        ("unreachedGateway", gateway.filter(|_| reach >= Reach::Lossy).map(|it| it.to_string())),
+        ("unreachedGateway", unreached.map(|it| it.to_string())),
     ];
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }

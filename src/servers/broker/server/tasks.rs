@@ -14,7 +14,7 @@ use crate::clients::notify;
 use crate::consume::{flush, pull};
 use crate::duties::consistency::comparison;
 use crate::duties::registration::{aliases, history, name_servers};
-use crate::duties::role::{level_raise, preferred_leader};
+use crate::duties::role::{handover, level_raise};
 use crate::group_address::check;
 #[cfg(not(madsim))]
 use crate::group_address::hold;
@@ -41,7 +41,7 @@ pub(super) fn of_every_member<D: Disk>(
         spawn(role_change::follow_role(parts.clone())),
         spawn(history::allow(parts.storage.clone())),
         spawn(comparison::keep(parts.consistency.clone(), parts.storage.clone(), log)),
-        spawn(preferred_leader::keep_preferred(parts.leadership.clone())),
+        spawn(handover::run(parts.leadership.clone())),
         spawn(level_raise::raise_in_time(parts.member.clone())),
     ]
 }

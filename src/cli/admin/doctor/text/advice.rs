@@ -247,9 +247,9 @@ texts! {
         "start all voters with the same file, and an address that nobody else uses",
         "请用相同的配置文件启动所有投票节点，并使用未被占用的地址";
     allow_pings():
-        "check its link and MTU, and allow these pings: without them, a leader that is cut off from its clients \
-         keeps leading",
-        "请检查链路和 MTU，并放通这些 ping：否则与客户端断开的 Leader 不会让位";
+        "check its link and MTU, and allow pings: without them, a leader that a firewall cuts off from its \
+         clients keeps leading",
+        "请检查链路和 MTU，并放通 ping：否则被防火墙与客户端隔断的 Leader 不会让位";
     check_client_network():
         "check the network between this machine and its listenPort, and its brokerIP1",
         "请检查本机到其 listenPort 的网络，以及它的 brokerIP1";

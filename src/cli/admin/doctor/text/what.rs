@@ -240,8 +240,8 @@ texts! {
         "its leader cannot hold groupAddress {address}: {obstacle}",
         "其 Leader 无法持有 groupAddress {address}：{obstacle}";
     gateway_unreached(gateway):
-        "loses pings of 1,500 bytes to its gateway {gateway}",
-        "发往网关 {gateway} 的 1500 字节 ping 有丢失";
+        "loses pings or ARP requests to its gateway {gateway}",
+        "发往网关 {gateway} 的 ping 或 ARP 请求有丢失";
     address_unreached(address, whom, why):
         "groupAddress {address} does not lead to it from {whom}: {why}",
         "从 {whom} 无法经 groupAddress {address} 访问该组：{why}";

@@ -1,11 +1,15 @@
-//! What makes a member fit to lead, as each member reports it about itself.
+//! The figures that a member reports about itself for the [choice of a leader](raftmq_replication::succession).
 //!
-//! Invariant: handovers cannot circle while the reports stay the same. Every leader ranks a member by that member's own
-//! report, and a handover either lowers the handicap or follows a preference that the successor does not contradict.
+//! Invariant: a follower judges itself more strictly than a leader does. So a fault that reaches all members at about
+//! the same time causes no handover.
+
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use raftmq_net::remoting::ExtFields;
 use raftmq_protocol::liveness::{NAME_SERVERS, NAME_SERVERS_REACHED};
 use raftmq_replication::Role;
+use raftmq_replication::succession::{Dials, Reason, Voter};
+use tokio::time::Duration;
 
 use super::Leadership;
 use crate::group_address::{self, Reach};
@@ -14,59 +18,62 @@ use crate::member::settings::LACKS_ARCHIVE;
 
 /// Fields of the response to `RAFT_STATUS`.
 const IS_STALLED: &str = "isStalled";
+const STALLED_MS: &str = "stalledMs";
+const IS_STARVED: &str = "isStarved";
 const MISSES_GATEWAY: &str = "missesGateway";
 const LACKS_ADDRESS: &str = "lacksGroupAddress";
 const LACKS_SEGMENTS: &str = "lacksSegments";
+const DIALS: &str = "groupAddressDials";
 const PREFERRED: &str = "preferredLeaders";
 
-/// The reasons why a member should not lead, the gravest first. Less is better.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Handicap {
-    lacks_address: bool,
-    is_stalled: bool,
-    misses_gateway: bool,
-    lacks_segments: bool,
-    /// The share of its name servers that the member misses, if that is at least half.
-    missed_percent: usize,
-    /// Before free space, because retention waits for the archive.
-    lacks_archive: bool,
-    is_full: bool,
-}
+const FLAGS: [(&str, Reason); 7] = [
+    (LACKS_ADDRESS, Reason::LacksAddress),
+    (IS_STALLED, Reason::Stalled),
+    (MISSES_GATEWAY, Reason::MissesGateway),
+    (IS_STARVED, Reason::Starved),
+    (LACKS_SEGMENTS, Reason::LacksSegments),
+    (LACKS_ARCHIVE, Reason::LacksArchive),
+    (DISK_IS_FULL, Reason::FullDisk),
+];
+const DIAL_NAMES: [(&str, Dials); 3] =
+    [("work", Dials::Work), ("fail", Dials::Fail), ("broke", Dials::Broke)];
 
-impl Handicap {
-    /// Returns whether a leader with this handicap leaves clients unserved.
-    pub fn is_outage(self) -> bool {
-        Handicap::default().ends_outage_of(self)
+/// A timer that fires so much too late means that the process did not run.
+const LATE: Duration = Duration::from_millis(200);
+
+/// Which of a periodic task's last eight timers fired late, the newest in the lowest bit. A process that was frozen
+/// once has one such timer.
+#[derive(Default)]
+pub(super) struct Wakeups(AtomicU8);
+
+impl Wakeups {
+    pub fn note(&self, lateness: Duration) {
+        let earlier = self.0.load(Ordering::Relaxed) << 1;
+        self.0.store(earlier | u8::from(lateness >= LATE), Ordering::Relaxed);
     }
 
-    /// Returns whether a member with this handicap would serve clients that the leader does not.
-    pub fn ends_outage_of(self, leader: Handicap) -> bool {
-        let gravest =
-            |it: Handicap| (it.lacks_address, it.is_stalled, it.misses_gateway, it.lacks_segments);
-        gravest(self) < gravest(leader)
+    fn is_starved(&self, leads: bool) -> bool {
+        let late = self.0.load(Ordering::Relaxed);
+        if leads { (late & 0b1111).count_ones() >= 3 } else { late.count_ones() >= 2 }
     }
-}
-
-#[derive(Debug)]
-pub(super) struct Candidate {
-    pub id: u64,
-    pub handicap: Handicap,
-    /// The member's `preferredLeaderId`.
-    pub preferred: Vec<u64>,
 }
 
 /// Adds this member's report to a response.
 pub fn describe(leadership: &Leadership, fields: &mut ExtFields) {
-    let member = &leadership.member;
+    let (member, leads) = (&leadership.member, leadership.member.serving());
     let is_absent = member.is_stopping()
         || leadership.clients.drain.has_begun()
         || member.status.borrow().role == Role::Recovering;
     fields.insert(IS_STALLED, is_absent || member.progress.is_stalled());
+    if !is_absent {
+        fields.insert(STALLED_MS, member.progress.stalled_for().as_millis() as u64);
+    }
+    fields.insert(IS_STARVED, leadership.wakeups.is_starved(leads));
     fields.insert(LACKS_ADDRESS, group_address::is_lacking(member));
-    // Hysteresis: a follower needs a better link to the router than the leader does. Otherwise a router that fails or
-    // returns for all members at once would cause a handover.
-    let tolerated = if member.serving() { Reach::Fair } else { Reach::Good };
+    let tolerated = if leads { Reach::Fair } else { Reach::Good };
     fields.insert(MISSES_GATEWAY, leadership.group_address.reach() > tolerated);
+    let dials = leadership.group_address.dials();
+    DIAL_NAMES.iter().filter(|it| it.1 == dials).for_each(|it| fields.insert(DIALS, it.0));
     fields.insert(LACKS_SEGMENTS, member.view.lacks_kept_log());
     fields.insert(NAME_SERVERS, member.registrar.addresses().len() as u64);
     fields.insert(NAME_SERVERS_REACHED, member.registrar.reached() as u64);
@@ -76,95 +83,57 @@ pub fn describe(leadership: &Leadership, fields: &mut ExtFields) {
     fields.insert(PREFERRED, preferred.join(",").as_str());
 }
 
-impl Candidate {
-    /// Reads a member's report. What an earlier release does not report counts as equal to the leader's.
-    pub fn read(id: u64, report: &ExtFields, of_leader: &ExtFields) -> Candidate {
-        let text = |key| report.get(key).or(of_leader.get(key)).unwrap_or_default();
-        let [all, reached] = [NAME_SERVERS, NAME_SERVERS_REACHED]
-            .map(|key| text(key).parse::<u16>().map_or(0, usize::from));
-        let missed_percent = 100 * all.saturating_sub(reached) / all.max(1);
-        let handicap = Handicap {
-            lacks_address: text(LACKS_ADDRESS) == "true",
-            is_stalled: text(IS_STALLED) == "true",
-            misses_gateway: text(MISSES_GATEWAY) == "true",
-            lacks_segments: text(LACKS_SEGMENTS) == "true",
-            missed_percent: if missed_percent >= 50 { missed_percent } else { 0 },
-            lacks_archive: text(LACKS_ARCHIVE) == "true",
-            is_full: text(DISK_IS_FULL) == "true",
-        };
-        Candidate {
-            id,
-            handicap,
-            preferred: text(PREFERRED).split(',').flat_map(str::parse).collect(),
-        }
-    }
-
-    /// Returns the member that should lead instead of this one.
-    pub fn successor<'a>(&self, others: &'a [Candidate]) -> Option<&'a Candidate> {
-        let rank = |it: &Candidate| {
-            let agrees = it.preferred == self.preferred
-                || it.preferred.first().is_none_or(|first| *first == it.id);
-            let preference = self.preferred.iter().position(|id| *id == it.id && agrees);
-            (it.handicap, preference.unwrap_or(usize::MAX))
-        };
-        others.iter().min_by_key(|it| rank(it)).filter(|it| rank(it) < rank(self))
-    }
+/// Reads a member's report into its figures. What an earlier release does not report counts as equal to the leader's.
+pub(super) fn read(voter: &mut Voter, report: &ExtFields, of_leader: &ExtFields) {
+    let text = |key| report.get(key).or(of_leader.get(key)).unwrap_or_default();
+    voter.faults = FLAGS.iter().filter(|it| text(it.0) == "true").map(|it| it.1).collect();
+    // No slow disk excuses a stall of unknown length.
+    voter.stalled_ms = report.get(STALLED_MS).and_then(|it| it.parse().ok()).unwrap_or(u64::MAX);
+    let [all, reached] = [NAME_SERVERS, NAME_SERVERS_REACHED]
+        .map(|key| text(key).parse::<u16>().map_or(0, u64::from));
+    voter.missed_percent = 100 * all.saturating_sub(reached) / all.max(1);
+    voter.faults.extend((voter.missed_percent >= 50).then_some(Reason::MissesNameServers));
+    voter.dials = DIAL_NAMES.iter().find(|it| it.0 == text(DIALS)).map_or(Dials::Work, |it| it.1);
+    voter.preferred = text(PREFERRED).split(',').flat_map(str::parse).collect();
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn member(id: u64, preferred: &str, (reached, all): (u64, u64), is_full: bool) -> Candidate {
-        let mut report = ExtFields::default();
-        report.insert(PREFERRED, preferred);
-        report.insert(NAME_SERVERS, all);
-        report.insert(NAME_SERVERS_REACHED, reached);
-        report.insert(DISK_IS_FULL, is_full);
-        Candidate::read(id, &report, &ExtFields::default())
-    }
-
-    /// Returns who leads after member 1.
-    fn next(member: impl Fn(u64) -> Candidate) -> u64 {
-        member(1).successor(&[member(2), member(3)]).map_or(1, |it| it.id)
+    fn faults(report: &[(&str, &str)], of_leader: &[(&str, &str)]) -> Vec<Reason> {
+        let [report, of_leader] = [report, of_leader].map(|pairs| {
+            let mut fields = ExtFields::default();
+            pairs.iter().for_each(|(key, value)| fields.insert(key, *value));
+            fields
+        });
+        let mut voter = Voter::default();
+        read(&mut voter, &report, &of_leader);
+        Vec::from_iter(voter.faults)
     }
 
     #[test]
-    fn leader_choice_ranks_name_server_reachability_above_the_preferred_leader_setting() {
-        let first = |preferred, reached: [u64; 3]| {
-            next(|id| member(id, preferred, (reached[id as usize - 1], 3), false))
-        };
-        assert_eq!(first("1", [0, 3, 3]), 2);
-        assert_eq!(first("1,3", [1, 2, 2]), 3);
-        assert_eq!(first("", [2, 3, 3]), 1, "most name servers know the leader");
-        assert_eq!(first("", [0, 0, 0]), 1, "all name servers are down");
-        assert_eq!(first("2", [3, 1, 3]), 1, "the preferred member would hand back");
-        assert_eq!(first("2", [0, 0, 0]), 2);
+    fn a_figure_that_an_earlier_release_does_not_report_counts_as_the_leaders() {
+        let of_leader = [(IS_STARVED, "true"), (DISK_IS_FULL, "true")];
+        assert_eq!(faults(&[(DISK_IS_FULL, "false")], &of_leader), [Reason::Starved]);
     }
 
     #[test]
-    fn a_preferred_leader_with_a_full_disk_ranks_below_members_with_free_space() {
-        let first = |preferred, full: [bool; 3]| {
-            next(|id| member(id, preferred, (1, 1), full[id as usize - 1]))
-        };
-        assert_eq!(first("2", [false, true, false]), 1);
-        assert_eq!(first("1", [true, false, false]), 2);
-        assert_eq!(first("", [true; 3]), 1, "a transfer would gain nothing");
+    fn name_servers_count_once_half_of_them_are_missed() {
+        for (all, reached, counts) in [("3", "2", false), ("4", "2", true), ("0", "0", false)] {
+            let found = faults(&[(NAME_SERVERS, all), (NAME_SERVERS_REACHED, reached)], &[]);
+            assert_eq!(found == [Reason::MissesNameServers], counts, "{reached} of {all}");
+        }
     }
 
     #[test]
-    fn leadership_settles_whatever_preferences_and_name_servers_the_members_have() {
-        let lists = ["", "1", "2", "3", "1,2", "2,1", "2,3", "3,1,2"];
-        let files = Vec::from_iter(
-            lists.into_iter().flat_map(|list| [(list, (3, 3)), (list, (2, 4)), (list, (1, 3))]),
-        );
-        for draw in 0..files.len().pow(3) {
-            let members = [0, 1, 2].map(|number| {
-                let (list, reached) = files[draw / files.len().pow(number) % files.len()];
-                member(u64::from(number) + 1, list, reached, false)
-            });
-            let mut leaders = std::iter::successors(members.first(), |it| it.successor(&members));
-            assert!(leaders.nth(members.len()).is_none(), "{members:?}");
+    fn a_process_is_starved_if_its_timers_keep_firing_late_but_not_after_one_freeze() {
+        for (timers, as_leader, as_follower) in
+            [("...x", false, false), ("x..x..", false, true), ("..xxx", true, true)]
+        {
+            let wakeups = Wakeups::default();
+            timers.chars().for_each(|it| wakeups.note(LATE * u32::from(it == 'x')));
+            assert_eq!([true, false].map(|it| wakeups.is_starved(it)), [as_leader, as_follower]);
         }
     }
 }

@@ -7,15 +7,16 @@ use crate::group_address::GroupAddress;
 use crate::member::Member;
 
 pub mod candidate;
+pub mod handover;
 pub mod level_raise;
 pub mod members;
-pub mod preferred_leader;
 
 /// The parts that decide whether this member is fit to lead.
 pub struct Leadership {
     pub member: Arc<Member>,
     clients: Arc<Clients>,
     group_address: Arc<GroupAddress>,
+    wakeups: candidate::Wakeups,
 }
 
 impl Leadership {
@@ -24,6 +25,6 @@ impl Leadership {
         clients: Arc<Clients>,
         group_address: Arc<GroupAddress>,
     ) -> Leadership {
-        Leadership { member, clients, group_address }
+        Leadership { member, clients, group_address, wakeups: Default::default() }
     }
 }
