@@ -61,6 +61,7 @@ fn fields_of(code: i32) -> &'static str {
         9027 => "voters=n9",
         9028 | 9029 => "brokerName raftHistory=1:recovered:1:2",
         9040 => "action=open link=1 gateway=mqtt client=127.0.0.1:1",
+        9048 => "member=1 raftGroupAddress=127.0.0.1:1",
         9041 => "consumerGroup",
         9005 => "address=127.0.0.1",
         9007 => "user=a address=b request=c resource=d before=e after=f",

@@ -28,6 +28,15 @@ const LINK_DOWN_AFTER_S: u64 = 3;
 /// Time without progress after which a member is reported. A busy disk takes less.
 const STALLED_AFTER_S: u64 = 3;
 
+/// The keys in which a standby's site differs from that of the voters.
+const OF_ONE_SITE: [&str; 5] = [
+    "groupAddress",
+    "groupAddressHeldByLeader",
+    "heldGroupAddress",
+    "groupAddressOnly",
+    "proxyProtocolAddresses",
+];
+
 /// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
@@ -479,6 +488,9 @@ impl<'a> Group<'a> {
             for (member, file) in &files {
                 // An earlier version does not have the key.
                 let Some(value) = file.get(key) else { continue };
+                if OF_ONE_SITE.contains(&key.as_str()) && self.is_learner(**member) {
+                    continue;
+                }
                 members.entry(value).or_default().push(MemberName(**member).to_string());
             }
             if members.len() > 1 && !(key == "dLegerPeers" && agree_on_others(&members)) {

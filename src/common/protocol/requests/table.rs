@@ -155,6 +155,9 @@ requests! {
         REWIND_TIME = 9046: Leader, Change, Json, [Cluster(Update)];
         /// raftmq extension: messages expire by their own timestamps again. The response has the field `ended`.
         END_RETENTION_HOLD = 9047: Leader, Change, Json, [Cluster(Update)];
+        /// raftmq extension: `member` asks to hold `raftGroupAddress`, which is not the leader's, or to go on holding
+        /// it (`isHolder`). The response has `isGranted`, and the `holder` if that is another follower.
+        LEASE_GROUP_ADDRESS = 9048: Leader, Other, Json, [Cluster(Update)];
         POP_MESSAGE = 200_050: Leader, Traffic, Json, [Consumes("consumerGroup", Sub)];
         ACK_MESSAGE = 200_051: Leader, Other, Json, [Consumes("consumerGroup", Sub)];
         PEEK_MESSAGE = 200_052: Leader, Other, Json, [Consumes("consumerGroup", Sub)];

@@ -131,10 +131,7 @@ async fn adopt(member: &Member, own_list: &String) {
     if group_address::agreed(member) != held
         && files.iter().all(|file| file.get(HELD_KEY).map_or("", String::as_str) == held)
     {
-        settings.insert(
-            HELD_KEY.to_owned(),
-            StoredSetting { value: held.to_owned(), ..StoredSetting::default() },
-        );
+        settings.extend([group_address::agreement(member, held)]);
     }
     let changes = |key: &&String| {
         *key != RECORDED_DEFAULTS

@@ -1,4 +1,5 @@
-//! Decides when a leader takes the group's address. Meanwhile a follower learns the connections to reset.
+//! Decides when a member takes its group address: as the leader, or with the leader's [grant](super::grants).
+//! Meanwhile it learns the holder's connections, to reset them later.
 //!
 //! Invariant: an address is taken only from this group's own predecessor, or when nobody answers for it.
 
@@ -6,13 +7,13 @@ use std::io;
 use std::sync::Arc;
 
 use raftmq_config::BrokerConfig;
-use raftmq_floating_ip::{Arp, Connections, FloatingIp, capabilities};
 use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::lease::{Lease, PERIOD, blocking, lifetime};
-use super::{GroupAddress, VERSION, agreed, gateway, offered};
+use super::kernel::{Arp, Connections, FloatingIp, capabilities};
+use super::lease::{Lease, PERIOD, ask_leader, blocking, is_granted};
+use super::{GroupAddress, VERSION, agreed, gateway, grants, lifetime, offered};
 use crate::error::BrokerError;
 
 const PROBES: usize = 3;
@@ -57,7 +58,7 @@ struct Holder {
     occupied: Option<(Instant, Instant)>,
 }
 
-/// Holds the address whenever this member leads.
+/// Holds the address whenever this member may.
 pub async fn run(group_address: Arc<GroupAddress>, address: FloatingIp, client: RemotingClient) {
     let watching = gateway::watch(Arc::clone(&group_address), address.clone());
     let holder = Holder {
@@ -83,7 +84,7 @@ impl Holder {
             if offered(&self.group_address.member).is_empty() {
                 return;
             }
-            if let Err(obstacle) = self.lead().await.map_err(|error| error.to_string()) {
+            if let Err(obstacle) = self.hold().await.map_err(|error| error.to_string()) {
                 if self.group_address.obstacle.lock().replace(obstacle.clone()).as_ref()
                     != Some(&obstacle)
                 {
@@ -94,16 +95,23 @@ impl Holder {
         }
     }
 
+    /// Returns when the leader grants the address to this member.
     async fn follow(&mut self) {
-        *self.group_address.obstacle.lock() = None;
+        let member = &self.group_address.member;
         loop {
+            let answer = ask_leader(member, &self.client, false).await;
+            if answer.as_ref().is_some_and(is_granted) {
+                return;
+            }
+            *self.group_address.obstacle.lock() = None;
+            let follower =
+                answer.and_then(|it| Some(it.ext_fields.get(grants::HOLDER)?.to_owned()));
+            let leader = member.leader_elsewhere().filter(|_| agreed(member) == offered(member));
             let question = RemotingCommand::request(request::GET_HELD_CONNECTIONS)
                 .with_ext(VERSION, &self.inherited.1);
-            if let Some(leader) = self.group_address.member.leader_elsewhere()
-// A standby's site may have another address.
-&& agreed(&self.group_address.member) == offered(&self.group_address.member)
-&& let Ok(answer) = self.client.invoke(&leader, question, LIST_TIMEOUT).await
-&& let Some(version) = answer.ext_fields.get(VERSION)
+            if let Some(holder) = follower.or(leader)
+                && let Ok(answer) = self.client.invoke(&holder, question, LIST_TIMEOUT).await
+                && let Some(version) = answer.ext_fields.get(VERSION)
             {
                 (self.held_at, self.occupied) = (Some(Instant::now()), None);
                 if version != self.inherited.1 {
@@ -114,8 +122,9 @@ impl Holder {
         }
     }
 
-    async fn lead(&mut self) -> io::Result<()> {
-        if agreed(&self.group_address.member) != offered(&self.group_address.member) {
+    async fn hold(&mut self) -> io::Result<()> {
+        let member = &self.group_address.member;
+        if member.serving() && agreed(member) != offered(member) {
             return Err(io::Error::other(
                 "not all voters run with groupAddressHeldByLeader=true and this address yet",
             ));
@@ -126,7 +135,8 @@ impl Holder {
         {
             self.check_free().await?;
         }
-        let Some(lease) = Lease::take(&self.group_address, &self.address).await? else {
+        let Some(lease) = Lease::take(&self.group_address, &self.client, &self.address).await?
+        else {
             sleep(PERIOD).await;
             return Ok(());
         };
@@ -163,7 +173,7 @@ impl Holder {
         let arp = Arp::open(&self.address)?;
         for _ in 0..PROBES {
             arp.probe()?;
-            if let Ok(mac) = timeout(PROBE_TIMEOUT, arp.claim()).await {
+            if let Ok(mac) = timeout(PROBE_TIMEOUT, arp.rival()).await {
                 return Ok(Some(format!("the machine {}", mac?)));
             }
         }

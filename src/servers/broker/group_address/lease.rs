@@ -1,21 +1,22 @@
 //! One period in which this member holds the group's address.
 //!
-//! Invariant: every renewal follows a fresh confirmation of this member's lead by a majority.
+//! Invariant: every renewal follows a fresh confirmation of this member's lead by a majority, or the leader's grant.
 
 use std::convert::Infallible;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io;
 
-use raftmq_floating_ip::guard::Guard;
-use raftmq_floating_ip::{Arp, Connections, FloatingIp};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
+use raftmq_protocol::code::request;
+use raftmq_protocol::group_address::ADDRESS;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::GroupAddress;
+use super::kernel::guard::Guard;
+use super::kernel::{Arp, Connections, FloatingIp};
+use super::{GroupAddress, grants, lifetime, offered};
 use crate::member::Member;
 
-/// The kernel counts an address's lifetime in whole seconds.
-const LIFETIME_MIN_S: u64 = 2;
 /// The interval between renewals, and between updates of the list of connections.
 pub(super) const PERIOD: Duration = Duration::from_millis(200);
 /// Switches that inspect ARP allow a port few frames a second.
@@ -29,6 +30,8 @@ const RESET_MARGIN: Duration = Duration::from_millis(200);
 const LISTING_ONE_IN: u32 = 50;
 
 /// Calls the kernel, which may wait for its lock on the network configuration.
+// In a simulation `spawn_blocking` runs inline, and is marked as deprecated.
+#[cfg_attr(madsim, allow(deprecated))]
 pub(super) async fn blocking<T: Send + 'static>(
     address: &FloatingIp,
     call: impl FnOnce(&FloatingIp) -> io::Result<T> + Send + 'static,
@@ -37,15 +40,35 @@ pub(super) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(move || call(&address)).await?
 }
 
-pub(super) fn lifetime(member: &Member) -> Duration {
-    Duration::from_secs(member.config.raft_election_timeout_ms.div_ceil(1_000).max(LIFETIME_MIN_S))
+/// Asks the leader whether this member may hold its address.
+pub(super) async fn ask_leader(
+    member: &Member,
+    client: &RemotingClient,
+    is_holder: bool,
+) -> Option<RemotingCommand> {
+    let leader = member.leader_elsewhere().filter(|_| grants::needs_grant(member))?;
+    let question = RemotingCommand::request(request::LEASE_GROUP_ADDRESS)
+        .with_ext(grants::MEMBER, member.config.raft_id())
+        .with_ext(ADDRESS, offered(member))
+        .with_ext(grants::IS_HOLDER, is_holder);
+    client.invoke(&leader, question, lifetime(member) / 2).await.ok()
+}
+
+pub(super) fn is_granted(answer: &RemotingCommand) -> bool {
+    answer.ext_fields.get(grants::IS_GRANTED) == Some("true")
 }
 
 /// Returns whether the address was added or renewed.
-async fn renew(member: &Member, address: &FloatingIp) -> io::Result<bool> {
+async fn renew(member: &Member, client: &RemotingClient, address: &FloatingIp) -> io::Result<bool> {
     let (asked, lifetime) = (Instant::now(), lifetime(member));
-    if timeout(lifetime / 2, member.replica.confirm_lead()).await != Ok(Ok(())) || !member.serving()
-    {
+    let is_confirmed = match member.serving() {
+        true => {
+            timeout(lifetime / 2, member.replica.confirm_lead()).await == Ok(Ok(()))
+                && member.serving()
+        }
+        false => ask_leader(member, client, true).await.is_some_and(|it| is_granted(&it)),
+    };
+    if !is_confirmed {
         return Ok(false);
     }
     // The process may have been frozen since the confirmation.
@@ -69,6 +92,7 @@ async fn tickle(address: FloatingIp, connections: Connections) {
 
 pub(super) struct Lease<'a> {
     group_address: &'a GroupAddress,
+    client: &'a RemotingClient,
     address: &'a FloatingIp,
     arp: Arp,
     taken: Instant,
@@ -76,16 +100,18 @@ pub(super) struct Lease<'a> {
 }
 
 impl<'a> Lease<'a> {
-    /// Adds the address, if a majority confirms the lead.
+    /// Adds the address, if this member may hold it.
     pub async fn take(
         group_address: &'a GroupAddress,
+        client: &'a RemotingClient,
         address: &'a FloatingIp,
     ) -> io::Result<Option<Lease<'a>>> {
         let arp = Arp::open(address)?;
-        let is_taken = renew(&group_address.member, address).await?;
+        let is_taken = renew(&group_address.member, client, address).await?;
         let taken = Instant::now();
         Ok(is_taken.then(|| Lease {
             group_address,
+            client,
             address,
             arp,
             taken,
@@ -125,7 +151,7 @@ impl<'a> Lease<'a> {
         }
         loop {
             sleep(PERIOD).await;
-            if renew(&self.group_address.member, self.address).await? {
+            if renew(&self.group_address.member, self.client, self.address).await? {
                 self.renewed.send_replace(Instant::now());
             }
         }
@@ -199,7 +225,8 @@ impl Drop for Lease<'_> {
         }
         self.group_address.held.send_replace(None);
         // A reset can be lost, a client can come just after it, and the successor may know of neither.
-        for connections in [before, Connections::at(self.address.ip)].into_iter().flatten() {
+        let lists = [before, Connections::at(self.address.ip)].into_iter().flatten();
+        for connections in lists.filter(|it| !it.as_bytes().is_empty()) {
             tokio::spawn(tickle(self.address.clone(), connections));
         }
         tracing::info!(ip = %self.address.ip, "released the group's address");

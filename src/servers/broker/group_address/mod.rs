@@ -6,6 +6,7 @@ pub mod check;
 // A simulated machine has no kernel.
 #[cfg(not(madsim))]
 mod gateway;
+pub mod grants;
 #[cfg(not(madsim))]
 pub mod hold;
 #[cfg(not(madsim))]
@@ -20,16 +21,20 @@ use parking_lot::Mutex;
 pub use raftmq_floating_ip as kernel;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_replication::succession::Dials;
+use raftmq_state_machine::state::StoredSetting;
 use tokio::sync::watch;
+use tokio::time::Duration;
 
 use crate::member::Member;
 use crate::request::answer::{Failure, success, success_with};
 
 /// Key of an internal replicated setting: the address that all voters' files have told the leader to hold. It is in the
-/// log because a new leader cannot ask its dead predecessor.
+/// log because a new leader cannot ask its dead predecessor. Its `file_value` is the address before that.
 pub const HELD_KEY: &str = "heldGroupAddress";
 /// Field of `GET_HELD_CONNECTIONS` and its response: a hash of the list, so that an unchanged one is not sent again.
 const VERSION: &str = "version";
+/// The kernel counts an address's lifetime in whole seconds.
+const LIFETIME_MIN_S: u64 = 2;
 
 /// How well a member reaches the gateway towards its clients. Less is better.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +65,7 @@ pub struct GroupAddress {
     failure: Mutex<Option<check::Failure>>,
     dials: Mutex<check::DialRecord>,
     gateway: Mutex<GatewayState>,
+    grants: Mutex<grants::Grants>,
 }
 
 impl GroupAddress {
@@ -71,6 +77,7 @@ impl GroupAddress {
             failure: Mutex::default(),
             gateway: Mutex::default(),
             dials: Mutex::default(),
+            grants: Mutex::default(),
         }
     }
 
@@ -124,6 +131,16 @@ pub fn agreed(member: &Member) -> String {
     member.stored_settings().get(HELD_KEY).map(|it| it.value.clone()).unwrap_or_default()
 }
 
+/// Returns the setting that makes `address` the one that the group's leaders hold.
+pub fn agreement(member: &Member, address: &str) -> (String, StoredSetting) {
+    (HELD_KEY.to_owned(), StoredSetting { value: address.to_owned(), file_value: agreed(member) })
+}
+
+/// How long a member holds an address after it was confirmed.
+fn lifetime(member: &Member) -> Duration {
+    Duration::from_secs(member.config.raft_election_timeout_ms.div_ceil(1_000).max(LIFETIME_MIN_S))
+}
+
 /// Returns whether nobody would hold the group's address while this member leads.
 pub fn is_lacking(member: &Member) -> bool {
     !["", offered(member)].contains(&agreed(member).as_str())
@@ -132,7 +149,8 @@ pub fn is_lacking(member: &Member) -> bool {
 /// Refuses a pull at a former leader that is about to reset its connections. A client repeats a failed pull soon, but
 /// may wait 30 s for one that is lost with its connection.
 pub fn check_staying(group_address: &GroupAddress) -> Result<(), Failure> {
-    match !group_address.member.serving() && group_address.is_held() {
+    let member = &group_address.member;
+    match group_address.is_held() && !member.serving() && !grants::needs_grant(member) {
         true => Err(Failure::unavailable("the group's address is moving; pull again")),
         false => Ok(()),
     }

@@ -221,6 +221,9 @@ pub async fn call_handler(
         Task::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(&parts.clients),
         Task::TRANSFER_LEADER => broker::transfer_leader(&parts.consuming, &header(command)?).await,
         Task::GET_READ_INDEX => follower_read::read_index(&member.replica).await,
+        Task::LEASE_GROUP_ADDRESS => {
+            crate::group_address::grants::answer(&parts.group_address, command).await
+        }
         Task::GET_HELD_CONNECTIONS => Ok(parts.group_address.answer_follower(command)),
         Task::RAFT_STATUS => broker::raft_status(&parts.leadership),
         Task::COMPARE_STATE => consistency::comparison::answer(&parts.consistency, command).await,
