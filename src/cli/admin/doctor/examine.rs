@@ -256,7 +256,7 @@ impl<'a> Group<'a> {
         if self.voters_among(self.members.iter()) == 2 {
             findings.push(warning(self.name, what::two_voters(), advice::run_three()));
         }
-        if self.members.len() == 1 {
+        if self.voters_among(self.members.iter()) == 1 {
             findings.push(warning(self.name, what::one_member(), advice::run_three()));
         }
         if self.reported("retired").any(|is_retired| is_retired == "true") {

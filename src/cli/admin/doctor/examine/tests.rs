@@ -284,6 +284,18 @@ fn two_voters_have_none_to_spare_and_get_a_warning() {
 }
 
 #[test]
+fn a_single_voter_gets_a_warning_and_its_standbys_may_have_another_address() {
+    let mut facts = healthy();
+    for (address, broker) in &mut facts.brokers {
+        let said = broker.said.as_mut().unwrap();
+        said.runtime.insert("raftStandbys".into(), "n1, n2".into());
+        let site = if address == "h:1" { "east:1" } else { "west:1" };
+        said.config.insert("groupAddress".into(), site.into());
+    }
+    assert!(one(&facts).what.contains("one member that votes"));
+}
+
+#[test]
 fn voters_that_reach_no_other_voter_leave_none_to_spare() {
     let mut facts = healthy();
     for broker in facts.brokers.values_mut() {

@@ -29,8 +29,8 @@ texts! {
         "no broker is registered",
         "没有 Broker 注册";
     one_member():
-        "the group has one member: when its machine is lost, so are its messages",
-        "该组只有一个成员：机器丢失时消息也会丢失";
+        "the group has one member that votes: when its machine is lost, so are acknowledged messages",
+        "该组只有一个有投票权的成员：机器丢失时已确认的消息也会丢失";
     retired():
         "is retired: it takes no new messages",
         "已退役：不再接收新消息";
