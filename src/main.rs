@@ -458,14 +458,6 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     let owned = arguments.owner.owned;
     let brokers = async move {
         let stop = StopRequest::listen(owned);
-        let mut name_servers = Vec::new();
-        for settings in configs.iter().filter_map(|config| config.name_server.clone()) {
-            let started = NameServer::start(*settings, None).await;
-            name_servers.push(started.map_err(|error| BrokerError::System {
-                action: "host a name server (namesrvListenPort)".to_owned(),
-                source: std::io::Error::other(error),
-            })?);
-        }
         raftmq_broker::run(configs, stop.received()).await
     };
     run(brokers, BrokerError::exit_code)

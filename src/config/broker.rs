@@ -36,6 +36,8 @@ settings_with_tls! {
         address_problem: Option<String>,
         /// The name server that this process hosts.
         name_server: Option<Box<super::NamesrvConfig>>,
+        /// Whether the name servers are those that the members host, because the file lists none.
+        name_servers_follow_members: bool,
     };
 
     "Identity and network" => {
@@ -60,7 +62,7 @@ settings_with_tls! {
             Default: the environment's NAMESRV_ADDR.";
         [Member] namesrv_listen_port: u16 = "namesrvListenPort", "0", "", Between(0, 65_535),
             "The port of a name server in this process, with this file's bindAddress, accounts and TLS. namesrvAddr \
-             then defaults to this port on the hosts of dLegerPeers. 0: none. (Not a key of RocketMQ.)";
+             then defaults to this port on the hosts of the members, whoever those are. 0: none. (Not a key of RocketMQ.)";
         [Equal] register_name_server_period_ms: u64 = "registerNameServerPeriod", "30000", "ms",
             Between(1_000, 60_000),
             "Interval between this broker's periodic registrations with the name servers. Changes are registered \

@@ -129,6 +129,7 @@ impl Configuration for BrokerConfig {
         environment: &Environment,
     ) -> Result<(Self, Vec<Warning>), Problem> {
         let completed = shared_file::complete(properties, environment)?;
+        let lists_name_servers = broker_rules::given(properties, "namesrvAddr");
         let properties = &completed.properties;
         let (mut config, mut warnings) =
             BrokerConfig::read_among(Self::keys(), properties, environment)?;
@@ -136,6 +137,7 @@ impl Configuration for BrokerConfig {
         storage::check_separators(properties)?;
         super::group_address::check(&config)?;
         config.name_server = shared_file::name_server(&config, properties, environment)?;
+        config.name_servers_follow_members = config.name_server.is_some() && !lists_name_servers;
         config.segment_paths = storage::segment_paths(&config, properties, &mut warnings);
         config.absent_group_keys = absent_group_keys(properties);
         config.costly_keys =

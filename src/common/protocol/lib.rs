@@ -30,6 +30,7 @@ pub mod group;
 pub mod group_address;
 pub mod heartbeat;
 pub mod history;
+pub mod hosted;
 pub mod json_limits;
 mod lenient;
 pub mod light_queue;

@@ -84,6 +84,9 @@ impl Service {
             NameServer::GET_KV_CONFIG => self.get_kv(command),
             NameServer::DELETE_KV_CONFIG => self.delete_kv(command),
             NameServer::GET_KVLIST_BY_NAMESPACE => self.kv_namespace(command),
+            NameServer::GET_ALL_KV_CONFIG => {
+                Ok(with_body(serde_json::to_vec(&self.kv).expect("keys of the maps are text")))
+            }
             NameServer::WIPE_WRITE_PERM_OF_BROKER => {
                 let name = required_field(command, "brokerName")?;
                 let count = self.table.wipe_write_permission(&name);

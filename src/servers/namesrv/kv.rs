@@ -78,6 +78,16 @@ impl KvConfig {
         values.insert(key.to_owned(), value.to_owned());
     }
 
+    /// Adds the values that only `other` has.
+    pub fn completed_by(mut self, other: KvConfig) -> KvConfig {
+        for (namespace, mut values) in other.config_table {
+            let own = self.config_table.entry(namespace).or_default();
+            values.append(own);
+            *own = values;
+        }
+        self
+    }
+
     /// Removes a value.
     pub fn delete(&mut self, namespace: &str, key: &str) {
         if let Some(values) = self.config_table.get_mut(namespace) {

@@ -1,7 +1,7 @@
 //! The name server: who leads each broker group, and where each topic's queues are.
 //!
-//! Brokers register with every name server, and a client queries any one of them. Name servers do not talk to each
-//! other, and persist only the operators' key-value settings and the `known_groups`. `route_table` is the state,
+//! Brokers register with every name server, and a client queries any one of them. Name servers talk to each other
+//! only when `joining`, and persist only the key-value settings and the `known_groups`. `route_table` is the state,
 //! `service` handles the requests, and `server` owns the socket. Only `server` uses a clock, files or connections.
 //! `controller` serves RocketMQ controller requests by querying the brokers. `auth` authenticates callers, and `record`
 //! sends admin changes to a broker's audit log. `histories` fences a second group with the same name.
@@ -28,6 +28,7 @@ mod exited_brokers;
 mod gateways;
 mod group_address;
 mod histories;
+mod joining;
 mod known_groups;
 mod kv;
 #[cfg(madsim)]
@@ -42,6 +43,7 @@ mod service;
 mod silence;
 mod static_topics;
 
+pub use joining::copy_key_values;
 pub use kv::{KvError, ORDER_TOPIC_CONFIG};
 pub use queries::UnitTopics;
 pub use registration::Registration;

@@ -19,6 +19,7 @@ use raftmq_net::remoting::{
 };
 use raftmq_net::tls::{Dialer, Port, TlsError};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::hosted::HostedNameServers;
 use raftmq_protocol::{alias, liveness};
 use thiserror::Error;
 use tokio::task::AbortHandle;
@@ -57,6 +58,7 @@ pub enum NamesrvError {
 pub struct NameServer {
     server: RemotingServer,
     scan: AbortHandle,
+    state: Arc<Mutex<Service>>,
 }
 
 impl NameServer {
@@ -94,8 +96,9 @@ impl NameServer {
         let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
         let security = Security { credentials, tls: Dialer::of_settings(tls)? };
         let brokers = RemotingClient::secured(ClientOptions::default(), security, None);
+        let state = Arc::new(Mutex::new(Service::new(config, kv, known, 0)));
         let shared = Arc::new(Shared {
-            service: Mutex::new(Service::new(config, kv, known, 0)),
+            service: Arc::clone(&state),
             started: Instant::now(),
             stock_clients: Mutex::default(),
             disk,
@@ -115,12 +118,24 @@ impl NameServer {
             NamesrvError::Listen { address, source }
         })?;
         info!(address = %server.local_addr(), "name server listens");
-        Ok(NameServer { server, scan })
+        Ok(NameServer { server, scan, state })
     }
 
     /// The address on which the name server listens.
     pub fn local_addr(&self) -> SocketAddr {
         self.server.local_addr()
+    }
+
+    /// Sets the name servers that brokers learn from this one.
+    #[doc(hidden)]
+    pub fn tell_of(&self, hosted: Option<HostedNameServers>) {
+        self.state.lock().hosted = hosted;
+    }
+
+    /// Returns whether any group has a leader in the routes.
+    #[doc(hidden)]
+    pub fn has_brokers(&self) -> bool {
+        self.state.lock().table.leaders().next().is_some()
     }
 
     /// Answers the requests that were read, and closes all connections.
@@ -156,7 +171,7 @@ async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
 }
 
 struct Shared<D> {
-    service: Mutex<Service>,
+    service: Arc<Mutex<Service>>,
     /// Origin of the service's monotonic clock, which measures broker heartbeat timeouts.
     started: Instant,
     /// The connections on which stock clients ask for routes.

@@ -8,7 +8,7 @@ use raftmq_config::NamesrvConfig;
 use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::alias;
 use raftmq_protocol::body::{KvTable, RegisterBrokerBody};
-use raftmq_protocol::code::response;
+use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::ended::ExitReport;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
@@ -16,6 +16,7 @@ use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::{
     GROUP_EXISTS, HIGHEST_TERM, HISTORY, MEMBERS, MEMBERS_VERSION, SET_BACK_FROM, UNSURE_MS,
 };
+use raftmq_protocol::hosted::{HOSTED, HostedNameServers};
 use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::route::MASTER_ID;
 use tracing::{info, warn};
@@ -102,6 +103,7 @@ pub struct Service {
     was_cut_off: bool,
     pub(super) readiness: Readiness,
     pub(super) kv: KvConfig,
+    pub(super) hosted: Option<HostedNameServers>,
 }
 
 impl Service {
@@ -120,6 +122,7 @@ impl Service {
             was_cut_off: false,
             readiness: Readiness::new(now_ms),
             kv,
+            hosted: None,
         }
     }
 
@@ -137,7 +140,16 @@ impl Service {
     ) -> Answer {
         self.now_ms = now_ms;
         let answer = self.dispatch(now_ms, connection, command);
-        answer.unwrap_or_else(|refusal| refusal.into_response().into())
+        let mut answer = answer.unwrap_or_else(|refusal| refusal.into_response().into());
+        if let (request::REGISTER_BROKER | request::BROKER_HEARTBEAT, Some(hosted)) =
+            (command.code, &self.hosted)
+        {
+            answer
+                .response
+                .ext_fields
+                .insert(HOSTED, serde_json::json!(hosted).to_string().as_str());
+        }
+        answer
     }
 
     /// Removes the brokers that registered on a closed connection.

@@ -96,7 +96,8 @@ fn fields_of(code: i32) -> &'static str {
         | 9024
         | 9044
         | 9046
-        | 9047 => "",
+        | 9047
+        | 9049 => "",
         // Only clients handle these requests.
         40 | 220 | 221 | 326 | 200_073 => "consumerGroup topic",
         _ => panic!("the test of rights does not know {:?}: add it here", request::name(code)),

@@ -478,10 +478,14 @@ impl<'a> Group<'a> {
             (member, file)
         }));
         let keys: BTreeSet<&String> = files.iter().flat_map(|(_, file)| file.keys()).collect();
+        // Their default list follows `dLegerPeers`.
+        let hosts_name_servers =
+            files.iter().all(|(_, file)| file.get("namesrvListenPort").is_some_and(|it| it != "0"));
         let own = |key: &&String| {
             KeyTrait::Member.applies_to(key)
                 || ROLE_FACTS.contains(&key.as_str())
                 || (*key == "dLegerPeers" && self.has_changed())
+                || (*key == "namesrvAddr" && self.has_changed() && hosts_name_servers)
         };
         for key in keys.into_iter().filter(|key| !own(key)) {
             let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();

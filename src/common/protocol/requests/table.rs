@@ -218,6 +218,8 @@ requests! {
         FORGET_HISTORY = 9028: Other, Json, [Cluster(Update)];
         /// raftmq extension: tells a name server of a successor of `brokerName` that has not started yet.
         ANNOUNCE_HISTORY = 9029: Other, Json, [Cluster(Update)];
+        /// raftmq extension: a new name server requests the key-value data of all namespaces, in the form of its file.
+        GET_ALL_KV_CONFIG = 9049: Other, Json, [Cluster(Get)];
     }
 
     Unserved {

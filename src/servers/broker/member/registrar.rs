@@ -8,6 +8,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::History;
 use raftmq_config::BrokerConfig;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::hosted::{HOSTED, HostedNameServers};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
@@ -17,6 +19,9 @@ use super::topic_changes::TopicChanges;
 const REGISTER_WAIT: Duration = Duration::from_secs(1);
 /// How long after startup a member waits for unresponsive name servers before it bootstraps or leads a group.
 pub const NAME_SERVER_WAIT: Duration = Duration::from_secs(3);
+
+/// Maximum number of name servers with which a broker registers.
+pub const NAME_SERVERS_MAX: usize = 64;
 
 /// The last known state of one name server.
 #[derive(Debug, Clone, Default)]
@@ -45,6 +50,8 @@ pub struct Registrar {
     pub name_servers: watch::Sender<Vec<NameServer>>,
     /// The name servers that take heartbeats, and whether each has answered the last one.
     pub heartbeats: Mutex<BTreeMap<String, bool>>,
+    /// The newest list of each hosting group, and the name server that has sent it.
+    hosted: Mutex<BTreeMap<String, (String, HostedNameServers)>>,
 }
 
 impl Registrar {
@@ -59,6 +66,7 @@ impl Registrar {
             started: Instant::now(),
             warm_at: Mutex::default(),
             heartbeats: Mutex::default(),
+            hosted: Mutex::default(),
             wanted: watch::channel(first).0,
             name_servers: watch::Sender::new(config.namesrv_addr.iter().map(known).collect()),
         }
@@ -85,6 +93,41 @@ impl Registrar {
             }
             differs
         })
+    }
+
+    /// Learns of further name servers from the answer of a hosted one.
+    pub fn learn_hosted(&self, sender: &str, answer: &RemotingCommand) {
+        let told = answer.ext_fields.get(HOSTED).and_then(|it| serde_json::from_str(it).ok());
+        let Some(told): Option<HostedNameServers> = told else { return };
+        let mut hosted = self.hosted.lock();
+        // A recovery may lower the version.
+        let is_news = hosted
+            .get(&told.broker_name)
+            .map_or(hosted.len() < NAME_SERVERS_MAX, |(from, known)| {
+                from == sender || known.members_version < told.members_version
+            });
+        if is_news {
+            hosted.insert(told.broker_name.clone(), (sender.to_owned(), told));
+        }
+    }
+
+    /// Completes a list by the hosted name servers. A removed member's stays only while it answers.
+    pub fn with_hosted(&self, listed: &[String]) -> Vec<String> {
+        let hosted = self.hosted.lock();
+        if hosted.is_empty() {
+            return listed.to_vec();
+        }
+        let is_former =
+            |address: &String| hosted.values().any(|(_, it)| it.former.contains(address));
+        let heartbeats = self.heartbeats.lock();
+        let answering = self.all().into_iter().filter(|(address, known)| {
+            let known = known.borrow();
+            (known.answered || known.tried == 0) && heartbeats.get(address) != Some(&false)
+        });
+        let mut all = BTreeSet::from_iter(answering.map(|it| it.0).filter(is_former));
+        all.extend(listed.iter().filter(|it| !is_former(it)).cloned());
+        all.extend(hosted.values().flat_map(|(_, it)| it.present.clone()));
+        all.into_iter().take(NAME_SERVERS_MAX).collect()
     }
 
     /// Schedules a full re-registration, without waiting for it.
@@ -241,5 +284,25 @@ mod tests {
         let registrar = with_two_name_servers();
         tokio::time::advance(NAME_SERVER_WAIT).await;
         assert!(registrar.allows_leading());
+    }
+
+    #[test]
+    fn hosted_name_servers_come_with_their_members_and_go_when_they_stop_answering() {
+        let config = BrokerConfig::from_text("namesrvAddr=a:1;b:1;own:1").unwrap();
+        let registrar = Registrar::new(&config);
+        let after = |sender, version, present: &str| {
+            let told =
+                format!(r#"{{"membersVersion":{version},"present":[{present}],"former":["b:1"]}}"#);
+            registrar.learn_hosted(
+                sender,
+                &RemotingCommand::response(0).with_ext(HOSTED, told.as_str()),
+            );
+            registrar.set_addresses(&registrar.with_hosted(&config.namesrv_addr));
+            registrar.addresses().join(" ")
+        };
+        assert_eq!(after("a:1", 3, r#""a:1","c:1""#), "a:1 b:1 c:1 own:1");
+        assert_eq!(after("b:1", 2, r#""a:1""#), "a:1 b:1 c:1 own:1", "an older list");
+        registrar.heartbeats.lock().insert("b:1".to_owned(), false);
+        assert_eq!(after("a:1", 3, r#""a:1","c:1""#), "a:1 c:1 own:1");
     }
 }

@@ -6,6 +6,7 @@ mod dispatch;
 mod effects;
 mod failover;
 mod handlers;
+mod hosted_name_server;
 pub mod keep;
 mod open;
 mod periodic;

@@ -23,7 +23,7 @@ use super::effects::Effects;
 use super::open::{self, Store};
 use super::secured::Secured;
 use super::side_ports::SidePorts;
-use super::{Broker, disk_reserve, tasks};
+use super::{Broker, disk_reserve, hosted_name_server, tasks};
 use crate::access::auth;
 use crate::duties::consistency::agreement::{Agreement, Distrust};
 use crate::duties::{retention, storage};
@@ -115,6 +115,13 @@ pub async fn start<H: Host>(
     let admission = port.server.admission();
     let early = EarlyState { waiters, inboxes, backends, agreement, admission };
     let parts = Arc::new(Parts::new(host, member, early));
+    let name_server = match hosted_name_server::start(host.disk(), &parts.member).await {
+        Ok(task) => task,
+        Err(error) => {
+            parts.member.replica.shutdown().await;
+            return Err(error);
+        }
+    };
     let server = port.serve(&parts);
     side_ports.export_metrics(&parts);
 
@@ -124,6 +131,7 @@ pub async fn start<H: Host>(
     let retaining =
         retention::run(parts.retention.clone(), reader.clone(), gauge, disk_bytes, hour);
     tasks.push(tokio::spawn(retaining));
+    tasks.extend(name_server);
     tasks.extend(tasks::for_failover(&parts, side_ports.front_end()));
     tasks.extend(storage::start(&parts.storage, (reader, snapshots), key_file));
     tasks.extend(gateway_ports.serve(&parts.gateways));

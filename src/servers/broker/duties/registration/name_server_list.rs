@@ -11,11 +11,11 @@ use raftmq_state_machine::state::StoredSetting;
 use tokio::time::Duration;
 
 use crate::member::Member;
+use crate::member::registrar::NAME_SERVERS_MAX;
 use crate::member::settings::files_of_other_voters;
 use crate::request::answer::Failure;
 
 pub const KEY: &str = "namesrvAddr";
-const NAME_SERVERS_MAX: usize = 64;
 /// Timeout for probing a name server. Together with querying the other members, it stays below the tools' 3 s timeout.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
 
@@ -30,7 +30,7 @@ pub fn of_file(config: &BrokerConfig) -> String {
 pub fn in_effect(member: &Member) -> Vec<String> {
     match member.stored_settings().get(KEY).filter(|it| replaces(it, &of_file(&member.config))) {
         Some(setting) => setting.value.split(';').map(str::to_owned).collect(),
-        None => member.config.namesrv_addr.clone(),
+        None => member.registrar.with_hosted(&member.config.namesrv_addr),
     }
 }
 

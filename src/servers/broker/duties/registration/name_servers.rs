@@ -91,6 +91,7 @@ async fn send_heartbeats(
         if let Some(is_answered) = member.registrar.heartbeats.lock().get_mut(address) {
             *is_answered = answer.is_ok();
         }
+        answer.iter().for_each(|answer| member.registrar.learn_hosted(address, answer));
         if answer.is_ok_and(|answer| answer.ext_fields.get(IS_UNKNOWN).is_some()) {
             forgotten.notify_waiters();
         }

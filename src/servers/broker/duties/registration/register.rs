@@ -306,6 +306,7 @@ async fn register(
             rival,
         });
     }
+    member.registrar.learn_hosted(address, &answer);
     if let Some(group) = answer.ext_fields.get(GATEWAY_GROUP) {
         *registration.other_groups.gateway_group.lock() = Some(group.to_owned());
     } else if answer.ext_fields.get(TAKES_HEARTBEATS).is_none() {
