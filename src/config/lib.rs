@@ -39,6 +39,7 @@ mod properties;
 mod proxy;
 mod reference;
 pub mod released;
+pub mod secret_files;
 mod setting;
 mod shared_file;
 mod storage;
@@ -125,6 +126,7 @@ fn interpret<C: Configuration>(
     for (key, value) in overrides {
         properties.set(key, value);
     }
+    secret_files::read(&mut properties, C::keys())?;
     let mut warnings = tolerated::coerce_like_rocketmq(&mut properties, C::keys());
     let (mut config, others) = C::with_warnings(&properties, environment)?;
     config.note_coercions(&warnings);

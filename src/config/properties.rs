@@ -64,6 +64,10 @@ impl Properties {
         self.values.insert(key.to_owned(), value.trim().to_owned());
     }
 
+    pub(crate) fn remove(&mut self, key: &str) -> Option<String> {
+        self.values.remove(key)
+    }
+
     /// All keys and values, ordered by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.values.iter().map(|(key, value)| (key.as_str(), value.as_str()))

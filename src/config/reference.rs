@@ -52,6 +52,9 @@ fn description(spec: &KeySpec) -> String {
     } else if !spec.unit.is_empty() {
         let _ = write!(text, " [{}]", spec.unit);
     }
+    if spec.is_secret {
+        let _ = write!(text, " {} reads it from a file.", super::secret_files::key_of(spec.key));
+    }
     if !spec.aliases.is_empty() {
         let _ = write!(text, " Also read as {}.", spec.aliases.join(", "));
     }

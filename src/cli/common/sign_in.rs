@@ -42,9 +42,16 @@ pub fn credentials() -> Result<Option<Credentials>, SignInError> {
     file.filter(|file| file.exists()).map_or(Ok(None), |file| of_file(&file))
 }
 
-/// The user whose name and secret are in two variables; none if neither is set.
+/// The user whose name and secret are in two variables; none if neither is set. The secret may also be in the file
+/// that its variable names with `_FILE` appended.
 pub fn of_variables(variables: [&'static str; 2]) -> Result<Option<Credentials>, SignInError> {
-    match variables.map(given) {
+    let [name, mut secret] = variables.map(given);
+    if let Some(file) = given(&format!("{}_FILE", variables[1])).filter(|_| secret.is_none()) {
+        let text = text_file::read(Path::new(&file));
+        let text = text.map_err(|error| SignInError::File { file, reason: error.to_string() })?;
+        secret = Some(text.trim_end_matches(['\r', '\n']).to_owned());
+    }
+    match [name, secret] {
         [Some(access_key), Some(secret_key)] => Ok(Some(Credentials::new(access_key, secret_key))),
         [None, Some(_)] => Err(SignInError::Half(variables[0], variables[1])),
         [Some(_), None] => Err(SignInError::Half(variables[1], variables[0])),
