@@ -72,6 +72,8 @@ enum Command {
     Restore(raftmq_offline::backup::RestoreArgs),
     /// Generates and rotates the master key for encryption at rest.
     Key(raftmq_offline::key::KeyArgs),
+    /// Makes the certificates, keys and secrets that a broker's config file names.
+    Secure(raftmq_offline::secure::SecureArgs),
     /// Drains or replaces one of a stopped member's log disks.
     Disk(raftmq_offline::disk::DiskArgs),
     #[command(flatten)]
@@ -228,6 +230,7 @@ fn main() -> ExitCode {
         Command::Init(arguments) => raftmq_offline::recover::init(&arguments),
         Command::Backup(arguments) => raftmq_offline::backup::run(&arguments),
         Command::Key(arguments) => raftmq_offline::key::run(&arguments),
+        Command::Secure(arguments) => raftmq_offline::secure::run(&arguments),
         Command::Restore(arguments) => raftmq_offline::backup::restore(&arguments),
         Command::Disk(arguments) => raftmq_offline::disk::run(&arguments),
         Command::Everyday(command) => admin::everyday::run(command),

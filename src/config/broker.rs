@@ -498,7 +498,7 @@ settings_with_tls! {
 
     "Console" => {
         [Member] console_port: u16 = "consolePort", "0", "", Between(0, 65_535),
-            "The port of the web console for viewing and managing the whole cluster, such as 5558. 0: none. With \
+            "The port of the web console for viewing and managing the whole cluster, such as 8443. 0: none. With \
              tls.server.certPath it accepts only HTTPS. (Not a key of RocketMQ.)";
         [Member] console_bind_address: IpAddr = "consoleBindAddress", "127.0.0.1", "", Any,
             "The local address of the web console. Without authentication, anyone who can reach it may change \

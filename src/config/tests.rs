@@ -495,7 +495,12 @@ fn every_sample_config_loads_without_warnings() {
             continue;
         }
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        let properties = Properties::parse(&std::fs::read_to_string(&path).unwrap()).unwrap();
+        let mut properties = Properties::parse(&std::fs::read_to_string(&path).unwrap()).unwrap();
+        for key in ["initAuthenticationUser", "innerClientAuthenticationCredentials"] {
+            if properties.remove(&crate::secret_files::key_of(key)).is_some() {
+                properties.set(key, &format!(r#"{{"username":"{key}","password":"of-a-file"}}"#));
+            }
+        }
         let found = if name.starts_with("namesrv") {
             NamesrvConfig::with_warnings(&properties, &Environment::fixed()).unwrap().1
         } else if ["broker-reference.conf", "proxy-reference.conf"].contains(&&*name) {
@@ -508,7 +513,7 @@ fn every_sample_config_loads_without_warnings() {
         };
         assert_eq!(found, [], "{}", path.display());
     }
-    assert_eq!(brokers, 3 + 9 + 3 + 3);
+    assert_eq!(brokers, 3 + 9 + 3 + 3 + 1);
 }
 
 #[test]

@@ -62,6 +62,7 @@ mod rolling_upgrade;
 mod rust_client;
 mod rust_producer;
 mod search;
+mod secure;
 mod standby;
 mod storage;
 mod timers;

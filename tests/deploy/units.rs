@@ -52,7 +52,8 @@ const SETTINGS: &[(&str, &str, &str)] = &[
     ("Install", "WantedBy", "multi-user.target"),
 ];
 /// (key, the name server's value, the broker's value)
-const PRIVILEGES: [(&str, &str, &str); 3] = [
+const PRIVILEGES: [(&str, &str, &str); 4] = [
+    ("ReadWritePaths", "", "-/mnt/raftmq-archive"),
     ("CapabilityBoundingSet", "", "CAP_NET_ADMIN CAP_NET_RAW"),
     ("AmbientCapabilities", "", "CAP_NET_ADMIN CAP_NET_RAW"),
     (

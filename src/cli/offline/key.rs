@@ -9,7 +9,7 @@
 )]
 
 use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,11 +21,10 @@ use raftmq_base::output;
 use raftmq_config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_encryption::{Cipher, Envelope, KeyError, KeyId, Keys};
 use raftmq_maintenance::read_key_file;
-use ring::rand::{SecureRandom as _, SystemRandom};
-use tempfile::NamedTempFile;
 use tokio::time::{Duration, Instant, sleep, timeout};
 use zeroize::Zeroizing;
 
+use crate::private_file::{self, Readers, directory_of, random_digits, written_beside};
 use crate::successor::ARCHIVE_LIMIT;
 
 const POLL_PERIOD: Duration = Duration::from_millis(500);
@@ -96,16 +95,8 @@ pub fn run(arguments: &KeyArgs) -> ExitCode {
 }
 
 fn generate(path: &Path) -> Result<(), Error> {
-    let mut digits = Zeroizing::new([0; 64]);
-    let drawn = SystemRandom::new().fill(&mut *digits);
-    drawn.map_err(|_| Error::Refused("the system random generator failed".to_owned()))?;
-    digits.iter_mut().for_each(|digit| *digit = b"0123456789abcdef"[usize::from(*digit % 16)]);
-    let create = || {
-        let path = std::path::absolute(path)?;
-        written_beside(&path, [&digits[..]])?.persist_noclobber(&path)?;
-        File::open(directory_of(&path))?.sync_all()
-    };
-    create().map_err(|error| Error::File(path.to_owned(), error))?;
+    let created = random_digits().and_then(|it| private_file::create(path, &it, Readers::Service));
+    created.map_err(|error| Error::File(path.to_owned(), error))?;
     let key = KeyText::read(path)?.first().0;
     output::announce(format_args!(
         "Key {key} is generated. Copy the file to every machine, and keep a copy elsewhere."
@@ -253,22 +244,4 @@ impl KeyText {
         };
         replace().map_err(|error| Error::File(self.path.clone(), error))
     }
-}
-
-fn directory_of(absolute: &Path) -> &Path {
-    absolute.parent().unwrap_or(absolute)
-}
-
-/// A synced temporary file that only its owner can read.
-fn written_beside<'a>(
-    path: &Path,
-    lines: impl IntoIterator<Item = &'a [u8]>,
-) -> io::Result<NamedTempFile> {
-    let mut file = NamedTempFile::new_in(directory_of(path))?;
-    for line in lines {
-        file.write_all(line)?;
-        file.write_all(b"\n")?;
-    }
-    file.as_file().sync_all()?;
-    Ok(file)
 }

@@ -13,7 +13,9 @@ pub mod disk;
 pub mod import;
 pub mod inspect;
 pub mod key;
+mod private_file;
 pub mod recover;
+pub mod secure;
 mod successor;
 
 /// `EX_CONFIG` of sysexits.h.

@@ -1,0 +1,78 @@
+//! Creates files that hold secrets.
+//!
+//! Invariant: a file appears whole, with its owner and mode, and never replaces another one.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the operator's, and no simulation runs their commands"
+)]
+
+use std::fs::{File, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{PermissionsExt as _, fchown};
+use std::path::Path;
+
+use nix::unistd::{Uid, User};
+use ring::rand::{SecureRandom as _, SystemRandom};
+use tempfile::NamedTempFile;
+use zeroize::Zeroizing;
+
+/// The user of the systemd units.
+pub const SERVICE_USER: &str = "raftmq";
+
+/// Who may read a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Readers {
+    /// Whoever runs the command.
+    Operator,
+    /// The service's user, if root runs the command and that user exists. Otherwise the operator.
+    Service,
+    All,
+}
+
+/// Returns the user to whom root gives the service's files.
+pub fn service_user() -> Option<User> {
+    User::from_name(SERVICE_USER).ok().flatten().filter(|_| Uid::effective().is_root())
+}
+
+/// Returns 256 random bits as hexadecimal digits.
+pub fn random_digits() -> io::Result<Zeroizing<String>> {
+    let mut bytes = Zeroizing::new([0; 64]);
+    let drawn = SystemRandom::new().fill(&mut *bytes);
+    drawn.map_err(|_| io::Error::other("the system random generator failed"))?;
+    let mut digits = Zeroizing::new(String::with_capacity(bytes.len()));
+    digits.extend(bytes.iter().map(|byte| char::from(b"0123456789abcdef"[usize::from(byte % 16)])));
+    Ok(digits)
+}
+
+/// Creates a file with the lines of `text`.
+pub fn create(path: &Path, text: &str, readers: Readers) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let file = written_beside(&path, text.lines().map(str::as_bytes))?;
+    if let Some(user) = service_user().filter(|_| readers == Readers::Service) {
+        fchown(&file, Some(user.uid.as_raw()), Some(user.gid.as_raw()))?;
+    }
+    if readers == Readers::All {
+        file.as_file().set_permissions(Permissions::from_mode(0o644))?;
+    }
+    file.persist_noclobber(&path)?.sync_all()?;
+    File::open(directory_of(&path))?.sync_all()
+}
+
+pub fn directory_of(absolute: &Path) -> &Path {
+    absolute.parent().unwrap_or(absolute)
+}
+
+/// A synced temporary file that only its owner can read.
+pub fn written_beside<'a>(
+    path: &Path,
+    lines: impl IntoIterator<Item = &'a [u8]>,
+) -> io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new_in(directory_of(path))?;
+    for line in lines {
+        file.write_all(line)?;
+        file.write_all(b"\n")?;
+    }
+    file.as_file().sync_all()?;
+    Ok(file)
+}
