@@ -137,6 +137,10 @@ features! {
     PacketLoss = "packet-loss", Needs(4, Parameters::keeps_log_in_epilogue);
     /// In the final phase, the leader's links to its peers drop large packets.
     SmallMtu = "small-mtu", Needs(4, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, the leader is slow or starved while another member or link has a fault too.
+    TwoGreyFaults = "two-grey-faults", Needs(3, Parameters::keeps_log_in_epilogue);
+    /// In the final phase, the leader holds the group's address, and the members host name servers.
+    HeldSite = "held-site", Needs(3, Parameters::keeps_log_in_epilogue);
     /// In the final phase, one file of a member's store is deleted, and the member is asked to lead.
     MissingFile = "missing-file", Needs(1, Parameters::keeps_log_in_epilogue);
     /// In the final phase, the machines restart with each other's addresses, or get theirs late.

@@ -11,7 +11,11 @@ const NOT_DRAWN: &[(&str, &str)] = &[
     ("the simulation has no TLS and no HTTP", "tls* grpcServerPort metrics* console* objectStore*"),
     (
         "a simulated machine has one address, and no process of the operating system",
-        "bindAddress vipChannelEnable watchdogTimeoutMs logDir logFilesMax namesrvListenPort groupAddressHeldByLeader",
+        "bindAddress vipChannelEnable watchdogTimeoutMs logDir logFilesMax",
+    ),
+    (
+        "the final phase of `held-site` sets the field itself",
+        "namesrvListenPort groupAddressHeldByLeader",
     ),
     ("no balancer is simulated", "groupAddressOnly proxyProtocolAddresses"),
     ("a run sets the field itself, below the key's minimum", "memoryBudgetBytes sendQueueBytesMax"),

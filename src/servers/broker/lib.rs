@@ -58,6 +58,8 @@ mod stats;
 pub use self::duties::consistency::agreement::Distrust;
 pub use self::error::BrokerError;
 #[cfg(madsim)]
+pub use self::group_address::kernel;
+#[cfg(madsim)]
 pub use self::policy::observe;
 pub use self::server::Broker;
 pub use self::server::keep::keep;

@@ -1,16 +1,18 @@
-//! Faults that leave every process running, one at a time, so that a consumer's wait has a bound.
+//! Faults that leave every process running, one or two at a time, so that a consumer's wait has a bound.
 //!
 //! The bound holds while the fault lasts. The consumer stays at its member until a pull fails.
 
 use std::time::Duration;
 
+use madsim::runtime::Handle;
+use madsim::task::{JoinHandle, NodeId};
 use raftmq_protocol::code::response;
 use raftmq_protocol::properties::PropertiesBuilder;
 use raftmq_replication::peer_faults;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Epilogue, GROUP, QUIET, STEP_LIMIT};
+use super::{CHANGE_LIMIT, Epilogue, GROUP, QUIET, STEP_LIMIT};
 use crate::clients;
 use crate::cluster::{client_address, member_ip};
 use crate::features::Feature;
@@ -26,6 +28,15 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 const PULL_TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
 const LOSS_PERMILLE: u32 = 50;
+
+const SETTLES: &str = "the lead settles and sends go on during two grey faults";
+const PAIR_TIME: Duration = Duration::from_secs(20);
+const GAP_MAX: Duration = Duration::from_secs(20);
+const MOVES_MAX: usize = 3;
+/// Longer than most runs' election timeouts.
+const SLOW_CALL_US: u64 = 600_000;
+/// A starved process runs for the first of these times, and then stands still for the second.
+const STARVED: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(690)];
 
 impl Epilogue<'_> {
     pub(super) async fn play_grey_faults(&mut self) -> Option<()> {
@@ -81,6 +92,48 @@ impl Epilogue<'_> {
         self.whole_group().await.map(drop)
     }
 
+    /// The leader is slow or starved. Besides, a follower is slow, or does not reach it, or all links lose packets.
+    pub(super) async fn play_two_grey_faults(&mut self) -> Option<()> {
+        let (cluster, leader) = (self.cluster, self.whole_group_within(CHANGE_LIMIT).await?);
+        let (members, follower) = (&cluster.members, (leader + 1) % cluster.members.len());
+        let slow_down = |number: usize| {
+            members[number]
+                .machine
+                .pace
+                .set(|it| (it.least_us, it.most_us) = (SLOW_CALL_US, SLOW_CALL_US));
+        };
+        let (is_starved, second) = (self.dice.one_in(2), self.dice.below(4));
+        self.world.trace.tell(format_args!("two grey faults at n{leader}: {is_starved} {second}"));
+        let starving = is_starved.then(|| self.client.spawn(starve(members[leader].node)));
+        (!is_starved).then(|| slow_down(leader));
+        match second {
+            0 => cluster.network.cut(members[leader].node, members[follower].node),
+            1 => cluster.network.set_loss_permille(LOSS_PERMILLE),
+            _ => slow_down(follower),
+        }
+        let (began, mut leaders) = (Instant::now(), vec![leader]);
+        while began.elapsed() < PAIR_TIME {
+            let is_sent = timeout(GAP_MAX, self.send_within(GAP_MAX / 2)).await.is_ok();
+            leaders.extend(cluster.leader(GROUP));
+            leaders.dedup();
+            if !is_sent || leaders.len() > MOVES_MAX + 1 {
+                self.world
+                    .findings
+                    .report(SETTLES, format!("sent: {is_sent}, leaders: {leaders:?}"));
+                return None;
+            }
+            sleep(PAUSE).await;
+        }
+        starving.inspect(JoinHandle::abort);
+        Handle::current().resume(members[leader].node);
+        members
+            .iter()
+            .for_each(|it| it.machine.pace.set(|it| *it = cluster.parameters.disk.clone()));
+        self.heal();
+        cluster.work.did(Feature::TwoGreyFaults);
+        self.whole_group_within(CHANGE_LIMIT).await.map(drop)
+    }
+
     /// Waits until all members are connected and have caught up, and returns the leader.
     async fn whole_group(&self) -> Option<usize> {
         self.whole_group_within(STEP_LIMIT).await
@@ -102,15 +155,19 @@ impl Epilogue<'_> {
 
     /// Sends to the newest leader until it acknowledges, and returns the message's offset.
     async fn send(&self) -> Option<i64> {
+        self.send_within(SEND_TIMEOUT).await
+    }
+
+    async fn send_within(&self, limit: Duration) -> Option<i64> {
         let body = message::body(0, self.world.parameters.body_bytes_max);
         let command =
             message::request("witnesses", TOPIC, PropertiesBuilder::new(), body).with_ext("e", 0);
         loop {
             let (address, command) =
                 (client_address(GROUP, self.cluster.leader(GROUP).unwrap_or(0)), command.clone());
-            let sent = self.client.spawn(async move {
-                clients::remoting().invoke(&address, command, SEND_TIMEOUT).await
-            });
+            let sent = self
+                .client
+                .spawn(async move { clients::remoting().invoke(&address, command, limit).await });
             match sent.await.ok()? {
                 Ok(answer) if answer.code == response::SUCCESS => {
                     return answer.ext_fields.get_i64("queueOffset").ok()?;
@@ -118,6 +175,15 @@ impl Epilogue<'_> {
                 _ => sleep(PAUSE).await,
             }
         }
+    }
+}
+
+async fn starve(node: NodeId) {
+    loop {
+        sleep(STARVED[0]).await;
+        Handle::current().pause(node);
+        sleep(STARVED[1]).await;
+        Handle::current().resume(node);
     }
 }
 

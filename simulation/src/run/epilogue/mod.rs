@@ -12,6 +12,7 @@ mod between_restores;
 mod bootstrap;
 mod cleanup;
 mod grey_faults;
+mod held_site;
 mod operator_errors;
 mod recovery;
 mod restarts;
@@ -35,6 +36,7 @@ use crate::clients;
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
 use crate::faults::{self, Kind};
+use crate::features::Feature;
 use crate::invariants::no_split_brain::PinnedProducerAcks;
 use crate::invariants::retention_time;
 use crate::workload::send_pinned;
@@ -120,6 +122,12 @@ impl Epilogue<'_> {
             return self.fail("not all machines become members");
         }
         self.restart_unattended().await?;
+        if self.has(Feature::HeldSite) {
+            self.run_held_site().await?;
+            self.cluster.work.did(Feature::HeldSite);
+        } else if self.has(Feature::TwoGreyFaults) {
+            self.play_two_grey_faults().await?;
+        }
         self.acknowledges(&all).await?;
         Handle::current().kill(self.client.id());
         liveness::converges_all(self.world, &mut RecoveryTimes::default()).await?;

@@ -3,13 +3,12 @@
 //! Every member forwards to the leader, so a second holder costs connections, never messages.
 
 pub mod check;
-// A simulated machine has no kernel.
-#[cfg(not(madsim))]
 mod gateway;
 pub mod grants;
-#[cfg(not(madsim))]
 pub mod hold;
-#[cfg(not(madsim))]
+#[cfg(madsim)]
+#[path = "simulated.rs"]
+pub mod kernel;
 mod lease;
 
 use std::collections::BTreeMap;

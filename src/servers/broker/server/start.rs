@@ -29,6 +29,7 @@ use crate::duties::consistency::agreement::{Agreement, Distrust};
 use crate::duties::{retention, storage};
 use crate::error::BrokerError;
 use crate::gateways;
+use crate::group_address::hold;
 use crate::member::counters::BrokerStats;
 use crate::member::disk::LogDisk;
 use crate::member::pacing::ClientWrites;
@@ -39,8 +40,6 @@ use crate::parts::{EarlyState, Parts};
 
 #[cfg(not(madsim))]
 use super::{exit_report, loopback, vip_port};
-#[cfg(not(madsim))]
-use crate::group_address::hold;
 
 /// Startup options that do not come from the config file.
 #[derive(Default)]
@@ -74,7 +73,6 @@ pub async fn start<H: Host>(
     let mut options = replica_options(host, &config, listen, &secured);
     let effects = Effects::new(&config);
     let mut store = open::open(host, &config, &effects, &mut options, distrust).await?;
-    #[cfg(not(madsim))]
     let floating_ip = match store.log.history_file().load() {
         Ok(Some(record)) if record.history.is_rehearsal() => None,
         _ => hold::prepare(&config)?,
@@ -136,9 +134,9 @@ pub async fn start<H: Host>(
     tasks.extend(storage::start(&parts.storage, (reader, snapshots), key_file));
     tasks.extend(gateway_ports.serve(&parts.gateways));
     tasks.extend(tasks::as_configured(&parts, &security));
+    tasks.extend(floating_ip.map(|it| tasks::hold_address(&parts, it, &security)));
     #[cfg(not(madsim))]
     {
-        tasks.extend(floating_ip.map(|it| tasks::hold_address(&parts, it, &security)));
         // Opened last, after this broker has all its configured ports.
         vip_port::open(&parts.member.config, &host.disk(), &server).await;
         tasks.push(tokio::spawn(loopback::warn(parts.member.clone())));

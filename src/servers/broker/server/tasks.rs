@@ -15,9 +15,8 @@ use crate::consume::{flush, pull};
 use crate::duties::consistency::comparison;
 use crate::duties::registration::{aliases, history, name_servers};
 use crate::duties::role::{handover, level_raise};
-use crate::group_address::check;
-#[cfg(not(madsim))]
-use crate::group_address::hold;
+use crate::group_address::kernel::FloatingIp;
+use crate::group_address::{check, hold};
 use crate::parts::Parts;
 use crate::produce::forwarding;
 use crate::stats::sample;
@@ -75,11 +74,10 @@ pub(super) fn as_configured(parts: &Parts, security: &Security) -> Vec<JoinHandl
     tasks
 }
 
-/// Starts the task that holds the group's address whenever this member leads.
-#[cfg(not(madsim))]
+/// Starts the task that holds the group's address whenever this member may.
 pub(super) fn hold_address(
     parts: &Parts,
-    address: raftmq_floating_ip::FloatingIp,
+    address: FloatingIp,
     security: &Security,
 ) -> JoinHandle<()> {
     spawn(hold::run(parts.group_address.clone(), address, own_client(security)))
