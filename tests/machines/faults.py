@@ -1,6 +1,7 @@
 """The faults. Those of the network drop frames at the switch, so that no sender gets an error."""
 
 import signal
+import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
@@ -8,16 +9,21 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from network import NAME_SERVER_PORT, Machine, execute, set_rules
-from plans import Mode
+from network import METRICS_PORT, NAME_SERVER_PORT, Machine, execute, set_rules
+from plans import HELD, Mode
 from servers import Servers
-from waiting import PATIENCE_S, require
+from waiting import PATIENCE_S, SiteError, require
 
 FROM_VICTIM, TO_VICTIM = "iifname {victim}", "oifname {victim}"
 BOTH_WAYS = (FROM_VICTIM, TO_VICTIM)
 LARGE = "meta length > 1400"
 FLAP_DOWN_S, FLAP_UP_S, FLAPS = 2, 3, 3
 BOOT_S = 3
+# Long enough for an election with slow disks, or for the lead to circle.
+GREY_S = 25
+# Longer than a client keeps its route.
+SWITCHED_S = 35
+RUNS_S, STANDS_S = 0.01, 0.69
 
 
 @contextmanager
@@ -59,17 +65,74 @@ def frozen(servers: Servers, victim: Machine) -> Iterator[None]:
 
 
 @contextmanager
-def slow_disk(servers: Servers, victim: Machine, delay: str = "3600s") -> Iterator[None]:
+def slow_disk(
+    servers: Servers, victim: Machine, delay: str = "3600s", calls: str = "pwritev2,fsync,fdatasync"
+) -> Iterator[None]:
     """strace holds the log's threads at each write and sync."""
     threads = Path(f"/proc/{servers.brokers[victim].pid}/task").iterdir()
     held = [it for it in threads if (it / "comm").read_text().strip() in ("log-sync", "log-prepare")]
-    calls = "pwritev2,fsync,fdatasync"
     options = [f"--trace={calls}", f"--inject={calls}:delay_enter={delay}", *(f"--attach={it.name}" for it in held)]
     tracer = victim.start("strace", "strace", *options)
     require("strace has attached", lambda: "TracerPid:\t0" not in (held[0] / "status").read_text())
     yield
     tracer.kill()
     tracer.wait()
+
+
+@contextmanager
+def two_slow_disks(servers: Servers, victim: Machine) -> Iterator[None]:
+    # Only the log's synchronous write, because a further delayed call would double the time of a sync.
+    slow = partial(slow_disk, servers, delay="2500ms", calls="pwritev2")
+    # The follower first. Otherwise the leader would hand over before any other disk is known to be slow.
+    with slow(servers.others(victim)[0]), slow(victim):
+        time.sleep(GREY_S)
+    yield
+
+
+@contextmanager
+def pings_limited(servers: Servers, victim: Machine) -> Iterator[None]:
+    leader = servers.leader()
+    with slow_disk(servers, victim, "1200ms"):
+        set_rules("ip", "pings", input=[f"icmp type echo-request ip saddr != {victim.address} drop"])
+        time.sleep(GREY_S / 2)
+        if servers.leader() is not leader:
+            raise SiteError("a router that limits pings has moved the lead")
+        yield
+        set_rules("ip", "pings")
+
+
+@contextmanager
+def refusing(servers: Servers, victim: Machine) -> Iterator[None]:
+    new_connections = f"tcp flags & (syn | ack) == syn tcp dport != {METRICS_PORT}"
+    set_rules("bridge", "fault", postrouting=[f"oifname {victim.name} {new_connections} drop"])
+    require("another member holds the address", lambda: servers.holders() not in ([], [victim]))
+    yield
+    set_rules("bridge", "fault")
+
+
+@contextmanager
+def starved(servers: Servers, victim: Machine) -> Iterator[None]:
+    healed = threading.Event()
+
+    def starve() -> None:
+        while not healed.wait(RUNS_S):
+            with frozen(servers, victim):
+                time.sleep(STANDS_S)
+
+    thread = threading.Thread(target=starve)
+    thread.start()
+    require("another member holds the address", lambda: servers.holders() not in ([], [victim]))
+    yield
+    healed.set()
+    thread.join()
+
+
+@contextmanager
+def switched(servers: Servers, _: Machine) -> Iterator[None]:
+    for voters in (servers.add_standbys(), servers.machines):
+        servers.admin(f"switchSite -g broker-a --to {';'.join(it.name for it in voters)}")
+        time.sleep(SWITCHED_S)
+    yield
 
 
 @contextmanager
@@ -119,7 +182,7 @@ class Fault:
     # Behind a balancer: whether the victim holds the group's address. None: in every other run.
     hits_holder: bool | None = None
     # The modes that play it unless faults are named.
-    modes: tuple[Mode, ...] = (Mode.LEADER,)
+    modes: tuple[Mode, ...] = HELD
 
 
 ALL, BALANCED = tuple(Mode), (Mode.BALANCER, Mode.FIREWALLED)
@@ -147,7 +210,7 @@ INJECTIONS: dict[Fault, Callable[[Servers, Machine], AbstractContextManager[None
     ): silent,
     Fault("hand-over", "transferLeader"): handed_over,
     Fault("disk-slow", "the leader's syncs take 0.5 s"): partial(slow_disk, delay="500ms"),
-    Fault("disk-hangs", "the leader's disk hangs", modes=(Mode.LEADER, *BALANCED)): slow_disk,
+    Fault("disk-hangs", "the leader's disk hangs", modes=(*HELD, *BALANCED)): slow_disk,
     Fault("follower-hangs", "a follower's disk hangs", hits_leader=False): slow_disk,
     Fault("frozen", "SIGSTOP to the leader"): frozen,
     Fault("loss-5", "the leader's link loses 5 % each way"): partial(silent, only="numgen random mod 100 < 5"),
@@ -160,6 +223,15 @@ INJECTIONS: dict[Fault, Callable[[Servers, Machine], AbstractContextManager[None
     Fault("mtu-clients", "the same, only towards the clients"): partial(silent, peers=(), only=LARGE),
     Fault("power-cut", "the leader's machine loses its link, its broker and its connections"): powerless,
     Fault("rolling-reboot", "each machine stops, and is away for 3 s"): rebooted_in_turn,
+    Fault("cut-clients-ip", "the router drops the leader's packets, but answers ARP"): partial(
+        silent, peers=(), only="ether type ip"
+    ),
+    Fault("two-disks-slow", "the syncs of the leader and a follower take 2.5 s"): two_slow_disks,
+    Fault("pings-limited", "the router answers only a slow follower's pings", hits_leader=False): pings_limited,
+    Fault("no-connections", "the leader's machine drops new connections"): refusing,
+    Fault("starved", "the leader runs for 10 ms in each 0.7 s"): starved,
+    # The last, because its standbys stay.
+    Fault("switch-site", "switchSite to another subnet, and back"): switched,
     ALL_CUT: partial(dropping, peers=("ether type ip",)),
 }
 FAULTS = {fault.name: fault for fault in INJECTIONS}

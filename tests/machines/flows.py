@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from plans import Mode
+from plans import HELD, Mode
 from servers import QUEUES
 
 # A message's key is its number modulo this.
@@ -33,7 +33,9 @@ REMOTING = [JAVA_5, JAVA_5_ORDERED, JAVA_4, JAVA_4_ORDERED, GO]
 
 
 def flows_of(mode: Mode) -> list[Flow]:
-    return [*REMOTING, GRPC, *([MQTT, AMQP] if mode == Mode.LEADER else [])]
+    flows = [*REMOTING, GRPC, *([MQTT, AMQP] if mode in HELD else [])]
+    # Go's client 2.1.2 has no TLS.
+    return [flow for flow in flows if flow != GO or mode != Mode.SECURED]
 
 
 @dataclass(frozen=True)

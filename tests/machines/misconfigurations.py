@@ -7,7 +7,7 @@ from network import GATEWAY, HELD_ADDRESS, NAME_SERVER_PORT, REMOTING_PORT, Mach
 from plans import Plan
 from servers import CLUSTER, Servers, as_service, metric
 from trials import announce
-from waiting import PATIENCE_S, require
+from waiting import PATIENCE_S, SiteError, require, within
 
 SMALL = "mappedFileSizeCommitLog=16777216"
 
@@ -38,7 +38,12 @@ def doctor_says(servers: Servers, words: str) -> None:
         "-n",
         at_all_members(NAME_SERVER_PORT),
     ]
-    require(f"doctor says {words!r}", lambda: words in subprocess.run(command, capture_output=True, text=True).stdout)
+
+    def report() -> str:
+        return subprocess.run(command, capture_output=True, text=True).stdout
+
+    if not within(PATIENCE_S, lambda: words in report()):
+        raise SiteError(f"doctor does not say {words!r}, but:\n{report()}")
     announce(f"doctor: {words}")
 
 

@@ -15,6 +15,9 @@ GROUP_ADDRESS = "10.77.0.100"
 # As in conf/cluster.
 HELD_ADDRESS = "10.77.0.200"
 GATEWAY = "10.77.0.1"
+# A second site, in its own subnet.
+WEST_GATEWAY, WEST_ADDRESS = "10.77.2.1", "10.77.2.200"
+WEST_MACHINES = {"n3": "10.77.2.10", "n4": "10.77.2.11", "n5": "10.77.2.12"}
 NAME_SERVER_PORT, REMOTING_PORT, GRPC_PORT, METRICS_PORT = 9876, 10911, 8081, 5557
 
 CLIENT_ADDRESS = "10.77.1.10"
@@ -79,15 +82,22 @@ def set_rules(family: str, table: str, **rules_by_hook: list[str]) -> None:
 
 class Network:
     def __init__(self, logs: Path) -> None:
-        execute(*"ip link add switch up type bridge mcast_snooping 0".split())
-        self.members = [Machine(f"n{n}", address, GATEWAY, logs) for n, address in enumerate(MEMBER_ADDRESSES)]
+        self.logs = logs
+        for switch in ("switch", "west"):
+            execute(*f"ip link add {switch} up type bridge mcast_snooping 0".split())
+        self.members = [self.add(f"n{n}", address, GATEWAY, "switch") for n, address in enumerate(MEMBER_ADDRESSES)]
         self.clients = Machine("clients", CLIENT_ADDRESS, CLIENT_GATEWAY, logs)
-        steps = [f"link set {machine.name} master switch" for machine in self.members]
-        steps += [f"address add {GATEWAY}/24 dev switch", f"address add {CLIENT_GATEWAY}/24 dev clients"]
+        gateways = {"switch": GATEWAY, "west": WEST_GATEWAY, "clients": CLIENT_GATEWAY}
+        steps = [f"address add {address}/24 dev {link}" for link, address in gateways.items()]
         execute("ip", "-batch", "-", text="\n".join(["link set lo up", *steps]))
         Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
         # Silence is the harder case, so the router does not tell clients that a machine is gone.
         set_rules("ip", "quiet", output=["oifname clients icmp type destination-unreachable drop"])
+
+    def add(self, name: str, address: str, gateway: str, switch: str) -> Machine:
+        machine = Machine(name, address, gateway, self.logs)
+        execute("ip", "link", "set", name, "master", switch)
+        return machine
 
     def hide_members(self) -> None:
         """Clients then reach only the group's address and the name servers."""

@@ -11,9 +11,14 @@ PROJECT = Path(__file__).resolve().parents[2]
 
 class Mode(StrEnum):
     LEADER = "leader"
+    SECURED = "secured"
     BALANCER = "balancer"
     FIREWALLED = "firewalled"
     DIRECT = "direct"
+
+
+# The modes in which the leader holds the group's address.
+HELD = (Mode.LEADER, Mode.SECURED)
 
 
 @dataclass(frozen=True)
@@ -30,4 +35,4 @@ class Plan:
 
     @property
     def group_address(self) -> str:
-        return HELD_ADDRESS if self.mode == Mode.LEADER else GROUP_ADDRESS
+        return HELD_ADDRESS if self.mode in HELD else GROUP_ADDRESS

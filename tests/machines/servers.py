@@ -1,6 +1,7 @@
-"""Runs the files of conf/cluster or conf/balancer on the three machines, and asks the servers how they are."""
+"""Runs the sample files of a mode on the three machines, and asks the servers how they are."""
 
 import http.client
+import os
 import re
 import shutil
 import subprocess
@@ -10,19 +11,25 @@ from network import (
     METRICS_PORT,
     NAME_SERVER_PORT,
     REMOTING_PORT,
+    WEST_ADDRESS,
+    WEST_GATEWAY,
+    WEST_MACHINES,
     Machine,
     Network,
     at_all_members,
     execute,
 )
-from plans import PROJECT, Mode, Plan
+from plans import HELD, PROJECT, Mode, Plan
 from waiting import SiteError, require
 
 CONF = PROJECT / "conf/balancer"
 CLUSTER = PROJECT / "conf/cluster"
+SECURED = PROJECT / "conf/secured/broker-a.conf"
 UNIT = PROJECT / "conf/deploy/raftmq-broker@.service"
 BALANCER_KEYS = ("groupAddress", "proxyProtocolAddresses")
 QUEUES = 4
+# The name and the password of the clients' user.
+APPLICATION = ("application", "only-for-this-test")
 HTTP_TIMEOUT_S = 3
 
 
@@ -72,6 +79,19 @@ def as_service(without: str = "") -> list[str]:
     return ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "--no-new-privs", *sets]
 
 
+def secure(program: str | Path, scratch: Path) -> Path:
+    """Completes conf/secured below `scratch`, and lets this process's tools sign in. Returns the config."""
+    etc, archive = scratch / "etc", scratch / "archive"
+    etc.mkdir()
+    archive.mkdir()
+    file = etc / SECURED.name
+    file.write_text(SECURED.read_text().replace("/etc/raftmq", str(etc)).replace("/mnt/raftmq-archive", str(archive)))
+    execute(program, "secure", "-c", file, "--authorityDir", scratch / "authority")
+    execute("chown", "-R", "nobody", etc, archive)
+    os.environ.update(re.findall(r"export (\w+)='(.*)'", (etc / "admin.env").read_text()))
+    return file
+
+
 class Servers:
     def __init__(self, plan: Plan, scratch: Path) -> None:
         self.plan, self.stores = plan, scratch / "stores"
@@ -81,18 +101,39 @@ class Servers:
         # Where a user without root can run it.
         scratch.chmod(0o755)
         self.program = shutil.copy(plan.program, scratch)
+        self.shared_file = secure(self.program, scratch) if plan.mode == Mode.SECURED else CLUSTER / "broker-a.conf"
+        self.standbys: list[Machine] = []
 
     def start(self) -> None:
         for machine in self.machines:
-            if self.plan.mode != Mode.LEADER:
+            if self.plan.mode not in HELD:
                 machine.start("namesrv", self.program, "namesrv", "-c", CONF / "namesrv.conf")
             self.start_member(machine)
             if self.plan.balanced:
                 start_balancer(machine)
         self.await_health()
+        if self.plan.mode == Mode.SECURED:
+            name, password = APPLICATION
+            self.admin(f"createUser -c RaftCluster -u {name} -p {password}")
+            self.admin(f"createAcl -c RaftCluster -s User:{name} -r Topic:*,Group:* -a Pub,Sub,Create -d Allow")
+
+    def add_standbys(self) -> list[Machine]:
+        """Sets a second site up, once, as docs/recover/standby.md says."""
+        if not self.standbys:
+            self.standbys = [self.network.add(*it, WEST_GATEWAY, "west") for it in WEST_MACHINES.items()]
+            for machine in self.standbys:
+                self.start_standby(machine)
+            self.admin(f"addStandby -g broker-a -m {peers_of(self.standbys)}")
+            self.admin("waitUntilBack -g broker-a")
+        return self.standbys
+
+    def start_standby(self, machine: Machine) -> None:
+        peers = f"dLegerPeers={peers_of([*self.machines, *self.standbys])}"
+        address = f"groupAddress={WEST_ADDRESS}:{REMOTING_PORT}"
+        self.start_member(machine, peers, f"dLegerSelfId={machine.name}", "raftJoinsGroup=true", address)
 
     def start_member(self, machine: Machine, *more: str) -> None:
-        shipped = CLUSTER / "broker-a.conf" if self.plan.mode == Mode.LEADER else CONF / f"{machine.name}.conf"
+        shipped = self.shared_file if self.plan.mode in HELD else CONF / f"{machine.name}.conf"
         lines = shipped.read_text().splitlines()
         if self.plan.mode == Mode.DIRECT:
             lines = [line for line in lines if not line.startswith(BALANCER_KEYS)] + ["routeAliasEnable=true"]
@@ -149,6 +190,10 @@ class Servers:
             return all_up and servers_up(self.holder(), "leader") == [leader.name]
         except SiteError:
             return False
+
+
+def peers_of(machines: list[Machine]) -> str:
+    return ";".join(f"{it.name}-{it.address}:40911" for it in machines)
 
 
 def only(role: str, machines: list[Machine]) -> Machine:

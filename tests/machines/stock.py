@@ -1,13 +1,15 @@
 """Builds and starts the programs of clients/, and follows what they print."""
 
 import fcntl
+import os
 import re
 import subprocess
 from pathlib import Path
 
 from flows import AMQP, GO, GRPC, JAVA_4, JAVA_4_ORDERED, JAVA_5, JAVA_5_ORDERED, KEYS, MQTT, History, flows_of
 from network import GRPC_PORT, NAME_SERVER_PORT, Machine, at_all_members, execute
-from plans import PROJECT, Mode, Plan
+from plans import HELD, PROJECT, Mode, Plan
+from servers import APPLICATION
 from waiting import require
 
 SOURCES = Path(__file__).resolve().parent / "clients"
@@ -39,20 +41,24 @@ class Clients:
         self.read_bytes: dict[Path, int] = {}
         name_servers = at_all_members(NAME_SERVER_PORT)
         endpoints = f"{plan.group_address}:{GRPC_PORT}" if plan.mode != Mode.DIRECT else at_all_members(GRPC_PORT)
+        self.is_secured = plan.mode == Mode.SECURED
+        if self.is_secured:
+            os.environ["CLIENT_USER"], os.environ["CLIENT_PASSWORD"] = APPLICATION
         # Sites and JVMs take turns, because among many starting JVMs a client misses the deadline of its first call.
         with open(__file__) as turn:
             fcntl.flock(turn, fcntl.LOCK_EX)
             self.start_java("v5-java", endpoints, GRPC.topic)
             self.start_java("java-5.5.0", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
             self.start_java("java-4.9.8", name_servers, JAVA_4.topic, JAVA_4_ORDERED.topic, str(KEYS))
-            for role in ("consume", "produce"):
+            for role in ("consume", "produce") if GO in flows_of(plan.mode) else ():
                 self.start(f"go-{role}", BUILT / "go", role, name_servers, GO.topic)
-            if plan.mode == Mode.LEADER:
+            if plan.mode in HELD:
                 self.start("gateways", PYTHON, SOURCES / "reconnecting.py", plan.group_address, MQTT.topic, AMQP.topic)
             require("all producers send", lambda: all(it.acknowledged for it in self.histories().values()))
 
     def start_java(self, suite: str, *arguments: str) -> None:
         options = [f"-Duser.home={self.machine.folder / suite}", "-cp", (BUILT / suite / "classpath").read_text()]
+        options += ["-Dtls.enable=true"] if self.is_secured else []
         self.start(suite, "java", *LIGHT_JVM, *options, MAIN_CLASSES[suite], *arguments)
         require(f"{suite} sends", lambda: EVENT.search(self.machine.log(suite).read_bytes()))
 

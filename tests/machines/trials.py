@@ -12,7 +12,7 @@ from pathlib import Path
 from faults import ALL_CUT, FAULTS, INJECTIONS, Fault
 from flows import REMOTING, Figures, Flow, flows_of
 from network import CLIENT_ADDRESS, GRPC_PORT, Machine, set_rules
-from plans import Mode, Plan
+from plans import HELD, Mode, Plan
 from servers import Servers, ask_haproxy
 from stock import Clients
 from waiting import PATIENCE_S, SiteError, require, within
@@ -108,7 +108,7 @@ class Site:
         """Picks the victim, and drives the gRPC clients there: they stay at whichever endpoint takes them."""
         leader = self.servers.leader()
         victim = leader if fault.hits_leader else self.servers.others(leader)[0]
-        if self.plan.mode == Mode.LEADER:
+        if self.plan.mode in HELD:
             return victim
         elsewhere = f"iifname clients ip daddr != {victim.address} tcp dport {GRPC_PORT}"
         set_rules("ip", "steering", forward=[f"{elsewhere} reject with tcp reset"])

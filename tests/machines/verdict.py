@@ -2,15 +2,16 @@
 
 from collections.abc import Iterator
 
-from faults import ALL_CUT, FAULTS
+from faults import ALL_CUT, FAULTS, GREY_S
 from flows import GO, GRPC, Flow, flows_of
-from plans import Mode
+from plans import HELD, Mode
 from trials import Outcome, Trial
 
 BALANCED_LIMIT_S = 5
 BALANCED_GO_LIMIT_S = 12
 # Where the leader holds the address. Go keeps its own limit.
 LEADER_LIMITS_S = {"stop": 2, "hand-over": 2, "loss-30": 10}
+TWO_SLOW_DISKS_LIMIT_S = 20
 LEASE_S = 2
 DIRECT_LIMIT_S = 35
 # The clients' own time limits, which no server can shorten. A pull may go to the former leader just before the route is
@@ -27,11 +28,15 @@ def limits_s(mode: Mode, trial: Trial, flow: Flow) -> tuple[float, float]:
     """For the producer, and for the consumer."""
     if trial.fault == ALL_CUT:
         return HEALED_SEND_LIMIT_S, DIRECT_LIMIT_S
+    if trial.fault.name == "two-disks-slow":
+        # A commit takes 2.5 to 5 s then. That misses the 3 s of a gRPC call, so this client resumes with the healing.
+        slow_s = GREY_S + BALANCED_LIMIT_S if flow == GRPC else TWO_SLOW_DISKS_LIMIT_S
+        return slow_s, slow_s
     if mode == Mode.DIRECT:
         java_meets_silence = trial.fault.name.endswith(("-silent", "cut-clients")) and flow not in (GO, GRPC)
         route_s = DIRECT_LIMIT_S + (LOST_LOOKUP_S if java_meets_silence else 0)
         return route_s, route_s + (LOST_PULL_S if java_meets_silence or flow == GO else 0)
-    special_s = LEADER_LIMITS_S if mode == Mode.LEADER else {}
+    special_s = LEADER_LIMITS_S if mode in HELD else {}
     limit_s = BALANCED_GO_LIMIT_S if flow == GO else special_s.get(trial.fault.name, BALANCED_LIMIT_S)
     return limit_s, limit_s
 
@@ -89,7 +94,7 @@ def report(mode: Mode, outcomes: list[Outcome]) -> bool:
     )
     problems = [problem for outcome in outcomes for problem in outcome.problems]
     problems += [excess for trial in trials for excess in excesses(mode, trial)]
-    if mode == Mode.LEADER and overlap_s > LEASE_S:
+    if mode in HELD and overlap_s > LEASE_S:
         problems.append("two machines had the address for longer than its lease")
     for problem in problems:
         print(f"FAILED: {problem}")

@@ -8,6 +8,10 @@ final class Events {
     private static final long SEND_PAUSE_MS = 200;
     private static final String PADDED = "%-2000s";
 
+    /** Null unless the site has accounts. */
+    static final String USER = System.getenv("CLIENT_USER");
+    static final String PASSWORD = System.getenv("CLIENT_PASSWORD");
+
     interface Sender {
         void send(int number, byte[] body) throws Exception;
     }

@@ -3,6 +3,7 @@ import java.util.Map;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientException;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 
@@ -11,7 +12,11 @@ public final class Grpc {
     public static void main(String[] arguments) throws ClientException {
         String topic = arguments[1];
         var clients = ClientServiceProvider.loadService();
-        var endpoints = ClientConfiguration.newBuilder().setEndpoints(arguments[0]).build();
+        var settings = ClientConfiguration.newBuilder().setEndpoints(arguments[0]);
+        if (Events.USER != null) {
+            settings.setCredentialProvider(new StaticSessionCredentialsProvider(Events.USER, Events.PASSWORD));
+        }
+        var endpoints = settings.build();
         var producer = clients.newProducerBuilder().setClientConfiguration(endpoints).setTopics(topic).build();
         clients.newPushConsumerBuilder()
             .setClientConfiguration(endpoints)

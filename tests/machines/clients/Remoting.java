@@ -1,10 +1,13 @@
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -45,17 +48,21 @@ public final class Remoting {
     }
 
     private static DefaultMQPushConsumer subscribe(String nameServers, String topic) throws MQClientException {
-        var consumer = new DefaultMQPushConsumer(topic + "-consumer");
+        var consumer = new DefaultMQPushConsumer(topic + "-consumer", signer(), new AllocateMessageQueueAveragely());
         consumer.setNamesrvAddr(nameServers);
         consumer.subscribe(topic, "*");
         return consumer;
     }
 
     private static DefaultMQProducer startProducer(String nameServers, String topic) throws MQClientException {
-        var producer = new DefaultMQProducer(topic + "-producer");
+        var producer = new DefaultMQProducer(topic + "-producer", signer());
         producer.setNamesrvAddr(nameServers);
         producer.start();
         return producer;
+    }
+
+    private static AclClientRPCHook signer() {
+        return Events.USER == null ? null : new AclClientRPCHook(new SessionCredentials(Events.USER, Events.PASSWORD));
     }
 
     private static void report(String topic, List<MessageExt> messages) {

@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import ssl
 import sys
 import threading
 import time
@@ -15,6 +16,9 @@ from pika.adapters.blocking_connection import BlockingChannel
 from pika.exceptions import AMQPError
 
 HOST, TOPIC, QUEUE = sys.argv[1:]
+# Only a secured site has these.
+USER, PASSWORD = os.environ.get("CLIENT_USER"), os.environ.get("CLIENT_PASSWORD", "")
+TLS = ssl.create_default_context(cafile=os.environ.get("TLS_TRUST_CERT_PATH"))
 PAUSE_S = 0.2
 BODY_BYTES = 2_000
 amqp_numbers = itertools.count()
@@ -31,6 +35,9 @@ def run_mqtt() -> None:
     consumer.on_subscribe = producer.on_publish = lambda *_: answered.release()
     consumer.on_message = lambda _client, _data, message: report("delivered", TOPIC, int(message.payload))
     for client in (consumer, producer):
+        if USER:
+            client.username_pw_set(USER, PASSWORD)
+            client.tls_set_context(TLS)
         client.connect(HOST)
         client.loop_start()
     consumer.subscribe(TOPIC, qos=1)
@@ -44,8 +51,12 @@ def run_mqtt() -> None:
 
 def run_amqp(work: Callable[[BlockingChannel], None]) -> None:
     """Pika leaves reconnecting to the application."""
+    parameters = pika.ConnectionParameters(HOST)
+    if USER:
+        parameters.credentials = pika.PlainCredentials(USER, PASSWORD)
+        parameters.ssl_options = pika.SSLOptions(TLS, HOST)
     while True:
-        with suppress(AMQPError), pika.BlockingConnection(pika.ConnectionParameters(HOST)) as connection:
+        with suppress(AMQPError, OSError), pika.BlockingConnection(parameters) as connection:
             channel = connection.channel()
             channel.queue_declare(QUEUE, durable=True)
             work(channel)
