@@ -12,6 +12,7 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+pub mod absent;
 pub mod alias;
 pub mod attributes;
 pub mod batch;

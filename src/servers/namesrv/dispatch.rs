@@ -6,6 +6,7 @@ use raftmq_config::{
     effective,
 };
 use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::absent::ABSENT_GROUPS;
 use raftmq_protocol::body::KvTable;
 use raftmq_protocol::code::response;
 use raftmq_protocol::ended::ENDED_BROKERS;
@@ -90,6 +91,7 @@ impl Service {
             NameServer::WIPE_WRITE_PERM_OF_BROKER => {
                 let name = required_field(command, "brokerName")?;
                 let count = self.table.wipe_write_permission(&name);
+                self.note_standing(&name);
                 let after = format!("{count} topics without write permission");
                 Ok(counted("wipeTopicCount", count).with_change(
                     format!("Broker:{name}"),
@@ -100,6 +102,7 @@ impl Service {
             NameServer::ADD_WRITE_PERM_OF_BROKER => {
                 let name = required_field(command, "brokerName")?;
                 let count = self.table.add_write_permission(&name);
+                self.note_standing(&name);
                 let after = format!("{count} topics with write permission");
                 Ok(counted("addTopicCount", count).with_change(format!("Broker:{name}"), "", after))
             }
@@ -139,6 +142,11 @@ impl Service {
         if command.ext_fields.get(ENDED_BROKERS).is_some() {
             let listed = serde_json::json!(self.ended.list()).to_string();
             answer.response.ext_fields.insert(ENDED_BROKERS, listed.as_str());
+        }
+        if command.ext_fields.get(ABSENT_GROUPS).is_some() {
+            let absent = self.known.absent(|name| self.table.groups.contains_key(name));
+            let listed = serde_json::json!(Vec::from_iter(absent)).to_string();
+            answer.response.ext_fields.insert(ABSENT_GROUPS, listed.as_str());
         }
         if let Some(name) = command.ext_fields.get(HISTORIES_OF) {
             self.histories.describe(&self.table, name, &mut answer.response);

@@ -1,5 +1,6 @@
 //! The groups that have registered here, with their history and members. They are kept on disk, so that members with
-//! empty directories do not bootstrap a group again after everything has restarted.
+//! empty directories do not bootstrap a group again after everything has restarted, and so that a group that is down
+//! still counts as part of its cluster.
 //!
 //! Invariant: the file is a cache. If it is missing, damaged or cannot be written, the name server still serves.
 
@@ -9,18 +10,19 @@ use std::path::{Path, PathBuf};
 
 use raft_log::{Disk, DiskFile as _, History};
 use raftmq_config::NamesrvConfig;
+use raftmq_protocol::absent::AbsentGroup;
 use serde::{Deserialize, Serialize};
 
 use super::kv::replace_file;
 
 /// Maximum number of remembered groups. Any client may register unless the name server authenticates.
 const GROUPS_MAX: usize = 4_096;
-/// Maximum length of a group's name, history or list of members.
+/// Maximum length of a group's name, cluster, history or list of members.
 const TEXT_BYTES_MAX: usize = 1_024;
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// What a group's members have registered last.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KnownGroup {
     /// As [`History::encode`] writes it.
@@ -28,6 +30,19 @@ pub struct KnownGroup {
     pub members_version: u64,
     /// The names of voters and standbys, separated by commas. Empty if an earlier release registered the group.
     pub members: String,
+    #[serde(default)]
+    pub standing: Standing,
+}
+
+/// A group's place in its cluster, when it was last in the routes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Standing {
+    pub cluster: String,
+    /// See [`AbsentGroup::is_closed`].
+    pub is_closed: bool,
+    /// See [`AbsentGroup::has_stopped`].
+    pub has_stopped: bool,
 }
 
 /// The known groups by broker name.
@@ -76,9 +91,31 @@ impl KnownGroups {
         let fits =
             [name, &group.history, &group.members].iter().all(|it| it.len() <= TEXT_BYTES_MAX);
         if is_new && fits {
-            self.groups.insert(name.to_owned(), group);
+            let known = self.groups.entry(name.to_owned()).or_default();
+            *known = KnownGroup { standing: std::mem::take(&mut known.standing), ..group };
         }
         is_new && fits
+    }
+
+    /// Changes the standing of a known group. Returns whether anything has changed.
+    pub fn update(&mut self, name: &str, change: impl FnOnce(&mut Standing)) -> bool {
+        let Some(known) = self.groups.get_mut(name) else { return false };
+        let mut standing = known.standing.clone();
+        change(&mut standing);
+        standing.cluster.truncate(standing.cluster.floor_char_boundary(TEXT_BYTES_MAX));
+        std::mem::replace(&mut known.standing, standing) != known.standing
+    }
+
+    /// Returns the known groups for which `is_present` does not hold.
+    pub fn absent(&self, is_present: impl Fn(&str) -> bool) -> impl Iterator<Item = AbsentGroup> {
+        self.groups.iter().filter(move |(name, _)| !is_present(name)).map(|(name, it)| {
+            AbsentGroup {
+                broker_name: name.clone(),
+                cluster: it.standing.cluster.clone(),
+                is_closed: it.standing.is_closed,
+                has_stopped: it.standing.has_stopped,
+            }
+        })
     }
 
     pub fn forget(&mut self, name: &str) -> Option<KnownGroup> {
@@ -110,6 +147,7 @@ mod tests {
             history: History::founded(id).encode(),
             members_version,
             members: members.to_owned(),
+            ..KnownGroup::default()
         }
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::route::{BrokerData, ClusterInfo, QueueData, TopicList, TopicRouteData};
 use raftmq_protocol::topic::{permission, unit};
 
@@ -41,6 +42,13 @@ impl RouteTable {
     pub fn broker_data(&self, broker_name: &str) -> Option<BrokerData> {
         let group = self.groups.get(broker_name)?;
         Some(broker_data(broker_name, group))
+    }
+
+    /// Returns whether a group has lost its write permission; `None` until its leader has registered its topics.
+    pub(super) fn is_closed(&self, broker_name: &str) -> Option<bool> {
+        // Every broker has this topic, and only a closing of the whole group changes its permission.
+        let queues = self.topics.get(SCHEDULE_TOPIC)?.get(broker_name)?;
+        Some(!permission::is_writable(queues.perm))
     }
 
     /// Every broker of every cluster.

@@ -1,4 +1,4 @@
-//! Decides when a freshly started name server may report that a topic does not exist.
+//! Decides when a freshly started name server may give routes, and report that a topic does not exist.
 //!
 //! At first the name server knows no topics, and the answer "no such topic" makes new clients fail
 //! although the topic exists. Until the brokers have had time to register, it answers `name server
@@ -6,7 +6,13 @@
 //! automatic creation is known as soon as one broker is, so the first use of a new topic never
 //! waits for this.
 //!
-//! Invariant: this grace period ends after one registration period at the latest.
+//! A route with the queues of only some groups would move the keys of an ordered topic. So routes wait for the groups
+//! that the name server remembers.
+//!
+//! Invariants: the grace period ends after one registration period at the latest. A group that is down delays the
+//! others' routes only once, by `routeSettleMillis`.
+
+use std::collections::BTreeSet;
 
 use raftmq_config::NamesrvConfig;
 
@@ -15,12 +21,39 @@ use raftmq_config::NamesrvConfig;
 pub struct Readiness {
     started_ms: i64,
     last_new_member_ms: Option<i64>,
+    /// The remembered groups whose topics have not arrived yet.
+    awaited: BTreeSet<String>,
+    /// When the topics of the first group arrived.
+    first_topics_ms: Option<i64>,
 }
 
 impl Readiness {
     /// The readiness of a name server that starts now.
     pub fn new(now_ms: i64) -> Readiness {
-        Readiness { started_ms: now_ms, last_new_member_ms: None }
+        Readiness {
+            started_ms: now_ms,
+            last_new_member_ms: None,
+            awaited: BTreeSet::new(),
+            first_topics_ms: None,
+        }
+    }
+
+    /// Lets routes wait for these groups.
+    pub fn awaiting(self, groups: impl IntoIterator<Item = String>) -> Readiness {
+        Readiness { awaited: groups.into_iter().collect(), ..self }
+    }
+
+    /// Records that a group's topics are in the routes.
+    pub fn group_is_back(&mut self, now_ms: i64, broker_name: &str) {
+        self.awaited.remove(broker_name);
+        self.first_topics_ms.get_or_insert(now_ms);
+    }
+
+    /// Returns whether a route may still lack a group that is about to register.
+    pub fn awaits_groups(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
+        let wait_ms = signed(config.route_settle_ms.min(config.route_grace_ms));
+        !self.awaited.is_empty()
+            && self.first_topics_ms.is_some_and(|first_ms| now_ms - first_ms < wait_ms)
     }
 
     /// Records that a new broker has registered.
@@ -91,5 +124,17 @@ mod tests {
         let readiness = Readiness::new(0);
         assert!(!readiness.serves(44_999, &config));
         assert!(readiness.serves(45_000, &config));
+    }
+
+    #[test]
+    fn routes_wait_for_remembered_groups_until_all_are_back_or_the_wait_is_over() {
+        let config = NamesrvConfig::from_text("").unwrap();
+        let mut readiness = Readiness::new(0).awaiting(["a", "b", "c"].map(str::to_owned));
+        readiness.group_is_back(60_000, "a");
+        readiness.group_is_back(61_000, "b");
+        assert!(readiness.awaits_groups(61_999, &config), "the wait begins with the first group");
+        assert!(!readiness.awaits_groups(62_000, &config));
+        readiness.group_is_back(61_500, "c");
+        assert!(!readiness.awaits_groups(61_500, &config));
     }
 }

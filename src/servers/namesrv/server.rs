@@ -163,7 +163,6 @@ async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
             // refresh interval.
             shared.stock_clients.lock().values().for_each(|client| client.close());
         }
-        shared.save_groups(&mut service);
         if is_due {
             service.scan(shared.now_ms());
         }
@@ -300,6 +299,7 @@ impl<D: Disk> RequestHandler for Shared<D> {
             let leaders = service.table.leaders().map(str::to_owned).collect();
             tokio::spawn(record::record(self.brokers.clone(), leaders, note));
         }
+        self.save_groups(&mut service);
         let kept = keep.and_then(|keep| self.keep(&service.config, keep));
         drop(service);
         let Some(kept) = kept else { return request.responder.respond(response) };

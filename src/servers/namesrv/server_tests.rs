@@ -3,15 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_log::History;
 use raftmq_config::{Configuration, NamesrvConfig};
 use raftmq_net::remoting::{
     ClientOptions, Connection, RemotingClient, RemotingCommand, RemotingServer, Request,
     RequestHandler, ServerOptions,
 };
+use raftmq_protocol::absent::{ABSENT_GROUPS, AbsentGroup};
 use raftmq_protocol::body::{KvTable, RegisterBrokerBody};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::history::HISTORY;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::route::{ClusterInfo, TopicList, TopicRouteData};
 use raftmq_protocol::topic::TopicConfig;
 use tokio::sync::mpsc;
@@ -424,4 +428,52 @@ async fn a_name_server_without_leader_heartbeats_disconnects_ordinary_clients() 
     heartbeat.code = request::BROKER_HEARTBEAT;
     ask(&broker, &ns.addr, heartbeat).await;
     assert_eq!(ask(&stock, &ns.addr, route_of("T")).await.code, response::SUCCESS);
+}
+
+/// The registration of a raftmq group's leader that has the topic `T`.
+fn leader_of(group: &str) -> RemotingCommand {
+    registration(&format!("{group}:1"), 0, 1, &["T", SCHEDULE_TOPIC])
+        .with_ext("brokerName", group)
+        .with_ext(HISTORY, History::founded(1).encode())
+}
+
+async fn absent_groups(ns: &Fixture) -> Vec<(String, bool)> {
+    let info =
+        RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO).with_ext(ABSENT_GROUPS, true);
+    let answer = ask(&client(), &ns.addr, info).await;
+    let listed: Vec<AbsentGroup> =
+        serde_json::from_str(answer.ext_fields.get(ABSENT_GROUPS).unwrap()).unwrap();
+    assert!(listed.iter().all(|it| it.cluster == "c"), "{listed:?}");
+    listed.iter().map(|it| (it.broker_name.clone(), it.is_decommissioned())).collect()
+}
+
+#[tokio::test]
+async fn after_a_restart_routes_wait_for_every_known_group_that_was_not_closed_and_stopped() {
+    let (ns, broker) = (start("").await, client());
+    for group in ["closed", "gone", "open", "stopped", "unused"] {
+        ask(&broker, &ns.addr, leader_of(group)).await;
+    }
+    for (code, group) in [
+        (request::WIPE_WRITE_PERM_OF_BROKER, "closed"),
+        (request::WIPE_WRITE_PERM_OF_BROKER, "gone"),
+        (request::UNREGISTER_BROKER, "gone"),
+        (request::UNREGISTER_BROKER, "stopped"),
+        (request::UNREGISTER_BROKER, "unused"),
+        // This request is answered after the file is written.
+        (request::FORGET_HISTORY, "unused"),
+    ] {
+        let command = RemotingCommand { code, ..leader_of(group) };
+        assert_eq!(ask(&broker, &ns.addr, command).await.code, response::SUCCESS);
+    }
+    assert_eq!(absent_groups(&ns).await, [("gone".into(), true), ("stopped".into(), false)]);
+    ns.server.shutdown().await;
+
+    let ns = start_in(ns.directory, "routeGraceMillis=60000\nrouteSettleMillis=60000").await;
+    for group in ["closed", "open", "stopped"] {
+        assert_eq!(ask(&broker, &ns.addr, route_of("T")).await.code, response::SYSTEM_ERROR);
+        ask(&broker, &ns.addr, leader_of(group)).await;
+    }
+    let route = TopicRouteData::decode(&ask(&broker, &ns.addr, route_of("T")).await.body).unwrap();
+    assert_eq!(route.queue_datas.len(), 3);
+    assert_eq!(absent_groups(&ns).await, [("gone".into(), true)]);
 }

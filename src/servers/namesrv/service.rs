@@ -18,12 +18,13 @@ use raftmq_protocol::history::{
 };
 use raftmq_protocol::hosted::{HOSTED, HostedNameServers};
 use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
+use raftmq_protocol::names;
 use raftmq_protocol::route::MASTER_ID;
 use tracing::{info, warn};
 
 use super::exited_brokers::ExitedBrokers;
 use super::histories::{Histories, HistoryClaim};
-use super::known_groups::{KnownGroup, KnownGroups};
+use super::known_groups::{KnownGroup, KnownGroups, Standing};
 use super::kv::{KvConfig, ORDER_TOPIC_CONFIG};
 use super::readiness::Readiness;
 use super::record::Change;
@@ -111,6 +112,8 @@ impl Service {
     pub fn new(config: NamesrvConfig, kv: KvConfig, known: KnownGroups, now_ms: i64) -> Service {
         let expired_timeout_ms = i64::try_from(config.broker_expired_timeout_ms);
         let table = RouteTable::new(expired_timeout_ms.unwrap_or(i64::MAX));
+        let awaited = known.absent(|_| false).filter(|it| !it.is_decommissioned());
+        let readiness = Readiness::new(now_ms).awaiting(awaited.map(|it| it.broker_name));
         Service {
             config,
             table,
@@ -120,7 +123,7 @@ impl Service {
             ended: ExitedBrokers::default(),
             now_ms,
             was_cut_off: false,
-            readiness: Readiness::new(now_ms),
+            readiness,
             kv,
             hosted: None,
         }
@@ -254,9 +257,11 @@ impl Service {
         }
         if let Some(history) = &claim.history {
             let members = fields.get(MEMBERS).unwrap_or_default().to_owned();
-            let group = KnownGroup { history: history.encode(), members_version, members };
+            let (history, standing) = (history.encode(), Standing::default());
+            let group = KnownGroup { history, members_version, members, standing };
             self.has_unsaved_groups |= self.known.note(&name, group);
         }
+        self.note_standing(&name);
         if name_servers > 0 {
             self.table.expect_heartbeats(&name, &address, name_servers);
             answer = answer.with_ext(TAKES_HEARTBEATS, true);
@@ -308,6 +313,20 @@ impl Service {
         Ok(answer.into())
     }
 
+    /// Remembers what the routes say of a registered group.
+    pub(super) fn note_standing(&mut self, name: &str) {
+        let Some(group) = self.table.groups.get(name) else { return };
+        let is_closed = self.table.is_closed(name);
+        self.has_unsaved_groups |= self.known.update(name, |standing| {
+            standing.cluster.clone_from(&group.cluster);
+            standing.is_closed = is_closed.unwrap_or(standing.is_closed);
+            standing.has_stopped = false;
+        });
+        if is_closed.is_some() {
+            self.readiness.group_is_back(self.now_ms, name);
+        }
+    }
+
     pub(super) fn unregister_broker(&mut self, command: &RemotingCommand) -> Result {
         let name = required_field(command, "brokerName")?;
         let address = required_field(command, "brokerAddr")?;
@@ -316,6 +335,7 @@ impl Service {
         self.ended.forget(&name, &address);
         if departure.is_some() && self.table.broker_data(&name).is_none() {
             self.ended.forget_group(&name);
+            self.has_unsaved_groups |= self.known.update(&name, |it| it.has_stopped = true);
         }
         Ok(success())
     }
@@ -380,7 +400,10 @@ impl Service {
     pub(super) fn route(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
         let topic = required_field(command, "topic")?;
         let not_ready = || RequestError::new(response::SYSTEM_ERROR, "name server not ready");
-        if !self.readiness.serves(now_ms, &self.config) {
+        // Brokers look up system topics to see whether their own registration has arrived.
+        let is_partial =
+            self.readiness.awaits_groups(now_ms, &self.config) && !names::is_system_topic(&topic);
+        if is_partial || !self.readiness.serves(now_ms, &self.config) {
             return Err(not_ready());
         }
         let Some(mut route) = self.table.route(&topic) else {
