@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raftmq_protocol::absent::{ABSENT_GROUPS, AbsentGroup};
 use raftmq_protocol::body::{ConsumeStats, ConsumerConnection, GroupList, KvTable};
 use raftmq_protocol::body::{RaftStatus, TopicStatsTable};
 use raftmq_protocol::code::{request, response};
@@ -138,6 +139,24 @@ impl Admin {
         let ask = Ask::new(request::GET_BROKER_CLUSTER_INFO);
         let info = self.broker(name_server, &ask).await?.decode(ClusterInfo::decode)?;
         Ok(brokers_of(&info, None))
+    }
+
+    /// Returns the registered brokers, and the absent groups if the name server remembers any groups. Without
+    /// `name_server`, the first one that answers is asked.
+    #[doc(hidden)]
+    pub async fn groups_known_to(
+        &self,
+        name_server: Option<&str>,
+    ) -> Result<(Vec<BrokerAddress>, Option<Vec<AbsentGroup>>), ClientError> {
+        let ask = Ask::new(request::GET_BROKER_CLUSTER_INFO)
+            .with(raftmq_protocol::alias::WITHOUT, true)
+            .with(ABSENT_GROUPS, true);
+        let answer = match name_server {
+            Some(address) => self.broker(address, &ask).await?,
+            None => self.name_server(&ask).await?,
+        };
+        let absent = answer.text(ABSENT_GROUPS).and_then(|it| serde_json::from_str(it).ok());
+        Ok((brokers_of(&answer.decode(ClusterInfo::decode)?, None), absent))
     }
 
     /// Returns the names and addresses of the brokers that a name server has fenced for having a different history id.

@@ -27,6 +27,7 @@ mod failover_table;
 mod first_commands;
 mod follower_reads;
 mod gateways;
+mod groups;
 mod held_ports;
 mod history;
 mod import;

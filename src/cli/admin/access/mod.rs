@@ -7,12 +7,12 @@ pub mod import;
 pub mod rights;
 pub mod users;
 
-use raftmq_client::{Admin, ClientError};
+use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_protocol::body::UserInfo;
 use serde_json::json;
 
 use crate::arguments::{BrokerSelectorArgs, CommonArgs};
-use crate::common::{AdminError, brokers, print};
+use crate::common::{AdminError, brokers, change_each, print};
 
 /// Applies a change on the leader of each group and prints their addresses.
 async fn on_each(
@@ -22,13 +22,12 @@ async fn on_each(
     what: &str,
     change: impl AsyncFn(&str) -> Result<(), ClientError>,
 ) -> Result<(), AdminError> {
-    let mut told = Vec::new();
-    for broker in brokers(admin, place, false).await? {
-        change(&broker.address).await?;
-        told.push(broker.address);
-    }
-    let line = |address: &String| format!("{what} {address} success.\n");
-    print(common, || told.iter().map(line).collect(), || json!({"brokers": told}))
+    let change = async |broker: &BrokerAddress| Ok(change(&broker.address).await?);
+    let changed = change_each(admin, place, false, change).await?;
+    let told = changed.addresses();
+    let line = |address| format!("{what} {address} success.\n");
+    let table = || told.iter().map(line).collect();
+    changed.complete().and(print(common, table, || json!({"brokers": told})))
 }
 
 /// Creates a user on a broker, or changes the one with this name.

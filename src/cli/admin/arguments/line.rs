@@ -166,7 +166,7 @@ pub enum AdminCommand {
     AddStandby(AddMemberArgs),
     /// Promote standbys to voters and demote the voters to standbys.
     SwitchSite(SwitchSiteArgs),
-    /// Make the name servers forget an abandoned recovery or restore.
+    /// Make the name servers forget a lost group, recovery or restore.
     ForgetHistory(BrokerGroupArgs),
     /// Set a group's time back to its clocks, after they were ahead.
     ///

@@ -6,10 +6,10 @@ use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_protocol::body::{AclInfo, UserInfo};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
-use raftmq_protocol::route::MASTER_ID;
 use raftmq_protocol::topic::TopicConfig;
 
 use crate::common::AdminError;
+use crate::common::known_groups::{KnownGroups, why_missing};
 
 /// One broker group's metadata by name, excluding system topics and groups.
 #[derive(Debug, Clone, Default)]
@@ -59,16 +59,19 @@ pub async fn leader_and_others(
     admin: &Admin,
     broker_name: &str,
 ) -> Result<(BrokerAddress, Vec<BrokerAddress>), AdminError> {
-    let mut brokers = admin.brokers(None).await?;
-    brokers.dedup_by(|later, first| later.broker_name == first.broker_name);
-    let at = brokers.iter().position(|broker| broker.broker_name == broker_name);
-    let own = brokers.remove(at.ok_or_else(|| AdminError::NoBrokerName(broker_name.to_owned()))?);
-    brokers.retain(|broker| broker.cluster == own.cluster);
-    if let Some(unled) = brokers.iter().chain([&own]).find(|broker| broker.broker_id != MASTER_ID) {
-        return Err(ClientError::NoLeader(unled.broker_name.clone()).into());
+    let known = KnownGroups::ask(admin).await?;
+    let members = known.registered.get(broker_name);
+    let own = members.ok_or_else(|| AdminError::NoBrokerName(broker_name.to_owned()))?[0].clone();
+    let known = known.in_cluster(Some(&own.cluster));
+    if let Some(name) = known.missing().next() {
+        return Err(AdminError::Impossible(format!("{name} is needed, but {}", why_missing(name))));
     }
     let mut others = Vec::new();
-    for broker in brokers {
+    for name in known.registered.keys() {
+        let broker = known.leader(name).ok_or_else(|| ClientError::NoLeader(name.clone()))?.clone();
+        if name == broker_name {
+            continue;
+        }
         if admin.runtime_info(&broker.address).await?.get("retired").is_none_or(|it| it != "true") {
             others.push(broker);
         }

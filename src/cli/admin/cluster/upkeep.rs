@@ -1,18 +1,17 @@
 //! `cleanExpiredCQ`, `cleanUnusedTopic` and `deleteExpiredCommitLog`: trigger cleanup on brokers.
 
-use raftmq_client::{Admin, Upkeep};
+use raftmq_client::{Admin, BrokerAddress, Upkeep};
 use serde_json::json;
 
 use crate::arguments::{BrokerSelectorArgs, UpkeepArgs};
-use crate::common::{AdminError, brokers, print};
+use crate::common::{AdminError, change_each, print};
 
 pub async fn run(admin: &Admin, arguments: &UpkeepArgs, upkeep: Upkeep) -> Result<(), AdminError> {
     let UpkeepArgs { broker, cluster, .. } = arguments;
     let place = BrokerSelectorArgs { broker: broker.clone(), cluster: cluster.clone() };
-    let brokers = brokers(admin, &place, false).await?;
-    let addresses: Vec<String> = brokers.into_iter().map(|broker| broker.address).collect();
-    for address in &addresses {
-        admin.upkeep(address, upkeep).await?;
-    }
+    let change = async |it: &BrokerAddress| Ok(admin.upkeep(&it.address, upkeep).await?);
+    let changed = change_each(admin, &place, false, change).await?;
+    changed.complete()?;
+    let addresses = changed.addresses();
     print(&arguments.common, || "success\n".to_owned(), || json!({"brokers": addresses}))
 }

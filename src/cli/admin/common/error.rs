@@ -59,6 +59,8 @@ pub enum AdminError {
     InvalidTime(String),
     #[error("{0} of the brokers did not answer")]
     Incomplete(usize),
+    #[error("the change has not reached {0}. Repeat the command when that is mended")]
+    MissedGroups(String),
     #[error("{0} of the group's members did not answer")]
     SilentMembers(usize),
     #[error("{0} runs an earlier version: upgrade all members of its group first")]

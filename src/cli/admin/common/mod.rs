@@ -3,6 +3,7 @@
 mod answer;
 pub mod drain;
 mod error;
+pub mod known_groups;
 mod place;
 pub mod profile;
 pub mod table;
@@ -10,7 +11,7 @@ pub mod time;
 
 pub use answer::{complete, print, repeat};
 pub use error::AdminError;
-pub use place::brokers;
+pub use place::{brokers, change_each, groups_of, whole};
 
 /// Returns the current settings of a topic or group, for an update to preserve. A user may have update permission
 /// without read permission. The update then uses defaults, as mqadmin does.

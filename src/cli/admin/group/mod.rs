@@ -7,14 +7,15 @@ pub mod progress;
 pub mod running;
 pub mod settings;
 
-use raftmq_client::Admin;
+use raftmq_client::{Admin, BrokerAddress};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
+use raftmq_protocol::route::MASTER_ID;
 use serde_json::json;
 
 use super::arguments::retry_policy::RetryPolicy;
 use super::arguments::{DeleteSubGroupArgs, UpdateSubGroupArgs};
-use super::common::{AdminError, brokers, print, settings_to_keep, warn_of_labels};
+use super::common::{AdminError, change_each, print, settings_to_keep, warn_of_labels};
 use super::topic;
 
 pub(super) async fn update(
@@ -22,26 +23,25 @@ pub(super) async fn update(
     arguments: &UpdateSubGroupArgs,
 ) -> Result<(), AdminError> {
     let mut group = config(arguments, None)?;
-    let mut stored = Vec::new();
-    for broker in brokers(admin, &arguments.place, false).await? {
-        group = config(
-            arguments,
-            settings_to_keep(admin.group_config(&broker.address, &arguments.group).await)?,
-        )?;
-        admin.update_group(&broker.address, &group).await?;
-        stored.push(broker.address);
-    }
+    let change = async |BrokerAddress { address, .. }: &BrokerAddress| {
+        let known = settings_to_keep(admin.group_config(address, &arguments.group).await)?;
+        group = config(arguments, known)?;
+        Ok(admin.update_group(address, &group).await?)
+    };
+    let changed = change_each(admin, &arguments.place, false, change).await?;
+    let stored = changed.addresses();
     warn_of_labels(&group.attributes);
     let policy = match &arguments.retry_policy {
         Some(policy) => policy.clone(),
         None => serde_json::from_value(json!(group.group_retry_policy))?,
     };
     let table = || {
-        let line = |address: &String| format!("create subscription group to {address} success.\n");
+        let line = |address| format!("create subscription group to {address} success.\n");
         let lines: String = stored.iter().map(line).collect();
         format!("{lines}{}\n", one_line(&group, &policy))
     };
-    print(&arguments.common.common(), table, || json!({"brokers": stored, "config": group}))
+    let json = || json!({"brokers": stored, "config": group});
+    changed.complete().and(print(&arguments.common.common(), table, json))
 }
 
 /// Builds the group's configuration. Settings not given on the command line keep their values.
@@ -110,25 +110,33 @@ pub(super) async fn delete(
     arguments: &DeleteSubGroupArgs,
 ) -> Result<(), AdminError> {
     let group = &arguments.group;
-    let mut deleted = Vec::new();
-    for broker in brokers(admin, &arguments.place, false).await? {
-        admin.delete_group(&broker.address, group, arguments.remove_offset).await?;
-        deleted.push(broker.address);
-    }
+    let topics = [names::retry_topic(group), names::dead_letter_topic(group)];
+    let change = async |broker: &BrokerAddress| {
+        if broker.broker_id == MASTER_ID {
+            admin.delete_group(&broker.address, group, arguments.remove_offset).await?;
+        }
+        for topic in topics.iter().filter(|_| arguments.place.cluster.is_some()) {
+            topic::delete_in_broker(admin, broker, topic).await?;
+        }
+        Ok(())
+    };
+    let mut changed = change_each(admin, &arguments.place, true, change).await?;
+    changed.done.retain(|(broker, ())| broker.broker_id == MASTER_ID);
+    let deleted = changed.addresses();
     if let Some(cluster) = &arguments.place.cluster {
-        for topic in [names::retry_topic(group), names::dead_letter_topic(group)] {
-            topic::delete_in_brokers(admin, cluster, &topic).await?;
-            admin.delete_topic_in_name_servers(cluster, &topic).await?;
+        for topic in &topics {
+            admin.delete_topic_in_name_servers(cluster, topic).await?;
         }
     }
     let of_cluster = match &arguments.place.cluster {
         Some(cluster) => format!(" in cluster [{cluster}]"),
         None => String::new(),
     };
-    let line = |address: &String| {
+    let line = |address| {
         format!(
             "delete subscription group [{group}] from broker [{address}]{of_cluster} success.\n"
         )
     };
-    print(&arguments.common, || deleted.iter().map(line).collect(), || json!(deleted))
+    let table = || deleted.iter().map(line).collect();
+    changed.complete().and(print(&arguments.common, table, || json!(deleted)))
 }

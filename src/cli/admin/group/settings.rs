@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::arguments::retry_policy::RetryPolicy;
 use crate::arguments::{ConsumeModeArgs, ConsumerConfigArgs};
-use crate::common::{AdminError, brokers, print};
+use crate::common::{AdminError, change_each, print};
 
 pub async fn show(admin: &Admin, arguments: &ConsumerConfigArgs) -> Result<(), AdminError> {
     let mut brokers = admin.brokers(None).await?;
@@ -41,14 +41,14 @@ pub async fn set_consume_mode(
     arguments: &ConsumeModeArgs,
 ) -> Result<(), AdminError> {
     let ConsumeModeArgs { topic, group, mode, sharing_members, .. } = arguments;
-    let mut told = Vec::new();
-    for broker in brokers(admin, &arguments.place, false).await? {
-        admin.set_consume_mode(&broker.address, topic, group, *mode, *sharing_members).await?;
-        told.push(broker.address);
-    }
+    let change = async |it: &BrokerAddress| {
+        Ok(admin.set_consume_mode(&it.address, topic, group, *mode, *sharing_members).await?)
+    };
+    let changed = change_each(admin, &arguments.place, false, change).await?;
+    let told = changed.addresses();
     let mode = mode.as_str();
     let table = || {
-        let line = |address: &String| format!("set consume mode to {address} success.\n");
+        let line = |address| format!("set consume mode to {address} success.\n");
         let lines: String = told.iter().map(line).collect();
         format!(
             "{lines}topic[{topic}] group[{group}] consume mode[{mode}] \
@@ -56,7 +56,7 @@ pub async fn set_consume_mode(
         )
     };
     let json = || json!({"brokers": told, "topic": topic, "group": group, "mode": mode});
-    print(&arguments.common, table, json)
+    changed.complete().and(print(&arguments.common, table, json))
 }
 
 fn text(broker: &BrokerAddress, config: &SubscriptionGroupConfig) -> Result<String, AdminError> {

@@ -10,7 +10,7 @@ pub mod time;
 
 use raftmq_base::member_name::MemberName;
 use raftmq_base::output;
-use raftmq_client::{Admin, BrokerAddress, ClientError};
+use raftmq_client::{Admin, BrokerAddress};
 use raftmq_protocol::body::RaftStatus;
 use raftmq_protocol::code::response;
 use raftmq_protocol::route::MASTER_ID;
@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::arguments::{RaftStatusArgs, RaiseFeatureLevelArgs, TransferLeaderArgs};
 use super::common::table::{Column, left, render, right};
-use super::common::{AdminError, brokers, complete, print};
+use super::common::{AdminError, change_each, complete, print};
 
 const STATUS: [Column; 11] = [
     left("#Broker Name", 22),
@@ -202,23 +202,24 @@ pub(super) async fn raise_feature_level(
     admin: &Admin,
     arguments: &RaiseFeatureLevelArgs,
 ) -> Result<(), AdminError> {
-    let mut raised = Vec::new();
-    for broker in brokers(admin, &arguments.place, false).await? {
-        match admin.raise_feature_level(&broker.address).await {
-            Ok(level) => raised.push((broker.address, level)),
+    let change = async |BrokerAddress { address, .. }: &BrokerAddress| {
+        admin.raise_feature_level(address).await.map_err(|error| match error.code() {
             // The broker is too old to support the request.
-            Err(ClientError::Refused { code: response::REQUEST_CODE_NOT_SUPPORTED, .. }) => {
-                return Err(AdminError::EarlierVersion(broker.address));
+            Some(response::REQUEST_CODE_NOT_SUPPORTED) => {
+                AdminError::EarlierVersion(address.clone())
             }
-            Err(error) => return Err(error.into()),
-        }
-    }
+            _ => error.into(),
+        })
+    };
+    let changed = change_each(admin, &arguments.place, false, change).await?;
+    let raised =
+        Vec::from_iter(changed.done.iter().map(|(it, level)| (it.address.clone(), *level)));
     let line = |(address, level): &(String, u32)| format!("feature level {level}, {address}\n");
     let json = || {
         let one = |(address, level): &(String, u32)| json!({"address": address, "level": level});
         raised.iter().map(one).collect()
     };
-    print(&arguments.common, || raised.iter().map(line).collect(), json)
+    changed.complete().and(print(&arguments.common, || raised.iter().map(line).collect(), json))
 }
 
 fn leader_of(brokers: Vec<BrokerAddress>, broker_name: &str) -> Result<String, AdminError> {

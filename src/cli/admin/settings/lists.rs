@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use raftmq_base::text_file;
-use raftmq_client::Admin;
+use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_protocol::body::{GroupConfigList, TopicConfigList};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
@@ -16,61 +16,77 @@ use serde_json::{Map, Value, json};
 
 use super::shares::{BROKERS, GROUPS, Kind, TOPICS};
 use crate::arguments::ListFileArgs;
-use crate::common::{AdminError, brokers, print};
+use crate::common::{AdminError, change_each, groups_of, print};
 
 pub async fn topics(admin: &Admin, arguments: &ListFileArgs) -> Result<(), AdminError> {
-    let mut stored = Vec::new();
-    for (address, mut topic_config_list) in read::<TopicConfig>(admin, arguments, &TOPICS).await? {
+    let store = async |address: &str, mut topic_config_list: Vec<TopicConfig>| {
         topic_config_list.iter_mut().for_each(|topic| as_changes(&mut topic.attributes));
-        admin.update_topics(&address, &TopicConfigList { topic_config_list }).await?;
-        stored.push(address);
-    }
-    say(arguments, "topic", &stored)
+        admin.update_topics(address, &TopicConfigList { topic_config_list }).await
+    };
+    submit(admin, arguments, (&TOPICS, "topic"), store).await
 }
 
 pub async fn groups(admin: &Admin, arguments: &ListFileArgs) -> Result<(), AdminError> {
-    let mut stored = Vec::new();
-    let lists = read::<SubscriptionGroupConfig>(admin, arguments, &GROUPS).await?;
-    for (address, mut group_config_list) in lists {
+    let store = async |address: &str, mut group_config_list: Vec<SubscriptionGroupConfig>| {
         group_config_list.iter_mut().for_each(|group| as_changes(&mut group.attributes));
-        admin.update_groups(&address, &GroupConfigList { group_config_list }).await?;
-        stored.push(address);
-    }
+        admin.update_groups(address, &GroupConfigList { group_config_list }).await
+    };
     // mqadmin's wording differs between `-b` and `-c`.
     let what = if arguments.place.broker.is_some() { "group" } else { "subscription group" };
-    say(arguments, what, &stored)
+    submit(admin, arguments, (&GROUPS, what), store).await
 }
 
-fn say(arguments: &ListFileArgs, what: &str, stored: &[String]) -> Result<(), AdminError> {
-    let line = |address: &String| {
+/// Stores each broker group's share of the file, and names the brokers that got any.
+async fn submit<T: DeserializeOwned + Clone>(
+    admin: &Admin,
+    arguments: &ListFileArgs,
+    (kind, what): (&Kind, &str),
+    store: impl AsyncFn(&str, Vec<T>) -> Result<(), ClientError>,
+) -> Result<(), AdminError> {
+    let shares = read::<T>(admin, arguments, kind).await?;
+    let change = async |broker: &BrokerAddress| {
+        let Some(share) = shares.get(&broker.broker_name).filter(|it| !it.is_empty()) else {
+            return Ok(false);
+        };
+        store(&broker.address, share.clone()).await?;
+        Ok(true)
+    };
+    let mut changed = change_each(admin, &arguments.place, false, change).await?;
+    changed.done.retain(|(_, got_any)| *got_any);
+    let stored = changed.addresses();
+    let line = |address| {
         format!(
             "submit batch of {what} config to {address} success, please check the result later.\n"
         )
     };
-    print(&arguments.common, || stored.iter().map(line).collect(), || json!({"brokers": stored}))
+    let table = || stored.iter().map(line).collect();
+    changed.complete().and(print(&arguments.common, table, || json!({"brokers": stored})))
 }
 
-/// Reads the file and returns the configs for each target broker, omitting brokers that get none.
+/// Reads the file and returns the configs by broker name. A group that is away has its share too, so that a repeated
+/// command divides the queues in the same way.
 async fn read<T: DeserializeOwned>(
     admin: &Admin,
     arguments: &ListFileArgs,
     kind: &Kind,
-) -> Result<Vec<(String, Vec<T>)>, AdminError> {
+) -> Result<BTreeMap<String, Vec<T>>, AdminError> {
     let file = || arguments.file.display().to_string();
     let text = text_file::read(&arguments.file);
     let text = text.map_err(|source| AdminError::File { file: file(), source })?;
     let unreadable = |source| AdminError::List { file: file(), source };
     let listed = Listed::from(&text, kind).map_err(unreadable)?;
-    let leaders = brokers(admin, &arguments.place, false).await?;
-    let names: Vec<&str> = leaders.iter().map(|leader| &*leader.broker_name).collect();
-    let mut lists = Vec::new();
-    for (at, leader) in leaders.iter().enumerate() {
-        let list = listed.of_broker(kind, &names, at).map_err(unreadable)?;
-        if !list.is_empty() {
-            lists.push((leader.address.clone(), list));
-        }
-    }
-    Ok(lists)
+    let known = match arguments.place.broker {
+        Some(_) => None,
+        None => Some(groups_of(admin, &arguments.place).await?),
+    };
+    let mut names = known.as_ref().map_or(vec![""], |it| {
+        it.registered.keys().chain(it.missing()).map(String::as_str).collect()
+    });
+    names.sort_unstable();
+    let share = |(at, name): (usize, &&str)| {
+        Ok(((*name).to_owned(), listed.of_broker(kind, &names, at).map_err(unreadable)?))
+    };
+    names.iter().enumerate().map(share).collect()
 }
 
 /// The topic or group configs in a file.

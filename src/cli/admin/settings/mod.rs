@@ -8,13 +8,13 @@ mod shares;
 
 use std::collections::BTreeMap;
 
-use raftmq_client::{Admin, WritePermission};
+use raftmq_client::{Admin, BrokerAddress, WritePermission};
 use raftmq_protocol::route::MASTER_ID;
 use serde_json::json;
 
 use super::arguments::{BrokerNameArgs, BrokersArgs, UpdateBrokerConfigArgs};
 use super::common::drain::SendDrain;
-use super::common::{AdminError, brokers, print};
+use super::common::{AdminError, brokers, change_each, print};
 
 pub(super) type Table = BTreeMap<String, String>;
 
@@ -82,17 +82,18 @@ pub(super) async fn update(
     admin: &Admin,
     arguments: &UpdateBrokerConfigArgs,
 ) -> Result<(), AdminError> {
-    let mut changed = Vec::new();
     let perm = arguments.value.parse().ok().filter(|_| arguments.key == "brokerPermission");
     let mut drain = SendDrain::new(arguments.drain, perm)?;
-    for broker in brokers(admin, &arguments.place, arguments.all).await? {
-        drain.begin(admin, &broker.address, None).await?;
-        admin.update_broker_config(&broker.address, &arguments.key, &arguments.value).await?;
-        changed.push(broker.address);
-    }
+    let change = async |BrokerAddress { address, .. }: &BrokerAddress| {
+        drain.begin(admin, address, None).await?;
+        Ok(admin.update_broker_config(address, &arguments.key, &arguments.value).await?)
+    };
+    let changed = change_each(admin, &arguments.place, arguments.all, change).await?;
     drain.finish().await;
-    let line = |address: &String| format!("update broker config success, {address}\n");
-    print(&arguments.common, || changed.iter().map(line).collect(), || json!(changed))
+    let told = changed.addresses();
+    let line = |address| format!("update broker config success, {address}\n");
+    let table = || told.iter().map(line).collect();
+    changed.complete().and(print(&arguments.common, table, || json!(told)))
 }
 
 pub(super) async fn write_permission(

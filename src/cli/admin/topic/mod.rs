@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use raftmq_base::output;
 use raftmq_cli_common::progress;
-use raftmq_client::{Admin, ClientError};
+use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_protocol::body::TopicOffset;
 use raftmq_protocol::code::response;
 use raftmq_protocol::names;
@@ -23,7 +23,7 @@ use super::arguments::{
 };
 use super::common::table::{Column, left, render, rows_of};
 use super::common::time;
-use super::common::{AdminError, print};
+use super::common::{AdminError, change_each, print, whole};
 
 const LIST: [Column; 3] =
     [left("#Cluster Name", 20), left("#Topic", 64), left("#Consumer Group", 64)];
@@ -198,9 +198,13 @@ pub(super) async fn delete(admin: &Admin, arguments: &DeleteTopicArgs) -> Result
             "admin: warning: the name servers know no topic {topic}; raftmq topics lists them"
         ));
     }
-    let brokers = delete_in_brokers(admin, cluster, topic).await?;
+    let change = async |broker: &BrokerAddress| delete_in_broker(admin, broker, topic).await;
+    let mut changed = change_each(admin, &whole(cluster), true, change).await?;
+    changed.done.retain(|(_, is_deleted)| *is_deleted);
+    let brokers = changed.addresses();
     // Update the name servers before printing, so that a closed pipe cannot leave the topic half deleted.
     let forgotten = admin.delete_topic_in_name_servers(cluster, topic).await;
+    changed.complete()?;
     let table = || {
         let of_cluster = format!("delete topic [{topic}] from cluster [{cluster}] success.\n");
         match &forgotten {
@@ -214,27 +218,19 @@ pub(super) async fn delete(admin: &Admin, arguments: &DeleteTopicArgs) -> Result
     printed
 }
 
-/// Deletes a topic from a cluster's brokers and returns their addresses.
-pub(super) async fn delete_in_brokers(
+/// Deletes a topic from a broker. A follower may fail, because its leader comes first; the result is then false.
+pub(super) async fn delete_in_broker(
     admin: &Admin,
-    cluster: &str,
+    broker: &BrokerAddress,
     topic: &str,
-) -> Result<Vec<String>, AdminError> {
-    let brokers = admin.brokers(Some(cluster)).await?;
-    // Leaders first: a follower that forwards then finds the work done.
-    let mut deleted = Vec::new();
-    for broker in &brokers {
-        match admin.delete_topic_in_broker(&broker.address, topic).await {
-            Ok(()) => deleted.push(broker.address.clone()),
-            Err(error) if broker.broker_id == MASTER_ID => return Err(error.into()),
-            Err(error) if error.code() == Some(response::TOPIC_NOT_EXIST) => {}
-            Err(error) => output::diagnostic(format_args!("admin: {}: {error}", broker.address)),
-        }
+) -> Result<bool, AdminError> {
+    match admin.delete_topic_in_broker(&broker.address, topic).await {
+        Ok(()) => return Ok(true),
+        Err(error) if broker.broker_id == MASTER_ID => return Err(error.into()),
+        Err(error) if error.code() == Some(response::TOPIC_NOT_EXIST) => {}
+        Err(error) => output::diagnostic(format_args!("admin: {}: {error}", broker.address)),
     }
-    if deleted.is_empty() {
-        return Err(AdminError::NoMaster(cluster.to_owned()));
-    }
-    Ok(deleted)
+    Ok(false)
 }
 
 pub(super) async fn clusters(admin: &Admin, arguments: &TopicArgs) -> Result<(), AdminError> {

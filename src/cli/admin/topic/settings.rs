@@ -5,12 +5,11 @@
 use raftmq_base::output;
 use raftmq_client::{Admin, BrokerAddress};
 use raftmq_namesrv::ORDER_TOPIC_CONFIG;
-use raftmq_protocol::route::MASTER_ID;
 use raftmq_protocol::topic::{TopicConfig, unit};
 use serde_json::json;
 
 use crate::arguments::{OutputFormat, UpdateTopicArgs};
-use crate::common::{AdminError, print, settings_to_keep, warn_of_labels};
+use crate::common::{AdminError, change_each, print, settings_to_keep, warn_of_labels, whole};
 
 pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), AdminError> {
     let mut topic = wanted(arguments, None);
@@ -32,13 +31,16 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
         tell(created(address));
     }
     if let Some(cluster) = &arguments.cluster {
-        let leaders = leaders(admin.brokers(Some(cluster)).await?, cluster)?;
-        let mut queues = Vec::new();
-        for leader in &leaders {
+        let change = async |leader: &BrokerAddress| {
             topic = update_at(admin, &leader.address, arguments).await?;
-            queues.push(format!("{}:{}", leader.broker_name, topic.write_queue_nums));
             tell(created(&leader.address));
-        }
+            Ok(format!("{}:{}", leader.broker_name, topic.write_queue_nums))
+        };
+        let changed = change_each(admin, &whole(cluster), false, change).await?;
+        // A list without one of its groups would move keys.
+        changed.complete()?;
+        let mut queues = Vec::from_iter(changed.done.into_iter().map(|(_, queues)| queues));
+        queues.sort();
         if topic.order && changes_order {
             let queues = queues.join(";");
             admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &queues).await?;
@@ -104,15 +106,6 @@ fn with_group(kept: &str, group: &str, queues: &str) -> String {
     others.chain([queues]).collect::<Vec<_>>().join(";")
 }
 
-fn leaders(brokers: Vec<BrokerAddress>, cluster: &str) -> Result<Vec<BrokerAddress>, AdminError> {
-    let leaders: Vec<_> =
-        brokers.into_iter().filter(|broker| broker.broker_id == MASTER_ID).collect();
-    if leaders.is_empty() {
-        return Err(AdminError::NoMaster(cluster.to_owned()));
-    }
-    Ok(leaders)
-}
-
 pub fn one_line(topic: &TopicConfig) -> String {
     let permission = |bit: i32, letter: char| if topic.perm & bit != 0 { letter } else { '-' };
     let (read, write) = (permission(4, 'R'), permission(2, 'W'));
@@ -131,22 +124,8 @@ pub fn one_line(topic: &TopicConfig) -> String {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn listing_cluster_leaders_fails_if_there_are_only_followers() {
-        let follower = BrokerAddress {
-            cluster: "c".into(),
-            broker_name: "b".into(),
-            broker_id: 1,
-            address: "h:1".into(),
-        };
-        assert!(matches!(leaders(vec![follower.clone()], "c"), Err(AdminError::NoMaster(_))));
-        let leader = BrokerAddress { broker_id: 0, address: "h:0".into(), ..follower.clone() };
-        assert_eq!(leaders(vec![follower, leader.clone()], "c").unwrap(), [leader]);
-    }
 
     #[test]
     fn updating_one_brokers_ordered_topic_config_keeps_other_brokers_entries() {
