@@ -30,4 +30,6 @@ fn only_a_group_that_was_closed_and_then_stopped_fails_no_command() {
 
     site.end("d", true);
     assert!(site.fail("updateTopic -c Site -t Refunds").contains("not reached d ("));
+    let said = site.fail("doctor");
+    assert!(said.contains("error   d: it belongs") && said.contains("info    b: it was"), "{said}");
 }

@@ -206,7 +206,8 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
     }
     assert!((0..3).all(|member| site.cluster.process_mut(member).wait().success()));
     site.finish("retire a broker group");
-    assert!(!site.try_run("raftmq admin doctor").1.contains(BROKER_NAME));
+    let said = site.try_run("raftmq admin doctor").1;
+    assert!(said.contains(&format!("info    {BROKER_NAME}: it was closed")), "{said}");
 }
 
 /// Most procedures consist of rolling restarts. With stock clients each restart takes 35 s, so this test covers only

@@ -4,6 +4,7 @@
 //! code is 0 if the cluster is healthy, 1 if it works but needs attention, and 2 if something is broken. Informational
 //! findings do not affect the exit code.
 
+mod absent;
 mod access;
 mod address;
 mod closed;
@@ -35,6 +36,7 @@ use tokio::time::Instant;
 
 use super::arguments::DoctorArgs;
 use super::cluster::catalog::Catalog;
+use super::common::known_groups::Listing;
 use super::common::{AdminError, print};
 use examine::{Finding, Severity, examine};
 
@@ -45,6 +47,8 @@ struct ClusterState {
     name_servers: Vec<(String, Option<String>)>,
     /// The addresses that each name server lists, if it has answered.
     listed: Vec<BTreeSet<String>>,
+    /// The groups that each name server knows, by its address.
+    listings: BTreeMap<String, Listing>,
     /// Brokers by address.
     brokers: BTreeMap<String, Broker>,
     /// The names and addresses of the brokers that name servers keep out of the routes.
@@ -158,6 +162,10 @@ async fn gather(admin: &Admin) -> ClusterState {
     }
     let answering = facts.name_servers.iter().filter(|(_, problem)| problem.is_none());
     let ended = join_all(answering.clone().map(|(address, _)| admin.ended_known_to(address))).await;
+    let listing = async |(address, _): &(String, _)| {
+        Some((address.clone(), admin.groups_known_to(Some(address)).await.ok()?))
+    };
+    facts.listings = join_all(answering.clone().map(listing)).await.into_iter().flatten().collect();
     let fenced = join_all(answering.map(|(address, _)| admin.fenced_known_to(address))).await;
     facts.ended = ended.into_iter().flatten().flatten().collect();
     facts.fenced = fenced.into_iter().flatten().flatten().collect();

@@ -269,4 +269,16 @@ texts! {
         "have its consumers ack, or free its dead-letter target; purgeQueue drops waiting messages and dead \
          letters",
         "让消费者确认消息，或疏通其死信目标；purgeQueue 会丢弃等待中的消息和死信";
+    forget_group(group):
+        "raftmq admin forgetHistory -g {group} removes it from the name servers",
+        "raftmq admin forgetHistory -g {group} 可将其从 NameServer 中移除";
+    start_or_forget_group(group):
+        "start its members; if it is gone for good, run raftmq admin forgetHistory -g {group}",
+        "请启动它的成员；若它已永久下线，请运行 raftmq admin forgetHistory -g {group}";
+    list_name_server():
+        "add it to namesrvAddr of those groups, and check that their members reach it",
+        "请把它加入这些组的 namesrvAddr，并确认其成员能够访问它";
+    count_groups():
+        "check that clusterList shows every group before you change the cluster with -c",
+        "用 -c 修改集群之前，请确认 clusterList 列出了所有组";
 }

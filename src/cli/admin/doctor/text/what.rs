@@ -284,4 +284,16 @@ texts! {
     queue_stopped(queue, count):
         "the queue {queue} has stopped: {count} messages are unacked or wait to be dead-lettered",
         "队列 {queue} 已停止投递：{count} 条消息未确认或等待转入死信";
+    group_absent():
+        "it belongs to the cluster, and no member is registered: its queues are out of the routes",
+        "它属于本集群，但没有任何成员注册：其队列已不在路由中";
+    decommissioned():
+        "it was closed and then stopped, so commands for the cluster leave it out",
+        "它已关闭写入并正常停止，面向集群的命令会跳过它";
+    lacks_broker_groups(names):
+        "its routes lack broker groups that another name server has: {names}",
+        "其路由缺少其他 NameServer 拥有的 Broker 组：{names}";
+    remembers_no_groups():
+        "it is RocketMQ's or of an earlier release, and cannot say whether a group is down",
+        "它来自 RocketMQ 或较早的版本，无法告知是否有 Broker 组已停机";
 }
