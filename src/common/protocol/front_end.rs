@@ -14,3 +14,6 @@ pub const USER: &str = "raftUser";
 pub const USER_ADDRESS: &str = "raftUserAddress";
 /// In the response to `CHECK_ACCESS`: this broker has authentication disabled, so its accounts cannot be trusted.
 pub const IS_OPEN: &str = "isOpen";
+/// In a leader's registration, if it checks accounts: whether any was ever stored in its group. A new group knows only
+/// the first user of its file.
+pub const HAS_ACCOUNTS: &str = "raftHasAccounts";

@@ -21,7 +21,7 @@ use raftmq_protocol::ended::NO_AUTHORIZING_BROKER;
 use raftmq_protocol::front_end::IS_OPEN;
 use raftmq_protocol::route::MASTER_ID;
 
-use super::route_table::RouteTable;
+use super::service::Service;
 
 /// Timeout of an access check at one broker.
 const BROKER_TIMEOUT: Duration = Duration::from_millis(800);
@@ -152,7 +152,8 @@ async fn refusal(
 /// Returns the brokers to consult for an access check, in order: each group's leader, or another member if it has none.
 /// The groups that the request refers to come first, because clusters that share a name server may have different
 /// users.
-pub(super) fn authorizing_brokers(table: &RouteTable, command: &RemotingCommand) -> Vec<String> {
+pub(super) fn authorizing_brokers(service: &Service, command: &RemotingCommand) -> Vec<String> {
+    let (table, may_authenticate) = (&service.table, service.known.may_authenticate());
     let field = |name| command.ext_fields.get(name).map(str::trim);
     let of_topic = field("topic").and_then(|topic| table.topics.get(topic));
     let is_concerned = |name: &str| {
@@ -161,7 +162,7 @@ pub(super) fn authorizing_brokers(table: &RouteTable, command: &RemotingCommand)
     };
     let mut all = Vec::from_iter(table.groups.iter().filter_map(|(name, group)| {
         let (id, address) = group.addresses.first_key_value()?;
-        Some((name, address, *id != MASTER_ID))
+        may_authenticate(name).then_some((name, address, *id != MASTER_ID))
     }));
     all.sort_by_key(|(_, _, is_unled)| *is_unled);
     let (mut authorizing_brokers, others): (Vec<_>, Vec<_>) =

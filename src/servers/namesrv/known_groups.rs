@@ -4,7 +4,7 @@
 //!
 //! Invariant: the file is a cache. If it is missing, damaged or cannot be written, the name server still serves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -43,6 +43,8 @@ pub struct Standing {
     pub is_closed: bool,
     /// See [`AbsentGroup::has_stopped`].
     pub has_stopped: bool,
+    /// Whether it has stored accounts; `None` if it checks none, or is of an earlier release.
+    pub has_accounts: Option<bool>,
 }
 
 /// The known groups by broker name.
@@ -104,6 +106,20 @@ impl KnownGroups {
         change(&mut standing);
         standing.cluster.truncate(standing.cluster.floor_char_boundary(TEXT_BYTES_MAX));
         std::mem::replace(&mut known.standing, standing) != known.standing
+    }
+
+    /// Returns a function that says whether a group may decide who signs in. A new group would accept the first
+    /// user's original secret and refuse all other users, so it may not while its cluster has accounts elsewhere.
+    pub fn may_authenticate(&self) -> impl Fn(&str) -> bool {
+        let standings = self.groups.values().map(|it| &it.standing);
+        let holders = standings
+            .filter(|it| it.has_accounts == Some(true) && !(it.is_closed && it.has_stopped));
+        let clusters = BTreeSet::from_iter(holders.map(|it| &it.cluster));
+        move |name| {
+            self.get(name).is_none_or(|KnownGroup { standing, .. }| {
+                standing.has_accounts != Some(false) || !clusters.contains(&standing.cluster)
+            })
+        }
     }
 
     /// Returns the known groups for which `is_present` does not hold.

@@ -256,7 +256,7 @@ fn rewrite<D: Disk>(disk: &D, path: &Path, lines: &[(String, String)]) -> std::i
 
 impl<D: Disk> Brokers for Shared<D> {
     fn authorizing_brokers(&self, command: &RemotingCommand) -> Vec<String> {
-        auth::authorizing_brokers(&self.service.lock().table, command)
+        auth::authorizing_brokers(&self.service.lock(), command)
     }
 }
 

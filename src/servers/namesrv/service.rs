@@ -12,6 +12,7 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::ended::ExitReport;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
+use raftmq_protocol::front_end::HAS_ACCOUNTS;
 use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::{
     GROUP_EXISTS, HIGHEST_TERM, HISTORY, MEMBERS, MEMBERS_VERSION, SET_BACK_FROM, UNSURE_MS,
@@ -275,6 +276,9 @@ impl Service {
                     self.table.set_group_address(&name, fields);
                     self.table.set_serves_gateways(&name, fields.get(SERVES_GATEWAYS).is_some());
                     self.table.set_mappings(&name, mappings);
+                    let has_accounts = fields.get(HAS_ACCOUNTS).map(|it| it == "true");
+                    self.has_unsaved_groups |=
+                        self.known.update(&name, |it| it.has_accounts = has_accounts);
                 }
                 if new_member {
                     self.readiness.member_joined(now_ms);

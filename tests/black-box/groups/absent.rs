@@ -1,6 +1,7 @@
 //! A group that is away still belongs to its cluster.
 
 use super::Site;
+use crate::support::{accounts, admin};
 
 #[test]
 fn a_change_for_the_cluster_reaches_the_other_groups_and_fails_while_one_is_away() {
@@ -32,4 +33,18 @@ fn only_a_group_that_was_closed_and_then_stopped_fails_no_command() {
     assert!(site.fail("updateTopic -c Site -t Refunds").contains("not reached d ("));
     let said = site.fail("doctor");
     assert!(said.contains("error   d: it belongs") && said.contains("info    b: it was"), "{said}");
+}
+
+#[test]
+fn a_new_group_does_not_decide_who_signs_in_at_the_name_server() {
+    let mut site = Site::start(&["b"], accounts::SETTINGS);
+    site.order("createUser -c Site -u ann -p ann-secret -t Super");
+    site.order("updateTopic -c Site -t Orders");
+    site.add("a", "");
+    let list = |site: &Site, user| {
+        admin::run_at(&site.deployment.name_servers(), Some(user), &["topicList"])
+    };
+    assert!(list(&site, ("ann", "ann-secret")).printed.contains("Orders"));
+    site.order(&format!("updateUser -b {} -u root -p changed", site.address("b")));
+    assert!(!list(&site, accounts::ROOT).success());
 }

@@ -135,6 +135,10 @@ async fn set(
         let command = Command::set_account(accounts.changes(), user, wanted.as_ref());
         member.propose(command).await?;
         if member.accounts().get(user).map(|account| &**account) == wanted.as_ref() {
+            if accounts.changes() == 0 {
+                // Name servers ask only groups with accounts.
+                member.registrar.changed();
+            }
             tracing::info!(user, exists = wanted.is_some(), "a user was changed");
             return Ok(success());
         }

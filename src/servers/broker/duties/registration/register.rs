@@ -18,6 +18,7 @@ use raftmq_protocol::body::{RegisterBrokerBody, TopicConfigSerializeWrapper};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::front_end::HAS_ACCOUNTS;
 use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::SET_BACK_FROM;
 use raftmq_protocol::liveness::{NAME_SERVERS, TAKES_HEARTBEATS};
@@ -278,6 +279,9 @@ async fn register(
     }
     if has_gateway_port(&member.config) {
         fields.insert(SERVES_GATEWAYS, true);
+    }
+    if member.config.authentication_enabled && member.serving() {
+        fields.insert(HAS_ACCOUNTS, member.accounts().changes() > 0);
     }
     let aliases = aliases::addresses(member);
     if !aliases.is_empty() {
