@@ -1,6 +1,7 @@
 //! A cluster of several broker groups, of which some are away, new or retired.
 
 mod absent;
+mod catalogs;
 
 use raftmq_protocol::code::request;
 use serde_json::{Value, json};

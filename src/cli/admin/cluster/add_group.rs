@@ -1,78 +1,59 @@
 //! `addBrokerGroup`: copies the cluster's retention, users, ACLs, consumer groups and topics to a new broker group.
 //!
-//! Invariant: topics come last, because they put the group into clients' routes. Existing items are never changed.
+//! Invariant: topics come last, because they put the group into clients' routes. Existing items are never changed, and
+//! nothing is copied that a group has deleted.
 
-use std::collections::BTreeMap;
-
-use raftmq_client::{Admin, BrokerAddress, ClientError, ConsumeMode};
+use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_config::preflight::Preflight;
-use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
-use raftmq_protocol::body::{GroupConfigList, TopicConfigList};
-use raftmq_protocol::code::response;
-use raftmq_protocol::requests::Query;
-use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
-use raftmq_protocol::topic::TopicConfig;
-use raftmq_protocol::topic_policy::{TopicPolicy, TopicType};
+use raftmq_protocol::body::GroupConfigList;
 use serde_json::json;
 
-use super::catalog::{Catalog, abbreviated_list, leader_and_others, topics_of};
+use super::catalog::{Catalogs, LIST_MAX, OWN, abbreviated_list};
+use super::new_topics::NewTopics;
+use super::newest::{Item, Kind, Newest};
 use crate::arguments::AddBrokerGroupArgs;
 use crate::common::{AdminError, print, profile};
 use crate::settings::lists::as_changes;
 
-/// Maximum number of topics or groups per request.
-const LIST_MAX: usize = 1_000;
-
 pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), AdminError> {
     let AddBrokerGroupArgs { common, broker_name, from, all_topics, force } = arguments;
-    let (new, mut others) = leader_and_others(admin, broker_name).await?;
-    others.retain(|other| from.as_ref().is_none_or(|from| other.broker_name == *from));
-    let Some((source, rest)) = others.split_first() else {
-        let which = from.as_deref().map_or_else(String::new, |name| format!(" {name}"));
-        return Err(AdminError::Impossible(format!(
-            "cluster {} has no other group{which} that is not retired: see clusterList",
-            new.cluster
-        )));
-    };
-    let (to, mut wanted) = (&*new.address, Catalog::of(admin, &source.address).await?);
-    for other in rest {
-        let topics = topics_of(admin, &other.address).await?;
-        wanted.topics.retain(|name, _| topics.contains_key(name));
+    let cluster = Catalogs::around(admin, broker_name).await?;
+    let models = cluster.models(from.as_deref())?;
+    let (new, source) = (&cluster.leaders[OWN], &cluster.leaders[models[0]]);
+    let (to, present, wanted) =
+        (&*new.address, &cluster.catalogs[OWN], &cluster.catalogs[models[0]]);
+    let (mut users, mut rights, mut groups, mut doubtful) = (vec![], vec![], vec![], vec![]);
+    for item @ Item(kind, name) in
+        wanted.items().filter(|it| present.version(*it) != wanted.version(*it))
+    {
+        let model = match cluster.newest(item) {
+            Newest::In(at) => &cluster.catalogs[at],
+            Newest::Undecided(None) if from.is_some() || kind != Kind::User => wanted,
+            Newest::Deleted(_) | Newest::Undecided(_) => {
+                doubtful.push(item.to_string());
+                continue;
+            }
+        };
+        match kind {
+            Kind::User => {
+                let subject = item.to_string();
+                users.extend(model.users.get(name).filter(|_| !present.users.contains_key(name)));
+                rights.extend(
+                    model.rights.get(&subject).filter(|_| !present.rights.contains_key(&subject)),
+                );
+            }
+            Kind::Group if !present.groups.contains_key(name) => {
+                groups.extend(model.groups.get(name).cloned());
+            }
+            Kind::Group | Kind::Topic => {}
+        }
     }
-    let mut popped = popped(admin, &source.address).await?;
-    let present = Catalog::of(admin, to).await?;
-    let (users, rights) =
-        (absent(wanted.users, &present.users), absent(wanted.rights, &present.rights));
-    let mut groups = absent(wanted.groups, &present.groups);
-    let (mut topics, mut left_out): (Vec<_>, Vec<_>) = absent(wanted.topics, &present.topics)
-        .into_iter()
-        .partition(|topic| *all_topics || !needs_key_affinity(topic));
-
-    let mut all_stages = Vec::new();
-    for other in &others {
-        all_stages.extend(stages(admin, &other.address).await?);
-    }
-    left_out.extend(inputs_without_outputs(&mut topics, &all_stages, |name| {
-        present.topics.contains_key(name)
-    }));
-    let said = admin.runtime_info(&source.address).await?;
-    let ignored = said.get("ignoredTopicAttributes").into_iter().flat_map(|list| list.split(','));
-    let unconfirmed = Vec::from_iter(
-        ignored.filter(|it| it.ends_with(RESERVE_TIME) || it.ends_with(CLEANUP_POLICY)),
-    );
-    if !unconfirmed.is_empty() {
-        return Err(AdminError::Impossible(format!(
-            "these attributes have no effect in {}, and would have one in {broker_name}: {}; set them again or remove \
-             them with updateTopic -a",
-            source.broker_name,
-            unconfirmed.join(", ")
-        )));
-    }
+    let topics = NewTopics::choose(admin, &cluster, &models, *all_topics).await?;
     if users.iter().any(|user| user.password.is_none()) {
         let why = "only a super user can copy users: authenticate as one".to_owned();
         return Err(AdminError::Impossible(why));
     }
-    check_and_copy_retention(admin, source, &new, *force).await?;
+    check_and_copy_retention(admin, source, new, *force).await?;
     for user in &users {
         admin.create_user(to, user).await?;
     }
@@ -83,36 +64,21 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
     for list in groups.chunks(LIST_MAX) {
         admin.update_groups(to, &GroupConfigList { group_config_list: list.to_vec() }).await?;
     }
-    for topic in &mut topics {
-        // Drop attributes that an earlier release accepted and ignored, because they are now rejected.
-        topic.attributes.retain(|key, value| {
-            OF_TOPICS.check(key, value).is_ok() || Attributes::is_label(key, value)
-        });
-        as_changes(&mut topic.attributes);
-    }
-    for list in topics.chunks(LIST_MAX) {
-        admin.update_topics(to, &TopicConfigList { topic_config_list: list.to_vec() }).await?;
-    }
-    // A consume mode can only be set for an existing topic.
-    let (there, set) = (topics_of(admin, to).await?, self::popped(admin, to).await?);
-    popped.retain(|key, _| there.contains_key(&key.1) && !set.contains_key(key));
-    for ((group, topic), sharing) in &popped {
-        admin.set_consume_mode(to, topic, group, ConsumeMode::Pop, *sharing).await?;
-    }
+    topics.create(admin, &cluster, &models).await?;
 
-    let left_out = Vec::from_iter(left_out.iter().map(|topic| &topic.topic_name));
-    let (users, rights, groups, topics) = (users.len(), rights.len(), groups.len(), topics.len());
+    let (users, rights, groups) = (users.len(), rights.len(), groups.len());
     let text = || {
         let mut text = format!(
-            "{broker_name} got from {}: {users} users, the rights of {rights}, {groups} consumer groups, {topics} \
-             topics.\n",
-            source.broker_name
+            "{broker_name} got from {}: {users} users, the rights of {rights}, {groups} consumer groups, {} \
+             topics.\n{}",
+            source.broker_name,
+            topics.taken.len(),
+            topics.remarks()
         );
-        if !left_out.is_empty() {
+        if !doubtful.is_empty() {
             text += &format!(
-                "Left out, because another group would move their keys or lack their outputs' topic \
-                 (--allTopics takes them): {}\n",
-                abbreviated_list(&left_out)
+                "Left out, because they were deleted or differ between groups (see doctor): {}\n",
+                abbreviated_list(&doubtful)
             );
         }
         text
@@ -124,8 +90,10 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
             "users": users,
             "rights": rights,
             "consumerGroups": groups,
-            "topics": topics,
-            "topicsLeftOut": left_out,
+            "topics": topics.taken.len(),
+            "topicsLeftOut": topics.left_out,
+            "topicsNotEverywhere": topics.not_everywhere,
+            "deletedOrUndecided": doubtful,
         })
     };
     print(common, text, json)
@@ -168,83 +136,4 @@ async fn check_and_copy_retention(
         }
     }
     Ok(())
-}
-
-fn absent<T>(wanted: BTreeMap<String, T>, present: &BTreeMap<String, T>) -> Vec<T> {
-    wanted.into_iter().filter(|(name, _)| !present.contains_key(name)).map(|(_, it)| it).collect()
-}
-
-/// Returns whether the topic's guarantees depend on each key staying in the same broker group.
-fn needs_key_affinity(topic: &TopicConfig) -> bool {
-    let TopicPolicy {
-        message_type,
-        deduplicates,
-        is_compacted,
-        reserve_ms: _,
-        has_batch_queues: _,
-    } = TopicPolicy::of(topic);
-    topic.order
-        || matches!(message_type, TopicType::Fifo | TopicType::Lite)
-        || deduplicates
-        || is_compacted
-}
-
-/// Returns the queue sharing count for each (group, topic) pair in POP mode.
-async fn popped(
-    admin: &Admin,
-    address: &str,
-) -> Result<BTreeMap<(String, String), i32>, AdminError> {
-    let rows =
-        admin.table(address, Query::Popped.name(), "").await.map_err(|error| match error {
-            ClientError::Refused { code: response::SYSTEM_ERROR, .. } => {
-                AdminError::EarlierVersion(address.to_owned())
-            }
-            error => error.into(),
-        })?;
-    let rows: Vec<(String, String, i32)> = serde_json::from_slice(&rows)?;
-    Ok(rows.into_iter().map(|(group, topic, sharing)| ((group, topic), sharing)).collect())
-}
-
-/// Returns the input and output topic of each exactly-once stage. Empty for an earlier release.
-async fn stages(admin: &Admin, address: &str) -> Result<Vec<(String, String)>, AdminError> {
-    match admin.table(address, Query::Stages.name(), "").await {
-        Err(ClientError::Refused { code: response::SYSTEM_ERROR, .. }) => Ok(Vec::new()),
-        rows => Ok(serde_json::from_slice(&rows?)?),
-    }
-}
-
-/// Removes and returns the input topics whose output topic the new group would lack. An exactly-once stage stores its
-/// output in the same broker group as its input.
-fn inputs_without_outputs(
-    topics: &mut Vec<TopicConfig>,
-    stages: &[(String, String)],
-    is_present: impl Fn(&str) -> bool,
-) -> Vec<TopicConfig> {
-    let mut taken = Vec::new();
-    loop {
-        let place = |name: &str| topics.iter().position(|topic| topic.topic_name == name);
-        let mut broken =
-            stages.iter().filter(|(_, output)| !is_present(output) && place(output).is_none());
-        let Some(at) = broken.find_map(|(input, _)| place(input)) else { return taken };
-        taken.push(topics.remove(at));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn adding_a_broker_group_skips_topics_whose_downstream_topic_is_missing() {
-        let topics =
-            |names: &[&str]| Vec::from_iter(names.iter().map(|name| TopicConfig::new(*name, 1, 6)));
-        let stages = [("A", "B"), ("B", "Missing"), ("C", "D"), ("D", "Present")]
-            .map(|(from, to)| (from.into(), to.into()));
-        let mut all = topics(&["A", "B", "C", "D"]);
-        assert_eq!(
-            inputs_without_outputs(&mut all, &stages, |name| name == "Present"),
-            topics(&["B", "A"])
-        );
-        assert_eq!(all, topics(&["C", "D"]));
-    }
 }

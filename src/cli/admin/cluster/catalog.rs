@@ -1,15 +1,22 @@
 //! Metadata that should match across a cluster's broker groups: users, ACLs, consumer groups and topics.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use futures_util::future::try_join_all;
 use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_protocol::body::{AclInfo, UserInfo};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
 use raftmq_protocol::topic::TopicConfig;
 
+use super::change_log::ChangeLog;
+use super::newest::{Item, Newest, newest};
 use crate::common::AdminError;
 use crate::common::known_groups::{KnownGroups, why_missing};
+
+/// Maximum number of topics or consumer groups per request.
+pub const LIST_MAX: usize = 1_000;
 
 /// One broker group's metadata by name, excluding system topics and groups.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +26,7 @@ pub struct Catalog {
     pub rights: BTreeMap<String, AclInfo>,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
     pub topics: BTreeMap<String, TopicConfig>,
+    pub changes: ChangeLog,
 }
 
 impl Catalog {
@@ -32,7 +40,48 @@ impl Catalog {
             rights: rights.map(|acl| (acl.subject.clone(), acl)).collect(),
             groups: groups.filter(|(name, _)| !names::is_system_group(name)).collect(),
             topics: topics_of(admin, address).await?,
+            changes: ChangeLog::read(admin, address).await?,
         })
+    }
+}
+
+/// The catalogs of one broker group, at index [`OWN`], and of its cluster's other groups that are not retired.
+pub struct Catalogs {
+    pub leaders: Vec<BrokerAddress>,
+    pub catalogs: Vec<Catalog>,
+}
+
+pub const OWN: usize = 0;
+
+impl Catalogs {
+    pub async fn around(admin: &Admin, broker_name: &str) -> Result<Catalogs, AdminError> {
+        let (own, mut leaders) = leader_and_others(admin, broker_name).await?;
+        leaders.insert(OWN, own);
+        let catalogs =
+            try_join_all(leaders.iter().map(|it| Catalog::of(admin, &it.address))).await?;
+        Ok(Catalogs { leaders, catalogs })
+    }
+
+    pub fn newest(&self, item: Item<'_>) -> Newest {
+        newest(&Vec::from_iter(&self.catalogs), item)
+    }
+
+    /// Returns the indexes of the groups to copy from, the source first: `from`, or all that have topics.
+    pub fn models(&self, from: Option<&str>) -> Result<Vec<usize>, AdminError> {
+        let is_wanted = |at: &usize| from.is_none_or(|it| self.leaders[*at].broker_name == it);
+        let mut models = Vec::from_iter((OWN + 1..self.leaders.len()).filter(is_wanted));
+        if models.iter().any(|at| !self.catalogs[*at].topics.is_empty()) {
+            models.retain(|at| !self.catalogs[*at].topics.is_empty());
+        }
+        models.sort_by_key(|at| Reverse(self.catalogs[*at].items().count()));
+        if models.is_empty() {
+            let which = from.map_or_else(String::new, |name| format!(" {name}"));
+            return Err(AdminError::Impossible(format!(
+                "cluster {} has no other group{which} that is not retired: see clusterList",
+                self.leaders[OWN].cluster
+            )));
+        }
+        Ok(models)
     }
 }
 

@@ -2,6 +2,9 @@
 
 pub mod add_group;
 pub mod catalog;
+pub mod change_log;
+pub mod new_topics;
+pub mod newest;
 pub mod probe;
 pub mod retire_group;
 pub mod stats;

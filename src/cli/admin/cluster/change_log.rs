@@ -1,0 +1,56 @@
+//! A broker group's audit log, as the history of each user, consumer group and topic.
+
+use std::collections::BTreeMap;
+
+use raftmq_client::{Admin, ClientError};
+use raftmq_protocol::body::ChangeRecord;
+
+#[derive(Debug, Clone)]
+pub struct ChangeLog {
+    by_resource: BTreeMap<String, Vec<ChangeRecord>>,
+    /// Every change from this time on is recorded. `i64::MIN` if the log has dropped no record.
+    pub complete_from_ms: i64,
+}
+
+/// A log of which nothing is known.
+impl Default for ChangeLog {
+    fn default() -> ChangeLog {
+        ChangeLog { by_resource: BTreeMap::new(), complete_from_ms: i64::MAX }
+    }
+}
+
+impl ChangeLog {
+    /// Reads the log of the group at `address`. A refusal gives a log of which nothing is known.
+    pub async fn read(admin: &Admin, address: &str) -> Result<ChangeLog, ClientError> {
+        let mut records: Vec<ChangeRecord> = Vec::new();
+        loop {
+            let from = records.last().map_or(0, |it| it.number + 1);
+            let page = match admin.audit_log(address, from).await {
+                Err(ClientError::Refused { .. }) => return Ok(ChangeLog::default()),
+                page => page?.records,
+            };
+            if page.last().is_none_or(|it| it.number < from) {
+                return Ok(ChangeLog::of(records));
+            }
+            records.extend(page);
+        }
+    }
+
+    pub fn of(records: Vec<ChangeRecord>) -> ChangeLog {
+        let first = records.first().filter(|it| it.number > 0);
+        let complete_from_ms = first.map_or(i64::MIN, |it| it.timestamp);
+        let mut by_resource: BTreeMap<String, Vec<ChangeRecord>> = BTreeMap::new();
+        // Settings are JSON. An offset reset names its consumer group too, and changes no setting.
+        let is_of_settings =
+            |it: &ChangeRecord| it.before.starts_with('{') || it.after.starts_with('{');
+        for record in records.into_iter().filter(is_of_settings) {
+            by_resource.entry(record.resource.clone()).or_default().push(record);
+        }
+        ChangeLog { by_resource, complete_from_ms }
+    }
+
+    /// Returns the changes of a resource such as `User:ann`, oldest first.
+    pub fn of_resource(&self, resource: &str) -> &[ChangeRecord] {
+        self.by_resource.get(resource).map_or(&[], Vec::as_slice)
+    }
+}
