@@ -84,6 +84,7 @@ pub(crate) async fn execute_command(
         C::WaitUntilStoppable(a) => doctor::wait::until_stoppable(admin, a).await,
         C::WaitUntilBack(a) => doctor::wait::until_back(admin, a).await,
         C::AddBrokerGroup(a) => cluster::add_group::run(admin, a).await,
+        C::SyncBrokerGroup(a) => cluster::sync_group::run(admin, a).await,
         C::RetireBrokerGroup(a) => cluster::retire_group::run(admin, a).await,
         C::GatewayStatus(a) => gateways::status(admin, a).await,
         C::PurgeQueue(a) => gateways::remove::purge_queue(admin, a).await,

@@ -63,3 +63,41 @@ fn a_copy_from_a_stale_group_brings_back_nothing_that_was_deleted() {
         assert!(rights.contains("Orders") && !rights.contains("Salaries"), "{rights}");
     }
 }
+
+#[test]
+fn a_group_that_was_away_gets_the_missed_changes_and_loses_messages_only_with_the_flag() {
+    let site = with_stale_group();
+    let said = site.fail("doctor");
+    let kept = "b: still has what another group has deleted: User:leaver, Group:reports, Topic:Old";
+    assert!(said.contains(kept) && !said.contains("a: lacks"), "{said}");
+    assert!(site.order("syncBrokerGroup -g a --apply").contains("a has missed no change"));
+    assert!(site.order("syncBrokerGroup -g b").contains("This is the plan"));
+    assert!(site.has_user("b", "leaver"));
+
+    assert!(site.fail("syncBrokerGroup -g b --apply").contains("add --deleteMessages"));
+    assert!(!site.has_user("b", "leaver") && site.has_user("b", "joiner"));
+    assert!(site.topic("b", "Old").is_some() && site.topic("b", "Refunds").is_some());
+    assert_eq!(site.topic("b", "Orders").unwrap()["attributes"]["dedup"], "true");
+
+    site.order("syncBrokerGroup -g b --apply --deleteMessages");
+    assert!(site.topic("b", "Old").is_none());
+    let said = site.admin("doctor").printed;
+    assert!(!["differ", "lacks", "still has"].iter().any(|it| said.contains(it)), "{said}");
+}
+
+#[test]
+fn rights_that_two_groups_changed_separately_wait_for_the_operators_choice() {
+    let site = Site::start(&["a", "b"], accounts::SETTINGS);
+    site.order("createUser -c Site -u ann -p a-long-secret");
+    for group in ["a", "b"] {
+        let address = site.address(group);
+        site.order(&format!(
+            "createAcl -b {address} -s User:ann -r Topic:of-{group} -a Sub -d Allow"
+        ));
+    }
+    let rights = || site.order(&format!("getAcl -b {} -s User:ann", site.address("b")));
+    assert!(site.fail("syncBrokerGroup -g b --apply").contains("the logs do not decide"));
+    assert!(rights().contains("of-b") && !rights().contains("of-a"));
+    site.order("syncBrokerGroup -g b --apply --from a");
+    assert!(rights().contains("of-a") && !rights().contains("of-b"));
+}

@@ -59,6 +59,25 @@ pub struct AddBrokerGroupArgs {
     pub force: bool,
 }
 
+/// Arguments of `syncBrokerGroup`.
+#[derive(Debug, Clone, Args)]
+pub struct SyncBrokerGroupArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// Name of the broker group that has missed changes.
+    #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
+    pub broker_name: String,
+    /// Broker group whose version counts where the audit logs do not decide.
+    #[arg(short = 'f', long = "from", value_name = "NAME")]
+    pub from: Option<String>,
+    /// Carry out the plan.
+    #[arg(long = "apply")]
+    pub apply: bool,
+    /// Also delete topics and change their retention.
+    #[arg(long = "deleteMessages")]
+    pub delete_messages: bool,
+}
+
 /// Arguments of `retireBrokerGroup`.
 #[derive(Debug, Clone, Args)]
 pub struct RetireBrokerGroupArgs {

@@ -92,6 +92,7 @@ const HEADINGS: [(&str, &[&str]); 9] = [
             "sendMsgStatus",
             "checkMsgSendRT",
             "addBrokerGroup",
+            "syncBrokerGroup",
             "retireBrokerGroup",
             "wipeWritePerm",
             "addWritePerm",

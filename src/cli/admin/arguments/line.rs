@@ -220,6 +220,10 @@ pub enum AdminCommand {
     ///
     /// Existing items are left unchanged, so the command is safe to repeat.
     AddBrokerGroup(AddBrokerGroupArgs),
+    /// Give a broker group the changes that it missed while it was away.
+    ///
+    /// Prints a plan for users, ACLs, consumer groups and topics. Changes nothing without --apply.
+    SyncBrokerGroup(SyncBrokerGroupArgs),
     /// Permanently stop sends to a broker group; report when it is drained.
     ///
     /// Exits with 0 if the group is drained, otherwise with 1.
@@ -312,6 +316,7 @@ impl AdminCommand {
             C::WaitUntilStoppable(a) => (&a.wait.common.namesrv, &None),
             C::WaitUntilBack(a) => (&a.wait.common.namesrv, &None),
             C::AddBrokerGroup(a) => (&a.common.namesrv, &None),
+            C::SyncBrokerGroup(a) => (&a.common.namesrv, &None),
             C::RetireBrokerGroup(a) => (&a.common.namesrv, &None),
             C::ForgetHistory(a) | C::RewindTime(a) | C::EndRetentionHold(a) => {
                 (&a.common.namesrv, &None)

@@ -8,6 +8,7 @@ pub mod newest;
 pub mod probe;
 pub mod retire_group;
 pub mod stats;
+pub mod sync_group;
 pub mod upkeep;
 
 use std::collections::BTreeMap;

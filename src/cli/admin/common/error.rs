@@ -59,7 +59,7 @@ pub enum AdminError {
     InvalidTime(String),
     #[error("{0} of the brokers did not answer")]
     Incomplete(usize),
-    #[error("the change has not reached {0}. Repeat the command when that is mended")]
+    #[error("the change has not reached {0}. Repeat the command later, or run syncBrokerGroup")]
     MissedGroups(String),
     #[error("{0} of the group's members did not answer")]
     SilentMembers(usize),

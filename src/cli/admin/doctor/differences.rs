@@ -1,10 +1,9 @@
 //! Findings about metadata that differs between a cluster's broker groups. A client may be routed to any group.
 
-use std::collections::BTreeMap;
-
 use super::examine::{Finding, Group, information, warning};
-use super::text::{Text, advice, what};
+use super::text::{advice, what};
 use crate::cluster::catalog::{Catalog, abbreviated_list};
+use crate::cluster::newest::{Item, Kind, newest};
 
 /// A broker group whose leader returned its catalog.
 struct GroupCatalog<'a> {
@@ -35,10 +34,25 @@ pub(super) fn between(groups: &[Group<'_>]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (at, own) in known.iter().enumerate() {
         let peers = || known.iter().filter(|it| it.cluster == own.cluster && it.name != own.name);
+        let cluster = Vec::from_iter(peers().chain([own]).map(|it| it.catalog));
+        let was_deleted = |item: Item<'_>| {
+            cluster.iter().any(|it| it.version(item).is_none())
+                && newest(&cluster, item).may_be_deleted()
+        };
+        let kept = abbreviated_list(
+            own.catalog.items().filter(|it| was_deleted(*it)).map(|it| it.to_string()),
+        );
+        if !kept.is_empty() {
+            findings.push(warning(
+                own.name,
+                what::keeps_deleted(kept),
+                advice::sync_group(own.name),
+            ));
+        }
         // Report each kind of difference once, for the first peer group that shows it.
-        findings.extend(peers().find_map(|other| own.lacks_users_of(other)));
-        findings.extend(peers().find_map(|other| own.lacks_groups_of(other)));
-        findings.extend(peers().find_map(|other| own.lacks_topics_of(other)));
+        for kind in [Kind::User, Kind::Group, Kind::Topic] {
+            findings.extend(peers().find_map(|other| own.lacks(kind, other, was_deleted)));
+        }
         findings.extend(known[..at].iter().find_map(|other| own.serves_gateways_beside(other)));
         if let Some(first) = known[..at].iter().find(|it| it.cluster == own.cluster) {
             own.differs_from(first, &mut findings);
@@ -47,28 +61,7 @@ pub(super) fn between(groups: &[Group<'_>]) -> Vec<Finding> {
     findings
 }
 
-/// The names that only `other` has.
-fn lacking<T>(own: &BTreeMap<String, T>, other: &BTreeMap<String, T>) -> Option<String> {
-    Some(abbreviated_list(other.keys().filter(|name| !own.contains_key(*name))))
-        .filter(|it| !it.is_empty())
-}
-
-/// Returns the names present in both maps for which `differs` holds.
-fn differing<T>(
-    (own, other): (&BTreeMap<String, T>, &BTreeMap<String, T>),
-    differs: impl Fn(&str, &T, &T) -> bool,
-) -> Option<String> {
-    let both = own
-        .iter()
-        .filter(|(name, it)| other.get(*name).is_some_and(|theirs| differs(name, it, theirs)));
-    Some(abbreviated_list(both.map(|(name, _)| name))).filter(|it| !it.is_empty())
-}
-
 impl GroupCatalog<'_> {
-    fn copy_from(&self, other: &GroupCatalog<'_>) -> Text {
-        advice::copy_catalog(self.name, other.name)
-    }
-
     fn serves_gateways_beside(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
         (self.serves_gateways && other.serves_gateways && self.cluster == other.cluster).then(
             || {
@@ -78,38 +71,35 @@ impl GroupCatalog<'_> {
         )
     }
 
-    fn lacks_users_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
-        let names = lacking(&self.catalog.users, &other.catalog.users)?;
-        let what = what::lacks_users(other.name, names);
-        Some(warning(self.name, what, self.copy_from(other)))
+    fn lacks(
+        &self,
+        kind: Kind,
+        other: &GroupCatalog<'_>,
+        was_deleted: impl Fn(Item<'_>) -> bool,
+    ) -> Option<Finding> {
+        let names =
+            other.names(kind, |it| self.catalog.version(it).is_none() && !was_deleted(it))?;
+        let advice = advice::copy_catalog(self.name, other.name);
+        Some(match kind {
+            Kind::User => warning(self.name, what::lacks_users(other.name, names), advice),
+            Kind::Group if self.creates_groups => return None,
+            Kind::Group => warning(self.name, what::lacks_groups(other.name, names), advice),
+            Kind::Topic => information(self.name, what::lacks_topics(other.name, names), advice),
+        })
     }
 
-    fn lacks_groups_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
-        let names = lacking(&self.catalog.groups, &other.catalog.groups)
-            .filter(|_| !self.creates_groups)?;
-        let what = what::lacks_groups(other.name, names);
-        Some(warning(self.name, what, self.copy_from(other)))
-    }
-
-    fn lacks_topics_of(&self, other: &GroupCatalog<'_>) -> Option<Finding> {
-        let names = lacking(&self.catalog.topics, &other.catalog.topics)?;
-        let what = what::lacks_topics(other.name, names);
-        Some(information(self.name, what, self.copy_from(other)))
+    /// Lists the names of this group's items of a kind for which `holds` is true.
+    fn names(&self, kind: Kind, holds: impl Fn(Item<'_>) -> bool) -> Option<String> {
+        let items = self.catalog.items().filter(|it| it.0 == kind && holds(*it));
+        Some(abbreviated_list(items.map(|it| it.1))).filter(|it| !it.is_empty())
     }
 
     fn differs_from(&self, other: &GroupCatalog<'_>, findings: &mut Vec<Finding>) {
-        let (own, theirs) = (self.catalog, other.catalog);
-        let rights = |catalog: &'_ Catalog, user: &str| {
-            catalog.rights.get(&format!("User:{user}")).map(rules)
+        let differs = |item: Item<'_>| {
+            other.catalog.version(item).is_some_and(|it| Some(it) != self.catalog.version(item))
         };
-        let users = differing((&own.users, &theirs.users), |name, a, b| {
-            a != b || rights(own, name) != rights(theirs, name)
-        });
-        let groups = differing((&own.groups, &theirs.groups), |_, a, b| a != b);
-        // Ignore queue counts and permissions: operators vary them to distribute load.
-        let topics = differing((&own.topics, &theirs.topics), |_, a, b| {
-            (a.order, &a.attributes) != (b.order, &b.attributes)
-        });
+        let [users, groups, topics] =
+            [Kind::User, Kind::Group, Kind::Topic].map(|kind| self.names(kind, differs));
         let group = other.name;
         for (what, commands) in [
             (
@@ -125,21 +115,12 @@ impl GroupCatalog<'_> {
     }
 }
 
-/// Returns a user's rules, sorted for order-independent comparison.
-fn rules(acl: &raftmq_protocol::body::AclInfo) -> Vec<String> {
-    let entries = acl
-        .policies
-        .iter()
-        .flat_map(|policy| policy.entries.iter().map(move |it| (&policy.policy_type, it)));
-    let mut rules = Vec::from_iter(entries.map(|rule| format!("{rule:?}")));
-    rules.sort();
-    rules
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use raftmq_protocol::body::{AclInfo, UserInfo};
+    use std::collections::BTreeMap;
+
+    use raftmq_protocol::body::{AclInfo, PolicyInfo, UserInfo};
     use raftmq_protocol::group::SubscriptionGroupConfig;
     use raftmq_protocol::topic::TopicConfig;
 
@@ -184,7 +165,12 @@ mod tests {
                 "b: lacks consumer groups that a has, and does not create them: billing",
             ),
             (
-                |it| drop(it.rights.insert("User:ann".into(), AclInfo::default())),
+                |it| {
+                    let policy =
+                        PolicyInfo { entries: vec![Default::default()], policy_type: None };
+                    let acl = AclInfo { policies: vec![policy], ..AclInfo::default() };
+                    it.rights.insert("User:ann".into(), acl);
+                },
                 "b: users or their rights differ from those in a: ann",
             ),
             (

@@ -181,8 +181,8 @@ texts! {
         "set mqttPort and amqpPort in one broker group only",
         "请只在一个 Broker 组中设置 mqttPort 和 amqpPort";
     set_for_cluster(commands):
-        "set them for the whole cluster with -c: {commands}",
-        "请用 -c 为整个集群统一设置：{commands}";
+        "run syncBrokerGroup for the group that missed a change, or set them with -c: {commands}",
+        "请对错过变更的组运行 syncBrokerGroup，或用 -c 统一设置：{commands}";
     mount_disk():
         "mount the disk or correct its permissions, and restart the member",
         "请挂载该磁盘或修正其权限，然后重启该成员";
@@ -281,4 +281,7 @@ texts! {
     count_groups():
         "check that clusterList shows every group before you change the cluster with -c",
         "用 -c 修改集群之前，请确认 clusterList 列出了所有组";
+    sync_group(group):
+        "raftmq admin syncBrokerGroup -g {group} shows the changes that it has missed",
+        "raftmq admin syncBrokerGroup -g {group} 可列出它错过的变更";
 }

@@ -296,4 +296,7 @@ texts! {
     remembers_no_groups():
         "it is RocketMQ's or of an earlier release, and cannot say whether a group is down",
         "它来自 RocketMQ 或较早的版本，无法告知是否有 Broker 组已停机";
+    keeps_deleted(names):
+        "still has what another group has deleted: {names}",
+        "仍保留其他组已删除的内容：{names}";
 }
