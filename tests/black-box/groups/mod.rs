@@ -2,6 +2,7 @@
 
 mod absent;
 mod catalogs;
+mod keys;
 
 use raftmq_protocol::code::request;
 use serde_json::{Value, json};

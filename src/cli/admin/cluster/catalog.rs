@@ -138,3 +138,11 @@ pub fn abbreviated_list(names: impl IntoIterator<Item = impl AsRef<str>>) -> Str
         more => format!("{}, … (+{more})", shown.join(", ")),
     }
 }
+
+/// Returns whether a broker says that its group is retired.
+pub async fn is_retired(admin: &Admin, address: &str) -> bool {
+    admin
+        .runtime_info(address)
+        .await
+        .is_ok_and(|said| said.get("retired").is_some_and(|it| it == "true"))
+}

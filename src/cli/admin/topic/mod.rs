@@ -1,6 +1,7 @@
 //! Commands about topics.
 
 pub mod allocate;
+mod holders;
 pub mod permission;
 pub mod queue_units;
 pub mod settings;

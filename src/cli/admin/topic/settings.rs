@@ -1,14 +1,19 @@
 //! `updateTopic`: creates a topic, or changes the settings that the command names.
 //!
-//! Invariant: an ordered topic is announced to the name servers only after its brokers have it.
+//! Invariants: an ordered topic is announced to the name servers only after its brokers have it. A group that gets a
+//! topic of its cluster gets the topic's rules too.
 
 use raftmq_base::output;
 use raftmq_client::{Admin, BrokerAddress};
 use raftmq_namesrv::ORDER_TOPIC_CONFIG;
+use raftmq_protocol::body::TopicConfigList;
 use raftmq_protocol::topic::{TopicConfig, unit};
 use serde_json::json;
 
+use super::holders::Holders;
 use crate::arguments::{OutputFormat, UpdateTopicArgs};
+use crate::cluster::catalog::is_retired;
+use crate::cluster::new_topics::as_new_topic;
 use crate::common::{AdminError, change_each, print, settings_to_keep, warn_of_labels, whole};
 
 pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), AdminError> {
@@ -23,7 +28,7 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
     };
     let created = |address: &str| format!("create topic to {address} success.");
     if let Some(address) = &arguments.broker {
-        topic = update_at(admin, address, arguments).await?;
+        topic = update_at(admin, address, arguments, None).await?;
         if topic.order && changes_order {
             let queues = queues_of_broker(admin, address, &topic).await?;
             tell(format!("set broker orderConf. isOrder=true, orderConf=[{queues}]"));
@@ -31,17 +36,23 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
         tell(created(address));
     }
     if let Some(cluster) = &arguments.cluster {
+        let holders = Holders::ask(admin, cluster, arguments).await?;
         let change = async |leader: &BrokerAddress| {
-            topic = update_at(admin, &leader.address, arguments).await?;
+            if !holders.concerns(&leader.broker_name) {
+                return Ok(None);
+            }
+            topic = update_at(admin, &leader.address, arguments, holders.model.as_ref()).await?;
             tell(created(&leader.address));
-            Ok(format!("{}:{}", leader.broker_name, topic.write_queue_nums))
+            let is_listed = topic.order && !is_retired(admin, &leader.address).await;
+            Ok(is_listed.then(|| format!("{}:{}", leader.broker_name, topic.write_queue_nums)))
         };
         let changed = change_each(admin, &whole(cluster), false, change).await?;
+        holders.warn(&topic);
         // A list without one of its groups would move keys.
         changed.complete()?;
-        let mut queues = Vec::from_iter(changed.done.into_iter().map(|(_, queues)| queues));
+        let mut queues = Vec::from_iter(changed.done.into_iter().filter_map(|(_, queues)| queues));
         queues.sort();
-        if topic.order && changes_order {
+        if !queues.is_empty() && (changes_order || holders.grows()) {
             let queues = queues.join(";");
             admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &queues).await?;
             tell(format!("set cluster orderConf. isOrder=true, orderConf=[{queues}]"));
@@ -52,14 +63,29 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
     print(&arguments.common.common(), || format!("{}\n", one_line(&topic)), json)
 }
 
+/// Changes the topic in one group. If the group lacks it, unnamed settings are those of `model`.
 async fn update_at(
     admin: &Admin,
     address: &str,
     arguments: &UpdateTopicArgs,
+    model: Option<&TopicConfig>,
 ) -> Result<TopicConfig, AdminError> {
     let known = settings_to_keep(admin.topic_config(address, &arguments.topic).await.map(Some))?;
-    let topic = wanted(arguments, known.as_ref());
-    admin.update_topic(address, &topic, arguments.attributes_text().as_deref()).await?;
+    let mut topic = wanted(arguments, known.as_ref().or(model));
+    if let (None, Some(model)) = (known, model) {
+        let changes = std::mem::replace(&mut topic.attributes, as_new_topic(model).attributes);
+        for (change, value) in changes {
+            match change.strip_prefix('-') {
+                Some(key) => topic.attributes.remove(&format!("+{key}")),
+                None => topic.attributes.insert(change, value),
+            };
+        }
+        admin
+            .update_topics(address, &TopicConfigList { topic_config_list: vec![topic.clone()] })
+            .await?;
+    } else {
+        admin.update_topic(address, &topic, arguments.attributes_text().as_deref()).await?;
+    }
     Ok(topic)
 }
 
