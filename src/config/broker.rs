@@ -63,6 +63,9 @@ settings_with_tls! {
         [Member] namesrv_listen_port: u16 = "namesrvListenPort", "0", "", Between(0, 65_535),
             "The port of a name server in this process, with this file's bindAddress, accounts and TLS. namesrvAddr \
              then defaults to this port on the hosts of the members, whoever those are. 0: none. (Not a key of RocketMQ.)";
+        [Equal] order_message_enable: bool = "orderMessageEnable", "false", "", Any,
+            "Whether the routes of the hosted name server have a fixed list of queues for each ordered topic, so that \
+             keys keep their queues while a broker group is down.";
         [Equal] register_name_server_period_ms: u64 = "registerNameServerPeriod", "30000", "ms",
             Between(1_000, 60_000),
             "Interval between this broker's periodic registrations with the name servers. Changes are registered \

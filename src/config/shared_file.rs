@@ -121,4 +121,10 @@ mod tests {
             assert_eq!(BrokerConfig::with_warnings(&file, &machine).unwrap().0.broker_ip1, given);
         }
     }
+
+    #[test]
+    fn the_hosted_name_server_takes_order_message_enable_from_the_brokers_file() {
+        let config = BrokerConfig::from_text("namesrvListenPort=9\norderMessageEnable=true");
+        assert!(config.unwrap().name_server.unwrap().order_message_enable);
+    }
 }

@@ -40,6 +40,7 @@ pub mod liveness;
 pub mod message_id;
 pub mod mirror;
 pub mod names;
+pub mod order_list;
 pub mod outline;
 pub mod pop;
 pub mod properties;

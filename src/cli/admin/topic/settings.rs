@@ -7,6 +7,7 @@ use raftmq_base::output;
 use raftmq_client::{Admin, BrokerAddress};
 use raftmq_namesrv::ORDER_TOPIC_CONFIG;
 use raftmq_protocol::body::TopicConfigList;
+use raftmq_protocol::order_list;
 use raftmq_protocol::topic::{TopicConfig, unit};
 use serde_json::json;
 
@@ -120,16 +121,9 @@ async fn queues_of_broker(
     let group = group.ok_or_else(|| AdminError::NoBrokerName(address.to_owned()))?.broker_name;
     let queues = format!("{group}:{}", topic.write_queue_nums);
     let kept = admin.get_kv(ORDER_TOPIC_CONFIG, &topic.topic_name).await?.unwrap_or_default();
-    let all = with_group(&kept, &group, &queues);
+    let all = order_list::with_entry(&kept, &group, Some(topic.write_queue_nums));
     admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &all).await?;
     Ok(queues)
-}
-
-/// Replaces one group's entry in an order configuration and keeps the others.
-fn with_group(kept: &str, group: &str, queues: &str) -> String {
-    let name = |entry: &str| entry.split(':').next().unwrap_or_default().to_owned();
-    let others = kept.split(';').filter(|entry| !entry.is_empty() && name(entry) != group);
-    others.chain([queues]).collect::<Vec<_>>().join(";")
 }
 
 pub fn one_line(topic: &TopicConfig) -> String {
@@ -147,15 +141,4 @@ pub fn one_line(topic: &TopicConfig) -> String {
         topic.order,
         attributes.collect::<Vec<_>>().join(", "),
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn updating_one_brokers_ordered_topic_config_keeps_other_brokers_entries() {
-        assert_eq!(with_group("", "b", "b:2"), "b:2");
-        assert_eq!(with_group("a:8;b:4;bb:1", "b", "b:2"), "a:8;bb:1;b:2");
-    }
 }

@@ -11,6 +11,7 @@ use raftmq_net::remoting::header::SendHeader;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::exactly_once::{DEDUP_KEY, OUTPUT_NUMBER, OUTPUT_OF};
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
+use raftmq_protocol::order_list;
 use raftmq_protocol::properties::{self, KEYS};
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::tags::java_string_hash;
@@ -174,18 +175,24 @@ pub(crate) fn common_status<'a>(mut statuses: impl Iterator<Item = &'a Status>) 
 /// Maps a message group to a queue by consistent hashing. The mapping is stable across leader changes, and adding
 /// queues moves few groups.
 fn queue_of_group(route: &TopicRoute, topic: &str, group: &str) -> Result<MessageQueue, Status> {
-    let writable =
-        |queues: &&raftmq_protocol::route::QueueData| permission::is_writable(queues.perm);
-    let mut brokers: Vec<_> = route.data.queue_datas.iter().filter(writable).collect();
-    brokers.sort_by(|a, b| a.broker_name.cmp(&b.broker_name));
-    let total = brokers.iter().map(|queues| queues.write_queue_nums.max(0)).sum();
+    let mut brokers = match &route.data.order_topic_conf {
+        // This list keeps the queues of a broker group that is down, so that the other keys stay.
+        Some(list) => Vec::from_iter(order_list::entries(list)),
+        None => {
+            let writable =
+                route.data.queue_datas.iter().filter(|it| permission::is_writable(it.perm));
+            writable.map(|it| (it.broker_name.as_str(), it.write_queue_nums.max(0))).collect()
+        }
+    };
+    brokers.sort_unstable();
+    let total = brokers.iter().fold(0, |sum: i32, (_, count)| sum.saturating_add(*count));
     let mut number = jump_hash(i64::from(java_string_hash(group)).cast_unsigned(), total);
-    for queues in brokers {
-        if number < queues.write_queue_nums {
-            let broker_name = queues.broker_name.clone();
+    for (broker_name, count) in brokers {
+        if (0..count).contains(&number) {
+            let broker_name = broker_name.to_owned();
             return Ok(MessageQueue { broker_name, queue_id: number, topic: topic.to_owned() });
         }
-        number -= queues.write_queue_nums.max(0);
+        number -= count;
     }
     Err(Status::new(Code::Forbidden, format!("topic {topic} has no queue that may be written")))
 }
@@ -289,6 +296,10 @@ mod tests {
             let group = format!("group-{group}");
             let queue = queue_of_group(&route(["a", "b"]), "T", &group).unwrap();
             assert_eq!(queue, queue_of_group(&route(["b", "a"]), "T", &group).unwrap());
+            let mut without_b = route(["a", "b"]);
+            without_b.data.queue_datas.pop();
+            without_b.data.order_topic_conf = Some("b:4;a:4".to_owned());
+            assert_eq!(queue, queue_of_group(&without_b, "T", &group).unwrap());
             assert!((0..4).contains(&queue.queue_id));
             brokers.insert(queue.broker_name);
         }
