@@ -269,6 +269,21 @@ impl Admin {
         Ok(answer.success()?.text("value").map(str::to_owned))
     }
 
+    /// Returns a key's values at the name servers that answer and have it.
+    #[doc(hidden)]
+    pub async fn kv_at_each(&self, namespace: &str, key: &str) -> Result<Vec<String>, ClientError> {
+        let ask = Ask::new(request::GET_KV_CONFIG).with("namespace", namespace).with("key", key);
+        let mut values = Vec::new();
+        for address in self.name_servers() {
+            match self.broker(address, &ask).await {
+                Ok(answer) => values.extend(answer.text("value").map(str::to_owned)),
+                Err(it) if it.is_transport() || it.code() == Some(response::QUERY_NOT_FOUND) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(values)
+    }
+
     /// Deletes a value from every name server.
     pub async fn delete_kv(&self, namespace: &str, key: &str) -> Result<(), ClientError> {
         let ask = Ask::new(request::DELETE_KV_CONFIG).with("namespace", namespace).with("key", key);

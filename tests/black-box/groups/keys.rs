@@ -1,8 +1,11 @@
 //! The keys of ordered topics keep their queues, and topics keep their rules.
 
+use raftmq_protocol::code::response;
 use serde_json::Value;
 
-use super::Site;
+use super::{Site, commit, send};
+use crate::support::cluster::BOOT_LIMIT;
+use crate::support::{admin, poll};
 
 /// The list from which producers of an ordered topic choose a queue.
 fn order_list(site: &Site, topic: &str) -> Value {
@@ -34,4 +37,57 @@ fn a_changed_topic_stays_in_its_groups_or_spreads_with_its_rules() {
     site.end("a", false);
     site.fail("updateTopic -c Site -t Payments -w 2");
     assert_eq!(order_list(&site, "Payments"), "a:2;b:2");
+}
+
+#[test]
+fn adding_and_retiring_rewrite_the_order_list_and_name_what_is_at_risk() {
+    let mut site = Site::start(&["a", "c"], "");
+    site.order("updateTopic -c Site -t Ledger -r 2 -w 2 -o true");
+    let port = site.deployment.peer_address("any", 3).port();
+    site.add("b", &format!("mqttPort={port}"));
+    assert!(site.order("addBrokerGroup -g b --allTopics").contains("avoids that): Ledger"));
+    assert_eq!(order_list(&site, "Ledger"), "a:2;b:2;c:2");
+
+    let said = site.order("retireBrokerGroup -g b --wait");
+    assert!(said.contains("avoids that): Ledger"), "{said}");
+    assert!(said.contains(&format!("MQTT (port {port})")), "{said}");
+    site.order("updateTopic -c Site -t Ledger -w 2");
+    assert_eq!(order_list(&site, "Ledger"), "a:2;c:2");
+    site.order("retireBrokerGroup -g b --undo");
+    assert_eq!(order_list(&site, "Ledger"), "a:2;b:2;c:2");
+
+    site.end("c", false);
+    assert!(site.fail("retireBrokerGroup -g b --force").contains("c is needed"));
+    assert_eq!(order_list(&site, "Ledger"), "a:2;b:2;c:2");
+}
+
+#[test]
+fn with_keep_order_keys_move_only_after_their_backlog_is_consumed() {
+    let mut site = Site::start(&["a"], "");
+    site.order("updateTopic -c Site -t Ledger -r 1 -w 1 -o true");
+    site.order("updateSubGroup -c Site -g billing");
+    site.add("b", "");
+    let (name_servers, mut a) = (&site.deployment.name_servers(), site.connect("a"));
+    let moves = [
+        ("addBrokerGroup -g b --allTopics --keepOrder", "a:1", "a:1;b:1"),
+        ("retireBrokerGroup -g a --keepOrder --wait", "a:1;b:1", "b:1"),
+    ];
+    for (consumed, (line, before, after)) in (0..).zip(moves) {
+        assert_eq!(send(&mut a, "Ledger", 0), response::SUCCESS);
+        commit(&mut a, "Ledger", 0, consumed);
+        std::thread::scope(|scope| {
+            let moving =
+                scope.spawn(|| admin::run_at(name_servers, None, &Vec::from_iter(line.split(' '))));
+            poll::until("the topic is closed", BOOT_LIMIT, || {
+                site.topic("a", "Ledger").filter(|it| it["perm"] == 4)
+            });
+            assert_eq!(send(&mut a, "Ledger", 0), response::NO_PERMISSION);
+            assert_eq!(order_list(&site, "Ledger"), before);
+            commit(&mut a, "Ledger", 0, consumed + 1);
+            let answer = moving.join().unwrap();
+            assert!(answer.success(), "{answer:?}");
+        });
+        assert_eq!(order_list(&site, "Ledger"), after);
+        assert_eq!(site.topic("b", "Ledger").unwrap()["perm"], 6);
+    }
 }

@@ -110,3 +110,20 @@ impl Site {
         serde_json::from_slice(&answer.unwrap().succeeded().ok()?.body).ok()
     }
 }
+
+/// Sends one message, and returns the response code.
+fn send(wire: &mut Wire, topic: &str, queue: i32) -> i32 {
+    wire.request_send(topic, queue, b"body").unwrap();
+    wire.receive().unwrap().code
+}
+
+/// The header of a request about the offset of the consumer group `billing`.
+fn of_billing(topic: &str, queue: i32) -> Value {
+    json!({"consumerGroup": "billing", "topic": topic, "queueId": queue.to_string()})
+}
+
+fn commit(wire: &mut Wire, topic: &str, queue: i32, offset: i64) {
+    let mut header = of_billing(topic, queue);
+    header["commitOffset"] = json!(offset.to_string());
+    wire.call(request::UPDATE_CONSUMER_OFFSET, header, b"").unwrap().succeeded().unwrap();
+}

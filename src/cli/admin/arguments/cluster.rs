@@ -54,6 +54,9 @@ pub struct AddBrokerGroupArgs {
     /// Include ordered, deduplicated and lite topics. Their keys will map to different queues.
     #[arg(long = "allTopics")]
     pub all_topics: bool,
+    /// Close those topics until their consumers have drained them and clients have new routes.
+    #[arg(long = "keepOrder", requires = "all_topics")]
+    pub keep_order: bool,
     /// Go on although the check finds a loss.
     #[arg(long = "force")]
     pub force: bool,
@@ -98,6 +101,9 @@ pub struct RetireBrokerGroupArgs {
     /// Retire the group even if some topics are writable nowhere else.
     #[arg(long = "force")]
     pub force: bool,
+    /// Close ordered and deduplicated topics until they are drained and clients have new routes.
+    #[arg(long = "keepOrder")]
+    pub keep_order: bool,
     /// Make the group writable again.
     #[arg(long = "undo", conflicts_with_all = ["wait", "ignore_unread", "ignore_kept", "force"])]
     pub undo: bool,

@@ -3,20 +3,23 @@
 //! Invariant: topics come last, because they put the group into clients' routes. Existing items are never changed, and
 //! nothing is copied that a group has deleted.
 
+use std::collections::BTreeSet;
+
 use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_config::preflight::Preflight;
 use raftmq_protocol::body::GroupConfigList;
 use serde_json::json;
 
 use super::catalog::{Catalogs, LIST_MAX, OWN, abbreviated_list};
-use super::new_topics::NewTopics;
+use super::key_move::{self, OrderLists, keeping_order};
+use super::new_topics::{NewTopics, needs_key_affinity};
 use super::newest::{Item, Kind, Newest};
 use crate::arguments::AddBrokerGroupArgs;
 use crate::common::{AdminError, print, profile};
 use crate::settings::lists::as_changes;
 
 pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), AdminError> {
-    let AddBrokerGroupArgs { common, broker_name, from, all_topics, force } = arguments;
+    let AddBrokerGroupArgs { common, broker_name, from, all_topics, keep_order, force } = arguments;
     let cluster = Catalogs::around(admin, broker_name).await?;
     let models = cluster.models(from.as_deref())?;
     let (new, source) = (&cluster.leaders[OWN], &cluster.leaders[models[0]]);
@@ -64,7 +67,17 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
     for list in groups.chunks(LIST_MAX) {
         admin.update_groups(to, &GroupConfigList { group_config_list: list.to_vec() }).await?;
     }
-    topics.create(admin, &cluster, &models).await?;
+    let moving = topics.taken.iter().filter(|it| needs_key_affinity(it));
+    let mut moving = BTreeSet::from_iter(moving.map(|it| it.topic_name.as_str()));
+    let closed = if *keep_order { std::mem::take(&mut moving) } else { BTreeSet::new() };
+    // A repeated command completes the lists of the topics that an interrupted one has created.
+    let listed = topics.taken.iter().chain(present.topics.values().filter(|_| *all_topics));
+    let lists = OrderLists::plan(admin, broker_name, listed, true).await?;
+    let change = async {
+        topics.create(admin, &cluster, &models, &closed).await?;
+        lists.store(admin).await
+    };
+    keeping_order(admin, &cluster, (&closed, &topics.taken), change).await?;
 
     let (users, rights, groups) = (users.len(), rights.len(), groups.len());
     let text = || {
@@ -75,6 +88,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
             topics.taken.len(),
             topics.remarks()
         );
+        text += &key_move::warning(&moving);
         if !doubtful.is_empty() {
             text += &format!(
                 "Left out, because they were deleted or differ between groups (see doctor): {}\n",
@@ -93,6 +107,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
             "topics": topics.taken.len(),
             "topicsLeftOut": topics.left_out,
             "topicsNotEverywhere": topics.not_everywhere,
+            "topicsWithMovedKeys": moving,
             "deletedOrUndecided": doubtful,
         })
     };

@@ -3,6 +3,7 @@
 pub mod add_group;
 pub mod catalog;
 pub mod change_log;
+mod key_move;
 pub mod new_topics;
 pub mod newest;
 pub mod probe;

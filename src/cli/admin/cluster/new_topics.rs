@@ -1,6 +1,6 @@
 //! Chooses and creates the topics that a broker group lacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raftmq_client::{Admin, ClientError, ConsumeMode};
 use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
@@ -8,7 +8,7 @@ use raftmq_protocol::body::TopicConfigList;
 use raftmq_protocol::code::response;
 use raftmq_protocol::requests::Query;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
-use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_protocol::topic_policy::{TopicPolicy, TopicType};
 
 use super::catalog::{Catalogs, LIST_MAX, OWN, abbreviated_list, topics_of};
@@ -78,17 +78,22 @@ impl NewTopics {
         Ok(new)
     }
 
-    /// Creates the topics in the own group, with the source's consume modes.
+    /// Creates the topics in the own group, with the source's consume modes. Those in `closed` take no sends.
     pub async fn create(
         &self,
         admin: &Admin,
         cluster: &Catalogs,
         models: &[usize],
+        closed: &BTreeSet<&str>,
     ) -> Result<(), AdminError> {
         let to = &*cluster.leaders[OWN].address;
         let mut modes = popped(admin, &cluster.leaders[models[0]].address).await?;
         for list in self.taken.chunks(LIST_MAX) {
-            let topic_config_list = list.iter().map(as_new_topic).collect();
+            let mut topic_config_list = Vec::from_iter(list.iter().map(as_new_topic));
+            for topic in topic_config_list.iter_mut().filter(|it| closed.contains(&*it.topic_name))
+            {
+                topic.perm &= !permission::WRITE;
+            }
             admin.update_topics(to, &TopicConfigList { topic_config_list }).await?;
         }
         // A consume mode can only be set for an existing topic and consumer group.

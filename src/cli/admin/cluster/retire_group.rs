@@ -2,18 +2,22 @@
 //!
 //! Invariant: the exit code is 0 only if the group rejects sends and removing it would lose no data.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use parking_lot::Mutex;
+use raftmq_base::output;
 use raftmq_cli_common::progress;
 use raftmq_client::Admin;
 use raftmq_protocol::code::response;
 use raftmq_protocol::remains::Remains;
-use raftmq_protocol::topic::permission;
+use raftmq_protocol::topic::{TopicConfig, permission};
 use serde_json::json;
 use tokio::time::{Duration, sleep};
 
-use super::catalog::{abbreviated_list, leader_and_others, topics_of};
+use super::catalog::{Catalogs, abbreviated_list, leader_and_others, topics_of};
+use super::key_move::{self, OrderLists, keeping_order};
+use super::new_topics::needs_key_affinity;
 use crate::arguments::RetireBrokerGroupArgs;
 use crate::common::table::{left, render, right};
 use crate::common::{AdminError, print};
@@ -22,7 +26,7 @@ use crate::raft::members::at_leader;
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(), AdminError> {
-    let RetireBrokerGroupArgs { common, broker_name: name, wait, force, undo, .. } = arguments;
+    let RetireBrokerGroupArgs { common, broker_name: name, wait, undo, .. } = arguments;
     let look = async || {
         let ask = |leader: String| async move { admin.remains(&leader).await };
         at_leader(admin, name, ask).await.map_err(|error| match error {
@@ -32,13 +36,22 @@ pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(),
             error => error,
         })
     };
-    if !look().await?.retired && !force && !undo {
-        check_others_take_its_topics(admin, name).await?;
-    }
-    at_leader(admin, name, |leader| async move { admin.set_retired(&leader, !undo).await }).await?;
+    let is_retired = look().await?.retired;
+    let moved = set_retired(admin, arguments, is_retired == *undo).await?;
+    let moved = BTreeSet::from_iter(moved.iter().map(String::as_str));
     if *undo {
-        return print(common, || format!("{name} takes sends.\n"), || json!({"retired": false}));
+        let text = || format!("{name} takes sends.\n{}", key_move::warning(&moved));
+        return print(common, text, || json!({"retired": false, "topicsWithMovedKeys": moved}));
     }
+    if !moved.is_empty() {
+        output::diagnostic(format_args!(
+            "admin: warning: {}",
+            key_move::warning(&moved).trim_end()
+        ));
+    }
+    let config = at_leader(admin, name, |leader| async move { admin.broker_config(&leader).await });
+    // The right to retire a group does not include the right to read its settings.
+    let services = services(&config.await.unwrap_or_default());
     let doing = Mutex::new(String::new());
     let emptied = async {
         loop {
@@ -55,15 +68,73 @@ pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(),
     let json = || {
         let mut json = json!(remains);
         json["mayGo"] = may_go.into();
+        json["topicsWithMovedKeys"] = json!(moved);
+        json["endsWithIt"] = json!(services);
         json
     };
-    let printed = print(common, || report(name, &remains, may_go), json);
+    let printed = print(common, || report(name, &remains, &services, may_go), json);
     if may_go { printed } else { Err(AdminError::NotEmpty(name.clone())) }
 }
 
-async fn check_others_take_its_topics(admin: &Admin, name: &str) -> Result<(), AdminError> {
-    let (own, others) = leader_and_others(admin, name).await?;
-    let mut alone = topics_of(admin, &own.address).await?;
+/// Retires the group or undoes that, and rewrites the order lists. Returns the topics whose keys have moved without a
+/// drain.
+async fn set_retired(
+    admin: &Admin,
+    arguments: &RetireBrokerGroupArgs,
+    is_change: bool,
+) -> Result<Vec<String>, AdminError> {
+    let RetireBrokerGroupArgs { broker_name: name, force, keep_order, undo, .. } = arguments;
+    let own =
+        at_leader(admin, name, |leader| async move { topics_of(admin, &leader).await }).await?;
+    let lists = OrderLists::plan(admin, name, own.values(), *undo).await?;
+    let moving = own
+        .values()
+        .filter(|it| is_change && needs_key_affinity(it) && permission::is_writable(it.perm));
+    let moving = BTreeSet::from_iter(moving.map(|it| it.topic_name.as_str()));
+    // No order list may name a group that refuses sends.
+    let change = async {
+        if !undo {
+            lists.store(admin).await?;
+        }
+        at_leader(admin, name, |leader| async move { admin.set_retired(&leader, !undo).await })
+            .await?;
+        if *undo { lists.store(admin).await } else { Ok(()) }
+    };
+    if is_change && !force && !undo {
+        check_others_take_its_topics(admin, name, own.clone()).await?;
+    } else if !lists.is_empty() {
+        // This fails while a group is away, whose keys could not be drained.
+        leader_and_others(admin, name).await?;
+    }
+    if *keep_order {
+        keeping_order(admin, &Catalogs::around(admin, name).await?, (&moving, &[]), change).await?;
+        return Ok(Vec::new());
+    }
+    change.await?;
+    Ok(moving.into_iter().map(str::to_owned).collect())
+}
+
+/// Names the services beside the broker that a member with these settings runs.
+fn services(config: &BTreeMap<String, String>) -> Vec<String> {
+    let ports = [
+        ("namesrvListenPort", "name servers"),
+        ("grpcServerPort", "gRPC"),
+        ("mqttPort", "MQTT"),
+        ("amqpPort", "AMQP"),
+        ("consolePort", "the console"),
+    ];
+    let named = |(key, what): (&str, &str)| {
+        config.get(key).filter(|port| *port != "0").map(|port| format!("{what} (port {port})"))
+    };
+    ports.into_iter().filter_map(named).collect()
+}
+
+async fn check_others_take_its_topics(
+    admin: &Admin,
+    name: &str,
+    mut alone: BTreeMap<String, TopicConfig>,
+) -> Result<(), AdminError> {
+    let (_, others) = leader_and_others(admin, name).await?;
     alone.retain(|_, topic| permission::is_writable(topic.perm));
     for other in others {
         let topics = topics_of(admin, &other.address).await?;
@@ -108,7 +179,7 @@ fn summary(remains: &Remains) -> String {
     text
 }
 
-fn report(name: &str, remains: &Remains, may_go: bool) -> String {
+fn report(name: &str, remains: &Remains, services: &[String], may_go: bool) -> String {
     let unconsumed =
         remains.unconsumed_by.iter().map(|(group, topic, count)| (&**group, topic, count));
     let unread = remains.unread_by.iter().map(|(topic, count)| ("-", topic, count));
@@ -126,6 +197,13 @@ fn report(name: &str, remains: &Remains, may_go: bool) -> String {
     if !may_go && remains.kept > 0 {
         text.push_str("Move these to another group, or add --ignoreKept.\n");
     }
+    if !services.is_empty() {
+        let _ = writeln!(
+            text,
+            "These end with its members, so move their clients first: {}.",
+            services.join(", ")
+        );
+    }
     if may_go {
         text.push_str("It may go: stop its members.\n");
     } else if remains.unread > 0 {
@@ -134,4 +212,17 @@ fn report(name: &str, remains: &Remains, may_go: bool) -> String {
         );
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_report_names_hosted_name_servers_before_it_lets_the_group_go() {
+        let config = [("namesrvListenPort", "9876"), ("mqttPort", "0")];
+        let services = services(&config.map(|(key, port)| (key.into(), port.into())).into());
+        let text = report("a", &Remains::default(), &services, true);
+        assert!(text.contains("first: name servers (port 9876).\nIt may go"), "{text}");
+    }
 }

@@ -40,7 +40,7 @@ pub async fn run(admin: &Admin, arguments: &SyncBrokerGroupArgs) -> Result<(), A
             let Some(model) = step.model else { continue };
             take(admin, &cluster, step.item, &cluster.catalogs[model]).await?;
         }
-        topics.create(admin, &cluster, &models).await?;
+        topics.create(admin, &cluster, &models, &BTreeSet::new()).await?;
     }
     steps.extend(topics.taken.iter().map(|it| Step {
         item: Item(Kind::Topic, &it.topic_name),

@@ -1,0 +1,166 @@
+//! Moves the keys of topics to other queues, when a broker group is added or retired.
+//!
+//! Order and deduplication survive only in three steps: close the topics, let their consumers drain them, and move.
+
+use std::collections::BTreeSet;
+
+use raftmq_base::output;
+use raftmq_cli_common::progress;
+use raftmq_client::{Admin, ClientError};
+use raftmq_namesrv::ORDER_TOPIC_CONFIG;
+use raftmq_protocol::order_list;
+use raftmq_protocol::topic::{TopicConfig, permission};
+use tokio::time::{Duration, Instant, sleep};
+
+use super::catalog::{Catalogs, OWN, abbreviated_list};
+use crate::common::AdminError;
+use crate::raft::members::at_leader;
+
+/// How long topics stay closed while their consumers have a backlog.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_PERIOD: Duration = Duration::from_millis(500);
+
+/// Says that the keys of these topics have moved without a drain.
+pub fn warning(topics: &BTreeSet<&str>) -> String {
+    match topics.is_empty() {
+        true => String::new(),
+        false => format!(
+            "Keys move to other queues, which puts order and deduplication at risk (--keepOrder avoids that): {}\n",
+            abbreviated_list(topics)
+        ),
+    }
+}
+
+/// Runs `change` while the topics are closed and drained. The own group may get them meanwhile, and must then create
+/// them closed. The topics are opened again even if a step fails.
+pub async fn keeping_order(
+    admin: &Admin,
+    cluster: &Catalogs,
+    (topics, created): (&BTreeSet<&str>, &[TopicConfig]),
+    change: impl Future<Output = Result<(), AdminError>>,
+) -> Result<(), AdminError> {
+    if topics.is_empty() {
+        return change.await;
+    }
+    let names = cluster.leaders.iter().map(|it| it.broker_name.as_str());
+    let held = names
+        .zip(&cluster.catalogs)
+        .flat_map(|(name, it)| it.topics.values().map(move |it| (name, it)));
+    let held = Vec::from_iter(held.filter(|(_, it)| topics.contains(&*it.topic_name)));
+    let config = admin.broker_config(&cluster.leaders[OWN].address).await?;
+    let route_life_ms = config.get("drainTimeoutMs").and_then(|it| it.parse().ok());
+    let route_life_ms = route_life_ms
+        .ok_or_else(|| AdminError::EarlierVersion(cluster.leaders[OWN].broker_name.clone()))?;
+    output::diagnostic(format_args!(
+        "admin: closing {}; if this command is interrupted, open them with updateTopicPerm -c {} -p 6",
+        abbreviated_list(topics),
+        cluster.leaders[OWN].cluster
+    ));
+    let moved = async {
+        for (group, topic) in &held {
+            set_permission(admin, group, topic, topic.perm & !permission::WRITE).await?;
+        }
+        drain(admin, &held).await?;
+        let changed = change.await;
+        // A producer with its old route would go on in the old queues, and overtake those messages later.
+        let line = || "admin: waiting until clients have new routes".to_owned();
+        progress::during(sleep(Duration::from_millis(route_life_ms)), line).await;
+        changed
+    };
+    let mut outcome = moved.await;
+    let own = created.iter().map(|it| (cluster.leaders[OWN].broker_name.as_str(), it));
+    for (group, topic) in own.filter(|(_, it)| topics.contains(&*it.topic_name)).chain(held) {
+        outcome = outcome.and(set_permission(admin, group, topic, topic.perm).await);
+    }
+    outcome
+}
+
+async fn set_permission(
+    admin: &Admin,
+    group: &str,
+    topic: &TopicConfig,
+    perm: i32,
+) -> Result<(), AdminError> {
+    let set = |leader: String| async move {
+        let known = admin.topic_config(&leader, &topic.topic_name).await?;
+        admin.update_topic(&leader, &TopicConfig { perm, ..known }, None).await
+    };
+    at_leader(admin, group, set).await
+}
+
+/// Waits until no consumer group has a backlog in the topics.
+async fn drain(admin: &Admin, held: &[(&str, &TopicConfig)]) -> Result<(), AdminError> {
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
+    for (group, TopicConfig { topic_name, .. }) in held {
+        let drained = async {
+            let look = |leader: String| async move { lagging(admin, &leader, topic_name).await };
+            while let Some(consumers) = at_leader(admin, group, look).await? {
+                if Instant::now() >= deadline {
+                    let missing = format!(
+                        "{consumers} has a backlog of {topic_name} in {group}, so no key has moved"
+                    );
+                    return Err(AdminError::NotInTime {
+                        timeout_s: DRAIN_TIMEOUT.as_secs() as u32,
+                        missing,
+                    });
+                }
+                sleep(POLL_PERIOD).await;
+            }
+            Ok(())
+        };
+        progress::during(drained, || {
+            format!("admin: waiting for the consumers of {topic_name} in {group}")
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Returns a consumer group that has not finished a topic.
+async fn lagging(admin: &Admin, address: &str, topic: &str) -> Result<Option<String>, ClientError> {
+    for group in admin.groups_of_topic(address, topic).await? {
+        let stats = admin.consume_stats(address, &group, Some(topic)).await?;
+        if stats.offset_table.0.values().any(|it| it.consumer_offset < it.broker_offset) {
+            return Ok(Some(group));
+        }
+    }
+    Ok(None)
+}
+
+/// The order lists that change when a group begins or ceases to take sends.
+pub struct OrderLists(Vec<(String, String)>);
+
+impl OrderLists {
+    /// Compares the lists of a group's ordered topics, at every name server, with what they should say of the group.
+    pub async fn plan(
+        admin: &Admin,
+        group: &str,
+        topics: impl IntoIterator<Item = &TopicConfig>,
+        is_listed: bool,
+    ) -> Result<OrderLists, ClientError> {
+        let mut changed = Vec::new();
+        for topic in topics.into_iter().filter(|it| it.order) {
+            let count = is_listed.then_some(topic.write_queue_nums);
+            for list in admin.kv_at_each(ORDER_TOPIC_CONFIG, &topic.topic_name).await? {
+                let is_in_list = order_list::entries(&list).any(|(name, _)| name == group);
+                let wanted = order_list::with_entry(&list, group, count);
+                if is_in_list != is_listed && !wanted.is_empty() {
+                    changed.push((topic.topic_name.clone(), wanted));
+                    break;
+                }
+            }
+        }
+        Ok(OrderLists(changed))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub async fn store(&self, admin: &Admin) -> Result<(), AdminError> {
+        for (topic, list) in &self.0 {
+            admin.put_kv(ORDER_TOPIC_CONFIG, topic, list).await?;
+        }
+        Ok(())
+    }
+}
