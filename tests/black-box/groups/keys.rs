@@ -1,5 +1,8 @@
 //! The keys of ordered topics keep their queues, and topics keep their rules.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
 use raftmq_protocol::code::response;
 use serde_json::Value;
 
@@ -90,4 +93,23 @@ fn with_keep_order_keys_move_only_after_their_backlog_is_consumed() {
         assert_eq!(order_list(&site, "Ledger"), after);
         assert_eq!(site.topic("b", "Ledger").unwrap()["perm"], 6);
     }
+}
+
+#[test]
+fn an_added_group_does_not_get_a_topic_that_mqtt_devices_subscribe_to() {
+    let mut site = Site::start(&[], "");
+    let port = site.deployment.peer_address("any", 3);
+    site.add("a", &format!("mqttPort={}", port.port()));
+    site.order("updateTopic -c Site -t Devices");
+    site.order("updateTopic -c Site -t Orders");
+    // CONNECT of MQTT 3.1.1 for a persistent session, and SUBSCRIBE with QoS 1.
+    let packets = b"\x10\x10\0\x04MQTT\x04\0\0\0\0\x04lamp\x82\x0e\0\x01\0\x09Devices/#\x01";
+    poll::until("the device has subscribed", BOOT_LIMIT, || {
+        let (mut device, mut answers) = (TcpStream::connect(port).ok()?, [0; 9]);
+        device.write_all(packets).and_then(|()| device.read_exact(&mut answers)).ok()?;
+        (answers[8] == 1).then_some(())
+    });
+    site.add("b", "");
+    assert!(site.order("addBrokerGroup -g b").contains("(--allTopics takes them): Devices"));
+    assert!(site.topic("b", "Devices").is_none() && site.topic("b", "Orders").is_some());
 }

@@ -10,6 +10,7 @@ use raftmq_protocol::requests::Query;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_protocol::topic_policy::{TopicPolicy, TopicType};
+use serde::de::DeserializeOwned;
 
 use super::catalog::{Catalogs, LIST_MAX, OWN, abbreviated_list, topics_of};
 use super::newest::{Item, Kind, Newest};
@@ -49,6 +50,10 @@ impl NewTopics {
                 unconfirmed.join(", ")
             )));
         }
+        let mut of_gateways = BTreeSet::new();
+        for leader in &cluster.leaders[OWN + 1..] {
+            of_gateways.extend(rows::<String>(admin, &leader.address, Query::GatewayTopics).await?);
+        }
         let mut new = NewTopics::default();
         for (name, topic) in &cluster.catalogs[models[0]].topics {
             let newest = cluster.newest(Item(Kind::Topic, name));
@@ -60,7 +65,7 @@ impl NewTopics {
                 let rules = &cluster.catalogs[at].topics[name];
                 (topic.order, topic.attributes) = (rules.order, rules.attributes.clone());
             }
-            if !takes_all && needs_key_affinity(&topic) {
+            if !takes_all && (needs_key_affinity(&topic) || of_gateways.contains(name)) {
                 new.left_out.push(name.clone());
             } else if models.iter().all(|at| cluster.catalogs[*at].topics.contains_key(name)) {
                 new.taken.push(topic);
@@ -70,7 +75,7 @@ impl NewTopics {
         }
         let mut all_stages = Vec::new();
         for at in models {
-            all_stages.extend(stages(admin, &cluster.leaders[*at].address).await?);
+            all_stages.extend(rows(admin, &cluster.leaders[*at].address, Query::Stages).await?);
         }
         let inputs =
             inputs_without_outputs(&mut new.taken, &all_stages, |it| present.contains_key(it));
@@ -113,8 +118,8 @@ impl NewTopics {
         let mut text = String::new();
         if !self.left_out.is_empty() {
             text += &format!(
-                "Left out, because another group would move their keys or lack their outputs' topic \
-                 (--allTopics takes them): {}\n",
+                "Left out, because another group would move their keys, lack their outputs' topic, or refuse their \
+                 messages for MQTT and AMQP (--allTopics takes them): {}\n",
                 abbreviated_list(&self.left_out)
             );
         }
@@ -170,9 +175,13 @@ async fn popped(
     Ok(rows.into_iter().map(|(group, topic, sharing)| ((group, topic), sharing)).collect())
 }
 
-/// Returns the input and output topic of each exactly-once stage. Empty for an earlier release.
-async fn stages(admin: &Admin, address: &str) -> Result<Vec<(String, String)>, AdminError> {
-    match admin.table(address, Query::Stages.name(), "").await {
+/// Returns the rows of a table. Empty for an earlier release that lacks it.
+async fn rows<T: DeserializeOwned>(
+    admin: &Admin,
+    address: &str,
+    query: Query,
+) -> Result<Vec<T>, AdminError> {
+    match admin.table(address, query.name(), "").await {
         Err(ClientError::Refused { code: response::SYSTEM_ERROR, .. }) => Ok(Vec::new()),
         rows => Ok(serde_json::from_slice(&rows?)?),
     }

@@ -243,6 +243,7 @@ queries! {
     Stages = "STAGE_TABLE": [ListTopics, ListGroups];
     Stuck = "STUCK_TABLE": [ListTopics, ListGroups];
     Gateways = "GATEWAY_TABLE": [ListTopics, ListGroups];
+    GatewayTopics = "GATEWAY_TOPICS": [ListTopics];
     TopicSize = "TOPIC_SIZE": [Topic("statsKey", Get)];
     GroupTimeline = "GROUP_TIMELINE": [Group("statsKey", Get)];
     Inventory = "INVENTORY_TABLE": [];

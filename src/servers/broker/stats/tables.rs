@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use raftmq_protocol::body::ClientConnection;
+use raftmq_protocol::gateway::{Gateway, ROUTE_ROWS, route_of};
 use raftmq_protocol::requests::Query;
 use raftmq_protocol::{names, version};
 use raftmq_state_machine::GroupView;
@@ -40,6 +41,7 @@ pub(super) fn named(parts: &Parts, name: &str, key: &str) -> Option<Outcome> {
         Query::Popped => success_json(&popped(&member.view)),
         Query::Stages => success_json(&stages(&member.view)),
         Query::Gateways => success_json(&parts.gateways.reports()),
+        Query::GatewayTopics => success_json(&gateway_topics(&member.view)),
         Query::Stuck => success_json(&stuck(&parts.consuming)),
         Query::Unreadable => success_json(&stored::unreadable(&member.view, key)),
         Query::TopicSize => {
@@ -139,6 +141,23 @@ fn stages(view: &GroupView) -> BTreeSet<(String, String)> {
             .pipelines()
             .map(|it| (it.topic.clone(), it.output_topic.clone()))
             .collect()
+    })
+}
+
+/// Returns the topics through which RocketMQ's producers reach a subscription of MQTT or a binding of `amq.topic`.
+fn gateway_topics(view: &GroupView) -> BTreeSet<String> {
+    view.with_state(|state| {
+        let mut topics = BTreeSet::new();
+        for gateway in Gateway::ALL {
+            let separator = if gateway == Gateway::Amqp { '.' } else { '/' };
+            let routes = state.rows(gateway).below(ROUTE_ROWS).filter_map(|(key, _)| route_of(key));
+            let firsts = routes.filter_map(|(_, pattern)| pattern.split(separator).next());
+            let known = firsts
+                .chain([gateway.default_topic()])
+                .filter(|it| state.topics().get(it).is_some());
+            topics.extend(known.map(str::to_owned));
+        }
+        topics
     })
 }
 
