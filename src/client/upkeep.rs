@@ -7,6 +7,7 @@ use raftmq_protocol::body::{BrokerStatsData, ProducerConnection, ResetOffsetBody
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::mirror::AllOffsets;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::remains::Remains;
 
@@ -181,9 +182,32 @@ impl Admin {
     }
 }
 
-/// Calls for retiring (decommissioning) a broker group.
+/// Calls for adding and retiring (decommissioning) a broker group.
 #[doc(hidden)]
 impl Admin {
+    /// Returns the offsets of all consumer groups on a broker.
+    pub async fn all_offsets(&self, address: &str) -> Result<AllOffsets, ClientError> {
+        self.broker(address, &Ask::new(request::GET_ALL_CONSUMER_OFFSET))
+            .await?
+            .decode(AllOffsets::decode)
+    }
+
+    /// Commits a consumer group's offset, as one of its consumers would.
+    pub async fn commit_offset(
+        &self,
+        address: &str,
+        group: &str,
+        queue: &MessageQueue,
+        offset: i64,
+    ) -> Result<(), ClientError> {
+        let ask = Ask::new(request::UPDATE_CONSUMER_OFFSET)
+            .with("consumerGroup", group)
+            .with("topic", &queue.topic)
+            .with("queueId", queue.queue_id)
+            .with("commitOffset", offset);
+        self.broker(address, &ask).await.map(drop)
+    }
+
     /// Retires a broker's group, or cancels the retirement.
     pub async fn set_retired(&self, address: &str, is_retired: bool) -> Result<(), ClientError> {
         let ask = Ask::new(request::SET_RETIRED).with("retired", is_retired);

@@ -3,6 +3,7 @@
 mod absent;
 mod catalogs;
 mod keys;
+mod starts;
 
 use raftmq_protocol::code::request;
 use serde_json::{Value, json};

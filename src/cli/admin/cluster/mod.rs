@@ -8,6 +8,7 @@ pub mod new_topics;
 pub mod newest;
 pub mod probe;
 pub mod retire_group;
+mod starts;
 pub mod stats;
 pub mod sync_group;
 pub mod upkeep;

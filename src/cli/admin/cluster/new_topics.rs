@@ -101,6 +101,7 @@ impl NewTopics {
             }
             admin.update_topics(to, &TopicConfigList { topic_config_list }).await?;
         }
+        super::starts::copy(admin, cluster, &self.taken).await?;
         // A consume mode can only be set for an existing topic and consumer group.
         let (there, set) = (topics_of(admin, to).await?, popped(admin, to).await?);
         let groups = admin.all_group_configs(to).await?.subscription_group_table;
