@@ -124,7 +124,7 @@ async fn a_consumer_group_starts_an_added_queue_at_its_oldest_retained_message()
 
 /// An old group adds a topic in a rolling deployment.
 #[tokio::test]
-async fn a_consumer_group_gets_no_start_offset_for_an_older_queue_with_old_messages() {
+async fn a_consumer_group_that_begins_at_the_end_skips_only_what_is_older_than_its_subscription() {
     let cluster = Cluster::start_on(MACHINE, 1, "", "").await;
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
@@ -138,7 +138,8 @@ async fn a_consumer_group_gets_no_start_offset_for_an_older_queue_with_old_messa
     ask.request(at, send_command("Orders", 2, "after", "")).await;
     send_much(&ask, at).await;
     assert_eq!(begins(&ask, at, "g1", ("Orders", "2")).await, Some(0), "it has nothing older");
-    assert_eq!(begins(&ask, at, "g1", ("Orders", "1")).await, None);
+    ask.request(at, send_command("Orders", 1, "after", "")).await;
+    assert_eq!(begins(&ask, at, "g1", ("Orders", "1")).await, Some(1));
 }
 
 #[tokio::test]

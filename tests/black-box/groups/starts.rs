@@ -1,16 +1,23 @@
 //! A consumer group skips no message that was sent after it had subscribed.
 
 use raftmq_protocol::code::{request, response};
+use serde_json::{Value, json};
 
 use super::{Site, commit, of_billing, send};
-use crate::support::wire::Wire;
+use crate::support::wire::{Answer, Wire};
 
 /// No message counts as recent, as in a large log.
 const LARGE_LOG: &str = "accessMessageInMemoryMaxRatio=0";
 
+/// Like [`Wire::call`], but passes over the rebalance notices that a consumer gets.
+fn call(wire: &mut Wire, code: i32, header: Value, body: &[u8]) -> Answer {
+    let opaque = wire.request(code, header, body).unwrap();
+    std::iter::repeat_with(|| wire.receive().unwrap()).find(|it| it.opaque == opaque).unwrap()
+}
+
 /// Where the broker lets `billing` begin; `None` if the client's setting decides.
 fn begin(wire: &mut Wire, topic: &str, queue: i32) -> Option<i64> {
-    let answer = wire.call(request::QUERY_CONSUMER_OFFSET, of_billing(topic, queue), b"").unwrap();
+    let answer = call(wire, request::QUERY_CONSUMER_OFFSET, of_billing(topic, queue), b"");
     (answer.code != response::QUERY_NOT_FOUND).then(|| answer.number("offset"))
 }
 
@@ -30,4 +37,38 @@ fn a_stopped_consumer_group_begins_at_the_first_message_of_an_added_broker_group
     commit(&mut b, "Orders", 0, 2);
     site.order("addBrokerGroup -g b");
     assert_eq!(begin(&mut b, "Orders", 0), Some(2));
+}
+
+/// Connects a push consumer of `billing`.
+fn consumer(site: &Site, name: &str, from: &str) -> Wire {
+    let consumer = json!({
+        "groupName": "billing", "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING",
+        "consumeFromWhere": from, "subscriptionDataSet": [{"topic": "Refunds", "subString": "*"}],
+    });
+    let body = json!({"clientID": name, "consumerDataSet": [consumer]}).to_string();
+    let mut wire = site.connect("a");
+    call(&mut wire, request::HEART_BEAT, json!({}), body.as_bytes()).succeeded().unwrap();
+    wire
+}
+
+#[test]
+fn a_later_instance_that_begins_at_the_end_begins_where_its_queue_stood_at_the_subscription() {
+    let site = Site::start(&["a"], LARGE_LOG);
+    site.order("updateTopic -c Site -t Refunds -r 2 -w 2");
+    let _first = consumer(&site, "first", "CONSUME_FROM_LAST_OFFSET");
+    let send_to_both = || [0, 1].map(|queue| send(&mut site.connect("a"), "Refunds", queue));
+    assert_eq!([send_to_both(), send_to_both()], [[response::SUCCESS; 2]; 2]);
+    // A message from the subscription's millisecond counts as later. This takes longer.
+    site.order("updateTopic -c Site -t Other");
+    commit(&mut site.connect("a"), "Refunds", 0, 2);
+    assert_eq!(send_to_both(), [response::SUCCESS; 2]);
+
+    assert_eq!(
+        begin(&mut consumer(&site, "second", "CONSUME_FROM_LAST_OFFSET"), "Refunds", 1),
+        Some(2)
+    );
+    assert_eq!(
+        begin(&mut consumer(&site, "third", "CONSUME_FROM_FIRST_OFFSET"), "Refunds", 1),
+        None
+    );
 }

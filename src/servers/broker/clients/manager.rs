@@ -70,6 +70,8 @@ pub struct Client<C> {
     pub(super) told: u64,
     /// A digest of the client's subscriptions; none until a heartbeat contained them.
     subscribed: Option<u64>,
+    /// Whether this consumer has said that it begins at the end of a queue without an offset.
+    begins_at_end: bool,
 }
 
 impl<C> Client<C> {
@@ -89,8 +91,14 @@ impl<C> Clone for Client<C> {
             last_heartbeat: self.last_heartbeat,
             told: self.told,
             subscribed: self.subscribed,
+            begins_at_end: self.begins_at_end,
         }
     }
+}
+
+/// Pull consumers send the default `LastOffset` too, whatever their application does.
+fn begins_at_end(consume_type: ConsumeType, from: ConsumeFromWhere) -> bool {
+    consume_type == ConsumeType::Passively && from == ConsumeFromWhere::LastOffset
 }
 
 pub(super) struct ConsumerGroup<C> {
@@ -240,6 +248,7 @@ impl<C: ClientChannel> ClientManager<C> {
             last_heartbeat: Instant::now(),
             told: 0,
             subscribed: None,
+            begins_at_end: false,
         };
         let mut tables = self.tables.lock();
         for consumer in &data.consumer_data_set {
@@ -248,6 +257,10 @@ impl<C: ClientChannel> ClientManager<C> {
             }
             let (group, mut changed) = tables.join_consumer(&consumer.group_name, &member);
             group.consume_as(consumer);
+            if let Some(member) = group.members.get_mut(&channel.id()) {
+                member.begins_at_end =
+                    begins_at_end(consumer.consume_type, consumer.consume_from_where);
+            }
             if data.without_sub {
                 wants_full |= group.fingerprint != fingerprint;
             } else {
@@ -407,6 +420,20 @@ impl<C: ClientChannel> ClientManager<C> {
         let tables = self.tables.lock();
         let present = tables.consumers.iter().filter(|(_, group)| !group.members.is_empty());
         present.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns whether the consumer on a connection is known to begin at the end of a queue without an offset. For a
+    /// connection without a heartbeat, the last heartbeat and all members must have said so.
+    pub fn begins_at_end(&self, group: &str, channel_id: u64) -> bool {
+        let tables = self.tables.lock();
+        let Some(group) = tables.consumers.get(group) else { return false };
+        match group.members.get(&channel_id) {
+            Some(own) => own.begins_at_end,
+            None => {
+                begins_at_end(group.consume_type, group.consume_from_where)
+                    && group.members.values().all(|it| it.begins_at_end)
+            }
+        }
     }
 
     /// Describes a consumer group; none if it has no member.

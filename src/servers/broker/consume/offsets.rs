@@ -14,8 +14,8 @@ use raftmq_net::remoting::header::{
 };
 use raftmq_net::remoting::{RemotingCommand, Request};
 use raftmq_protocol::code::response;
-use raftmq_protocol::lite_topic;
 use raftmq_protocol::mirror::AllOffsets;
+use raftmq_protocol::{lite_topic, names};
 use raftmq_replication::machine::Refusal;
 use raftmq_state_machine::{Boundary, GroupView};
 use tokio::sync::oneshot;
@@ -236,7 +236,10 @@ pub async fn query(
         consuming.reset_notices.heard(&key, connection_id, offset);
         return Ok(offset);
     }
-    if let Some(first) = initial_offset(consuming, &key)?.filter(|_| zero_allowed) {
+    // Clients read a retry topic from its start, whatever their setting.
+    let begins_at_end = !names::is_retry_topic(&key.topic)
+        && consuming.clients.manager.begins_at_end(&key.group, connection_id);
+    if let Some(first) = initial_offset(consuming, &key, begins_at_end)?.filter(|_| zero_allowed) {
         return Ok(first);
     }
     let remark = "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
@@ -273,10 +276,11 @@ pub(crate) async fn all(member: &Member) -> Result<AllOffsets, Failure> {
 /// Returns where a group without an offset begins in a queue; `None` if its client's setting decides.
 ///
 /// Clients notice a new queue only after a while. Those that begin at the end would skip all messages that were sent
-/// until then.
+/// until then, or until another instance of the group takes the queue.
 pub(super) fn initial_offset(
     consuming: &Consuming,
     key: &OffsetKey,
+    begins_at_end: bool,
 ) -> Result<Option<i64>, Failure> {
     let view = &consuming.member.view;
     let OffsetKey { group, topic, queue_id } = key;
@@ -297,7 +301,13 @@ pub(super) fn initial_offset(
         || view
             .store_time(topic, *queue_id, bounds.min)?
             .is_none_or(|oldest_ms| oldest_ms >= start.at_ms);
-    Ok(is_younger.then_some(bounds.min))
+    Ok(match (is_younger, begins_at_end) {
+        (true, _) => Some(bounds.min),
+        (false, true) => {
+            Some(view.offset_by_time(topic, *queue_id, start.at_ms, Boundary::Lower)?)
+        }
+        (false, false) => None,
+    })
 }
 
 /// The offset that the next message gets.

@@ -1,8 +1,8 @@
 //! A deployment in progress: members of a group come and go while it adds subscriptions, topics get more queues, and
 //! an operator closes and opens them under producers' stale routes.
 //!
-//! Invariants: a group reads a queue that is younger than its subscription from the start, and begins in any other as a
-//! new group would. A closing reaches the route and refuses sends, except one-way sends.
+//! Invariants: a group reads a queue that is younger than its subscription from the start, and replays no other that a
+//! new group would skip. A closing reaches the route and refuses sends, except one-way sends.
 
 use serde_json::json;
 
@@ -166,7 +166,12 @@ impl<C: Cluster> Player<'_, C> {
                 Some(_) => ("begin-at-commit", "commit-forgotten", begin == committed),
                 // The queue's messages may cease to be recent between the two queries.
                 None if is_older => {
-                    ("begin-in-older-queue", "older-queue-replayed", begin <= of_new_group)
+                    let skips_older = topic.is_subscribed() && begin > Some(0);
+                    (
+                        "begin-in-older-queue",
+                        "older-queue-replayed",
+                        skips_older || begin <= of_new_group,
+                    )
                 }
                 None => {
                     ("begin-in-younger-queue", "younger-queue-skipped", begin.unwrap_or(end) == 0)

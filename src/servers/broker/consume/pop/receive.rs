@@ -280,7 +280,7 @@ async fn take<'a>(
     let begin = match committed {
         Some(offset) => offset.clamp(bounds.min, bounds.max),
         None if kind == PoppedTopic::Retry || checked.asked.init_mode != INIT_AT_END => bounds.min,
-        None => initial_offset(consuming, &claim.key)?.unwrap_or(bounds.max),
+        None => initial_offset(consuming, &claim.key, true)?.unwrap_or(bounds.max),
     };
     let place = (&**topic, *queue_id, begin);
     let fetched = match paced_fetch::fetch(consuming, place, limits, checked.filter, reader)? {
