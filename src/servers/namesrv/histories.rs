@@ -36,6 +36,8 @@ struct RegisteredHistory {
     /// The addresses that have registered with this history.
     addresses: BTreeSet<String>,
     confirmed_ms: i64,
+    /// Whether it is known only from the file, because no member has registered since the start.
+    is_from_file: bool,
 }
 
 /// The registered history of each broker name, and the brokers fenced for having a different one.
@@ -52,10 +54,10 @@ impl Histories {
     /// Returns the histories that an earlier process has listed. None of them has a registered member yet.
     pub fn remembered(known: &KnownGroups, now_ms: i64) -> Histories {
         let listed = known.histories().map(|(name, history)| {
-            (
-                name.clone(),
-                RegisteredHistory { history, addresses: BTreeSet::new(), confirmed_ms: now_ms },
-            )
+            let (addresses, is_from_file) = (BTreeSet::new(), true);
+            let listed =
+                RegisteredHistory { history, addresses, confirmed_ms: now_ms, is_from_file };
+            (name.clone(), listed)
         });
         Histories { listed: listed.collect(), ..Histories::default() }
     }
@@ -112,7 +114,9 @@ impl Histories {
             history: history.clone(),
             addresses: BTreeSet::new(),
             confirmed_ms: now_ms,
+            is_from_file: false,
         });
+        listed.is_from_file = false;
         listed.addresses.insert(address.clone());
         listed.confirmed_ms = now_ms;
         Ok(departures)
@@ -125,10 +129,13 @@ impl Histories {
         registration: &Registration,
         claimed: Option<&History>,
     ) -> Option<&History> {
-        let listed = &self.listed.get(&registration.broker_name)?.history;
+        let RegisteredHistory { history: listed, is_from_file, .. } =
+            self.listed.get(&registration.broker_name)?;
         let runs = self.has_other_member(table, registration);
         let is_rival = match claimed {
             Some(claimed) if claimed.id == listed.id || claimed.succeeds(Some(listed)) => false,
+            // A drill on a copy of a machine hosts a name server with a copy of production's file.
+            Some(claimed) if claimed.is_rehearsal() && *is_from_file => false,
             Some(claimed) => runs || listed.succeeds(Some(claimed)),
             // In a force-recovered group, only new members lack the history id, and those have no term either.
             None => {
@@ -226,6 +233,7 @@ fn is_registered(table: &RouteTable, name: &str, address: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::known_groups::KnownGroup;
 
     struct Server(Histories, RouteTable);
 
@@ -305,5 +313,17 @@ mod tests {
         server.lead("one:1", 1, HistoryClaim::default());
         assert!(server.0.group_exists(&server.1, &registration("two:1", 0)));
         assert!(!server.0.group_exists(&server.1, &registration("one:1", 0)));
+    }
+
+    #[test]
+    fn a_history_from_the_file_fences_a_rehearsal_only_once_a_member_has_registered() {
+        let (real, drill) = (History::founded(1), History::rehearsal(2));
+        let mut known = KnownGroups::default();
+        known.note("a", KnownGroup { history: real.encode(), ..KnownGroup::default() });
+        let mut server = Server(Histories::remembered(&known, 0), RouteTable::new(120_000));
+        assert_eq!(server.lead("drill:1", 1_000, of(&drill)), None);
+        assert_eq!(server.lead("real:1", 7, of(&real)), None);
+        server.1.unregister("a", "real:1");
+        assert_eq!(server.lead("drill:1", 1_000, of(&drill)), Some(real));
     }
 }

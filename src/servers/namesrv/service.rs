@@ -256,7 +256,7 @@ impl Service {
         if let Some(known) = self.known.get(&name) {
             answer = answer.with_ext(MEMBERS, known.members.as_str());
         }
-        if let Some(history) = &claim.history {
+        if let Some(history) = claim.history.as_ref().filter(|it| !it.is_rehearsal()) {
             let members = fields.get(MEMBERS).unwrap_or_default().to_owned();
             let (history, standing) = (history.encode(), Standing::default());
             let group = KnownGroup { history, members_version, members, standing };
