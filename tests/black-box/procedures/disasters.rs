@@ -66,7 +66,7 @@ fn stock_consumer_misses_nothing_in_the_runbooks_for_a_drill_a_lost_site_and_a_r
 
 /// The drill's file has a `groupAddress` that leads to the real group.
 fn rehearse(site: &mut Site, standby: &mut Process) -> [Process; 2] {
-    let [recover] = blocks("recover/standby.md", "Rehearse");
+    let [_, recover] = blocks("recover/standby.md", "Rehearse");
     standby.kill();
     site.run("cp -a n3 drill; cp namesrv.conf drill-namesrv.conf");
     *standby = site.start_file("n3");
