@@ -40,6 +40,8 @@ fn stock_consumer_misses_nothing_in_the_runbooks_for_a_drill_a_lost_site_and_a_r
         site.names.extend([(format!("east{at}:40911"), east), (format!("west{at}:40911"), west)]);
     }
     let [lines, add] = blocks("recover/standby.md", "Add standbys");
+    // The last line is for a group with an address of its own, which tests/machines plays in network namespaces.
+    let (lines, _) = lines.split_once("groupAddress=").unwrap();
     let mut west =
         WEST.map(|name| site.start_another(name, &lines.replace("=n3", &format!("={name}"))));
     site.run(&add);

@@ -70,7 +70,10 @@ impl Site {
     }
 
     fn named(&self, text: &str) -> String {
-        self.names.iter().fold(text.to_owned(), |text, (example, own)| text.replace(example, own))
+        let named =
+            self.names.iter().fold(text.to_owned(), |it, (example, own)| it.replace(example, own));
+        assert!(!named.contains("10.77."), "an example address would leave this machine: {named}");
+        named
     }
 
     pub fn path(&self, file: &str) -> PathBuf {
