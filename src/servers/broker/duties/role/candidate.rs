@@ -47,9 +47,11 @@ const LATE: Duration = Duration::from_millis(200);
 pub(super) struct Wakeups(AtomicU8);
 
 impl Wakeups {
-    pub fn note(&self, lateness: Duration) {
+    /// Returns whether the timer was late.
+    pub fn note(&self, lateness: Duration) -> bool {
         let earlier = self.0.load(Ordering::Relaxed) << 1;
         self.0.store(earlier | u8::from(lateness >= LATE), Ordering::Relaxed);
+        lateness >= LATE
     }
 
     fn is_starved(&self, leads: bool) -> bool {
@@ -132,7 +134,9 @@ mod tests {
             [("...x", false, false), ("x..x..", false, true), ("..xxx", true, true)]
         {
             let wakeups = Wakeups::default();
-            timers.chars().for_each(|it| wakeups.note(LATE * u32::from(it == 'x')));
+            for is_late in timers.chars().map(|it| it == 'x') {
+                assert_eq!(wakeups.note(LATE * u32::from(is_late)), is_late);
+            }
             assert_eq!([true, false].map(|it| wakeups.is_starved(it)), [as_leader, as_follower]);
         }
     }

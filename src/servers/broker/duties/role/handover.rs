@@ -31,11 +31,15 @@ pub async fn run(leadership: Arc<Leadership>) {
     loop {
         let slept = Instant::now();
         sleep(PERIOD).await;
-        leadership.wakeups.note(slept.elapsed().saturating_sub(PERIOD));
+        let was_late = leadership.wakeups.note(slept.elapsed().saturating_sub(PERIOD));
         let Some((mut group, report)) = own_figures(&leadership) else {
             succession.due(Instant::now(), None);
             continue;
         };
+        // A starved leader would wait seconds for the answers to a routine poll, and count no timers meanwhile.
+        if was_late && group.holds_address && group.leader.faults.is_empty() {
+            continue;
+        }
         let faults = (group.leader.faults.clone(), group.has_slow_disk(&group.leader));
         if asked.as_ref().is_some_and(|(at, known)| at.elapsed() < ASK_PERIOD && *known == faults) {
             continue;
