@@ -127,7 +127,7 @@ class System:
         self.await_text("namesrv", "The Name Server boot success")
 
     def name_server_settings(self):
-        return ["listenPort=%d" % self.name_server_port]
+        return ["listenPort=%d" % self.name_server_port, "kvConfigPath=%s/kvConfig.json" % self.folder]
 
     def start(self):
         self.start_name_server()
