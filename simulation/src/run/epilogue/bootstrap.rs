@@ -15,9 +15,11 @@ use crate::run::liveness::POLL_INTERVAL;
 const HIGHEST_LEVEL: &str = "a new group reaches the highest feature level";
 
 impl Epilogue<'_> {
-    /// Runs `raftmq init` if the archive has the runs of an earlier group.
+    /// Runs `raftmq init` if the archive has the runs of an earlier group, or the files demand all members.
     pub(super) async fn declare_new(&self, machines: &Machines) -> Option<()> {
-        for number in machines.iter().filter(|_| self.world.parameters.has(Feature::Archive)) {
+        let parameters = &self.world.parameters;
+        let is_needed = parameters.has(Feature::Archive) || parameters.bootstrap_needs_all();
+        for number in machines.iter().filter(|_| is_needed) {
             let member = &self.cluster.members[*number];
             if let Err(error) = declare_new(&member.machine.boot(), &member.config(GROUP)) {
                 return self.fail(&format!("n{number} is not declared new: {error}"));
