@@ -17,6 +17,13 @@ fn order_list(site: &Site, topic: &str) -> Value {
 }
 
 #[test]
+fn the_order_list_is_sorted_by_broker_name_when_one_name_is_a_prefix_of_another() {
+    let site = Site::start(&["a", "a1"], "");
+    site.order("updateTopic -c Site -t Ledger -r 2 -w 2 -o true");
+    assert_eq!(order_list(&site, "Ledger"), "a:2;a1:2");
+}
+
+#[test]
 fn a_changed_topic_stays_in_its_groups_or_spreads_with_its_rules() {
     let mut site = Site::start(&["b"], "");
     site.order("updateTopic -c Site -t Payments -r 2 -w 2 -o true -a +dedup=true");

@@ -15,7 +15,7 @@ use crate::support::wire::Wire;
 use crate::support::{accounts, poll};
 
 /// The broker names. Each group has one member, on the machine of the same index.
-const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+const NAMES: [&str; 5] = ["a", "b", "c", "d", "a1"];
 
 struct Site {
     deployment: Deployment,

@@ -47,12 +47,13 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
             let is_listed = topic.order && !is_retired(admin, &leader.address).await;
             Ok(is_listed.then(|| format!("{}:{}", leader.broker_name, topic.write_queue_nums)))
         };
-        let changed = change_each(admin, &whole(cluster), false, change).await?;
+        let mut changed = change_each(admin, &whole(cluster), false, change).await?;
         holders.warn(&topic);
         // A list without one of its groups would move keys.
         changed.complete()?;
-        let mut queues = Vec::from_iter(changed.done.into_iter().filter_map(|(_, queues)| queues));
-        queues.sort();
+        // By broker name, whichever group has answered first.
+        changed.done.sort();
+        let queues = Vec::from_iter(changed.done.into_iter().filter_map(|(_, queues)| queues));
         if !queues.is_empty() && (changes_order || holders.grows()) {
             let queues = queues.join(";");
             admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &queues).await?;
