@@ -91,8 +91,10 @@ impl Work {
         };
         let Ok(parsed) = payload::parse(&entry.payload) else {
             // Features that are only settings count once per leader that ran with them.
-            use Feature::{AsyncFlush, DifferingFiles, GroupAddress, Tuning};
-            return [AsyncFlush, DifferingFiles, GroupAddress, Tuning].into_iter().for_each(did);
+            use Feature::{AsyncFlush, Balance, DifferingFiles, GroupAddress, Tuning};
+            return [AsyncFlush, Balance, DifferingFiles, GroupAddress, Tuning]
+                .into_iter()
+                .for_each(did);
         };
         for kind in parsed.batch.commands.iter().filter_map(|command| command.kind.as_ref()) {
             self.count(command_name(kind).to_owned());

@@ -153,6 +153,8 @@ features! {
     WrongForHours = "wrong-for-hours", Needs(2, |it| it.keeps_log_in_epilogue() && !it.has_wrong_clocks());
     /// In the final phase, the name of the retention key is mistyped in all files.
     MistypedKey = "mistyped-key", Needs(4, Parameters::keeps_log_in_epilogue);
+    /// The leaders spread over the machines by themselves, instead of by `preferredLeaderId`.
+    Balance = "balance", Needs(2, |it| it.groups > 1);
 }
 
 /// The simulated length of an hour of retention with [`Feature::Turnover`].

@@ -212,6 +212,10 @@ settings_with_tls! {
         [Equal] preferred_leader_id: MemberIds = "preferredLeaderId", "", "", Any,
             "The preferred leader, or several members in order of preference. The leader transfers leadership as soon \
              as one of them is running, has caught up and has disk space. Default: no preference.";
+        [Equal] leader_balance_enable: bool = "leaderBalanceEnable", "false", "", Any,
+            "Whether the leader hands over to a member whose machine leads at least two groups fewer. A machine is \
+             the host in brokerIP1. Groups move one at a time, and every other reason to lead, such as \
+             preferredLeaderId, comes first. (Not a key of RocketMQ.)";
         [Equal] raft_election_timeout_ms: u64 = "raftElectionTimeoutMs", "1000", "ms", Between(50, 60_000),
             "A follower that hears nothing from the leader for this time, or up to twice as long, \
              starts an election. A leader that loses its majority steps down after this time. (Not \

@@ -123,12 +123,13 @@ def more_groups(servers: Servers) -> None:
     members = {
         (it, group): servers.start_service(it, group, file_of(group)) for it in servers.machines for group in groups
     }
-    preferred = [[machine] for machine in servers.machines[1:]]
-    require("the preferred leaders hold", lambda: [servers.holders(it) for it in groups.values()] == preferred)
+    addresses = [HELD_ADDRESS, *groups.values()]
+    require("each machine leads one group", lambda: all(sum(map(it.has, addresses)) == 1 for it in servers.machines))
     doctor_says(servers, "3 groups, 9 of 9 brokers answered, 0 findings")
-    members[servers.machines[1], "broker-b"].kill()
-    require("the address moves", lambda: servers.holders(groups["broker-b"]) not in ([], preferred[0]))
-    assert servers.holders(groups["broker-c"]) == preferred[1]
+    of_b, of_c = (servers.holders(it) for it in groups.values())
+    members[of_b[0], "broker-b"].kill()
+    require("the address moves", lambda: servers.holders(groups["broker-b"]) not in ([], of_b))
+    assert servers.holders(groups["broker-c"]) == of_c
     for process in members.values():
         process.kill()
 

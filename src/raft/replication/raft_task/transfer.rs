@@ -151,7 +151,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             voters: voters.len(),
             slow_sync_ms: self.options.slow_sync_ms,
             lasting_sync_ms: self.sync_times.lasting_ms(now),
-            holds_address: false,
+            ..Figures::default()
         }
     }
 

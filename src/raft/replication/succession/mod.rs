@@ -4,12 +4,14 @@
 //! Invariant: while the figures stay the same, each handover lowers the leader's rank, so the lead cannot circle.
 
 mod pace;
+mod placement;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
 pub use pace::Succession;
+pub use placement::{Machines, Placement};
 
 /// A disk or a stall counts against a member once it takes this many times as long as a quorum needs for a sync.
 const TIMES_SLOWER: u64 = 4;
@@ -41,6 +43,8 @@ pub enum Reason {
     SlowDisk,
     /// `preferredLeaderId` names another member first.
     Preference,
+    /// Its machine leads at least two groups more than another member's.
+    Balance,
 }
 
 impl Reason {
@@ -90,6 +94,8 @@ pub struct Voter {
     pub unreached: BTreeSet<u64>,
     /// Its `preferredLeaderId`.
     pub preferred: Vec<u64>,
+    /// The host of its address for clients.
+    pub machine: String,
 }
 
 /// A group as its leader sees it.
@@ -106,6 +112,7 @@ pub struct Figures {
     pub lasting_sync_ms: u64,
     /// Whether the leader holds the group's address. Behind a balancer, failed dials say nothing about the leader.
     pub holds_address: bool,
+    pub placement: Placement,
 }
 
 /// The decision that another member should lead.
@@ -117,7 +124,7 @@ pub struct Handover {
 }
 
 /// Each reason with its degree, the gravest first. Less is better.
-type Rank = [(Reason, u64); Reason::Preference as usize + 1];
+type Rank = [(Reason, u64); Reason::Balance as usize + 1];
 
 /// Returns the member that should lead instead of the leader: the best of those that are better now, can win an
 /// election, and can then commit.
@@ -175,6 +182,7 @@ impl Figures {
             RefusesConnections => (voter.id == self.leader.id && self.refuses_connections()).into(),
             SlowDisk => self.has_slow_disk(voter).into(),
             Preference => self.place(voter),
+            Balance => self.other_leads(voter),
             _ if !voter.faults.contains(&reason) => 0,
             Stalled => (voter.stalled_ms >= self.notable_ms()).into(),
             MissesNameServers => voter.missed_percent,
@@ -192,8 +200,18 @@ impl Figures {
             FullDisk,
             SlowDisk,
             Preference,
+            Balance,
         ]
         .map(|reason| (reason, degree(reason)))
+    }
+
+    /// The other groups that a voter's machine leads. A follower whose file would hand the lead on counts as busiest.
+    fn other_leads(&self, voter: &Voter) -> u64 {
+        let hands_on = voter.preferred.first().is_some_and(|first| *first != voter.id);
+        match hands_on && voter.id != self.leader.id && !self.placement.groups.is_empty() {
+            true => u64::MAX,
+            false => self.placement.other_leads(&voter.machine),
+        }
     }
 
     /// A voter's place in the leader's preference. It has none if its own file would hand the lead on.

@@ -48,6 +48,7 @@ fn led_by(id: u64, voters: &[Voter]) -> Figures {
         slow_sync_ms: 100,
         lasting_sync_ms: leader.sync_ms.filter(|it| *it >= 100).unwrap_or(0),
         holds_address: true,
+        placement: Placement::default(),
         leader,
     }
 }
@@ -212,4 +213,77 @@ fn a_weaker_reason_never_delays_a_graver_one() {
     let (mut pace, start) = (Succession::default(), Instant::now());
     assert_eq!(attempts(&mut pace, start, FullDisk, [0, 40]), [5, 15, 35]);
     assert_eq!(attempts(&mut pace, start, MissesGateway, [40, 41]), [40]);
+}
+
+/// Lets groups of three on six machines balance for ten minutes. Each item has a group's machines, its leader's first.
+/// Returns the seconds at which a group has moved, and how many groups each machine leads in the end.
+fn balanced(mut groups: Vec<[u64; 3]>, is_on: impl Fn(usize) -> bool) -> (Vec<u64>, Vec<usize>) {
+    let mut paces = Vec::from_iter(groups.iter().map(|_| Succession::default()));
+    let (start, mut moves) = (Instant::now(), Vec::new());
+    for second in 0..600 {
+        let machines = |[leader, followers @ ..]: &[u64; 3]| Machines {
+            leader: leader.to_string(),
+            followers: followers.iter().map(u64::to_string).collect(),
+        };
+        let all = groups.iter().enumerate().map(|(at, it)| (format!("{at:02}"), machines(it)));
+        let all = std::collections::BTreeMap::from_iter(all);
+        for (at, group) in groups.iter_mut().enumerate().filter(|(at, _)| is_on(*at)) {
+            let mut voters = healthy(3);
+            voters
+                .iter_mut()
+                .zip(*group)
+                .for_each(|(it, machine)| it.machine = machine.to_string());
+            let placement = Placement { own: format!("{at:02}"), groups: all.clone() };
+            let figures = Figures { placement, ..led_by(1, &voters) };
+            if let Some(it) = paces[at].due(start + Duration::from_secs(second), Some(&figures)) {
+                assert_eq!(it.reason, Balance);
+                group.swap(0, it.to as usize - 1);
+                moves.push(second);
+            }
+        }
+    }
+    (moves, Vec::from_iter((0..6).map(|it| groups.iter().filter(|of| of[0] == it).count())))
+}
+
+#[test]
+fn leaders_spread_one_group_at_a_time_from_every_start() {
+    for draw in (0..3_u64.pow(12)).step_by(9_973) {
+        let group = |at: u64| {
+            let mut machines = [0, 1, 2].map(|step| (at + step * (1 + at / 6)) % 6);
+            machines.swap(0, (draw / 3_u64.pow(at as u32) % 3) as usize);
+            machines
+        };
+        let (moves, leads) = balanced(Vec::from_iter((0..12).map(group)), |_| true);
+        assert!(leads.iter().all(|it| *it <= 3), "{leads:?}");
+        assert!(moves.is_sorted_by(|a, b| a + 5 <= *b) && moves.len() <= 8, "{moves:?}");
+    }
+}
+
+#[test]
+fn a_lead_moves_only_to_a_machine_that_leads_two_fewer() {
+    assert_eq!(balanced(vec![[0, 1, 2], [0, 1, 2], [1, 0, 2], [2, 0, 1]], |_| true).0, [0; 0]);
+    assert_eq!(balanced(vec![[0, 1, 2]; 3], |_| true).1, [1, 1, 1, 0, 0, 0]);
+}
+
+#[test]
+fn a_group_that_does_not_balance_delays_the_others_by_one_turn() {
+    assert_eq!(balanced(vec![[0, 1, 2]; 2], |at| at == 1), (vec![8], vec![1, 1, 0, 0, 0, 0]));
+}
+
+#[test]
+fn every_other_reason_outranks_balance() {
+    let decide = |change: fn(&mut [Voter])| {
+        let mut voters = healthy(2);
+        voters[0].machine = "busy".to_owned();
+        change(&mut voters);
+        let other = Machines { leader: "busy".to_owned(), ..Machines::default() };
+        let placement =
+            Placement { own: "own".to_owned(), groups: [("other".into(), other)].into() };
+        successor(&Figures { placement, ..led_by(1, &voters) }).map(|it| it.reason)
+    };
+    assert_eq!(decide(|_| {}), Some(Balance));
+    assert_eq!(decide(|it| _ = it[1].faults.insert(FullDisk)), None);
+    assert_eq!(decide(|it| it[1].standing = Standing::LastResort), None);
+    assert_eq!(decide(|it| it[0].preferred = vec![1]), None);
+    assert_eq!(decide(|it| it[1].preferred = vec![1]), None, "it would hand the lead back");
 }

@@ -233,11 +233,11 @@ impl Registrar {
         all.into_iter().find_map(|known| known.rival).filter(|_| is_unlisted)
     }
 
-    /// The number of name servers that have accepted this member, and still answer.
-    pub fn reached(&self) -> usize {
+    /// The name servers that have accepted this member, and still answer.
+    pub fn reached(&self) -> Vec<String> {
         let heartbeats = self.heartbeats.lock();
         let accepted = self.all().into_iter().filter(|(_, known)| known.borrow().answered);
-        accepted.filter(|(address, _)| heartbeats.get(address) != Some(&false)).count()
+        accepted.map(|it| it.0).filter(|address| heartbeats.get(address) != Some(&false)).collect()
     }
 
     /// Returns whether every name server that answers knows another member as leader.

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use raftmq_config::BrokerConfig;
-use raftmq_net::remoting::{RemotingClient, RemotingCommand};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::route::ClusterInfo;
 use tokio::time::{Duration, Instant};
 
 use crate::member::Member;
-use crate::member::registrar::Registrar;
 
 /// Timeout for asking one name server.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -30,29 +28,30 @@ impl Brokers {
         {
             return addresses.clone();
         }
-        let addresses: Arc<[String]> =
-            look_up(&member.config, &member.client, &member.registrar).await.into();
+        let addresses: Arc<[String]> = look_up(member).await.into();
         *known = Some((Instant::now(), addresses.clone()));
         addresses
     }
 }
 
-async fn look_up(
-    config: &BrokerConfig,
-    client: &RemotingClient,
-    registrar: &Registrar,
-) -> Vec<String> {
-    let own = (&config.broker_cluster_name, &config.broker_name);
-    for name_server in &registrar.addresses() {
+async fn look_up(member: &Member) -> Vec<String> {
+    let own = (&member.config.broker_cluster_name, &member.config.broker_name);
+    let groups = cluster_info(member).await.unwrap_or_default().broker_addr_table.into_values();
+    let others = groups.filter(|group| group.cluster == *own.0 && group.broker_name != *own.1);
+    others.flat_map(|group| group.broker_addrs.into_values()).collect()
+}
+
+/// Returns the brokers that a name server lists. The name servers that have answered lately are asked first.
+pub async fn cluster_info(member: &Member) -> Option<ClusterInfo> {
+    let (mut name_servers, reached) = (member.registrar.addresses(), member.registrar.reached());
+    name_servers.sort_by_key(|it| !reached.contains(it));
+    for name_server in &name_servers {
         let ask = RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO)
             .with_ext(raftmq_protocol::alias::WITHOUT, true);
-        let Ok(answer) = client.invoke(name_server, ask, LOOK_UP_TIMEOUT).await else {
-            continue;
-        };
-        let Ok(info) = ClusterInfo::decode(&answer.body) else { continue };
-        let others = info.broker_addr_table.into_values();
-        let others = others.filter(|group| group.cluster == *own.0 && group.broker_name != *own.1);
-        return others.flat_map(|group| group.broker_addrs.into_values()).collect();
+        let answer = member.client.invoke(name_server, ask, LOOK_UP_TIMEOUT).await;
+        if let Some(info) = answer.ok().and_then(|it| ClusterInfo::decode(&it.body).ok()) {
+            return Some(info);
+        }
     }
-    Vec::new()
+    None
 }

@@ -14,7 +14,7 @@ use crate::clients::notify;
 use crate::consume::{flush, pull};
 use crate::duties::consistency::comparison;
 use crate::duties::registration::{aliases, history, name_servers};
-use crate::duties::role::{handover, level_raise};
+use crate::duties::role::{handover, level_raise, placement};
 use crate::group_address::kernel::FloatingIp;
 use crate::group_address::{check, hold};
 use crate::parts::Parts;
@@ -64,6 +64,9 @@ pub(super) fn as_configured(parts: &Parts, security: &Security) -> Vec<JoinHandl
     // The simulation has no console.
     if cfg!(not(madsim)) {
         tasks.push(spawn(sample::copy_leader_timeline(member.clone())));
+    }
+    if member.config.leader_balance_enable {
+        tasks.push(spawn(placement::watch(parts.leadership.clone())));
     }
     if member.config.route_alias_enable {
         tasks.push(spawn(aliases::keep_registered(member.clone())));

@@ -78,7 +78,7 @@ pub fn describe(leadership: &Leadership, fields: &mut ExtFields) {
     DIAL_NAMES.iter().filter(|it| it.1 == dials).for_each(|it| fields.insert(DIALS, it.0));
     fields.insert(LACKS_SEGMENTS, member.view.lacks_kept_log());
     fields.insert(NAME_SERVERS, member.registrar.addresses().len() as u64);
-    fields.insert(NAME_SERVERS_REACHED, member.registrar.reached() as u64);
+    fields.insert(NAME_SERVERS_REACHED, member.registrar.reached().len() as u64);
     fields.insert(LACKS_ARCHIVE, member.lacks_archive());
     fields.insert(DISK_IS_FULL, member.disk.is_full());
     let preferred = Vec::from_iter(member.config.preferred_raft_ids().iter().map(u64::to_string));

@@ -14,6 +14,7 @@ use raftmq_replication::succession::{Figures, Handover, Reason, Standing, Succes
 use tokio::net::TcpStream;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
+use super::placement::machine_of;
 use super::{Leadership, candidate};
 use crate::member::Member;
 
@@ -63,8 +64,15 @@ fn own_figures(leadership: &Leadership) -> Option<(Figures, ExtFields)> {
     candidate::read(&mut group.leader, &report, &report);
     group.holds_address =
         leadership.group_address.is_held() && member.config.group_address_check_enable;
+    group.placement = leadership.placement.lock().clone();
+    group.leader.machine = machine_of(&member.identity.advertised_address);
+    for voter in &mut group.followers {
+        voter.machine = machine_of(&address_of(member, voter.id).unwrap_or_default());
+    }
     let own = &group.leader;
+    let other_leads = |it: &Voter| group.placement.other_leads(&it.machine);
     let is_best = own.faults.is_empty()
+        && group.followers.iter().all(|it| other_leads(own) <= other_leads(it))
         && !group.has_slow_disk(own)
         && own.preferred.first().is_none_or(|first| *first == own.id);
     (!is_best || group.holds_address).then_some((group, report))

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use raftmq_replication::succession::Placement;
+
 use crate::clients::Clients;
 use crate::group_address::GroupAddress;
 use crate::member::Member;
@@ -10,6 +13,7 @@ pub mod candidate;
 pub mod handover;
 pub mod level_raise;
 pub mod members;
+pub mod placement;
 
 /// The parts that decide whether this member is fit to lead.
 pub struct Leadership {
@@ -17,6 +21,7 @@ pub struct Leadership {
     clients: Arc<Clients>,
     group_address: Arc<GroupAddress>,
     wakeups: candidate::Wakeups,
+    placement: Mutex<Placement>,
 }
 
 impl Leadership {
@@ -25,6 +30,7 @@ impl Leadership {
         clients: Arc<Clients>,
         group_address: Arc<GroupAddress>,
     ) -> Leadership {
-        Leadership { member, clients, group_address, wakeups: Default::default() }
+        let (wakeups, placement) = Default::default();
+        Leadership { member, clients, group_address, wakeups, placement }
     }
 }
