@@ -11,6 +11,7 @@
 
 mod allocator;
 mod help;
+mod reload;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -155,7 +156,8 @@ struct NamesrvArgs {
 
 #[derive(Debug, Args)]
 struct BrokerArgs {
-    /// Configuration file; give one for each broker of this process.
+    /// Configuration file; give one for each broker of this process. Or one directory with the files of all groups:
+    /// the process then runs this machine's members, and rereads the directory at SIGHUP.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: Vec<PathBuf>,
     /// Name servers, host:port;host:port; overrides the file's namesrvAddr.
@@ -175,6 +177,12 @@ struct BrokerArgs {
     settings: Vec<(String, String)>,
     #[command(flatten)]
     owner: OwnerArgs,
+}
+
+impl BrokerArgs {
+    fn directory(&self) -> Option<&Path> {
+        self.config.first().filter(|it| self.config.len() == 1 && it.is_dir()).map(PathBuf::as_path)
+    }
 }
 
 fn setting(text: &str) -> Result<(String, String), &'static str> {
@@ -446,7 +454,17 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
         }
         return print(text);
     }
-    let configs = Vec::from_iter(brokers.into_iter().map(|(_, config)| config));
+    let configs = without_origins(brokers);
+    // The network may only be late, as above.
+    if let Some(directory) = arguments.directory()
+        && configs.iter().all(|it| it.address_problem.is_some())
+    {
+        let none = "no member in any dLegerPeers has an address of this machine: wait for the network, or \
+                    correct the addresses";
+        let problem = configs.first().and_then(|it| it.address_problem.as_deref()).unwrap_or(none);
+        output::diagnostic(format_args!("raftmq: {}: {problem}", directory.display()));
+        return ExitCode::FAILURE;
+    }
     if configs.iter().all(|config| config.held_address().is_none()) {
         drop_capabilities();
     }
@@ -461,9 +479,18 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     let owned = arguments.owner.owned;
     let brokers = async move {
         let stop = StopRequest::listen(owned);
-        raftmq_broker::run(configs, stop.received()).await
+        if arguments.directory().is_none() {
+            return raftmq_broker::run(configs, stop.received()).await;
+        }
+        let reloads = reload::at_each_signal(|| load_brokers(arguments).map(without_origins))
+            .map_err(|source| BrokerError::System { action: "catch SIGHUP".to_owned(), source })?;
+        raftmq_broker::run_machine(configs, reloads, stop.received()).await
     };
     run(brokers, BrokerError::exit_code)
+}
+
+fn without_origins(brokers: Vec<(String, BrokerConfig)>) -> Vec<BrokerConfig> {
+    brokers.into_iter().map(|(_, config)| config).collect()
 }
 
 /// Gives up what the broker's unit grants for holding an address. Call it before any thread starts.
@@ -489,6 +516,9 @@ fn load_brokers(arguments: &BrokerArgs) -> Result<Vec<(String, BrokerConfig)>, C
     if arguments.config.is_empty() {
         let settings = BrokerConfig::without_file(&overrides)?;
         return Ok(vec![("command line".to_owned(), settings)]);
+    }
+    if let Some(directory) = arguments.directory() {
+        return config::directory::own_members(directory, &overrides);
     }
     let mut brokers = Vec::with_capacity(arguments.config.len());
     for path in &arguments.config {

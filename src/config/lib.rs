@@ -27,6 +27,7 @@ mod broker_file;
 mod broker_rules;
 mod budget;
 mod delay_levels;
+pub mod directory;
 mod environment;
 mod error;
 pub mod group;

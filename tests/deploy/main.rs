@@ -21,6 +21,7 @@ use std::process::{Command, Stdio};
 const FILES: &[&str] = &[
     "raftmq-namesrv.service",
     "raftmq-broker@.service",
+    "raftmq-machine.service",
     "Containerfile",
     "compose.yaml",
     "kubernetes.yaml",
@@ -39,6 +40,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("raftmq-broker@.service", "HOME=%S/raftmq/%i", "HOME=%S/raftmq"),
     ("raftmq-broker@.service", "LimitNOFILE=65536", "LimitNOFILE=1024"),
     ("raftmq-broker@.service", "TimeoutStopSec=90", "TimeoutStopSec=60"),
+    ("raftmq-machine.service", "groups -m ;", "other -m ;"),
     ("raftmq-namesrv.service", "raftmq namesrv", "raftmq nameserver"),
     ("raftmq-namesrv.service", "ProtectSystem=strict", "ProtectSystem=none"),
     ("Containerfile", "rust:1.", "rust:0."),

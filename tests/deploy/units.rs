@@ -75,7 +75,7 @@ pub fn check(name: &str, text: &str) -> Problems {
         settings.get(&("Service".to_owned(), key.to_owned())).cloned().unwrap_or_default()
     };
     let number = |key: &str| of_service(key).parse::<i64>().unwrap_or(-1);
-    let is_broker = name.contains("broker");
+    let (is_broker, is_machine) = (!name.contains("namesrv"), name.contains("machine"));
     for (key, of_name_server, of_broker) in PRIVILEGES {
         let wanted = if is_broker { of_broker } else { of_name_server };
         expect(&mut problems, of_service(key) == wanted, || format!("{key} is not {wanted:?}"));
@@ -102,7 +102,14 @@ pub fn check(name: &str, text: &str) -> Problems {
     expect(&mut problems, words[0] == PROGRAM, || format!("ExecStart: {}", words[0]));
     // The unit's comments recommend this file as a template.
     let example = if is_broker { "conf/dledger/broker-n0.conf" } else { "conf/namesrv.conf" };
-    expect(&mut problems, text.contains(example), || format!("does not name {example}"));
+    // The machine's template runs only at its own addresses.
+    let named = if is_machine { "conf/cluster/broker-a.conf" } else { example };
+    expect(&mut problems, text.contains(named), || format!("does not name {named}"));
+    let reload =
+        if is_machine { format!("{line} -m ; /bin/kill -HUP $MAINPID") } else { String::new() };
+    expect(&mut problems, of_service("ExecReload") == reload, || {
+        format!("ExecReload is not {reload:?}")
+    });
     match program::in_force(&words[1..], &root().join(example)) {
         Err(problem) => problems.push(problem),
         Ok(in_force) => {
@@ -129,9 +136,11 @@ fn parse(text: &str, problems: &mut Problems) -> BTreeMap<(String, String), Stri
             continue;
         };
         let known = SETTINGS.iter().any(|(of, name, _)| *of == section && *name == key);
-        expect(problems, known || PRIVILEGES.iter().any(|it| it.0 == key), || {
-            format!("[{section}] {key}: unknown")
-        });
+        expect(
+            problems,
+            known || key == "ExecReload" || PRIVILEGES.iter().any(|it| it.0 == key),
+            || format!("[{section}] {key}: unknown"),
+        );
         let before = settings.insert((section.clone(), key.to_owned()), value.to_owned());
         expect(problems, before.is_none(), || format!("[{section}] {key}: given twice"));
     }

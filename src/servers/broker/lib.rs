@@ -64,6 +64,8 @@ pub use self::policy::observe;
 pub use self::server::Broker;
 pub use self::server::keep::keep;
 #[cfg(not(madsim))]
+pub use self::server::machine::run_machine;
+#[cfg(not(madsim))]
 pub use self::server::run::run;
 pub use self::server::start::{StartOptions, start};
 pub use raftmq_state_machine as group;

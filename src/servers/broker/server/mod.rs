@@ -28,6 +28,8 @@ mod grpc_port;
 #[cfg(not(madsim))]
 mod loopback;
 #[cfg(not(madsim))]
+pub mod machine;
+#[cfg(not(madsim))]
 pub mod run;
 #[cfg(not(madsim))]
 mod vip_port;

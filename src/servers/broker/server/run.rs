@@ -20,15 +20,9 @@ pub async fn run(
 ) -> Result<(), BrokerError> {
     let mut brokers = Vec::new();
     for config in &configs {
-        let options = StartOptions { in_process: &configs, ..StartOptions::default() };
-        match start(&ThisMachine, config.clone(), options).await {
-            Ok(broker) => {
-                output::announce(broker.boot_line());
-                brokers.push(broker);
-            }
+        match start_or_report(config, &configs).await {
+            Ok(broker) => brokers.push(broker),
             Err(error) => {
-                let servers = Dialer::of_settings(config.tls_rules()).ok().flatten();
-                exit_report::tell(config, servers, error.exit_code(), &error.to_string()).await;
                 stop(brokers).await;
                 return Err(error);
             }
@@ -38,6 +32,23 @@ pub async fn run(
     keep(&ThisMachine, &configs, &mut brokers, stop_requested, |_, _, _| {}).await;
     stop(brokers).await;
     Ok(())
+}
+
+/// Starts a broker and prints its boot line, or tells the name servers why it cannot start.
+pub(super) async fn start_or_report(
+    config: &BrokerConfig,
+    in_process: &[BrokerConfig],
+) -> Result<Broker, BrokerError> {
+    let options = StartOptions { in_process, ..StartOptions::default() };
+    let started = start(&ThisMachine, config.clone(), options).await;
+    match &started {
+        Ok(broker) => output::announce(broker.boot_line()),
+        Err(error) => {
+            let servers = Dialer::of_settings(config.tls_rules()).ok().flatten();
+            exit_report::tell(config, servers, error.exit_code(), &error.to_string()).await;
+        }
+    }
+    started
 }
 
 async fn stop(brokers: Vec<Broker>) {
