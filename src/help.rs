@@ -9,7 +9,7 @@ use raftmq_cli_common::help::by_heading;
 const HEADINGS: [(&str, &[&str]); 7] = [
     ("Get started", &["quickstart", "completion"]),
     ("Send and read", &["produce", "consume", "topics", "groups"]),
-    ("Run servers", &["broker", "namesrv", "proxy", "secure"]),
+    ("Run servers", &["broker", "namesrv", "proxy", "secure", "layout"]),
     ("Operate", &["admin", "console", "key", "disk"]),
     ("Back up and recover", &["backup", "restore", "inspect", "recover", "init"]),
     ("Migrate", &["import", "mirror"]),

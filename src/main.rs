@@ -75,6 +75,8 @@ enum Command {
     Key(raftmq_offline::key::KeyArgs),
     /// Makes the certificates, keys and secrets that a broker's config file names.
     Secure(raftmq_offline::secure::SecureArgs),
+    /// Adds groups to a directory of config files, removes them, or replaces a machine there.
+    Layout(raftmq_offline::layout::LayoutArgs),
     /// Drains or replaces one of a stopped member's log disks.
     Disk(raftmq_offline::disk::DiskArgs),
     #[command(flatten)]
@@ -239,6 +241,7 @@ fn main() -> ExitCode {
         Command::Backup(arguments) => raftmq_offline::backup::run(&arguments),
         Command::Key(arguments) => raftmq_offline::key::run(&arguments),
         Command::Secure(arguments) => raftmq_offline::secure::run(&arguments),
+        Command::Layout(arguments) => raftmq_offline::layout::run(&arguments),
         Command::Restore(arguments) => raftmq_offline::backup::restore(&arguments),
         Command::Disk(arguments) => raftmq_offline::disk::run(&arguments),
         Command::Everyday(command) => admin::everyday::run(command),

@@ -13,6 +13,7 @@ pub mod disk;
 pub mod import;
 pub mod inspect;
 pub mod key;
+pub mod layout;
 mod private_file;
 pub mod recover;
 pub mod secure;
