@@ -139,25 +139,34 @@ fn files_in(disk: &impl Disk, dir: &Path) -> Result<Vec<String>, RestoreError> {
     }
 }
 
+/// Returns a member's directories that are not empty, the log's main directory last. Derived state counts too: if it
+/// is left over from another log, it might appear to match the restored one.
+///
+/// # Errors
+/// If a directory cannot be listed.
+pub fn used_directories(
+    disk: &impl Disk,
+    config: &BrokerConfig,
+) -> Result<Vec<PathBuf>, RestoreError> {
+    let mut used = Vec::new();
+    for dir in DERIVED
+        .map(|name| config.store_path_root_dir.join(name))
+        .into_iter()
+        .chain(log_directories(config))
+    {
+        if !files_in(disk, &dir)?.is_empty() {
+            used.push(dir);
+        }
+    }
+    Ok(used)
+}
+
 fn refuse_used(disk: &impl Disk, config: &BrokerConfig) -> Result<(), RestoreError> {
-    let refused = |dir: &Path| {
-        let dir = dir.display();
-        RestoreError::Refused(format!(
-            "{dir} is not empty: move it away, or name another directory"
-        ))
-    };
-    for dir in log_directories(config) {
-        if !files_in(disk, &dir)?.is_empty() {
-            return Err(refused(&dir));
-        }
-    }
-    // Derived state left over from another log might appear to match the restored log.
-    for dir in DERIVED.map(|name| config.store_path_root_dir.join(name)) {
-        if !files_in(disk, &dir)?.is_empty() {
-            return Err(refused(&dir));
-        }
-    }
-    Ok(())
+    let Some(dir) = used_directories(disk, config)?.pop() else { return Ok(()) };
+    let dir = dir.display();
+    Err(RestoreError::Refused(format!(
+        "{dir} is not empty: move it away, or name another directory"
+    )))
 }
 
 /// Removes what a restore has written.

@@ -4,12 +4,14 @@
 
 mod freshness;
 mod list;
+mod machine;
 mod make;
+mod restore;
 mod verify;
 
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Args, Subcommand, ValueEnum};
 use raft_log::{LogError, RealDisk};
@@ -18,10 +20,9 @@ use raftmq_base::{open_files, output};
 use raftmq_cli_common::progress;
 use raftmq_config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_maintenance::KeyFileError;
-use raftmq_maintenance::restore::{self, Plan, Planner, RestoreError, Target, runs_of, time_text};
-use raftmq_state_machine::host::ThisMachine;
+use raftmq_maintenance::restore::{Planner, RestoreError, runs_of, time_text};
 
-use crate::successor::{self, SuccessorArgs};
+pub use self::restore::{RestoreArgs, restore};
 
 const MIB: u64 = 1 << 20;
 
@@ -87,27 +88,12 @@ enum Format {
 
 #[derive(Debug, Args)]
 struct Source {
-    /// Configuration file of a member of the group.
+    /// Configuration file of a member of the group. `restore` also takes the directory of a machine's service.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: PathBuf,
     /// A directory or s3://BUCKET/FOLDER, in place of the configured archive.
     #[arg(long, value_name = "LOCATION")]
     from: Option<String>,
-}
-
-/// The command line of `raftmq restore`.
-#[derive(Debug, Args)]
-pub struct RestoreArgs {
-    #[command(flatten)]
-    source: Source,
-    /// `last`, the index of an entry, a time such as 2026-12-01T09:14:07.500Z, or a duration before now such as 90m.
-    #[arg(long, value_name = "TIME|INDEX", value_parser = target)]
-    to: Target,
-    /// Archive run to use if several cover the restore point.
-    #[arg(long, value_name = "RUN")]
-    run: Option<String>,
-    #[command(flatten)]
-    successor: SuccessorArgs,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -147,14 +133,6 @@ fn time_ms(text: &str) -> Result<i64, String> {
     })
 }
 
-fn target(text: &str) -> Result<Target, String> {
-    match text.parse() {
-        _ if text == "last" => Ok(Target::Last),
-        Ok(index) => Ok(Target::Index(index)),
-        Err(_) => time_ms(text).map(Target::Time),
-    }
-}
-
 fn location(settings: &BrokerConfig, text: &str) -> Location {
     match text.strip_prefix("s3://") {
         Some(bucket) => settings.bucket(bucket),
@@ -165,12 +143,14 @@ fn location(settings: &BrokerConfig, text: &str) -> Location {
 impl Source {
     fn locate(&self) -> Result<(BrokerConfig, Location), Error> {
         let settings = BrokerConfig::load(&self.config, &[])?;
-        let named = self.from.as_deref().map(|text| location(&settings, text));
-        let Some(location) = named.or_else(|| settings.archive_location()) else {
-            let file = self.config.display();
-            return Err(Error::Refused(format!("{file} names no archive: give one with --from")));
-        };
+        let location = self.location_of(&settings, &self.config.display())?;
         Ok((settings, location))
+    }
+
+    fn location_of(&self, settings: &BrokerConfig, file: &dyn Display) -> Result<Location, Error> {
+        let named = self.from.as_deref().map(|text| location(settings, text));
+        let none = || Error::Refused(format!("{file} names no archive: give one with --from"));
+        named.or_else(|| settings.archive_location()).ok_or_else(none)
     }
 
     fn open(&self) -> Result<(BrokerConfig, Archive), Error> {
@@ -216,84 +196,6 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
     })
 }
 
-/// Runs `raftmq restore`.
-pub fn restore(arguments: &RestoreArgs) -> ExitCode {
-    finish(async {
-        let (settings, archive) = arguments.source.open()?;
-        run_restore(arguments, &settings, &archive).await.map_err(|error| {
-            match error.is_resumable() {
-                true => Error::Interrupted(error),
-                false => Error::NotRestored(error),
-            }
-        })
-    })
-}
-
-async fn run_restore(
-    arguments: &RestoreArgs,
-    settings: &BrokerConfig,
-    archive: &Archive,
-) -> Result<(), RestoreError> {
-    let planner = Planner::new(RealDisk::new(), settings, archive).await?;
-    let planning = planner.plan(arguments.to, arguments.run.as_deref());
-    let plan = progress::during(planning, || "planning".to_owned()).await?;
-    let (flags, mut successor) =
-        (&arguments.successor, plan.successor(arguments.successor.purpose()));
-    // An interrupted restore has already taken some of its space.
-    let is_resumed =
-        restore::refuse_unfinished(&RealDisk::new(), &settings.store_path_root_dir).is_err();
-    let more_bytes = if is_resumed { 0 } else { plan.cut.end - plan.start() };
-    let survey = successor::survey(settings).await;
-    successor::check(&mut successor, &survey, more_bytes);
-    successor.check_survivors(&survey).await;
-    let text = format!("{}\n{}", plan_text(&plan), successor.found);
-    if flags.check {
-        output::announce(format_args!("{}", text.trim_end()));
-        return Ok(());
-    }
-    // Scripts read the result from the first line of the standard output.
-    output::diagnostic(format_args!("{}", text.trim_end()));
-    successor.found.verdict(flags.force).map_err(RestoreError::Refused)?;
-    let (start, position) = (plan.start(), AtomicU64::new(0));
-    let line = || {
-        let done = position.load(Ordering::Relaxed).saturating_sub(start);
-        format!("{} of {} MiB restored", done / MIB, (plan.cut.end - start).div_ceil(MIB))
-    };
-    let history =
-        progress::during(restore::restore(&ThisMachine, &plan, &successor, &position), line)
-            .await?;
-    let (steps, point_in_time) =
-        (successor::announce(&successor, &history).await, plan.cut.point_in_time());
-    output::announce(format_args!(
-        "Restored entry {} of {} from run {}. The new history is {history}, generation {}.\n{steps}",
-        point_in_time.index,
-        time_text(point_in_time.stored_ms),
-        plan.head.run.name(),
-        history.generation,
-    ));
-    Ok(())
-}
-
-fn plan_text(plan: &Plan<'_>) -> String {
-    let (head, point_in_time) = (plan.head, plan.cut.point_in_time());
-    let mut lines = vec![
-        format!("run       {}, generation {}", head.run.name(), head.history.generation),
-        format!(
-            "up to     entry {} of {}",
-            point_in_time.index,
-            time_text(point_in_time.stored_ms)
-        ),
-        format!("left out  {} later entries of this run", head.last().index - point_in_time.index),
-        format!("copies    {} MiB", (plan.cut.end - plan.start()).div_ceil(MIB)),
-    ];
-    for (run, positions) in plan.cut.tiers() {
-        let mib = (positions.end - positions.start).div_ceil(MIB);
-        lines.push(format!("tier      {mib} MiB stay in run {}", output::escaped(&run)));
-    }
-    lines.extend(plan.cut.seal.map(|seal| format!("key       {}", seal.key)));
-    lines.join("\n")
-}
-
 fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
     open_files::raise_limit();
     match crate::block_on(command).unwrap_or_else(|error| Err(error.into())) {
@@ -327,22 +229,4 @@ async fn prune(archive: &Archive, before_ms: i64) -> Result<(), Error> {
         output::line(format_args!("{run}: {segments} segments removed; restorable from {from}"))?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_restore_target_parses_as_an_index_or_a_time_with_a_zone() {
-        assert_eq!((target("last"), target("812")), (Ok(Target::Last), Ok(Target::Index(812))));
-        for text in ["1970-01-01T00:00:01.5Z", "1970-01-01 08:00:01.500+08:00"] {
-            assert_eq!(target(text), Ok(Target::Time(1_500)));
-        }
-        let ago_ms = raftmq_base::clock::now_ms() - time_ms("90m").unwrap();
-        assert!((5_399_000..5_401_000).contains(&ago_ms));
-        for text in ["2026-12-01 09:14:07", "yesterday", "-5m", "", "-3"] {
-            assert!(target(text).unwrap_err().contains("zone"), "{text}");
-        }
-    }
 }
