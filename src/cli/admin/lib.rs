@@ -163,6 +163,7 @@ pub(crate) async fn execute_command(
         C::ReplaceMember(a) => {
             raft::members::change(admin, &a.old.change, &a.with, &a.old.member).await
         }
+        C::SyncMembers(a) => raft::sync_members::run(admin, a).await,
         C::AddStandby(a) => raft::members::add_standbys(admin, a).await,
         C::SwitchSite(a) => raft::members::switch_site(admin, a).await,
         C::RewindTime(a) => raft::time::rewind(admin, a).await,

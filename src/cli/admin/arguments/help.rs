@@ -108,6 +108,7 @@ const HEADINGS: [(&str, &[&str]); 9] = [
             "addMember",
             "removeMember",
             "replaceMember",
+            "syncMembers",
             "addStandby",
             "switchSite",
             "forgetHistory",

@@ -160,6 +160,10 @@ pub enum AdminCommand {
     RemoveMember(RemoveMemberArgs),
     /// Replace a member as soon as its replacement has caught up.
     ReplaceMember(ReplaceMemberArgs),
+    /// Give every group the members that its config file lists.
+    ///
+    /// Prints a plan, and changes nothing without --apply. Start the new members first, with empty directories.
+    SyncMembers(SyncMembersArgs),
     /// Add non-voting replicas (standbys), for example at a second site.
     ///
     /// Start each standby with an empty directory and raftJoinsGroup=true.
@@ -282,6 +286,7 @@ impl AdminCommand {
             C::RaftStatus(a) => (&a.common.namesrv, &a.broker),
             C::TransferLeader(a) => (&a.common.namesrv, &a.broker),
             C::RaiseFeatureLevel(a) => (&a.common.namesrv, &a.place.broker),
+            C::SyncMembers(a) => (&a.common.namesrv, &None),
             C::SwitchSite(a) => (&a.change.common.namesrv, &None),
             C::AddMember(a) | C::AddStandby(a) => (&a.change.common.namesrv, &None),
             C::RemoveMember(a) => (&a.change.common.namesrv, &None),

@@ -1,5 +1,7 @@
 //! Arguments of the commands that change the members of a group.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 use super::CommonArgs;
@@ -45,6 +47,19 @@ pub struct ReplaceMemberArgs {
     /// New members with Raft addresses, such as n3-host:40911, separated by semicolons.
     #[arg(long = "with", value_name = "MEMBER-ADDR")]
     pub with: String,
+}
+
+/// Arguments of `syncMembers`.
+#[derive(Debug, Clone, Args)]
+pub struct SyncMembersArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// Directory with a config file for each broker group.
+    #[arg(short = 'f', long = "configDir", value_name = "DIR")]
+    pub directory: PathBuf,
+    /// Carry out the plan, and wait until the new members have caught up.
+    #[arg(long = "apply")]
+    pub apply: bool,
 }
 
 /// Arguments of `switchSite`.

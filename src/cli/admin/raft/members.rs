@@ -15,9 +15,9 @@ use super::{leader_of, member_name};
 use crate::arguments::{AddMemberArgs, ChangeArgs, SwitchSiteArgs};
 use crate::common::{AdminError, print, profile};
 
-const POLL_PERIOD: Duration = Duration::from_millis(200);
+pub(super) const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long to wait for a responsive leader. Allows for several elections.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn change(
     admin: &Admin,
@@ -143,7 +143,7 @@ async fn run_change<F: Future<Output = Result<GroupMembers, ClientError>>>(
 }
 
 /// Waits, without a deadline, for new members to catch up. Writes their progress to `doing`.
-async fn await_end(
+pub(super) async fn await_end(
     admin: &Admin,
     group: &str,
     mut members: GroupMembers,

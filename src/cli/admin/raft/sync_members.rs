@@ -1,0 +1,140 @@
+//! `syncMembers`: gives every group the voters that its config file lists, after a machine's replacement or a restore.
+//!
+//! Invariants: nothing changes without `--apply`, and standbys stay as they are. One group's failure does not keep the
+//! change from the others.
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use raft_log::GroupMembers;
+use raftmq_base::member_name::MemberName;
+use raftmq_cli_common::progress;
+use raftmq_client::Admin;
+use raftmq_config::Setting as _;
+use raftmq_config::directory::{self, GroupFile};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::members::{LEADER_TIMEOUT, POLL_PERIOD, at_leader, await_end};
+use crate::arguments::SyncMembersArgs;
+use crate::common::known_groups::KnownGroups;
+use crate::common::table::{left, render};
+use crate::common::{AdminError, print};
+
+/// What a group's voters lack, in the form of `dLegerPeers`, and the names of those that its file does not list.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Change {
+    add: String,
+    remove: String,
+}
+
+pub(crate) async fn run(admin: &Admin, arguments: &SyncMembersArgs) -> Result<(), AdminError> {
+    let SyncMembersArgs { common, directory, apply } = arguments;
+    let mut files =
+        directory::read(directory).map_err(|it| AdminError::Impossible(it.to_string()))?;
+    files.retain(|it| !it.values.dleger_peers.is_empty());
+    let doing = Mutex::new("waiting until every group has a leader".to_owned());
+    let all = async {
+        await_leaders(admin, &files).await?;
+        Ok::<_, AdminError>(join_all(files.iter().map(|it| sync(admin, it, *apply, &doing))).await)
+    };
+    let outcomes = progress::during(all, || format!("admin: {}", doing.lock())).await?;
+    let (mut changes, mut failures) = (Vec::new(), Vec::new());
+    for (name, outcome) in files.iter().map(GroupFile::broker_name).zip(outcomes) {
+        match outcome {
+            Ok(change) if change == Change::default() => {}
+            Ok(change) => changes.push((name, change)),
+            Err(error) => failures.push(format!("{name} ({error})")),
+        }
+    }
+    let text = || {
+        let row = |(name, it): &(&str, Change)| {
+            vec![(*name).to_owned(), it.remove.clone(), it.add.clone()]
+        };
+        let columns = [left("#Broker Name", 24), left("#Remove", 8), left("#Add", 4)];
+        let table = render(&columns, &Vec::from_iter(changes.iter().map(row)));
+        match (changes.is_empty(), apply) {
+            (true, _) if failures.is_empty() => {
+                "Every group has the members of its file.\n".to_owned()
+            }
+            (true, _) => String::new(),
+            (false, true) => table,
+            (false, false) => table + "This is the plan; --apply carries it out.\n",
+        }
+    };
+    let one = |(name, it): &(&str, Change)| json!({"brokerName": name, "add": it.add, "remove": it.remove});
+    let json = || json!({"applied": apply, "changes": Vec::from_iter(changes.iter().map(one))});
+    let printed = print(common, text, json);
+    match failures.is_empty() {
+        true => printed,
+        false => Err(AdminError::Impossible(format!(
+            "not done, so repeat the command later: {}",
+            failures.join("; ")
+        ))),
+    }
+}
+
+/// Groups and their hosted name servers may have been started a moment ago.
+async fn await_leaders(admin: &Admin, files: &[GroupFile]) -> Result<(), AdminError> {
+    let deadline = Instant::now() + LEADER_TIMEOUT;
+    loop {
+        admin.renew_patience();
+        let known = KnownGroups::ask(admin).await;
+        let are_led =
+            |it: &KnownGroups| files.iter().all(|file| it.leader(file.broker_name()).is_some());
+        if known.as_ref().is_ok_and(are_led) || Instant::now() >= deadline {
+            return Ok(known.map(drop)?);
+        }
+        sleep(POLL_PERIOD).await;
+    }
+}
+
+async fn sync(
+    admin: &Admin,
+    file: &GroupFile,
+    applies: bool,
+    doing: &Mutex<String>,
+) -> Result<Change, AdminError> {
+    let name = file.broker_name();
+    let look = |leader: String| async move { admin.group_members(&leader).await };
+    let (_, mut members) = at_leader(admin, name, look).await?;
+    let change = difference(file, &members);
+    if applies {
+        if change != Change::default() {
+            let Change { add, remove } = &change;
+            let begin = |leader: String| async move {
+                admin.change_group_members(&leader, add, remove).await
+            };
+            members = at_leader(admin, name, begin).await?;
+        }
+        // A repeated command waits for the change that an interrupted one has begun.
+        await_end(admin, name, members, doing).await?;
+    }
+    Ok(change)
+}
+
+fn difference(file: &GroupFile, members: &GroupMembers) -> Change {
+    let mut listed = file.values.dleger_peers.clone();
+    let unlisted = members.goal.iter().filter(|id| listed.iter().all(|it| it.raft_id() != **id));
+    let remove = Vec::from_iter(unlisted.map(|id| MemberName(*id).to_string())).join(";");
+    listed.retain(|it| {
+        !members.goal.contains(&it.raft_id()) && !members.standbys.contains(&it.raft_id())
+    });
+    Change { add: listed.render(), remove }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_decides_on_voters_and_leaves_standbys_alone() {
+        let file =
+            GroupFile::of("g.conf".into(), "dLegerPeers=n0-a:1;n3-d:1;n6-g:1".into()).unwrap();
+        let mut members = GroupMembers::first([1, 2].into(), Default::default());
+        members.standbys = [4, 5].into();
+        assert_eq!(
+            difference(&file, &members),
+            Change { add: "n6-g:1".into(), remove: "n1".into() }
+        );
+    }
+}
