@@ -20,11 +20,24 @@ pub struct StoppableArgs {
     #[command(flatten)]
     pub wait: WaitArgs,
     /// Name of the broker group.
-    #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
-    pub broker_name: String,
+    #[arg(
+        short = 'g',
+        long = "brokerName",
+        value_name = "NAME",
+        required_unless_present = "machine"
+    )]
+    pub broker_name: Option<String>,
     /// Member to be stopped, such as n1.
-    #[arg(short = 'm', long = "member", value_name = "MEMBER")]
-    pub member: String,
+    #[arg(
+        short = 'm',
+        long = "member",
+        value_name = "MEMBER",
+        required_unless_present = "machine"
+    )]
+    pub member: Option<String>,
+    /// Machine to be stopped with all its members, as status names it.
+    #[arg(long = "machine", value_name = "HOST", conflicts_with_all = ["broker_name", "member"])]
+    pub machine: Option<String>,
 }
 
 /// Arguments of `waitUntilBack`.
@@ -38,6 +51,9 @@ pub struct WaitUntilBackArgs {
     /// Only this member, such as n1.
     #[arg(short = 'm', long = "member", value_name = "MEMBER", requires = "broker_name")]
     pub member: Option<String>,
+    /// Only the members of this machine, as status names it.
+    #[arg(long = "machine", value_name = "HOST", conflicts_with = "broker_name")]
+    pub machine: Option<String>,
 }
 
 /// Arguments of `addBrokerGroup`.

@@ -216,9 +216,9 @@ pub enum AdminCommand {
     ///
     /// Exits with 0 if healthy, 1 on warnings, 2 on errors.
     Doctor(DoctorArgs),
-    /// Wait until a member can stop without loss of quorum.
+    /// Wait until a member or a machine can stop without loss of quorum.
     WaitUntilStoppable(StoppableArgs),
-    /// Wait until one or all members have rejoined and appear in the routes.
+    /// Wait until a member, a machine or all have rejoined and are in the routes.
     WaitUntilBack(WaitUntilBackArgs),
     /// Copy users, ACLs, consumer groups and topics to a new broker group.
     ///

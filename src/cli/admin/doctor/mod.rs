@@ -13,6 +13,7 @@ mod examine;
 mod gateways;
 mod history;
 mod ignored;
+mod machines;
 mod members;
 mod messages;
 mod retention;

@@ -3,6 +3,7 @@
 //! Reports the same findings as `doctor`, except those that require scanning every topic. The output fits 80 columns
 //! and the height of a small terminal.
 
+use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::examine::{Finding, Group, Severity, examine, groups, margin};
+use super::machines::{Machine, machines};
 use super::{ClusterState, count, gather, verdict};
 use crate::arguments::{OutputFormat, StatusArgs};
 use crate::common::AdminError;
@@ -22,6 +24,7 @@ use crate::common::time;
 const COLUMNS_MAX: usize = 80;
 const LINES_MAX: usize = 24;
 const GROUPS_SHOWN_MAX: usize = 12;
+const MACHINE_LINES_MAX: usize = 3;
 const GROUP_COLUMNS: usize = 24;
 const GROUPS: [Column; 8] = [
     left("GROUP", GROUP_COLUMNS),
@@ -124,7 +127,7 @@ pub(crate) async fn run(admin: &Admin, arguments: &StatusArgs) -> Result<(), Adm
             OutputFormat::Json => {
                 let translated =
                     findings.iter().map(|it| it.clone().in_language(arguments.language));
-                let json = as_json(&rows, &Vec::from_iter(translated));
+                let json = as_json(&facts, &rows, &Vec::from_iter(translated));
                 output::line(serde_json::to_string_pretty(&json)?)
             }
             OutputFormat::Table => {
@@ -143,13 +146,19 @@ pub(crate) async fn run(admin: &Admin, arguments: &StatusArgs) -> Result<(), Adm
     }
 }
 
-fn as_json(rows: &[Row], findings: &[Finding]) -> serde_json::Value {
+fn as_json(facts: &ClusterState, rows: &[Row], findings: &[Finding]) -> serde_json::Value {
     let (errors, warnings) = (count(findings, Severity::Error), count(findings, Severity::Warning));
+    let machine = |(host, machine): (String, Machine)| {
+        let mut json = json!(machine);
+        json["host"] = host.into();
+        json
+    };
     json!({
         "well": errors + warnings == 0,
         "errors": errors,
         "warnings": warnings,
         "groups": rows.iter().map(Row::json).collect::<Vec<_>>(),
+        "machines": machines(&groups(facts)).into_iter().map(machine).collect::<Vec<_>>(),
         "findings": findings.iter().map(Finding::json).collect::<Vec<_>>(),
     })
 }
@@ -187,6 +196,9 @@ fn screen(facts: &ClusterState, rows: &[Row], findings: &[Finding], colours: boo
     if rows.len() > GROUPS_SHOWN_MAX {
         lines.push(format!("{} more groups: -o json", rows.len() - GROUPS_SHOWN_MAX));
     }
+    if rows.len() > 1 {
+        lines.extend(machine_lines(machines(&groups(facts))));
+    }
     if !wrong.is_empty() && !cells.is_empty() {
         lines.push(String::new());
     }
@@ -206,6 +218,24 @@ fn screen(facts: &ClusterState, rows: &[Row], findings: &[Finding], colours: boo
         lines.push(format!("{INDENT}What to do: raftmq admin doctor"));
     }
     lines.join("\n") + "\n"
+}
+
+/// Says how many groups each machine leads, and of how many it has a member. Nothing for a single machine.
+fn machine_lines(machines: BTreeMap<String, Machine>) -> Vec<String> {
+    let cell = |(host, it): (&String, &Machine)| {
+        let leads = if it.members_answered == 0 { "down".to_owned() } else { it.leads.to_string() };
+        format!("{}={leads}/{}", output::escaped(host), it.members)
+    };
+    let mut lines = wrapped(&Vec::from_iter(machines.iter().map(cell)).join(" "));
+    if lines.len() > MACHINE_LINES_MAX {
+        lines.splice(MACHINE_LINES_MAX - 1.., ["more machines: -o json".to_owned()]);
+    }
+    let heads = std::iter::once("LEADS   ").chain(std::iter::repeat(INDENT));
+    heads
+        .zip(lines)
+        .map(|(head, line)| format!("{head}{line}"))
+        .filter(|_| machines.len() > 1)
+        .collect()
 }
 
 /// Adds escape codes that overwrite the previous screen without flicker.
@@ -302,6 +332,17 @@ mod tests {
         assert!(screen.starts_with("30 errors, 0 warnings.") && !screen.contains('\x1b'));
         assert!(screen.contains("10 of 11   123G  100%    1235k    123k    9999"), "{screen}");
         assert!(screen.contains("29 more; what to do about them"), "{screen}");
+    }
+
+    #[test]
+    fn the_machines_take_at_most_three_lines() {
+        let machine = |at: usize| {
+            (format!("m{at:02}"), Machine { members: 6, members_answered: at % 2, leads: at % 2 })
+        };
+        let lines = |count| machine_lines((0..count).map(machine).collect());
+        assert!(lines(1).is_empty());
+        assert_eq!(lines(2), ["LEADS   m00=down/6 m01=1/6"]);
+        assert_eq!(lines(99)[2..], ["        more machines: -o json"]);
     }
 
     #[test]

@@ -4,18 +4,22 @@
 //!
 //! Invariant: a member counts as ready only if it votes, has reached a recent commit index, and is in the routes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use raftmq_base::member_name::MemberName;
 use raftmq_cli_common::progress;
 use raftmq_client::Admin;
+use raftmq_config::split_host_port;
 use serde_json::json;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::examine::{Group, groups};
+use super::machines::machines;
 use super::{ClusterState, gather};
 use crate::arguments::{StoppableArgs, WaitArgs, WaitUntilBackArgs};
+use crate::cluster::catalog::abbreviated_list;
+use crate::common::known_groups::{KnownGroups, why_missing};
 use crate::common::{AdminError, print};
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -44,26 +48,39 @@ struct PolledState<'a> {
 
 pub(crate) async fn until_stoppable(
     admin: &Admin,
-    StoppableArgs { wait, broker_name, member }: &StoppableArgs,
+    StoppableArgs { wait, broker_name, member, machine }: &StoppableArgs,
 ) -> Result<(), AdminError> {
-    let id = raft_id(member)?;
-    until(admin, wait, Duration::ZERO, |look| look.is_stoppable(broker_name, id)).await?;
-    let text = || format!("{broker_name} keeps its majority without {member}.\n");
-    print(&wait.common, text, || json!({"stoppable": true}))
+    let text = if let Some((name, member)) = broker_name.as_ref().zip(member.as_ref()) {
+        let stopping = BTreeSet::from([raft_id(member)?]);
+        let check = |look: &PolledState<'_>| look.is_stoppable(&look.group(name)?, &stopping);
+        until(admin, wait, Duration::ZERO, check).await?;
+        format!("{name} keeps its majority without {member}.\n")
+    } else {
+        let host = machine.as_deref().unwrap_or_default();
+        until(admin, wait, Duration::ZERO, |look| look.is_machine_stoppable(host)).await?;
+        format!("Every group keeps its majority without {host}.\n")
+    };
+    print(&wait.common, || text, || json!({"stoppable": true}))
 }
 
 pub(crate) async fn until_back(
     admin: &Admin,
-    WaitUntilBackArgs { wait, broker_name, member }: &WaitUntilBackArgs,
+    WaitUntilBackArgs { wait, broker_name, member, machine }: &WaitUntilBackArgs,
 ) -> Result<(), AdminError> {
     let id = member.as_deref().map(raft_id).transpose()?;
-    match broker_name {
-        Some(name) => {
-            until(admin, wait, Duration::ZERO, |look| look.is_back(&look.group(name)?, id)).await?
+    match (broker_name, machine) {
+        (Some(name), _) => {
+            let members = id.map(|it| [it].into());
+            let check = |look: &PolledState<'_>| look.is_back(&look.group(name)?, members.as_ref());
+            until(admin, wait, Duration::ZERO, check).await?
         }
-        None => until(admin, wait, REGISTERED_WITHIN, |look| look.are_all_back()).await?,
+        (_, Some(host)) => {
+            until(admin, wait, REGISTERED_WITHIN, |look| look.is_machine_back(host)).await?
+        }
+        _ => until(admin, wait, REGISTERED_WITHIN, |look| look.are_all_back()).await?,
     }
-    let who = Vec::from_iter(broker_name.iter().chain(member).map(String::as_str)).join(" ");
+    let who = broker_name.iter().chain(member).chain(machine);
+    let who = Vec::from_iter(who.map(String::as_str)).join(" ");
     let text = || format!("{} is back.\n", if who.is_empty() { "Every member" } else { &who });
     print(&wait.common, text, || json!({"back": true}))
 }
@@ -123,51 +140,90 @@ impl<'a> PolledState<'a> {
         problem.map_or(Ok(()), |why| Err(format!("name server {why}")))
     }
 
+    /// Fails while a group that the name servers remember has no member, because nobody can say where those run.
+    fn are_all_known(&self) -> Result<Vec<Group<'a>>, String> {
+        if let Some(name) = KnownGroups::of(self.facts.listings.values().cloned()).missing().next()
+        {
+            return Err(format!("{name}: {}", why_missing(name)));
+        }
+        Some(groups(self.facts))
+            .filter(|it| !it.is_empty())
+            .ok_or_else(|| "no broker is registered".to_owned())
+    }
+
     fn are_all_back(&self) -> Result<(), NotReady> {
         self.do_name_servers_answer()?;
-        let groups = groups(self.facts);
-        if groups.is_empty() {
-            return Err("no broker is registered".to_owned().into());
+        self.are_all_known()?.iter().try_for_each(|group| self.is_back(group, None))
+    }
+
+    /// Returns the groups that have members on a machine, each with those members.
+    fn groups_on(&self, host: &str) -> Result<Vec<(Group<'a>, BTreeSet<u64>)>, NotReady> {
+        if self.facts.listed.is_empty() {
+            self.do_name_servers_answer()?;
         }
-        groups.iter().try_for_each(|group| self.is_back(group, None))
+        let groups = self.are_all_known()?;
+        if let Some(unknown) = groups.iter().find(|it| it.said.is_empty()) {
+            return Err(format!("no member of {} answers", unknown.name).into());
+        }
+        let known = machines(&groups);
+        if !known.contains_key(host) {
+            let known = abbreviated_list(known.keys());
+            return Err(format!("no member is on {host}: the machines are {known}").into());
+        }
+        let with_members = groups.into_iter().map(|group| (group.members_on(host), group));
+        Ok(with_members
+            .filter(|(members, _)| !members.is_empty())
+            .map(|(it, group)| (group, it))
+            .collect())
     }
 
-    fn is_back(&self, group: &Group<'_>, member: Option<u64>) -> Result<(), NotReady> {
-        let leader = leader_of(group)?;
-        let members = member.map_or_else(|| group.members.clone(), |one| [one].into());
-        Ok(members.into_iter().try_for_each(|member| self.counts(group, leader, member))?)
+    fn is_machine_back(&self, host: &str) -> Result<(), NotReady> {
+        let is_there = |address: &str| split_host_port(address).is_some_and(|it| it.0 == host);
+        let mut hosted = self.facts.name_servers.iter().filter(|(address, _)| is_there(address));
+        if let Some(why) = hosted.find_map(|(_, why)| why.as_ref()) {
+            return Err(format!("name server {why}").into());
+        }
+        self.groups_on(host)?
+            .iter()
+            .try_for_each(|(group, members)| self.is_back(group, Some(members)))
     }
 
-    fn is_stoppable(&self, name: &str, member: u64) -> Result<(), NotReady> {
-        let group = self.group(name)?;
-        let leader = leader_of(&group)?;
+    fn is_machine_stoppable(&self, host: &str) -> Result<(), NotReady> {
+        self.groups_on(host)?
+            .iter()
+            .try_for_each(|(group, members)| self.is_stoppable(group, members))
+    }
+
+    fn is_back(&self, group: &Group<'_>, members: Option<&BTreeSet<u64>>) -> Result<(), NotReady> {
+        let (leader, members) = (leader_of(group)?, members.unwrap_or(&group.members));
+        Ok(members.iter().try_for_each(|member| self.counts(group, leader, *member))?)
+    }
+
+    fn is_stoppable(&self, group: &Group<'_>, stopping: &BTreeSet<u64>) -> Result<(), NotReady> {
+        let (name, leader) = (group.name, leader_of(group)?);
         if let Some(goal) = group.reported("raftMembersGoal").next() {
             return Err(format!("the members of {name} are changing to {goal}").into());
         }
-        let (stopping, quorum) = (MemberName(member), group.quorum());
-        if !group.members.contains(&member) {
+        let (names, quorum) = (MemberName::list(stopping), group.quorum());
+        if !stopping.is_subset(&group.members) {
             let members = MemberName::list(&group.members);
             return Err(NotReady::ForGood(format!(
-                "{name} has no member {stopping}: it has {members}"
+                "{name} has no member {names}: it has {members}"
             )));
         }
-        if group.is_standby(member) {
+        if stopping.iter().all(|it| group.is_standby(*it)) {
             return Ok(());
         }
-        if group.voters_among(group.members.iter()) <= quorum {
+        let others = &group.members - stopping;
+        if group.voters_among(others.iter()) < quorum {
             let why = format!(
-                "{name} has no majority without {stopping}: add members first, or accept the pause"
+                "{name} has no majority without {names}: add members first, or accept the pause"
             );
             return Err(NotReady::ForGood(why));
         }
         let (mut staying, mut missing) = (Vec::new(), None);
-        for other in group
-            .members
-            .iter()
-            .copied()
-            .filter(|other| *other != member && !group.is_standby(*other))
-        {
-            match self.counts(&group, leader, other) {
+        for other in others.into_iter().filter(|it| !group.is_standby(*it)) {
+            match self.counts(group, leader, other) {
                 Ok(()) => staying.push(other),
                 Err(why) => missing = Some(why),
             }
@@ -220,12 +276,65 @@ fn leader_of(group: &Group<'_>) -> Result<u64, String> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use raftmq_protocol::absent::AbsentGroup;
+
     use super::super::BrokerReport;
     use super::super::examine::tests::healthy;
     use super::*;
 
     fn stoppable(facts: &ClusterState, member: u64) -> Result<(), NotReady> {
-        PolledState { facts, committed_before: &BTreeMap::new() }.is_stoppable("g", member)
+        let look = PolledState { facts, committed_before: &BTreeMap::new() };
+        look.is_stoppable(&look.group("g")?, &[member].into())
+    }
+
+    /// The groups `g` on the machines m1 to m3, and `k` on m2 to m4.
+    fn two_groups() -> ClusterState {
+        let mut facts =
+            ClusterState { name_servers: healthy().name_servers, ..ClusterState::default() };
+        for (name, first) in [("g", 1), ("k", 2)] {
+            for (nth, mut broker) in healthy().brokers.into_values().enumerate() {
+                broker.group = name.to_owned();
+                facts.brokers.insert(format!("m{}:{first}", first + nth), broker);
+            }
+        }
+        facts.listed = vec![facts.brokers.keys().cloned().collect()];
+        facts
+    }
+
+    #[test]
+    fn a_machine_is_stoppable_and_back_only_if_each_of_its_groups_says_so() {
+        let mut facts = two_groups();
+        facts.brokers.get_mut("m3:2").unwrap().said.as_mut().unwrap().status.applied -= 1;
+        let look = PolledState { facts: &facts, committed_before: &BTreeMap::new() };
+        let hosts = ["m1", "m2", "m3", "m4", "m5"];
+        assert_eq!(
+            hosts.map(|it| look.is_machine_stoppable(it).is_ok()),
+            [true, false, true, false, false]
+        );
+        assert_eq!(
+            hosts.map(|it| look.is_machine_back(it).is_ok()),
+            [true, true, false, true, false]
+        );
+        assert_eq!(
+            Vec::from_iter(machines(&groups(&facts)).values().map(|it| it.leads)),
+            [1, 1, 0, 0]
+        );
+
+        let on_one_machine = PolledState { facts: &healthy(), ..look }.is_machine_stoppable("h");
+        assert!(matches!(on_one_machine, Err(NotReady::ForGood(_))), "{on_one_machine:?}");
+    }
+
+    #[test]
+    fn nothing_is_back_or_stoppable_while_a_known_group_has_no_member() {
+        let mut facts = two_groups();
+        let away = AbsentGroup { broker_name: "away".into(), ..AbsentGroup::default() };
+        facts.listings.insert("ns:1".into(), (Vec::new(), Some(vec![away])));
+        let look = PolledState { facts: &facts, committed_before: &BTreeMap::new() };
+        for outcome in
+            [look.are_all_back(), look.is_machine_back("m1"), look.is_machine_stoppable("m1")]
+        {
+            assert_eq!(outcome, Err(format!("away: {}", why_missing("away")).into()));
+        }
     }
 
     #[test]
