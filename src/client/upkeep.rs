@@ -192,8 +192,8 @@ impl Admin {
             .decode(AllOffsets::decode)
     }
 
-    /// Commits a consumer group's offset, as one of its consumers would.
-    pub async fn commit_offset(
+    /// Commits a consumer group's offset, unless a consumer has committed a higher one.
+    pub async fn advance_offset(
         &self,
         address: &str,
         group: &str,
@@ -204,7 +204,8 @@ impl Admin {
             .with("consumerGroup", group)
             .with("topic", &queue.topic)
             .with("queueId", queue.queue_id)
-            .with("commitOffset", offset);
+            .with("commitOffset", offset)
+            .with(raftmq_protocol::front_end::ONLY_FORWARD, true);
         self.broker(address, &ask).await.map(drop)
     }
 

@@ -17,3 +17,5 @@ pub const IS_OPEN: &str = "isOpen";
 /// In a leader's registration, if it checks accounts: whether any was ever stored in its group. A new group knows only
 /// the first user of its file.
 pub const HAS_ACCOUNTS: &str = "raftHasAccounts";
+/// In `UPDATE_CONSUMER_OFFSET`: the commit has no effect if the group's offset is higher.
+pub const ONLY_FORWARD: &str = "raftOnlyForward";

@@ -61,9 +61,22 @@ pub struct WaitUntilBackArgs {
 pub struct AddBrokerGroupArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Name of the new broker group.
-    #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
-    pub broker_name: String,
+    /// Name of the new broker group. Repeat it for several.
+    #[arg(
+        short = 'g',
+        long = "brokerName",
+        value_name = "NAME",
+        required_unless_present = "cluster"
+    )]
+    pub broker_names: Vec<String>,
+    /// All groups of this cluster that have no topics yet.
+    #[arg(
+        short = 'c',
+        long = "clusterName",
+        value_name = "CLUSTER",
+        conflicts_with = "broker_names"
+    )]
+    pub cluster: Option<String>,
     /// Broker group to copy from. By default, only topics common to all other groups are copied.
     #[arg(short = 'f', long = "from", value_name = "NAME")]
     pub from: Option<String>,
@@ -83,9 +96,22 @@ pub struct AddBrokerGroupArgs {
 pub struct SyncBrokerGroupArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Name of the broker group that has missed changes.
-    #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
-    pub broker_name: String,
+    /// Name of the broker group that has missed changes. Repeat it for several.
+    #[arg(
+        short = 'g',
+        long = "brokerName",
+        value_name = "NAME",
+        required_unless_present = "cluster"
+    )]
+    pub broker_names: Vec<String>,
+    /// Each group of this cluster that is not retired.
+    #[arg(
+        short = 'c',
+        long = "clusterName",
+        value_name = "CLUSTER",
+        conflicts_with = "broker_names"
+    )]
+    pub cluster: Option<String>,
     /// Broker group whose version counts where the audit logs do not decide.
     #[arg(short = 'f', long = "from", value_name = "NAME")]
     pub from: Option<String>,
@@ -102,9 +128,9 @@ pub struct SyncBrokerGroupArgs {
 pub struct RetireBrokerGroupArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Name of the broker group.
-    #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
-    pub broker_name: String,
+    /// Name of the broker group. Repeat it for several.
+    #[arg(short = 'g', long = "brokerName", value_name = "NAME", required = true)]
+    pub broker_names: Vec<String>,
     /// Wait until the group is drained.
     #[arg(short = 'w', long = "wait")]
     pub wait: bool,

@@ -1,10 +1,11 @@
-//! `addBrokerGroup`: copies the cluster's retention, users, ACLs, consumer groups and topics to a new broker group.
+//! `addBrokerGroup`: copies the cluster's retention, users, ACLs, consumer groups and topics to new broker groups.
 //!
 //! Invariant: topics come last, because they put the group into clients' routes. Existing items are never changed, and
 //! nothing is copied that a group has deleted.
 
 use std::collections::BTreeSet;
 
+use raftmq_base::output;
 use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_config::preflight::Preflight;
 use raftmq_protocol::body::GroupConfigList;
@@ -12,15 +13,74 @@ use serde_json::json;
 
 use super::catalog::{Catalogs, LIST_MAX, OWN, abbreviated_list};
 use super::key_move::{self, OrderLists, keeping_order};
-use super::new_topics::{NewTopics, needs_key_affinity};
+use super::new_topics::{NewTopics, Scope, needs_key_affinity};
 use super::newest::{Item, Kind, Newest};
 use crate::arguments::AddBrokerGroupArgs;
-use crate::common::{AdminError, print, profile};
+use crate::common::{AdminError, print_each, profile};
 use crate::settings::lists::as_changes;
 
+/// A new group that has everything but its topics.
+struct Prepared {
+    cluster: Catalogs,
+    models: Vec<usize>,
+    topics: NewTopics,
+    /// How many users, rights and consumer groups it has got.
+    copied: [usize; 3],
+    doubtful: Vec<String>,
+}
+
 pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), AdminError> {
-    let AddBrokerGroupArgs { common, broker_name, from, all_topics, keep_order, force } = arguments;
-    let cluster = Catalogs::around(admin, broker_name).await?;
+    let AddBrokerGroupArgs { common, broker_names, all_topics, keep_order, .. } = arguments;
+    let cluster = Catalogs::of(admin, broker_names, arguments.cluster.as_deref()).await?;
+    let new = match broker_names.len() {
+        0 => without_topics(&cluster, arguments.from.as_deref()),
+        named => Vec::from_iter(0..named),
+    };
+    let mut groups = Vec::new();
+    for at in &new {
+        groups.push(prepare(admin, arguments, cluster.seen_from(*at, &new)).await?);
+    }
+    let (mut closed, mut listed) = (BTreeSet::new(), Vec::new());
+    for group @ Prepared { cluster, topics, .. } in &groups {
+        closed.extend(group.moving().filter(|_| *keep_order));
+        // A repeated command completes the lists of the topics that an interrupted one has created.
+        let present = cluster.catalogs[OWN].topics.values().filter(|_| *all_topics);
+        let name = cluster.leaders[OWN].broker_name.as_str();
+        listed.extend(topics.taken.iter().chain(present).map(|it| (name, it)));
+    }
+    let lists = OrderLists::plan(admin, listed, true).await?;
+    let change = async {
+        for Prepared { cluster, models, topics, .. } in &groups {
+            topics.create(admin, cluster, models, &closed, Scope::AllTopics).await?;
+        }
+        lists.store(admin).await
+    };
+    keeping_order(admin, &cluster, &closed, change).await?;
+    if groups.is_empty() {
+        output::diagnostic(
+            "admin: every group has topics already; to complete one, name it with -g",
+        );
+    }
+    print_each(common, broker_names, groups.iter().map(|it| it.report(&closed)).collect())
+}
+
+/// Returns the indexes of the groups without topics. If no group has any, the one with the most items is the source.
+fn without_topics(cluster: &Catalogs, from: Option<&str>) -> Vec<usize> {
+    let all = 0..cluster.leaders.len();
+    let source = all.clone().rev().max_by_key(|at| {
+        let (name, catalog) = (&cluster.leaders[*at].broker_name, &cluster.catalogs[*at]);
+        (from == Some(name), !catalog.topics.is_empty(), catalog.items().count())
+    });
+    all.filter(|at| Some(*at) != source && cluster.catalogs[*at].topics.is_empty()).collect()
+}
+
+/// Gives the own group its retention, users, rights and consumer groups, and chooses its topics.
+async fn prepare(
+    admin: &Admin,
+    arguments: &AddBrokerGroupArgs,
+    cluster: Catalogs,
+) -> Result<Prepared, AdminError> {
+    let AddBrokerGroupArgs { from, all_topics, force, .. } = arguments;
     let models = cluster.models(from.as_deref())?;
     let (new, source) = (&cluster.leaders[OWN], &cluster.leaders[models[0]]);
     let (to, present, wanted) =
@@ -67,51 +127,50 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
     for list in groups.chunks(LIST_MAX) {
         admin.update_groups(to, &GroupConfigList { group_config_list: list.to_vec() }).await?;
     }
-    let moving = topics.taken.iter().filter(|it| needs_key_affinity(it));
-    let mut moving = BTreeSet::from_iter(moving.map(|it| it.topic_name.as_str()));
-    let closed = if *keep_order { std::mem::take(&mut moving) } else { BTreeSet::new() };
-    // A repeated command completes the lists of the topics that an interrupted one has created.
-    let listed = topics.taken.iter().chain(present.topics.values().filter(|_| *all_topics));
-    let lists = OrderLists::plan(admin, broker_name, listed, true).await?;
-    let change = async {
-        topics.create(admin, &cluster, &models, &closed).await?;
-        lists.store(admin).await
-    };
-    keeping_order(admin, &cluster, (&closed, &topics.taken), change).await?;
+    let copied = [users.len(), rights.len(), groups.len()];
+    Ok(Prepared { cluster, models, topics, copied, doubtful })
+}
 
-    let (users, rights, groups) = (users.len(), rights.len(), groups.len());
-    let text = || {
+impl Prepared {
+    /// The topics whose keys move.
+    fn moving(&self) -> impl Iterator<Item = &str> {
+        self.topics
+            .taken
+            .iter()
+            .filter(|it| needs_key_affinity(it))
+            .map(|it| it.topic_name.as_str())
+    }
+
+    fn report(&self, drained: &BTreeSet<&str>) -> (String, serde_json::Value) {
+        let Prepared { cluster, models, topics, copied: [users, rights, groups], doubtful } = self;
+        let [name, source] = [OWN, models[0]].map(|at| &cluster.leaders[at].broker_name);
+        let moved = BTreeSet::from_iter(self.moving().filter(|it| !drained.contains(it)));
         let mut text = format!(
-            "{broker_name} got from {}: {users} users, the rights of {rights}, {groups} consumer groups, {} \
-             topics.\n{}",
-            source.broker_name,
+            "{name} got from {source}: {users} users, the rights of {rights}, {groups} consumer groups, {} topics.\n{}",
             topics.taken.len(),
             topics.remarks()
         );
-        text += &key_move::warning(&moving);
+        text += &key_move::warning(&moved);
         if !doubtful.is_empty() {
             text += &format!(
                 "Left out, because they were deleted or differ between groups (see doctor): {}\n",
-                abbreviated_list(&doubtful)
+                abbreviated_list(doubtful)
             );
         }
-        text
-    };
-    let json = || {
-        json!({
-            "brokerName": broker_name,
-            "from": source.broker_name,
+        let json = json!({
+            "brokerName": name,
+            "from": source,
             "users": users,
             "rights": rights,
             "consumerGroups": groups,
             "topics": topics.taken.len(),
             "topicsLeftOut": topics.left_out,
             "topicsNotEverywhere": topics.not_everywhere,
-            "topicsWithMovedKeys": moving,
+            "topicsWithMovedKeys": moved,
             "deletedOrUndecided": doubtful,
-        })
-    };
-    print(common, text, json)
+        });
+        (text, json)
+    }
 }
 
 /// Compares the new group with the source, and lets it keep messages at least as long.

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use raftmq_client::{Admin, BrokerAddress, ClientError};
@@ -45,25 +46,38 @@ impl Catalog {
     }
 }
 
-/// The catalogs of one broker group, at index [`OWN`], and of its cluster's other groups that are not retired.
+/// The catalogs of a cluster's groups: those that a command names, and then the others that are not retired.
 pub struct Catalogs {
     pub leaders: Vec<BrokerAddress>,
-    pub catalogs: Vec<Catalog>,
+    pub catalogs: Vec<Arc<Catalog>>,
 }
 
+/// The index of the group that [`Catalogs::seen_from`] is about.
 pub const OWN: usize = 0;
 
 impl Catalogs {
-    pub async fn around(admin: &Admin, broker_name: &str) -> Result<Catalogs, AdminError> {
-        let (own, mut leaders) = leader_and_others(admin, broker_name).await?;
-        leaders.insert(OWN, own);
+    /// The cluster is that of the named groups, unless it is given.
+    pub async fn of(
+        admin: &Admin,
+        names: &[String],
+        cluster: Option<&str>,
+    ) -> Result<Catalogs, AdminError> {
+        let leaders = leaders(admin, names, cluster).await?;
         let catalogs =
             try_join_all(leaders.iter().map(|it| Catalog::of(admin, &it.address))).await?;
-        Ok(Catalogs { leaders, catalogs })
+        Ok(Catalogs { leaders, catalogs: catalogs.into_iter().map(Arc::new).collect() })
+    }
+
+    /// Returns the group of index `own` at [`OWN`], and after it all others but those in `left_out`.
+    pub fn seen_from(&self, own: usize, left_out: &[usize]) -> Catalogs {
+        let others = (0..self.leaders.len()).filter(|at| *at != own && !left_out.contains(at));
+        let one = |at: usize| (self.leaders[at].clone(), Arc::clone(&self.catalogs[at]));
+        let (leaders, catalogs) = [own].into_iter().chain(others).map(one).unzip();
+        Catalogs { leaders, catalogs }
     }
 
     pub fn newest(&self, item: Item<'_>) -> Newest {
-        newest(&Vec::from_iter(&self.catalogs), item)
+        newest(&Vec::from_iter(self.catalogs.iter().map(|it| &**it)), item)
     }
 
     /// Returns the indexes of the groups to copy from, the source first: `from`, or all that have topics.
@@ -103,29 +117,37 @@ pub async fn topics_of(
     Ok(topics)
 }
 
-/// Returns the leader of a group, and the leaders of the cluster's other non-retired groups.
-pub async fn leader_and_others(
+/// Returns the leaders of the named groups, and then those of their cluster's other groups that are not retired. Fails
+/// if any group has none.
+pub async fn leaders(
     admin: &Admin,
-    broker_name: &str,
-) -> Result<(BrokerAddress, Vec<BrokerAddress>), AdminError> {
+    names: &[String],
+    cluster: Option<&str>,
+) -> Result<Vec<BrokerAddress>, AdminError> {
     let known = KnownGroups::ask(admin).await?;
-    let members = known.registered.get(broker_name);
-    let own = members.ok_or_else(|| AdminError::NoBrokerName(broker_name.to_owned()))?[0].clone();
-    let known = known.in_cluster(Some(&own.cluster));
+    let of_first = names.first().and_then(|it| Some(known.registered.get(it)?[0].cluster.clone()));
+    let known = known.in_cluster(cluster.or(of_first.as_deref()));
+    for (at, name) in names.iter().enumerate() {
+        if !known.registered.contains_key(name) {
+            return Err(AdminError::NoBrokerName(name.clone()));
+        } else if names[..at].contains(name) {
+            return Err(AdminError::Impossible(format!("{name} is named twice")));
+        }
+    }
     if let Some(name) = known.missing().next() {
         return Err(AdminError::Impossible(format!("{name} is needed, but {}", why_missing(name))));
     }
-    let mut others = Vec::new();
-    for name in known.registered.keys() {
-        let broker = known.leader(name).ok_or_else(|| ClientError::NoLeader(name.clone()))?.clone();
-        if name == broker_name {
-            continue;
-        }
-        if admin.runtime_info(&broker.address).await?.get("retired").is_none_or(|it| it != "true") {
-            others.push(broker);
+    let mut leaders = Vec::new();
+    for name in names.iter().chain(known.registered.keys().filter(|it| !names.contains(it))) {
+        let broker = known.leader(name).ok_or_else(|| ClientError::NoLeader(name.clone()))?;
+        if names.contains(name) || !is_retired(admin, &broker.address).await? {
+            leaders.push(broker.clone());
         }
     }
-    Ok((own, others))
+    match leaders.is_empty() {
+        true => Err(AdminError::NoMaster(cluster.unwrap_or_default().to_owned())),
+        false => Ok(leaders),
+    }
 }
 
 /// Joins the first few names, followed by the number omitted.
@@ -140,9 +162,6 @@ pub fn abbreviated_list(names: impl IntoIterator<Item = impl AsRef<str>>) -> Str
 }
 
 /// Returns whether a broker says that its group is retired.
-pub async fn is_retired(admin: &Admin, address: &str) -> bool {
-    admin
-        .runtime_info(address)
-        .await
-        .is_ok_and(|said| said.get("retired").is_some_and(|it| it == "true"))
+pub async fn is_retired(admin: &Admin, address: &str) -> Result<bool, ClientError> {
+    Ok(admin.runtime_info(address).await?.get("retired").is_some_and(|it| it == "true"))
 }

@@ -1,18 +1,19 @@
-//! Moves the keys of topics to other queues, when a broker group is added or retired.
+//! Moves the keys of topics to other queues, when broker groups are added or retired, or a topic is resized.
 //!
 //! Order and deduplication survive only in three steps: close the topics, let their consumers drain them, and move.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raftmq_base::output;
 use raftmq_cli_common::progress;
 use raftmq_client::{Admin, ClientError};
 use raftmq_namesrv::ORDER_TOPIC_CONFIG;
+use raftmq_protocol::code::response;
 use raftmq_protocol::order_list;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::catalog::{Catalogs, OWN, abbreviated_list};
+use super::catalog::{Catalogs, abbreviated_list};
 use crate::common::AdminError;
 use crate::raft::members::at_leader;
 
@@ -31,34 +32,35 @@ pub fn warning(topics: &BTreeSet<&str>) -> String {
     }
 }
 
-/// Runs `change` while the topics are closed and drained. The own group may get them meanwhile, and must then create
-/// them closed. The topics are opened again even if a step fails.
+/// Runs `change` while the topics are closed and drained. Groups that get them meanwhile must create them closed. The
+/// topics are opened again even if a step fails.
 pub async fn keeping_order(
     admin: &Admin,
     cluster: &Catalogs,
-    (topics, created): (&BTreeSet<&str>, &[TopicConfig]),
+    topics: &BTreeSet<&str>,
     change: impl Future<Output = Result<(), AdminError>>,
 ) -> Result<(), AdminError> {
-    if topics.is_empty() {
+    let names = cluster.leaders.iter().map(|it| it.broker_name.as_str());
+    let held = names.clone().zip(&cluster.catalogs);
+    let held = held.flat_map(|(name, it)| it.topics.values().map(move |it| (name, it)));
+    let held = Vec::from_iter(held.filter(|(_, it)| topics.contains(&*it.topic_name)));
+    if held.is_empty() {
         return change.await;
     }
-    let names = cluster.leaders.iter().map(|it| it.broker_name.as_str());
-    let held = names
-        .zip(&cluster.catalogs)
-        .flat_map(|(name, it)| it.topics.values().map(move |it| (name, it)));
-    let held = Vec::from_iter(held.filter(|(_, it)| topics.contains(&*it.topic_name)));
-    let config = admin.broker_config(&cluster.leaders[OWN].address).await?;
+    let first = &cluster.leaders[0];
+    let config = admin.broker_config(&first.address).await?;
     let route_life_ms = config.get("drainTimeoutMs").and_then(|it| it.parse().ok());
-    let route_life_ms = route_life_ms
-        .ok_or_else(|| AdminError::EarlierVersion(cluster.leaders[OWN].broker_name.clone()))?;
+    let route_life_ms =
+        route_life_ms.ok_or_else(|| AdminError::EarlierVersion(first.broker_name.clone()))?;
     output::diagnostic(format_args!(
-        "admin: closing {}; if this command is interrupted, open them with updateTopicPerm -c {} -p 6",
+        "admin: closing {}; if this command is interrupted, open each with updateTopicPerm -c {} -t TOPIC -p 6",
         abbreviated_list(topics),
-        cluster.leaders[OWN].cluster
+        first.cluster
     ));
     let moved = async {
         for (group, topic) in &held {
-            set_permission(admin, group, topic, topic.perm & !permission::WRITE).await?;
+            set_permission(admin, group, &topic.topic_name, topic.perm & !permission::WRITE)
+                .await?;
         }
         drain(admin, &held).await?;
         let changed = change.await;
@@ -68,22 +70,29 @@ pub async fn keeping_order(
         changed
     };
     let mut outcome = moved.await;
-    let own = created.iter().map(|it| (cluster.leaders[OWN].broker_name.as_str(), it));
-    for (group, topic) in own.filter(|(_, it)| topics.contains(&*it.topic_name)).chain(held) {
-        outcome = outcome.and(set_permission(admin, group, topic, topic.perm).await);
+    for topic in topics {
+        let before = held.iter().filter(|(_, it)| it.topic_name == *topic);
+        let before = BTreeMap::from_iter(before.map(|(group, it)| (*group, it.perm)));
+        for group in names.clone() {
+            let Some(perm) = before.get(group).or(before.values().max()) else { continue };
+            outcome = outcome.and(set_permission(admin, group, topic, *perm).await);
+        }
     }
     outcome
 }
 
+/// Does nothing in a group that lacks the topic.
 async fn set_permission(
     admin: &Admin,
     group: &str,
-    topic: &TopicConfig,
+    topic: &str,
     perm: i32,
 ) -> Result<(), AdminError> {
     let set = |leader: String| async move {
-        let known = admin.topic_config(&leader, &topic.topic_name).await?;
-        admin.update_topic(&leader, &TopicConfig { perm, ..known }, None).await
+        match admin.topic_config(&leader, topic).await {
+            Err(error) if error.code() == Some(response::TOPIC_NOT_EXIST) => Ok(()),
+            known => admin.update_topic(&leader, &TopicConfig { perm, ..known? }, None).await,
+        }
     };
     at_leader(admin, group, set).await
 }
@@ -127,28 +136,34 @@ async fn lagging(admin: &Admin, address: &str, topic: &str) -> Result<Option<Str
     Ok(None)
 }
 
-/// The order lists that change when a group begins or ceases to take sends.
-pub struct OrderLists(Vec<(String, String)>);
+/// The order lists that change when groups begin or cease to take sends, by topic.
+pub struct OrderLists(BTreeMap<String, String>);
 
 impl OrderLists {
-    /// Compares the lists of a group's ordered topics, at every name server, with what they should say of the group.
-    pub async fn plan(
+    /// Compares the lists of the groups' ordered topics, at every name server, with what they should say of them.
+    pub async fn plan<'a>(
         admin: &Admin,
-        group: &str,
-        topics: impl IntoIterator<Item = &TopicConfig>,
+        topics: Vec<(&'a str, &'a TopicConfig)>,
         is_listed: bool,
     ) -> Result<OrderLists, ClientError> {
-        let mut changed = Vec::new();
-        for topic in topics.into_iter().filter(|it| it.order) {
-            let count = is_listed.then_some(topic.write_queue_nums);
-            for list in admin.kv_at_each(ORDER_TOPIC_CONFIG, &topic.topic_name).await? {
-                let is_in_list = order_list::entries(&list).any(|(name, _)| name == group);
-                let wanted = order_list::with_entry(&list, group, count);
-                if is_in_list != is_listed && !wanted.is_empty() {
-                    changed.push((topic.topic_name.clone(), wanted));
-                    break;
-                }
-            }
+        let mut by_topic = BTreeMap::<_, Vec<_>>::new();
+        for (group, topic) in topics.into_iter().filter(|(_, it)| it.order) {
+            by_topic.entry(&topic.topic_name).or_default().push((group, topic.write_queue_nums));
+        }
+        let mut changed = BTreeMap::new();
+        for (topic, groups) in by_topic {
+            let wanted = |list: String| {
+                let has = |group| order_list::entries(&list).any(|(name, _)| name == group);
+                let wrong =
+                    Vec::from_iter(groups.iter().filter(|(group, _)| has(*group) != is_listed));
+                let wanted = wrong.iter().fold(list.clone(), |list, (group, count)| {
+                    order_list::with_entry(&list, group, is_listed.then_some(*count))
+                });
+                (!wrong.is_empty() && !wanted.is_empty()).then(|| (topic.clone(), wanted))
+            };
+            changed.extend(
+                admin.kv_at_each(ORDER_TOPIC_CONFIG, topic).await?.into_iter().find_map(wanted),
+            );
         }
         Ok(OrderLists(changed))
     }

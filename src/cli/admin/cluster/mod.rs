@@ -3,12 +3,12 @@
 pub mod add_group;
 pub mod catalog;
 pub mod change_log;
-mod key_move;
+pub mod key_move;
 pub mod new_topics;
 pub mod newest;
 pub mod probe;
 pub mod retire_group;
-mod starts;
+pub mod starts;
 pub mod stats;
 pub mod sync_group;
 pub mod upkeep;

@@ -12,8 +12,9 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_protocol::topic_policy::{TopicPolicy, TopicType};
 use serde::de::DeserializeOwned;
 
-use super::catalog::{Catalogs, LIST_MAX, OWN, abbreviated_list, topics_of};
+use super::catalog::{Catalogs, LIST_MAX, OWN, abbreviated_list};
 use super::newest::{Item, Kind, Newest};
+use super::starts::Readers;
 use crate::common::AdminError;
 use crate::settings::lists::as_changes;
 
@@ -25,6 +26,14 @@ pub struct NewTopics {
     pub left_out: Vec<String>,
     /// Those that some model lacks.
     pub not_everywhere: Vec<String>,
+}
+
+/// Which topics get the consume modes and the first offsets that they lack.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    NewTopics,
+    /// Also those that an interrupted command may have created.
+    AllTopics,
 }
 
 impl NewTopics {
@@ -90,6 +99,7 @@ impl NewTopics {
         cluster: &Catalogs,
         models: &[usize],
         closed: &BTreeSet<&str>,
+        scope: Scope,
     ) -> Result<(), AdminError> {
         let to = &*cluster.leaders[OWN].address;
         let mut modes = popped(admin, &cluster.leaders[models[0]].address).await?;
@@ -101,12 +111,16 @@ impl NewTopics {
             }
             admin.update_topics(to, &TopicConfigList { topic_config_list }).await?;
         }
-        super::starts::copy(admin, cluster, &self.taken).await?;
+        let created = BTreeSet::from_iter(self.taken.iter().map(|it| it.topic_name.as_str()));
+        let present = cluster.catalogs[OWN].topics.keys().filter(|_| scope == Scope::AllTopics);
+        let topics = &created | &present.map(String::as_str).collect();
+        let others = Vec::from_iter(cluster.leaders[OWN + 1..].iter().map(|it| it.address.clone()));
+        Readers::at(admin, &others).await?.begin_at(admin, to, &topics, &created).await?;
         // A consume mode can only be set for an existing topic and consumer group.
-        let (there, set) = (topics_of(admin, to).await?, popped(admin, to).await?);
+        let set = popped(admin, to).await?;
         let groups = admin.all_group_configs(to).await?.subscription_group_table;
         modes.retain(|key, _| {
-            groups.contains_key(&key.0) && there.contains_key(&key.1) && !set.contains_key(key)
+            groups.contains_key(&key.0) && topics.contains(&*key.1) && !set.contains_key(key)
         });
         for ((group, topic), sharing) in &modes {
             admin.set_consume_mode(to, topic, group, ConsumeMode::Pop, *sharing).await?;

@@ -1,6 +1,6 @@
-//! `retireBrokerGroup`: stops the sends to a broker group, and shows what it still holds.
+//! `retireBrokerGroup`: stops the sends to broker groups, and shows what they still hold.
 //!
-//! Invariant: the exit code is 0 only if the group rejects sends and removing it would lose no data.
+//! Invariant: the exit code is 0 only if each group rejects sends and removing it would lose no data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -15,33 +15,29 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use serde_json::json;
 use tokio::time::{Duration, sleep};
 
-use super::catalog::{Catalogs, abbreviated_list, leader_and_others, topics_of};
+use super::catalog::{Catalogs, abbreviated_list, leaders, topics_of};
 use super::key_move::{self, OrderLists, keeping_order};
 use super::new_topics::needs_key_affinity;
 use crate::arguments::RetireBrokerGroupArgs;
 use crate::common::table::{left, render, right};
-use crate::common::{AdminError, print};
+use crate::common::{AdminError, print_each};
 use crate::raft::members::at_leader;
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(), AdminError> {
-    let RetireBrokerGroupArgs { common, broker_name: name, wait, undo, .. } = arguments;
-    let look = async || {
-        let ask = |leader: String| async move { admin.remains(&leader).await };
-        at_leader(admin, name, ask).await.map_err(|error| match error {
-            AdminError::Client(it) if it.code() == Some(response::REQUEST_CODE_NOT_SUPPORTED) => {
-                AdminError::EarlierVersion(name.clone())
-            }
-            error => error,
-        })
-    };
-    let is_retired = look().await?.retired;
-    let moved = set_retired(admin, arguments, is_retired == *undo).await?;
+    let RetireBrokerGroupArgs { common, broker_names: names, wait, undo, .. } = arguments;
+    let mut changing = Vec::new();
+    for name in names {
+        changing.extend((remains(admin, name).await?.retired == *undo).then_some(name.as_str()));
+    }
+    let moved = set_retired(admin, arguments, &changing).await?;
     let moved = BTreeSet::from_iter(moved.iter().map(String::as_str));
     if *undo {
-        let text = || format!("{name} takes sends.\n{}", key_move::warning(&moved));
-        return print(common, text, || json!({"retired": false, "topicsWithMovedKeys": moved}));
+        let json = json!({"retired": false, "topicsWithMovedKeys": moved});
+        let report =
+            |name| (format!("{name} takes sends.\n{}", key_move::warning(&moved)), json.clone());
+        return print_each(common, names, names.iter().map(report).collect());
     }
     if !moved.is_empty() {
         output::diagnostic(format_args!(
@@ -49,65 +45,91 @@ pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(),
             key_move::warning(&moved).trim_end()
         ));
     }
-    let config = at_leader(admin, name, |leader| async move { admin.broker_config(&leader).await });
-    // The right to retire a group does not include the right to read its settings.
-    let services = services(&config.await.unwrap_or_default());
-    let doing = Mutex::new(String::new());
-    let emptied = async {
-        loop {
-            let remains = look().await?;
-            if !wait || !remains.retired || may_go(&remains, arguments) {
-                return Ok::<_, AdminError>(remains);
+    let (mut reports, mut outcome) = (Vec::new(), Ok(()));
+    for name in names {
+        let config =
+            at_leader(admin, name, |leader| async move { admin.broker_config(&leader).await });
+        // The right to retire a group does not include the right to read its settings.
+        let services = services(&config.await.unwrap_or_default());
+        let doing = Mutex::new(String::new());
+        let emptied = async {
+            loop {
+                let remains = remains(admin, name).await?;
+                if !wait || !remains.retired || may_go(&remains, arguments) {
+                    return Ok::<_, AdminError>(remains);
+                }
+                *doing.lock() = summary(&remains);
+                sleep(POLL_PERIOD).await;
             }
-            *doing.lock() = summary(&remains);
-            sleep(POLL_PERIOD).await;
-        }
-    };
-    let remains = progress::during(emptied, || format!("admin: {}", doing.lock())).await?;
-    let may_go = may_go(&remains, arguments);
-    let json = || {
-        let mut json = json!(remains);
+        };
+        let remains =
+            progress::during(emptied, || format!("admin: {name}: {}", doing.lock())).await?;
+        let (may_go, mut json) = (may_go(&remains, arguments), json!(remains));
+        json["brokerName"] = json!(name);
         json["mayGo"] = may_go.into();
         json["topicsWithMovedKeys"] = json!(moved);
         json["endsWithIt"] = json!(services);
-        json
-    };
-    let printed = print(common, || report(name, &remains, &services, may_go), json);
-    if may_go { printed } else { Err(AdminError::NotEmpty(name.clone())) }
+        reports.push((report(name, &remains, &services, may_go), json));
+        if !may_go {
+            outcome = outcome.and(Err(AdminError::NotEmpty(name.clone())));
+        }
+    }
+    outcome.and(print_each(common, names, reports))
 }
 
-/// Retires the group or undoes that, and rewrites the order lists. Returns the topics whose keys have moved without a
-/// drain.
+async fn remains(admin: &Admin, name: &str) -> Result<Remains, AdminError> {
+    let ask = |leader: String| async move { admin.remains(&leader).await };
+    at_leader(admin, name, ask).await.map_err(|error| match error {
+        AdminError::Client(it) if it.code() == Some(response::REQUEST_CODE_NOT_SUPPORTED) => {
+            AdminError::EarlierVersion(name.to_owned())
+        }
+        error => error,
+    })
+}
+
+/// Retires the groups or undoes that, and rewrites the order lists. `changing` are the groups that are not so already.
+/// Returns the topics whose keys have moved without a drain.
 async fn set_retired(
     admin: &Admin,
     arguments: &RetireBrokerGroupArgs,
-    is_change: bool,
+    changing: &[&str],
 ) -> Result<Vec<String>, AdminError> {
-    let RetireBrokerGroupArgs { broker_name: name, force, keep_order, undo, .. } = arguments;
-    let own =
-        at_leader(admin, name, |leader| async move { topics_of(admin, &leader).await }).await?;
-    let lists = OrderLists::plan(admin, name, own.values(), *undo).await?;
-    let moving = own
-        .values()
-        .filter(|it| is_change && needs_key_affinity(it) && permission::is_writable(it.perm));
-    let moving = BTreeSet::from_iter(moving.map(|it| it.topic_name.as_str()));
+    let RetireBrokerGroupArgs { broker_names: names, force, keep_order, undo, .. } = arguments;
+    let mut catalogs = Vec::new();
+    for name in names {
+        catalogs.push(
+            at_leader(admin, name, |leader| async move { topics_of(admin, &leader).await }).await?,
+        );
+    }
+    let held = names.iter().zip(&catalogs);
+    let held =
+        Vec::from_iter(held.flat_map(|(name, it)| it.values().map(move |it| (name.as_str(), it))));
+    let lists = OrderLists::plan(admin, held.clone(), *undo).await?;
+    let open = held
+        .into_iter()
+        .filter(|(name, it)| changing.contains(name) && permission::is_writable(it.perm));
+    let open = Vec::from_iter(open);
+    let moving = open.iter().filter(|(_, it)| needs_key_affinity(it));
+    let moving = BTreeSet::from_iter(moving.map(|(_, it)| it.topic_name.as_str()));
     // No order list may name a group that refuses sends.
     let change = async {
         if !undo {
             lists.store(admin).await?;
         }
-        at_leader(admin, name, |leader| async move { admin.set_retired(&leader, !undo).await })
-            .await?;
+        for name in names {
+            at_leader(admin, name, |leader| async move { admin.set_retired(&leader, !undo).await })
+                .await?;
+        }
         if *undo { lists.store(admin).await } else { Ok(()) }
     };
-    if is_change && !force && !undo {
-        check_others_take_its_topics(admin, name, own.clone()).await?;
+    if !changing.is_empty() && !force && !undo {
+        check_others_take_topics(admin, names, open.clone()).await?;
     } else if !lists.is_empty() {
         // This fails while a group is away, whose keys could not be drained.
-        leader_and_others(admin, name).await?;
+        leaders(admin, names, None).await?;
     }
     if *keep_order {
-        keeping_order(admin, &Catalogs::around(admin, name).await?, (&moving, &[]), change).await?;
+        keeping_order(admin, &Catalogs::of(admin, names, None).await?, &moving, change).await?;
         return Ok(Vec::new());
     }
     change.await?;
@@ -129,25 +151,23 @@ fn services(config: &BTreeMap<String, String>) -> Vec<String> {
     ports.into_iter().filter_map(named).collect()
 }
 
-async fn check_others_take_its_topics(
+/// `alone` has the writable topics of the retiring groups, each with its group.
+async fn check_others_take_topics(
     admin: &Admin,
-    name: &str,
-    mut alone: BTreeMap<String, TopicConfig>,
+    names: &[String],
+    mut alone: Vec<(&str, &TopicConfig)>,
 ) -> Result<(), AdminError> {
-    let (_, others) = leader_and_others(admin, name).await?;
-    alone.retain(|_, topic| permission::is_writable(topic.perm));
-    for other in others {
+    for other in &leaders(admin, names, None).await?[names.len()..] {
         let topics = topics_of(admin, &other.address).await?;
-        alone
-            .retain(|name, _| !topics.get(name).is_some_and(|it| permission::is_writable(it.perm)));
+        alone.retain(|(_, it)| {
+            !topics.get(&it.topic_name).is_some_and(|it| permission::is_writable(it.perm))
+        });
     }
-    if alone.is_empty() {
-        return Ok(());
-    }
+    let Some((name, _)) = alone.first() else { return Ok(()) };
     Err(AdminError::Impossible(format!(
         "no other group takes sends for {}: create these topics elsewhere (addBrokerGroup -g OTHER --from {name} \
          --allTopics), or add --force",
-        abbreviated_list(alone.keys())
+        abbreviated_list(BTreeSet::from_iter(alone.iter().map(|(_, it)| &it.topic_name)))
     )))
 }
 

@@ -1,9 +1,10 @@
 //! `syncBrokerGroup`: gives a broker group the changes that it has missed.
 //!
-//! Invariants: only the named group changes, and only with `--apply`. Nothing that a group has deleted is copied. A
+//! Invariants: only the named groups change, and only with `--apply`. Nothing that a group has deleted is copied. A
 //! step that can delete messages needs `--deleteMessages`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::body::{AclInfo, TopicConfigList};
@@ -13,11 +14,11 @@ use raftmq_protocol::topic::TopicConfig;
 use serde_json::json;
 
 use super::catalog::{Catalog, Catalogs, OWN};
-use super::new_topics::NewTopics;
+use super::new_topics::{NewTopics, Scope};
 use super::newest::{Item, Kind, Newest};
 use crate::arguments::SyncBrokerGroupArgs;
 use crate::common::table::{left, render};
-use crate::common::{AdminError, print};
+use crate::common::{AdminError, print_each};
 
 /// What is to be done about one item.
 struct Step<'a> {
@@ -30,17 +31,52 @@ struct Step<'a> {
 }
 
 pub async fn run(admin: &Admin, arguments: &SyncBrokerGroupArgs) -> Result<(), AdminError> {
-    let SyncBrokerGroupArgs { common, broker_name, from, apply, delete_messages } = arguments;
-    let cluster = Catalogs::around(admin, broker_name).await?;
+    let SyncBrokerGroupArgs { common, broker_names, from, apply, .. } = arguments;
+    let cluster = Catalogs::of(admin, broker_names, arguments.cluster.as_deref()).await?;
+    let count = if broker_names.is_empty() { cluster.leaders.len() } else { broker_names.len() };
+    let (mut reports, mut held, mut outcome) = (Vec::new(), 0, Ok(()));
+    for at in 0..count {
+        if broker_names.is_empty()
+            && (count == 1 || from.as_ref() == Some(&cluster.leaders[at].broker_name))
+        {
+            continue;
+        }
+        match sync(admin, arguments, &cluster.seen_from(at, &[])).await {
+            Ok((report, not_done)) => {
+                reports.push(report);
+                held += not_done;
+            }
+            Err(error) if reports.is_empty() => return Err(error),
+            // What the other groups have got is still reported.
+            Err(error) => outcome = outcome.and(Err(error)),
+        }
+    }
+    outcome.and(print_each(common, broker_names, reports))?;
+    match held {
+        1.. if *apply => Err(AdminError::Impossible(format!(
+            "{held} of the steps were not done; the list says what each needs"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Plans for the own group, and carries the plan out if asked. Returns its report, and how many steps are held back.
+async fn sync(
+    admin: &Admin,
+    arguments: &SyncBrokerGroupArgs,
+    cluster: &Catalogs,
+) -> Result<((String, serde_json::Value), usize), AdminError> {
+    let SyncBrokerGroupArgs { from, apply, delete_messages, .. } = arguments;
+    let broker_name = &cluster.leaders[OWN].broker_name;
     let models = cluster.models(from.as_deref())?;
-    let topics = NewTopics::choose(admin, &cluster, &models, false).await?;
-    let mut steps = plan(&cluster, from.as_ref().map(|_| models[0]), *delete_messages);
+    let topics = NewTopics::choose(admin, cluster, &models, false).await?;
+    let mut steps = plan(cluster, from.as_ref().map(|_| models[0]), *delete_messages);
     if *apply {
         for step in steps.iter().filter(|it| it.held.is_none()) {
             let Some(model) = step.model else { continue };
-            take(admin, &cluster, step.item, &cluster.catalogs[model]).await?;
+            take(admin, cluster, step.item, &cluster.catalogs[model]).await?;
         }
-        topics.create(admin, &cluster, &models, &BTreeSet::new()).await?;
+        topics.create(admin, cluster, &models, &BTreeSet::new(), Scope::NewTopics).await?;
     }
     steps.extend(topics.taken.iter().map(|it| Step {
         item: Item(Kind::Topic, &it.topic_name),
@@ -56,12 +92,14 @@ pub async fn run(admin: &Admin, arguments: &SyncBrokerGroupArgs) -> Result<(), A
         };
         let columns =
             [left("#Action", 8), left("#Item", 40), left("#As In", 16), left("#Not Done", 9)];
+        let table = render(&columns, &Vec::from_iter(steps.iter().map(row)));
         let mut text = match (steps.is_empty(), apply) {
             (true, _) => format!("{broker_name} has missed no change.\n"),
-            (false, true) => render(&columns, &Vec::from_iter(steps.iter().map(row))),
+            (false, true) => format!("{broker_name} has missed:\n{table}"),
             (false, false) => {
-                render(&columns, &Vec::from_iter(steps.iter().map(row)))
-                    + "This is the plan; --apply carries it out.\n"
+                format!(
+                    "{broker_name} has missed:\n{table}This is the plan; --apply carries it out.\n"
+                )
             }
         };
         if !topics.remarks().is_empty() {
@@ -73,19 +111,13 @@ pub async fn run(admin: &Admin, arguments: &SyncBrokerGroupArgs) -> Result<(), A
         let one = |it: &Step<'_>| json!({"action": it.action, "item": it.item.to_string(), "asIn": model_of(it), "notDone": it.held});
         json!({"brokerName": broker_name, "applied": apply, "steps": Vec::from_iter(steps.iter().map(one))})
     };
-    print(common, text, json)?;
-    match steps.iter().filter(|it| it.held.is_some()).count() {
-        held @ 1.. if *apply => Err(AdminError::Impossible(format!(
-            "{held} of the steps were not done; the list says what each needs"
-        ))),
-        _ => Ok(()),
-    }
+    Ok(((text(), json()), steps.iter().filter(|it| it.held.is_some()).count()))
 }
 
 /// Returns the steps for all items but missing topics. `chosen` is the group that the operator has named as right.
 fn plan(cluster: &Catalogs, chosen: Option<usize>, may_delete_messages: bool) -> Vec<Step<'_>> {
     let own = &cluster.catalogs[OWN];
-    let items = BTreeSet::from_iter(cluster.catalogs.iter().flat_map(Catalog::items));
+    let items = BTreeSet::from_iter(cluster.catalogs.iter().flat_map(|it| it.items()));
     let step = |item: Item<'_>| {
         let version = own.version(item);
         if item.0 == Kind::Topic && version.is_none() {
@@ -93,7 +125,7 @@ fn plan(cluster: &Catalogs, chosen: Option<usize>, may_delete_messages: bool) ->
         }
         let ask = |held| Some((None, "ask", Some(held)));
         let has_it = |at: &usize| cluster.catalogs[*at].version(item).is_some();
-        let differs = |it: &Catalog| it.version(item).is_some_and(|it| Some(it) != version);
+        let differs = |it: &Arc<Catalog>| it.version(item).is_some_and(|it| Some(it) != version);
         let model = match (cluster.newest(item), chosen) {
             (Newest::In(at) | Newest::Deleted(at), _) => at,
             (Newest::Undecided(Some(_)), Some(at)) if !has_it(&at) => at,

@@ -28,6 +28,19 @@ pub fn complete(silent: usize) -> Result<(), AdminError> {
     if silent > 0 { Err(AdminError::Incomplete(silent)) } else { Ok(()) }
 }
 
+/// Prints the text and the JSON of each broker group. Unless the command has named exactly one, the JSON is an array.
+///
+/// # Errors
+/// Same as [`print()`].
+pub fn print_each(
+    common: &CommonArgs,
+    named: &[String],
+    results: Vec<(String, serde_json::Value)>,
+) -> Result<(), AdminError> {
+    let (text, mut all): (String, Vec<_>) = results.into_iter().unzip();
+    print(common, || text, || if named.len() == 1 { all.remove(0) } else { all.into() })
+}
+
 /// Prints a result in the requested format.
 ///
 /// # Errors

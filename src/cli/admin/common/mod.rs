@@ -9,7 +9,7 @@ pub mod profile;
 pub mod table;
 pub mod time;
 
-pub use answer::{complete, print, repeat};
+pub use answer::{complete, print, print_each, repeat};
 pub use error::AdminError;
 pub use place::{brokers, change_each, groups_of, whole};
 

@@ -7,6 +7,7 @@ use raftmq_base::output;
 use raftmq_client::{Admin, BrokerAddress};
 use raftmq_namesrv::ORDER_TOPIC_CONFIG;
 use raftmq_protocol::body::TopicConfigList;
+use raftmq_protocol::code::response;
 use raftmq_protocol::order_list;
 use raftmq_protocol::topic::{TopicConfig, unit};
 use serde_json::json;
@@ -44,7 +45,12 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
             }
             topic = update_at(admin, &leader.address, arguments, holders.model.as_ref()).await?;
             tell(created(&leader.address));
-            let is_listed = topic.order && !is_retired(admin, &leader.address).await;
+            let is_listed = topic.order
+                && match is_retired(admin, &leader.address).await {
+                    // The right to change a topic does not include the right to ask that.
+                    Err(error) if error.code() == Some(response::NO_PERMISSION) => true,
+                    is_retired => !is_retired?,
+                };
             Ok(is_listed.then(|| format!("{}:{}", leader.broker_name, topic.write_queue_nums)))
         };
         let mut changed = change_each(admin, &whole(cluster), false, change).await?;

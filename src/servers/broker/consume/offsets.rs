@@ -14,6 +14,7 @@ use raftmq_net::remoting::header::{
 };
 use raftmq_net::remoting::{RemotingCommand, Request};
 use raftmq_protocol::code::response;
+use raftmq_protocol::front_end::ONLY_FORWARD;
 use raftmq_protocol::mirror::AllOffsets;
 use raftmq_protocol::{lite_topic, names};
 use raftmq_replication::machine::Refusal;
@@ -40,7 +41,8 @@ const ABANDONED_WITHIN: Duration = Duration::from_millis(500);
 pub fn commit(consuming: &Arc<Consuming>, request: Request) {
     let member = &consuming.member;
     let began = Instant::now();
-    if !member.serving() || is_forwarded(&request.command) {
+    let is_only_forward = request.command.ext_fields.get(ONLY_FORWARD).is_some();
+    if !member.serving() || is_forwarded(&request.command) || is_only_forward {
         return take_late(consuming, request, began);
     }
     let (key, offset) = match parse_commit(&member.view, &request.command) {
