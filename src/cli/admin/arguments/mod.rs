@@ -207,6 +207,9 @@ pub struct UpdateTopicArgs {
     /// Attributes, `+key=value,-key`.
     #[arg(short = 'a', long = "attributes", value_name = "LIST", allow_hyphen_values = true, value_parser = changes)]
     pub attributes: Option<AttributeChanges>,
+    /// With -c: close the topic until its consumers have drained it and clients have new routes.
+    #[arg(long = "keepOrder", conflicts_with_all = ["broker", "permission"])]
+    pub(crate) keep_order: bool,
 }
 
 impl UpdateTopicArgs {

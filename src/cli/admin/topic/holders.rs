@@ -82,7 +82,8 @@ impl Holders {
             ));
         } else if self.grows() || model.write_queue_nums != changed.write_queue_nums {
             output::diagnostic(format_args!(
-                "admin: warning: keys of {name} move to other queues, which puts their order and deduplication at risk"
+                "admin: warning: keys of {name} move to other queues, which puts their order and deduplication at risk \
+                 (--keepOrder avoids that)"
             ));
         }
     }

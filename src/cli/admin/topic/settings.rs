@@ -14,12 +14,40 @@ use serde_json::json;
 
 use super::holders::Holders;
 use crate::arguments::{OutputFormat, UpdateTopicArgs};
-use crate::cluster::catalog::is_retired;
+use crate::cluster::catalog::{Catalogs, is_retired};
+use crate::cluster::key_move::keeping_order;
 use crate::cluster::new_topics::as_new_topic;
+use crate::cluster::starts;
 use crate::common::{AdminError, change_each, print, settings_to_keep, warn_of_labels, whole};
 
 pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), AdminError> {
-    let mut topic = wanted(arguments, None);
+    let mut changed = None;
+    let change = async {
+        changed = Some(change(admin, arguments).await?);
+        Ok(())
+    };
+    if arguments.keep_order {
+        let cluster = Catalogs::of(admin, &[], arguments.cluster.as_deref()).await?;
+        keeping_order(admin, &cluster, &[&*arguments.topic].into(), change).await?;
+        let before = cluster.catalogs.iter().filter_map(|it| it.topics.get(&arguments.topic));
+        if let Some(((topic, _), perm)) = changed.as_mut().zip(before.map(|it| it.perm).max()) {
+            topic.perm = perm;
+        }
+    } else {
+        change.await?;
+    }
+    let (topic, lines) = changed.expect("a change that succeeds has a result");
+    warn_of_labels(&topic.attributes);
+    let json = || json!({"done": lines, "topicConfig": topic});
+    print(&arguments.common.common(), || format!("{}\n", one_line(&topic)), json)
+}
+
+/// Returns the topic's new settings, and for JSON the lines on what was done.
+async fn change(
+    admin: &Admin,
+    arguments: &UpdateTopicArgs,
+) -> Result<(TopicConfig, Vec<String>), AdminError> {
+    let (mut topic, mut new) = (wanted(arguments, None), Vec::new());
     let changes_order = arguments.order || arguments.named.has("write_queues");
     let as_table = arguments.common.output == OutputFormat::Table;
     let mut lines = Vec::new();
@@ -30,7 +58,8 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
     };
     let created = |address: &str| format!("create topic to {address} success.");
     if let Some(address) = &arguments.broker {
-        topic = update_at(admin, address, arguments, None).await?;
+        topic = update_at(admin, address, arguments, None, &mut new).await?;
+        spread_starts(admin, &topic, &new).await;
         if topic.order && changes_order {
             let queues = queues_of_broker(admin, address, &topic).await?;
             tell(format!("set broker orderConf. isOrder=true, orderConf=[{queues}]"));
@@ -43,7 +72,8 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
             if !holders.concerns(&leader.broker_name) {
                 return Ok(None);
             }
-            topic = update_at(admin, &leader.address, arguments, holders.model.as_ref()).await?;
+            topic = update_at(admin, &leader.address, arguments, holders.model.as_ref(), &mut new)
+                .await?;
             tell(created(&leader.address));
             let is_listed = topic.order
                 && match is_retired(admin, &leader.address).await {
@@ -54,7 +84,10 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
             Ok(is_listed.then(|| format!("{}:{}", leader.broker_name, topic.write_queue_nums)))
         };
         let mut changed = change_each(admin, &whole(cluster), false, change).await?;
-        holders.warn(&topic);
+        spread_starts(admin, &topic, &new).await;
+        if !arguments.keep_order {
+            holders.warn(&topic);
+        }
         // A list without one of its groups would move keys.
         changed.complete()?;
         // By broker name, whichever group has answered first.
@@ -66,21 +99,33 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
             tell(format!("set cluster orderConf. isOrder=true, orderConf=[{queues}]"));
         }
     }
-    warn_of_labels(&topic.attributes);
-    let json = || json!({"done": lines, "topicConfig": topic});
-    print(&arguments.common.common(), || format!("{}\n", one_line(&topic)), json)
+    Ok((topic, lines))
 }
 
-/// Changes the topic in one group. If the group lacks it, unnamed settings are those of `model`.
+/// A failure is only a warning, because the right to create a topic does not include the rights for offsets.
+async fn spread_starts(admin: &Admin, topic: &TopicConfig, new: &[String]) {
+    if !new.is_empty()
+        && let Err(error) = starts::spread(admin, &topic.topic_name, new).await
+    {
+        output::diagnostic(format_args!(
+            "admin: warning: stopped consumers may skip the first messages of the new queues: {error}; addBrokerGroup \
+             -g gives them an offset there"
+        ));
+    }
+}
+
+/// Changes the topic in one group. If the group lacks it, unnamed settings are those of `model`, and its address is
+/// added to `new`.
 async fn update_at(
     admin: &Admin,
     address: &str,
     arguments: &UpdateTopicArgs,
     model: Option<&TopicConfig>,
+    new: &mut Vec<String>,
 ) -> Result<TopicConfig, AdminError> {
     let known = settings_to_keep(admin.topic_config(address, &arguments.topic).await.map(Some))?;
     let mut topic = wanted(arguments, known.as_ref().or(model));
-    if let (None, Some(model)) = (known, model) {
+    if let (None, Some(model)) = (&known, model) {
         let changes = std::mem::replace(&mut topic.attributes, as_new_topic(model).attributes);
         for (change, value) in changes {
             match change.strip_prefix('-') {
@@ -94,6 +139,7 @@ async fn update_at(
     } else {
         admin.update_topic(address, &topic, arguments.attributes_text().as_deref()).await?;
     }
+    new.extend(known.is_none().then(|| address.to_owned()));
     Ok(topic)
 }
 
