@@ -9,6 +9,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::arguments::{AuditLogArgs, OutputFormat};
+use crate::cluster::change_log::records_since;
 use crate::common::table::{Column, left, render, rows_of};
 use crate::common::time::to_the_second;
 use crate::common::{AdminError, brokers, print};
@@ -63,16 +64,12 @@ pub async fn show(admin: &Admin, arguments: &AuditLogArgs) -> Result<(), AdminEr
 async fn since(
     admin: &Admin,
     broker: &BrokerAddress,
-    mut from: u64,
+    from: u64,
     changes: &mut Vec<AuditRow>,
 ) -> Result<u64, AdminError> {
-    loop {
-        let AuditLog { next, records } = admin.audit_log(&broker.address, from).await?;
-        let Some(last) = records.last() else { return Ok(next) };
-        from = last.number + 1;
-        let shown = |record| AuditRow { broker: broker.clone(), record };
-        changes.extend(records.into_iter().map(shown));
-    }
+    let AuditLog { next, records } = records_since(admin, &broker.address, from).await?;
+    changes.extend(records.into_iter().map(|record| AuditRow { broker: broker.clone(), record }));
+    Ok(next)
 }
 
 fn columns() -> [Column; 8] {

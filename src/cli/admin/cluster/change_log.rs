@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use raftmq_client::{Admin, ClientError};
-use raftmq_protocol::body::ChangeRecord;
+use raftmq_protocol::body::{AuditLog, ChangeRecord};
+use raftmq_protocol::code::response;
 
 #[derive(Debug, Clone)]
 pub struct ChangeLog {
@@ -20,19 +21,13 @@ impl Default for ChangeLog {
 }
 
 impl ChangeLog {
-    /// Reads the log of the group at `address`. A refusal gives a log of which nothing is known.
+    /// Reads the log of the group at `address`. Nothing is known of a release that has none.
     pub async fn read(admin: &Admin, address: &str) -> Result<ChangeLog, ClientError> {
-        let mut records: Vec<ChangeRecord> = Vec::new();
-        loop {
-            let from = records.last().map_or(0, |it| it.number + 1);
-            let page = match admin.audit_log(address, from).await {
-                Err(ClientError::Refused { .. }) => return Ok(ChangeLog::default()),
-                page => page?.records,
-            };
-            if page.last().is_none_or(|it| it.number < from) {
-                return Ok(ChangeLog::of(records));
+        match records_since(admin, address, 0).await {
+            Err(error) if error.code() == Some(response::REQUEST_CODE_NOT_SUPPORTED) => {
+                Ok(ChangeLog::default())
             }
-            records.extend(page);
+            read => Ok(ChangeLog::of(read?.records)),
         }
     }
 
@@ -52,5 +47,22 @@ impl ChangeLog {
     /// Returns the changes of a resource such as `User:ann`, oldest first.
     pub fn of_resource(&self, resource: &str) -> &[ChangeRecord] {
         self.by_resource.get(resource).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Reads all pages of a group's audit log, from the record with the number `from`.
+pub async fn records_since(
+    admin: &Admin,
+    address: &str,
+    mut from: u64,
+) -> Result<AuditLog, ClientError> {
+    let mut records = Vec::new();
+    loop {
+        let page = admin.audit_log(address, from).await?;
+        match page.records.last().filter(|it| it.number >= from) {
+            Some(last) => from = last.number + 1,
+            None => return Ok(AuditLog { records, ..page }),
+        }
+        records.extend(page.records);
     }
 }

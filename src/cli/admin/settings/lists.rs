@@ -45,9 +45,12 @@ async fn submit<T: DeserializeOwned + Clone>(
 ) -> Result<(), AdminError> {
     let shares = read::<T>(admin, arguments, kind).await?;
     let change = async |broker: &BrokerAddress| {
-        let Some(share) = shares.get(&broker.broker_name).filter(|it| !it.is_empty()) else {
+        let is_late =
+            || AdminError::Impossible("it has registered after the queues were divided".to_owned());
+        let share = shares.get(&broker.broker_name).ok_or_else(is_late)?;
+        if share.is_empty() {
             return Ok(false);
-        };
+        }
         store(&broker.address, share.clone()).await?;
         Ok(true)
     };
