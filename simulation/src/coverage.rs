@@ -41,7 +41,7 @@ counters! {
     CheckTransactions, EndTransaction, KeepTransaction, AdvanceTimers, RecallTimers, PopMessages, AckMessages,
     ChangeInvisibleTime, EnterLightQueues, ForgetLightQueues, SetAccount, NoteChange, SetSubscription, SetRetired,
     Offload, MarkRestored, MarkInputs, SetTopicRules, Expire, Carry, ChangeRows, CarryQueued, SetSettings,
-    SetRequestMode, RewindTime,
+    SetRequestMode, RewindTime, NoteStart,
     BeginQueue = OF_MIRRORS,
     AdvanceMirror = OF_MIRRORS,
 }

@@ -37,7 +37,7 @@ const EARLIER: &str = "level-6";
 const EARLIER_LEVEL: u64 = 6;
 /// The highest feature level of the last release, and that of this version.
 const LAST_LEVEL: u64 = 14;
-const LEVEL: u64 = 14;
+const LEVEL: u64 = 15;
 /// Acknowledged messages between two steps.
 const SENDS: u64 = 300;
 /// Small segments: every member keeps a snapshot of its state where a segment ends, and these must be equal.

@@ -129,11 +129,14 @@ async fn a_consumer_group_that_begins_at_the_end_skips_only_what_is_older_than_i
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     assert_eq!(ask.fields(at, request::RAISE_FEATURE_LEVEL, &[]).await.code, response::SUCCESS);
-    ask.request(at, heartbeat("client-1", "*")).await;
     for queue in [0, 1] {
         ask.request(at, send_command("Orders", queue, "before", "")).await;
     }
     send_much(&ask, at).await;
+    ask.request(at, heartbeat("client-1", "*")).await;
+    ask.request(at, send_command("Orders", 1, "before the first commit", "")).await;
+    send_much(&ask, at).await;
+    assert_eq!(begins(&ask, at, "g1", ("Orders", "1")).await, Some(1));
     consume(&ask, at, "g1", "0").await;
     ask.request(at, send_command("Orders", 2, "after", "")).await;
     send_much(&ask, at).await;

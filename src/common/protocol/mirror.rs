@@ -37,6 +37,9 @@ pub struct AllOffsets {
     /// The topics whose messages are marked as inputs of exactly-once outputs.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub marked_topics: BTreeSet<String>,
+    /// The subscriptions that have no offset yet, as `topic@group`. RocketMQ does not report this.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub subscribed: BTreeSet<String>,
 }
 
 impl JsonBody for AllOffsets {

@@ -55,12 +55,14 @@ fn consumer(site: &Site, name: &str, from: &str) -> Wire {
 fn a_later_instance_that_begins_at_the_end_begins_where_its_queue_stood_at_the_subscription() {
     let site = Site::start(&["a"], LARGE_LOG);
     site.order("updateTopic -c Site -t Refunds -r 2 -w 2");
-    let _first = consumer(&site, "first", "CONSUME_FROM_LAST_OFFSET");
     let send_to_both = || [0, 1].map(|queue| send(&mut site.connect("a"), "Refunds", queue));
     assert_eq!([send_to_both(), send_to_both()], [[response::SUCCESS; 2]; 2]);
     // A message from the subscription's millisecond counts as later. This takes longer.
     site.order("updateTopic -c Site -t Other");
-    commit(&mut site.connect("a"), "Refunds", 0, 2);
+    drop(consumer(&site, "first", "CONSUME_FROM_LAST_OFFSET"));
+    assert_eq!(send_to_both(), [response::SUCCESS; 2]);
+    site.order("updateTopic -c Site -t Other");
+    commit(&mut site.connect("a"), "Refunds", 0, 3);
     assert_eq!(send_to_both(), [response::SUCCESS; 2]);
 
     assert_eq!(
@@ -71,4 +73,20 @@ fn a_later_instance_that_begins_at_the_end_begins_where_its_queue_stood_at_the_s
         begin(&mut consumer(&site, "third", "CONSUME_FROM_FIRST_OFFSET"), "Refunds", 1),
         None
     );
+}
+
+#[test]
+fn a_topic_that_spreads_to_a_further_group_takes_its_subscribers_along() {
+    let mut site = Site::start(&["a"], LARGE_LOG);
+    site.order("updateTopic -c Site -t Refunds -r 1 -w 1");
+    drop(consumer(&site, "without-an-offset", "CONSUME_FROM_LAST_OFFSET"));
+    for group in ["b", "c"] {
+        site.add(group, "");
+        let place =
+            if group == "b" { "-c Site".to_owned() } else { format!("-b {}", site.address(group)) };
+        site.order(&format!("updateTopic {place} -t Refunds -r 1 -w 1"));
+        let mut wire = site.connect(group);
+        assert_eq!([0, 0].map(|queue| send(&mut wire, "Refunds", queue)), [response::SUCCESS; 2]);
+        assert_eq!(begin(&mut wire, "Refunds", 0), Some(0), "{group}");
+    }
 }

@@ -41,7 +41,7 @@ const LEVEL_OF_TRANSACTIONS: u64 = 2;
 /// From this feature level on, a store has what [`make_more`] writes.
 const LEVEL_OF_MEMBERS: u64 = 6;
 /// The highest feature level of this version.
-const LEVEL: u64 = 14;
+const LEVEL: u64 = 15;
 const ARCHIVE_BYTES_MAX: u64 = 300 * 1024;
 const ORDERS: &str = "Orders";
 const QUEUES: i32 = 2;

@@ -19,7 +19,9 @@ impl Readers {
         let mut readers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for address in addresses {
             let all = admin.all_offsets(address).await?;
-            for (topic, group) in all.offset_table.keys().filter_map(|it| it.split_once('@')) {
+            for (topic, group) in
+                all.offset_table.keys().chain(&all.subscribed).filter_map(|it| it.split_once('@'))
+            {
                 readers.entry(topic.to_owned()).or_default().insert(group.to_owned());
             }
         }

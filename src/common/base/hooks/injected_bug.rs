@@ -230,6 +230,8 @@ bugs! {
     AdoptsAbsentKeys = "adopts-absent-keys",
     /// A timer is accepted although the log's time is hours ahead of it.
     AcceptsLateTimers = "accepts-late-timers",
+    /// A subscription begins with its first commit, not with its first heartbeat.
+    StartsAtFirstCommit = "starts-at-first-commit",
 }
 
 thread_local! {

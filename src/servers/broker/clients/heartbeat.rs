@@ -73,6 +73,7 @@ pub fn heartbeat(clients: &Arc<Clients>, request: Request, caller: &Caller) {
     let mut commands = missing_groups(member, groups.iter().copied());
     let subscribed = groups.iter().map(|group| (*group, clients.manager.subscriptions_of(group)));
     commands.extend(kept_subscriptions::changes(member, subscribed, command.language));
+    commands.extend(kept_subscriptions::starts(member, &data.consumer_data_set));
     if !commands.is_empty()
         && member.has_own_consumers()
         && let Some(leader) = member.leader_elsewhere()
@@ -103,6 +104,7 @@ pub fn of_follower(member: &Arc<Member>, Request { command, responder, .. }: Req
         (group, subscriptions.map(|data| Arc::new(Subscription::new(data))).collect())
     });
     commands.extend(kept_subscriptions::changes(member, subscribed, command.language));
+    commands.extend(kept_subscriptions::starts(member, &data.consumer_data_set));
     answer_after(member, commands, responder, success());
 }
 

@@ -6,15 +6,16 @@
 //!
 //! The leader answers a heartbeat after it has tried to store the subscriptions in it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftmq_net::remoting::Language;
-use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, SubscriptionData};
+use raftmq_protocol::heartbeat::{ConsumerData, EXPRESSION_SQL92, MessageModel, SubscriptionData};
 use raftmq_protocol::names;
 use raftmq_state_machine::GroupView;
-use raftmq_state_machine::state::{Command, StoredSubscription, level};
+use raftmq_state_machine::state::{Command, State, StoredSubscription, level};
 
-use super::manager::Subscription;
+use super::manager::{Subscription, begins_at_end};
 use crate::member::Member;
 
 /// Returns whether this client labels its pulls `TAG` only when it really subscribes by tags.
@@ -33,9 +34,7 @@ pub(super) fn changes<'a>(
     groups: impl Iterator<Item = (&'a str, Vec<Arc<Subscription>>)>,
     language: Language,
 ) -> Vec<Command> {
-    if !(member.serving() || member.has_own_consumers())
-        || member.view.level() < level::SUBSCRIPTIONS
-    {
+    if !stores(member, level::SUBSCRIPTIONS) {
         return Vec::new();
     }
     let mut commands = Vec::new();
@@ -52,6 +51,39 @@ pub(super) fn changes<'a>(
         }
     }
     commands
+}
+
+/// Returns the commands that record the start of subscriptions, for consumers that begin at the end and keep their
+/// offsets here.
+pub(super) fn starts(member: &Member, consumers: &[ConsumerData]) -> Vec<Command> {
+    inject_bug!(StartsAtFirstCommit => return Vec::new());
+    if !stores(member, level::EARLY_STARTS) {
+        return Vec::new();
+    }
+    let starting = consumers.iter().filter(|it| {
+        begins_at_end(it.consume_type, it.consume_from_where)
+            && it.message_model == MessageModel::Clustering
+            && member.accepts_group(&it.group_name)
+    });
+    let subscribed = BTreeSet::from_iter(starting.flat_map(|it| {
+        it.subscription_data_set.iter().map(|subscription| (&it.group_name, &subscription.topic))
+    }));
+    let is_new = |(group, topic): &(&String, &String)| {
+        let is_unknown = |state: &State| {
+            state.topics().get(topic).is_some() && state.subscription_start(group, topic).is_none()
+        };
+        !names::is_retry_topic(topic) && member.view.with_state(is_unknown)
+    };
+    subscribed
+        .into_iter()
+        .filter(is_new)
+        .map(|(group, topic)| Command::note_start(group, topic))
+        .collect()
+}
+
+/// Returns whether this member has to store what it hears, and the group can.
+fn stores(member: &Member, level: u32) -> bool {
+    (member.serving() || member.has_own_consumers()) && member.view.level() >= level
 }
 
 /// Returns the new value of a persisted subscription, if it needs an update.

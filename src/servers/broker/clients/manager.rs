@@ -97,7 +97,7 @@ impl<C> Clone for Client<C> {
 }
 
 /// Pull consumers send the default `LastOffset` too, whatever their application does.
-fn begins_at_end(consume_type: ConsumeType, from: ConsumeFromWhere) -> bool {
+pub(super) fn begins_at_end(consume_type: ConsumeType, from: ConsumeFromWhere) -> bool {
     consume_type == ConsumeType::Passively && from == ConsumeFromWhere::LastOffset
 }
 

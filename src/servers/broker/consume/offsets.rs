@@ -267,6 +267,9 @@ pub(crate) async fn all(member: &Member) -> Result<AllOffsets, Failure> {
             .or_default()
             .insert(first.queue_id, first.offset);
     }
+    let subscribed =
+        member.view.with_state(|it| Vec::from_iter(it.subscribed_without_offsets().cloned()));
+    all.subscribed.extend(subscribed.iter().map(|(group, topic)| key(topic, group)));
     let marked = member.view.with_state(|state| {
         Vec::from_iter(state.done_inputs().pipelines().map(|it| it.topic.clone()))
     });
@@ -296,7 +299,7 @@ pub(super) fn initial_offset(
     if is_whole && distance_bytes <= consuming.memory_reach_bytes {
         return Ok(Some(bounds.min));
     }
-    let Some(start) = view.with_state(|state| state.offsets().start(group, topic)) else {
+    let Some(start) = view.with_state(|state| state.subscription_start(group, topic)) else {
         return Ok(None);
     };
     let is_younger = *queue_id >= start.queue_count

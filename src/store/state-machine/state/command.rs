@@ -33,7 +33,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 80, 81, 90, 91"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 80, 81, 90, 91, 92"
     )]
     pub kind: Option<Kind>,
 }
@@ -172,6 +172,9 @@ pub enum Kind {
     /// Sets the log's time back. The entry holds nothing else.
     #[prost(message, tag = "91")]
     RewindTime(RewindTime),
+    /// Records that a consumer group subscribes to a topic now, unless its start there is known.
+    #[prost(message, tag = "92")]
+    NoteStart(NoteStart),
 }
 
 /// A topic's settings in the JSON that the admin protocol uses: one codec wherever they are kept.
@@ -546,6 +549,16 @@ pub struct SetSubscription {
     /// The group's new subscription to the topic.
     #[prost(message, required, tag = "3")]
     pub subscription: StoredSubscription,
+}
+
+/// See [`Kind::NoteStart`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct NoteStart {
+    /// The consumer group.
+    #[prost(string, tag = "1")]
+    pub group: String,
+    #[prost(string, tag = "2")]
+    pub topic: String,
 }
 
 /// See [`Kind::SetRetired`].

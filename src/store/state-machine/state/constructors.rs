@@ -8,9 +8,9 @@ use super::StoredSubscription;
 use super::command::{
     AckMessages, AckedBatch, AdvanceSchedule, CheckTransactions, Command, CommitOffsets,
     CommittedOffset, DeleteGroup, DeleteTopic, EndTransaction, EnterLightQueues, ForgetLightQueues,
-    ForgetTopics, KeepTransaction, Kind, LockQueues, OpenTransaction, QueueName, RaiseLevel,
-    ReleaseLocks, Retain, SetAccount, SetSubscription, TopicSettings, consumer_group_settings,
-    topic_settings,
+    ForgetTopics, KeepTransaction, Kind, LockQueues, NoteStart, OpenTransaction, QueueName,
+    RaiseLevel, ReleaseLocks, Retain, SetAccount, SetSubscription, TopicSettings,
+    consumer_group_settings, topic_settings,
 };
 use super::level;
 
@@ -114,6 +114,11 @@ impl Command {
         Kind::SetSubscription(SetSubscription { group, topic, subscription }).into()
     }
 
+    /// Records that a consumer group subscribes to a topic now.
+    pub fn note_start(group: &str, topic: &str) -> Command {
+        Kind::NoteStart(NoteStart { group: group.to_owned(), topic: topic.to_owned() }).into()
+    }
+
     /// Returns whether this command creates `topic` if it is missing.
     pub fn creates(&self, topic: &str) -> bool {
         self.topic_settings().is_some_and(|settings| settings.topic == topic)
@@ -174,6 +179,7 @@ impl Command {
             Kind::CarryQueued(_) => level::REWRITTEN_QUEUES,
             Kind::SetSettings(_) => level::GROUP_SETTINGS,
             Kind::RewindTime(_) => level::TIME_REWINDS,
+            Kind::NoteStart(_) => level::EARLY_STARTS,
         }
     }
 

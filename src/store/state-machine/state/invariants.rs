@@ -52,6 +52,13 @@ impl State {
                     || (self.groups.get(group).is_some() && self.topics.get(topic).is_some()),
                 "a subscription has a group and a topic",
             ),
+            Key::EarlyStart(group, topic) => holds(
+                self.early_starts.get(group, topic).is_none()
+                    || (self.groups.get(group).is_some()
+                        && self.topics.get(topic).is_some()
+                        && self.offsets.progress(group, topic).is_none()),
+                "an early start has a group and a topic, and no offsets",
+            ),
             Key::Locks(group) => self.check_locks(group),
             Key::Popped(queue) => {
                 let Some(in_flight) = self.popped.queue(&queue.group, &queue.topic, queue.queue_id)

@@ -10,7 +10,7 @@
 //! member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 14;
+pub const LEVEL: u32 = 15;
 
 /// From this level on, a recreated topic continues from its previous queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -113,3 +113,6 @@ pub const CLOSING_TIMES: u32 = 14;
 
 /// From this level on, gateways store journals of deliveries, BCC keys, and the declaring user of every route.
 pub const GATEWAY_JOURNALS: u32 = 14;
+
+/// From this level on, the state records when a group that begins at the end subscribes, before it has an offset.
+pub const EARLY_STARTS: u32 = 15;

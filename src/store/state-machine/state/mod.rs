@@ -10,6 +10,7 @@ mod constructors;
 mod continued_queues;
 mod defaults;
 mod done_inputs;
+mod early_starts;
 mod fit;
 mod gateways;
 mod groups;
@@ -125,6 +126,7 @@ pub struct State {
     popped: Popped,
     request_modes: RequestModes,
     subscriptions: Subscriptions,
+    early_starts: early_starts::EarlyStarts,
     done_inputs: DoneInputs,
     kept_queues: KeptQueues,
     gateways: [Rows; 2],
@@ -274,6 +276,7 @@ impl State {
             Some(Kind::ChangeInvisibleTime(change)) => self.change_invisible_time(change),
             Some(Kind::SetRequestMode(command)) => self.set_request_mode(command),
             Some(Kind::SetSubscription(command)) => self.set_subscription(command),
+            Some(Kind::NoteStart(command)) => self.note_start(command),
             Some(Kind::SetRetired(command)) => self.set_retired(command),
             Some(Kind::Offload(tier)) => self.offload(tier),
             Some(Kind::MarkRestored(_)) => self.mark_restored(at),
@@ -368,6 +371,7 @@ impl State {
         self.end_popped_where(|queue| *queue.topic == *topic);
         self.forget_request_modes(|_, named| *named == *topic);
         self.forget_subscriptions_to(&name);
+        self.forget_early_starts(|_, named| named == topic);
         self.forget_kept_queues(&name);
         self.forget_pipelines(|it| it.topic == topic || it.output_topic == topic);
         bump(&mut self.topics.version, self.last_store_timestamp_ms);
@@ -440,6 +444,7 @@ impl State {
         }
         self.forget_request_modes(|group, _| *group == *name);
         self.forget_subscriptions_of(&name);
+        self.forget_early_starts(|group, _| *group == *name);
         if delete.clean_offset {
             self.forget_pipelines(|it| it.group == delete.group);
             for topic in self.offsets.remove_group(&name) {
@@ -477,15 +482,9 @@ impl State {
         if let Some((group, topic)) = set {
             if is_first
                 && self.level >= level::SUBSCRIPTION_STARTS
-                && let Some(known) = self.topics.get(&topic)
+                && let Some(start) = self.take_start(&group, &topic)
             {
-                let (at_ms, queue_count) =
-                    (self.last_store_timestamp_ms, known.config.read_queue_nums);
-                self.offsets.set_start(
-                    &group,
-                    &topic,
-                    offsets::SubscriptionStart { at_ms, queue_count },
-                );
+                self.offsets.set_start(&group, &topic, start);
             }
             bump(&mut self.offsets_version, self.last_store_timestamp_ms);
             self.changed.insert(Key::Offsets(group, topic));

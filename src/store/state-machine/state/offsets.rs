@@ -16,7 +16,7 @@ pub type QueueProgress = BTreeMap<i32, i64>;
 /// By group and topic.
 type ByGroup<T = QueueProgress> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, T>>;
 
-/// When a group got its first offset in a topic.
+/// When a group subscribed to a topic, or else got its first offset there.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct SubscriptionStart {
     /// A store time, which messages keep when retention rewrites them. Their positions change.

@@ -48,6 +48,7 @@ pub(super) enum Key {
     Popped(GroupQueue),
     RequestModes(Arc<str>),
     Subscription(Arc<str>, Arc<str>),
+    EarlyStart(Arc<str>, Arc<str>),
     LightQueue(Arc<str>),
     LightQueuesBegin,
     Account(Arc<str>),
@@ -213,6 +214,9 @@ impl Key {
             Key::Subscription(group, topic) => {
                 [&[22], group.as_bytes(), &[0], topic.as_bytes()].concat()
             }
+            Key::EarlyStart(group, topic) => {
+                [&[23], group.as_bytes(), &[0], topic.as_bytes()].concat()
+            }
             Key::Popped(queue) => [&[20], queue.item_name().as_bytes()].concat(),
             Key::LightQueue(name) => [&[40], name.as_bytes()].concat(),
             Key::LightQueuesBegin => vec![41],
@@ -299,7 +303,8 @@ impl State {
         let popped = self.popped.queues().map(|(queue, _)| Key::Popped(queue));
         let keys = keys.chain(locks).chain(ended).chain(transactions).chain(last).chain(popped);
         let modes = self.request_modes.groups().map(|group| Key::RequestModes(Arc::clone(group)));
-        let keys = keys.chain(modes).chain(self.subscriptions.keys());
+        let keys =
+            keys.chain(modes).chain(self.subscriptions.keys()).chain(self.early_starts.keys());
         let light = self.light_queues.names().map(|name| Key::LightQueue(Arc::clone(name)));
         let keys = keys.chain(light).chain([Key::LightQueuesBegin]);
         let accounts = self.accounts.iter().map(|(user, _)| Key::Account(Arc::clone(user)));
@@ -383,6 +388,9 @@ impl State {
             Key::Popped(queue) => self.popped.encode_item(queue),
             Key::RequestModes(group) => self.request_modes.encode_group(group),
             Key::Subscription(group, topic) => self.subscriptions.encode(group, topic),
+            Key::EarlyStart(group, topic) => {
+                self.early_starts.get(group, topic).map(|it| it.encode_to_vec())
+            }
             Key::LightQueue(name) => self.light_queues.encode(name),
             Key::LightQueuesBegin => self.light_queues.encode_begin(),
             Key::Account(user) => self.accounts.get(user).map(|account| account.encode(user)),
@@ -469,11 +477,14 @@ impl State {
             13 => self.timers.read_recalled(value).map_err(decode_error)?,
             20 => self.popped.read_item(name, value)?,
             21 => self.request_modes.read_group(name, value).map_err(decode_error)?,
-            22 => {
+            22 | 23 => {
                 let (group, topic) = name.split_once('\0').ok_or_else(|| {
                     SnapshotError::Decode("subscription without topic".to_owned())
                 })?;
-                self.subscriptions.read(group, topic, value).map_err(decode_error)?;
+                match kind {
+                    22 => self.subscriptions.read(group, topic, value).map_err(decode_error)?,
+                    _ => self.early_starts.read(group, topic, value).map_err(decode_error)?,
+                }
             }
             40 => self.light_queues.read(name, value).map_err(decode_error)?,
             41 => self.light_queues.read_begin(value).map_err(decode_error)?,

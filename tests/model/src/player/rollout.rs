@@ -31,6 +31,8 @@ struct Queue {
     committed: Option<i64>,
     /// Whether it has a message from before the subscription.
     is_older: bool,
+    /// Its ends before and after the subscription began. They differ only if a repeated send arrives meanwhile.
+    stood: Option<(i64, i64)>,
 }
 
 struct Topic {
@@ -149,6 +151,7 @@ impl<C: Cluster> Player<'_, C> {
     async fn visit(&mut self, group: &str, topic: &mut Topic, member: usize) -> CheckResult {
         // A message from the millisecond in which a subscription begins counts as younger.
         self.sleep(20).await;
+        let (is_first, before) = (!topic.is_subscribed(), topic.queues.clone());
         let consumer = json!({
             "groupName": group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING",
             "subscriptionDataSet": [{"topic": topic.name, "subString": "*"}],
@@ -158,7 +161,7 @@ impl<C: Cluster> Player<'_, C> {
         self.operate("rollout-join", &Frame::new(HEART_BEAT).with_body(heartbeat.to_string()))
             .await?;
         for queue in (member..topic.queues.len()).step_by(MEMBERS) {
-            let Queue { end, committed, is_older } = topic.queues[queue];
+            let Queue { end, committed, is_older, stood } = topic.queues[queue];
             let of_new_group =
                 self.offset_of(topic.about(QUERY_CONSUMER_OFFSET, TOOLS_GROUP, queue)).await?;
             let begin = self.offset_of(topic.about(QUERY_CONSUMER_OFFSET, group, queue)).await?;
@@ -166,7 +169,11 @@ impl<C: Cluster> Player<'_, C> {
                 Some(_) => ("begin-at-commit", "commit-forgotten", begin == committed),
                 // The queue's messages may cease to be recent between the two queries.
                 None if is_older => {
-                    let skips_older = topic.is_subscribed() && begin > Some(0);
+                    // In the first visit the queue stands where it stood, but for a repeated send.
+                    let stood = stood.or(is_first.then_some((end, i64::MAX)));
+                    let skips_older = begin
+                        .zip(stood)
+                        .is_some_and(|(it, (low, high))| (low..=high).contains(&it));
                     (
                         "begin-in-older-queue",
                         "older-queue-replayed",
@@ -192,6 +199,9 @@ impl<C: Cluster> Player<'_, C> {
             )
             .await?;
             topic.queues[queue].committed = Some(end);
+        }
+        for (queue, Queue { end, .. }) in before.into_iter().enumerate().filter(|_| is_first) {
+            topic.queues[queue].stood = Some((end, self.read_end(topic, queue).await?));
         }
         self.operate(
             "rollout-leave",

@@ -257,6 +257,7 @@ impl Overlay {
                 | Kind::NoteChange(_)
                 | Kind::AdvanceMirror(_)
                 | Kind::SetSubscription(_)
+                | Kind::NoteStart(_)
                 | Kind::SetRetired(_)
                 | Kind::Offload(_)
                 | Kind::MarkRestored(_)
