@@ -108,6 +108,37 @@ fn an_offset_reset_skips_no_backlog_after_a_static_topic_queue_moves_between_bro
 }
 
 #[test]
+fn the_lag_of_a_moved_queue_follows_the_logical_offset() {
+    let (fleet, [ref mut a, ref mut b]) = two_groups();
+    let lag = || {
+        let of = |group| {
+            fleet.order(&format!("brokerConsumeStats -b {} -o json", fleet.address(group, 0)))
+        };
+        ["a", "b"].map(|it| {
+            serde_json::from_str::<Value>(&of(it)).unwrap()["diffTotal"].as_i64().unwrap()
+        })
+    };
+    let await_lag =
+        |wanted| poll::until("the lag is right", LIMIT, || (lag() == wanted).then_some(()));
+    map(a, "a", "Orders", None, "").succeeded().unwrap();
+    (0..10).for_each(|_| drop(send(a, "Orders", &[], "old").succeeded().unwrap()));
+    commit(a, 7);
+    move_queue(a, b, "Orders");
+    (0..5).for_each(|_| drop(send(b, "Orders", &[], "new").succeeded().unwrap()));
+    await_lag([3, 5]);
+    assert_eq!(committed(b), 7);
+
+    // A client that knows only physical queues reads both side by side.
+    let mut physical = queue();
+    (physical["lo"], physical["commitOffset"]) = (json!("false"), json!("1"));
+    b.call(request::UPDATE_CONSUMER_OFFSET, physical, b"").unwrap().succeeded().unwrap();
+    assert_eq!(lag(), [3, 4]);
+
+    commit(b, MOVED_AT + 5);
+    await_lag([0, 0]);
+}
+
+#[test]
 fn a_static_queue_move_preserves_topic_attributes_or_is_rejected() {
     let (_fleet, [ref mut a, ref mut b]) = two_groups();
     let settings = |wire: &mut Wire, topic: &str| {

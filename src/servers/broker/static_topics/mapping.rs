@@ -1,5 +1,7 @@
 //! Reads and stores the mapping of a static topic.
 
+use std::sync::Arc;
+
 use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::static_topic::Mapping;
@@ -28,7 +30,7 @@ pub async fn store(
 
 /// Removes earlier physical queues from the mapping once retention has emptied them, so that their groups can be
 /// retired.
-pub async fn shorten_lists(static_topics: &StaticTopics, topic: &str) -> Result<(), Failure> {
+pub async fn shorten_lists(static_topics: &Arc<StaticTopics>, topic: &str) -> Result<(), Failure> {
     let member = &static_topics.member;
     let Some(before) = mapping_of(&member.view, topic) else { return Ok(()) };
     let mut mapping = before.clone();

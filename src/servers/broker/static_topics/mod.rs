@@ -8,6 +8,7 @@
 pub mod arrival;
 pub mod mapping;
 mod moved;
+mod progress;
 mod reset;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use crate::policy::WritePolicy;
 use crate::request::answer::{Failure, Outcome, respond};
 
 pub use self::mapping::shorten_lists;
+pub use self::progress::begin_moved_queues;
 pub use self::reset::{follows_a_move, reset_former_queues};
 
 /// Request field that counts the hops through a logical queue's previous owners.
@@ -35,6 +37,7 @@ pub struct StaticTopics {
     pub member: Arc<Member>,
     policy: Arc<WritePolicy>,
     other_groups: Arc<OtherGroups>,
+    endings: progress::Endings,
 }
 
 impl StaticTopics {
@@ -43,7 +46,7 @@ impl StaticTopics {
         policy: Arc<WritePolicy>,
         other_groups: Arc<OtherGroups>,
     ) -> StaticTopics {
-        StaticTopics { member, policy, other_groups }
+        StaticTopics { member, policy, other_groups, endings: Default::default() }
     }
 }
 
@@ -103,7 +106,7 @@ pub fn serve(static_topics: &Arc<StaticTopics>, request: Request, logical: Logic
 }
 
 async fn lead(
-    static_topics: &StaticTopics,
+    static_topics: &Arc<StaticTopics>,
     mut command: RemotingCommand,
     logical: Logical,
 ) -> Outcome {

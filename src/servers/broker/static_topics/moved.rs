@@ -5,6 +5,8 @@
 //!   message.
 //! - A group's offset 0 in a physical queue says nothing about the former ones: a reset to before the move stores it.
 
+use std::sync::Arc;
+
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::Item;
@@ -22,7 +24,7 @@ const OFFSET_RESET: &str = "OFFSET_RESET";
 
 /// A logical queue that this group leads.
 pub(super) struct Queue<'a> {
-    pub(super) static_topics: &'a StaticTopics,
+    pub(super) static_topics: &'a Arc<StaticTopics>,
     pub(super) logical: &'a Logical,
     pub(super) items: &'a [Item],
 }
@@ -78,7 +80,7 @@ impl Queue<'_> {
         self.decided().partition_point(|item| item.logic_offset <= offset).saturating_sub(1)
     }
 
-    async fn ask(&self, item: &Item, mut command: RemotingCommand) -> Outcome {
+    pub(super) async fn ask(&self, item: &Item, mut command: RemotingCommand) -> Outcome {
         name_item(&mut command, self.logical.queue_id, item);
         queue_owners::ask(
             &self.static_topics.other_groups,
@@ -147,7 +149,11 @@ impl Queue<'_> {
         }
         // A negative offset stays negative, so that it is rejected.
         let physical = offset.saturating_sub(item.logic_offset).max(offset.min(0));
-        self.ask(item, command.with_ext("commitOffset", physical)).await
+        let answer = self.ask(item, command.clone().with_ext("commitOffset", physical)).await?;
+        if answer.code == response::SUCCESS && physical > 0 {
+            self.end_former_queues(place, &command);
+        }
+        Ok(answer)
     }
 
     async fn pull(&self, mut command: RemotingCommand) -> Outcome {
@@ -175,9 +181,12 @@ impl Queue<'_> {
             None => {}
         }
         let command = command.with_ext("sysFlag", flags).with_ext("queueOffset", physical);
-        let mut answer = self
-            .ask(item, command.with_ext("commitOffset", commit.saturating_sub(item.logic_offset)))
-            .await?;
+        let commit = commit.saturating_sub(item.logic_offset);
+        let mut answer = self.ask(item, command.clone().with_ext("commitOffset", commit)).await?;
+        let is_served = matches!(answer.code, response::SUCCESS | response::PULL_NOT_FOUND);
+        if is_served && flags & FLAG_COMMIT_OFFSET != 0 && commit > 0 {
+            self.end_former_queues(place, &command);
+        }
         if answer.ext_fields.get("nextBeginOffset").is_none() {
             return Ok(answer);
         }

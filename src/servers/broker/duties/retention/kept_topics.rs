@@ -91,7 +91,7 @@ async fn pace(view: &GroupView, turns: &CatchUp, bytes: usize) {
     }
 }
 
-/// Expires messages past their topic's retention time, and drops the empty physical queues of static topics, while this
+/// Expires messages past their topic's retention time, and looks after the moved queues of static topics, while this
 /// member leads in `term`.
 pub async fn expire(retention: Arc<Retention>, term: Term) {
     let member = &retention.member;
@@ -100,6 +100,7 @@ pub async fn expire(retention: Arc<Retention>, term: Term) {
             let mut outcome = expire_topic(&retention.policy, &topic).await;
             if rules.mapping.is_some() {
                 outcome = outcome
+                    .and(static_topics::begin_moved_queues(&retention.static_topics, &topic).await)
                     .and(static_topics::shorten_lists(&retention.static_topics, &topic).await);
             }
             if let Err(failure) = outcome {
