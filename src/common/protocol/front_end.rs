@@ -19,3 +19,6 @@ pub const IS_OPEN: &str = "isOpen";
 pub const HAS_ACCOUNTS: &str = "raftHasAccounts";
 /// In `UPDATE_CONSUMER_OFFSET`: the commit has no effect if the group's offset is higher.
 pub const ONLY_FORWARD: &str = "raftOnlyForward";
+/// In the response to a registration: a group of the broker's cluster has accounts. In the refusal of a `CHECK_ACCESS`
+/// for a gRPC call: this group has none yet, so another one has to say who may sign in.
+pub const ACCOUNTS_ELSEWHERE: &str = "raftAccountsElsewhere";

@@ -16,7 +16,7 @@ use raftmq_client::{Answer, Ask, ClientError};
 use raftmq_net::access_question;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
-use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::front_end::{ACCOUNTS_ELSEWHERE, IS_OPEN, USER, USER_ADDRESS};
 use raftmq_protocol::json_limits::TEXT_BYTES_MAX;
 use tokio::time::Instant;
 
@@ -245,12 +245,15 @@ impl FrontEnd {
         }
     }
 
-    /// Sends an access check to this front end's own broker, or else to the first broker that enforces authentication.
-    /// Anyone can create users on a broker without authentication, so its response counts only if no broker enforces
-    /// it.
+    /// Sends an access check to this front end's own broker, unless that is in a new group, or else to the first broker
+    /// that enforces authentication. Anyone can create users on a broker without authentication, so its response counts
+    /// only if no broker enforces it.
     async fn request_access_check(&self, ask: &Ask) -> Result<Answer, ClientError> {
         if let Some(own) = &self.signatures.checked_by {
-            return self.gateway.ask_broker(own, ask).await;
+            let answer = self.gateway.ask_broker(own, ask).await?;
+            if answer.text(ACCOUNTS_ELSEWHERE).is_none() {
+                return Ok(answer);
+            }
         }
         let (mut open, mut failure) = (None, None);
         for broker in self.gateway.brokers().await? {

@@ -111,15 +111,24 @@ impl KnownGroups {
     /// Returns a function that says whether a group may decide who signs in. A new group would accept the first
     /// user's original secret and refuse all other users, so it may not while its cluster has accounts elsewhere.
     pub fn may_authenticate(&self) -> impl Fn(&str) -> bool {
-        let standings = self.groups.values().map(|it| &it.standing);
-        let holders = standings
-            .filter(|it| it.has_accounts == Some(true) && !(it.is_closed && it.has_stopped));
-        let clusters = BTreeSet::from_iter(holders.map(|it| &it.cluster));
+        let clusters = self.clusters_with_accounts();
         move |name| {
             self.get(name).is_none_or(|KnownGroup { standing, .. }| {
-                standing.has_accounts != Some(false) || !clusters.contains(&standing.cluster)
+                standing.has_accounts != Some(false) || !clusters.contains(&*standing.cluster)
             })
         }
+    }
+
+    /// Returns the clusters in which a group that is not decommissioned has accounts.
+    pub fn clusters_with_accounts(&self) -> BTreeSet<&str> {
+        let has_accounts =
+            |it: &&Standing| it.has_accounts == Some(true) && !(it.is_closed && it.has_stopped);
+        self.groups
+            .values()
+            .map(|it| &it.standing)
+            .filter(has_accounts)
+            .map(|it| &*it.cluster)
+            .collect()
     }
 
     /// Returns the known groups for which `is_present` does not hold.

@@ -12,7 +12,7 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::ended::ExitReport;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
-use raftmq_protocol::front_end::HAS_ACCOUNTS;
+use raftmq_protocol::front_end::{ACCOUNTS_ELSEWHERE, HAS_ACCOUNTS};
 use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::{
     GROUP_EXISTS, HIGHEST_TERM, HISTORY, MEMBERS, MEMBERS_VERSION, SET_BACK_FROM, UNSURE_MS,
@@ -305,6 +305,13 @@ impl Service {
             && leader != address
         {
             answer = answer.with_ext("masterAddr", leader).with_ext("haServerAddr", ha_server_addr);
+        }
+        if self
+            .known
+            .clusters_with_accounts()
+            .contains(fields.get("clusterName").unwrap_or_default())
+        {
+            answer = answer.with_ext(ACCOUNTS_ELSEWHERE, true);
         }
         if let Some(group) = self.table.other_gateway_group(&name) {
             answer = answer.with_ext(GATEWAY_GROUP, group);

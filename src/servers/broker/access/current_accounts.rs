@@ -9,6 +9,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
@@ -18,7 +19,7 @@ use raftmq_net::remoting::frame::{self, FrameLimits};
 use raftmq_net::remoting::{RemotingCommand, signature};
 use raftmq_protocol::code::response;
 use raftmq_protocol::credentials::Secret;
-use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::front_end::{ACCOUNTS_ELSEWHERE, IS_OPEN, USER, USER_ADDRESS};
 use raftmq_protocol::requests::Purpose;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
@@ -179,6 +180,12 @@ fn check(access: &AccessControl, question: &RemotingCommand) -> Outcome {
     let checked = checked(question)?;
     let judged = match fields.get("signedText") {
         None => auth::authorize(access, &checked, from),
+        // A new group would accept the first user's original secret, and refuse all other users.
+        Some(_) if is_new_in_its_cluster(access) => {
+            let remark = "this group has no accounts yet: run addBrokerGroup, or ask another group";
+            let refusal = RemotingCommand::error(response::SERVICE_NOT_AVAILABLE, remark);
+            return Ok(refusal.with_ext(ACCOUNTS_ELSEWHERE, true));
+        }
         Some(text) => {
             let user = fields.get("user").filter(|user| !user.is_empty());
             authorize_grpc_call(access, user, (text, fields.require("signature")?), &checked, from)
@@ -200,6 +207,12 @@ fn check(access: &AccessControl, question: &RemotingCommand) -> Outcome {
         }
         Err(over_limit) => Err(over_limit.into()),
     }
+}
+
+fn is_new_in_its_cluster(AccessControl { member, authorizer, .. }: &AccessControl) -> bool {
+    authorizer.authenticates()
+        && member.accounts().changes() == 0
+        && member.registrar.cluster_has_accounts.load(Ordering::Relaxed)
 }
 
 fn checked(question: &RemotingCommand) -> Result<RemotingCommand, Failure> {

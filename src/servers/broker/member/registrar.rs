@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use raft_log::History;
@@ -50,6 +51,8 @@ pub struct Registrar {
     pub name_servers: watch::Sender<Vec<NameServer>>,
     /// The name servers that take heartbeats, and whether each has answered the last one.
     pub heartbeats: Mutex<BTreeMap<String, bool>>,
+    /// Whether a name server has said that a group of this cluster has accounts.
+    pub cluster_has_accounts: AtomicBool,
     /// The newest list of each hosting group, and the name server that has sent it.
     hosted: Mutex<BTreeMap<String, (String, HostedNameServers)>>,
 }
@@ -66,6 +69,7 @@ impl Registrar {
             started: Instant::now(),
             warm_at: Mutex::default(),
             heartbeats: Mutex::default(),
+            cluster_has_accounts: AtomicBool::new(false),
             hosted: Mutex::default(),
             wanted: watch::channel(first).0,
             name_servers: watch::Sender::new(config.namesrv_addr.iter().map(known).collect()),

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -18,7 +19,7 @@ use raftmq_protocol::body::{RegisterBrokerBody, TopicConfigSerializeWrapper};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::fastjson::JsonBody;
-use raftmq_protocol::front_end::HAS_ACCOUNTS;
+use raftmq_protocol::front_end::{ACCOUNTS_ELSEWHERE, HAS_ACCOUNTS};
 use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::SET_BACK_FROM;
 use raftmq_protocol::liveness::{NAME_SERVERS, TAKES_HEARTBEATS};
@@ -311,6 +312,8 @@ async fn register(
         });
     }
     member.registrar.learn_hosted(address, &answer);
+    let has_accounts = answer.ext_fields.get(ACCOUNTS_ELSEWHERE).is_some();
+    member.registrar.cluster_has_accounts.fetch_or(has_accounts, Ordering::Relaxed);
     if let Some(group) = answer.ext_fields.get(GATEWAY_GROUP) {
         *registration.other_groups.gateway_group.lock() = Some(group.to_owned());
     } else if answer.ext_fields.get(TAKES_HEARTBEATS).is_none() {
