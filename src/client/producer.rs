@@ -339,7 +339,7 @@ impl Producer {
     /// # Errors
     /// When the topic has no route.
     pub async fn queues(&self, topic: &str) -> Result<Vec<MessageQueue>, ClientError> {
-        Ok(self.inner.client.shared.routes.for_sending(topic).await?.publish.clone())
+        Ok(self.inner.client.shared.routes.for_sending(topic).await?.selectable(topic))
     }
 
     /// Leaves the group.

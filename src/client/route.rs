@@ -17,6 +17,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::group_address::FOR_APPLICATION;
 use raftmq_protocol::liveness::IS_CUT_OFF;
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
+use raftmq_protocol::order_list;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::route::{BrokerData, MASTER_ID, TopicRouteData};
 use raftmq_protocol::tags::java_string_hash;
@@ -30,6 +31,8 @@ use super::remote::{Answer, Ask, Remote};
 
 /// Maximum number of queues of a topic that is auto-created by its first send.
 const AUTO_CREATE_QUEUES_MAX: i32 = 4;
+/// Maximum number of queues taken from an order list, whose counts no server checks.
+const LISTED_QUEUES_MAX: usize = 1 << 20;
 /// Delay before a hedged request goes to the next NameServer. Far below the timeout of any call.
 const HEDGE_AFTER: Duration = Duration::from_millis(300);
 
@@ -78,6 +81,22 @@ impl TopicRoute {
         }
         let publish = if led.is_empty() { leaderless } else { led };
         TopicRoute { data, publish, subscribe, provisional, generation }
+    }
+
+    /// Returns the queues among which a key chooses. An order list keeps those of a broker group that is down, so that
+    /// the other keys stay where they are.
+    pub(super) fn selectable(&self, topic: &str) -> Vec<MessageQueue> {
+        let Some(list) = self.data.order_topic_conf.as_ref().filter(|_| !self.provisional) else {
+            return self.publish.clone();
+        };
+        let queues = order_list::entries(list)
+            .flat_map(|(name, count)| (0..count).map(move |id| (name, id)));
+        let queue = |(name, queue_id): (&str, i32)| MessageQueue {
+            broker_name: name.to_owned(),
+            queue_id,
+            topic: topic.to_owned(),
+        };
+        queues.take(LISTED_QUEUES_MAX).map(queue).collect()
     }
 
     /// Picks a queue for an exactly-once output in the broker group that stores its input. `input` is the value of the
@@ -411,6 +430,19 @@ mod tests {
         assert_eq!(route.any_addresses().collect::<Vec<_>>(), ["h:1", "h:2"]);
         let leaderless = TopicRoute::new("T", data(&[("a", &[(1, "h:2")])]), false, 1);
         assert_eq!(leaderless.publish.len(), 8);
+    }
+
+    #[test]
+    fn keys_choose_from_the_order_list_while_a_broker_group_is_down() {
+        let data = TopicRouteData {
+            order_topic_conf: Some("a:2;b:1".into()),
+            ..data(&[("b", &[(0, "h:1")])])
+        };
+        let queues = TopicRoute::new("T", data, false, 1).selectable("T");
+        assert_eq!(
+            Vec::from_iter(queues.iter().map(|it| (&*it.broker_name, it.queue_id))),
+            [("a", 0), ("a", 1), ("b", 0)]
+        );
     }
 
     #[test]
