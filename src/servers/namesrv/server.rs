@@ -33,6 +33,8 @@ use super::kv::{KvConfig, KvError, replace_file};
 use super::record;
 use super::service::{Answer, PendingWrite, Service};
 
+const HOSTED_GROUPS_FILE: &str = "namesrv-groups.json";
+
 /// Why a name server does not start.
 #[derive(Debug, Error)]
 pub enum NamesrvError {
@@ -77,8 +79,30 @@ impl NameServer {
         config: NamesrvConfig,
         config_file: Option<PathBuf>,
     ) -> Result<NameServer, NamesrvError> {
+        let groups_file = KnownGroups::path(&config);
+        Self::start_with(disk, config, config_file, groups_file).await
+    }
+
+    /// Starts in a broker's process. It remembers the groups in `directory`, if one is given.
+    #[doc(hidden)]
+    pub async fn start_hosted<D: Disk>(
+        disk: D,
+        config: NamesrvConfig,
+        directory: Option<&Path>,
+    ) -> Result<NameServer, NamesrvError> {
+        let groups_file =
+            directory.map_or_else(|| KnownGroups::path(&config), |it| it.join(HOSTED_GROUPS_FILE));
+        Self::start_with(disk, config, None, groups_file).await
+    }
+
+    async fn start_with<D: Disk>(
+        disk: D,
+        config: NamesrvConfig,
+        config_file: Option<PathBuf>,
+        groups_file: PathBuf,
+    ) -> Result<NameServer, NamesrvError> {
         let kv = KvConfig::load(&disk, &config.kv_config_path)?;
-        let known = KnownGroups::load(&disk, &KnownGroups::path(&config));
+        let known = KnownGroups::load(&disk, &groups_file);
         let address = SocketAddr::new(config.bind_address, config.listen_port);
         let tls = config.tls_rules();
         let port = Port::for_remoting(tls.clone())?;
@@ -103,6 +127,7 @@ impl NameServer {
             stock_clients: Mutex::default(),
             disk,
             config_file,
+            groups_file,
             brokers: brokers.clone(),
         });
         let scan = tokio::spawn(scan(Arc::downgrade(&shared), period)).abort_handle();
@@ -177,6 +202,7 @@ struct Shared<D> {
     stock_clients: Mutex<BTreeMap<u64, Arc<Connection>>>,
     disk: D,
     config_file: Option<PathBuf>,
+    groups_file: PathBuf,
     /// Client for relayed controller requests, access checks and audit records. Connects lazily.
     brokers: RemotingClient,
 }
@@ -203,7 +229,7 @@ impl<D: Disk> Shared<D> {
     /// Stores the known groups if they have changed. No registration waits for that, because they are only a cache.
     fn save_groups(&self, service: &mut Service) {
         let Some(known) = service.take_unsaved_groups() else { return };
-        let (disk, path) = (self.disk.clone(), KnownGroups::path(&service.config));
+        let (disk, path) = (self.disk.clone(), self.groups_file.clone());
         let work = self.disk.offload(Lane::Prepare, move || {
             if let Err(error) = known.save(&disk, &path) {
                 warn!(file = %path.display(), %error, "the known groups are not stored; check kvConfigPath");
@@ -227,7 +253,7 @@ impl<D: Disk> Shared<D> {
                 Box::new(move || kv.save(&disk, &path).map_err(|e| e.to_string()))
             }
             PendingWrite::Groups(known) => {
-                let path = KnownGroups::path(config);
+                let path = self.groups_file.clone();
                 Box::new(move || {
                     known.save(&disk, &path).map_err(|e| format!("{}: {e}", path.display()))
                 })

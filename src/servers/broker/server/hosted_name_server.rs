@@ -79,7 +79,11 @@ async fn open<D: Disk>(
     if member.config.raft_joins_group {
         copy_key_values(disk, config, &member.client, &member.registrar.addresses()).await?;
     }
-    NameServer::start_on(disk.clone(), config.clone(), None).await
+    // A home directory may be shared with other clusters, whose groups would count as missing.
+    let root = &member.config.store_path_root_dir;
+    let home = config.kv_config_path.ancestors().nth(2);
+    let apart = (root.parent() != home).then_some(root.as_path());
+    NameServer::start_hosted(disk.clone(), config.clone(), apart).await
 }
 
 /// The file's address of a member overrides the log's, as for a member that was moved.
