@@ -149,13 +149,26 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
         group.messages(&mut findings);
         group.access(&mut findings);
         group.copies(&mut findings);
-        group.configurations(&mut findings);
+        group.configurations(facts, &mut findings);
         group.ignored(&mut findings);
         group.storage(&mut findings);
         group.versions(&mut findings);
     }
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     findings
+}
+
+/// Returns whether a member's file names a name server that a broker hosts. That one tells the member of all others.
+fn names_hosted_name_server(facts: &ClusterState, file: &BTreeMap<String, String>) -> bool {
+    let list = |config: &BTreeMap<String, String>| {
+        BTreeSet::from_iter(
+            config.get("namesrvAddr").into_iter().flat_map(|it| it.split(';')).map(str::to_owned),
+        )
+    };
+    let configs = facts.brokers.values().filter_map(|it| Some(&it.said.as_ref().ok()?.config));
+    let mut hosting =
+        configs.filter(|it| it.get("namesrvListenPort").is_some_and(|port| port != "0"));
+    hosting.any(|it| !list(it).is_disjoint(&list(file)))
 }
 
 pub(super) fn error(place: impl Into<String>, what: Text, advice: Text) -> Finding {
@@ -470,7 +483,7 @@ impl<'a> Group<'a> {
     }
 
     /// Reports settings that differ between members, except per-member ones. Any member may become leader.
-    fn configurations(&self, findings: &mut Vec<Finding>) {
+    fn configurations(&self, facts: &ClusterState, findings: &mut Vec<Finding>) {
         // For the group's settings, `config` has the values in effect and not those of the file.
         let files = Vec::from_iter(self.said.iter().map(|(member, (_, said))| {
             let own = said.runtime.get("fileSettings").and_then(|it| serde_json::from_str(it).ok());
@@ -482,11 +495,15 @@ impl<'a> Group<'a> {
         // Their default list follows `dLegerPeers`.
         let hosts_name_servers =
             files.iter().all(|(_, file)| file.get("namesrvListenPort").is_some_and(|it| it != "0"));
+        let may_list_other_name_servers = match hosts_name_servers {
+            true => self.has_changed(),
+            false => files.iter().all(|(_, file)| names_hosted_name_server(facts, file)),
+        };
         let own = |key: &&String| {
             KeyTrait::Member.applies_to(key)
                 || ROLE_FACTS.contains(&key.as_str())
                 || (*key == "dLegerPeers" && self.has_changed())
-                || (*key == "namesrvAddr" && self.has_changed() && hosts_name_servers)
+                || (*key == "namesrvAddr" && may_list_other_name_servers)
         };
         for key in keys.into_iter().filter(|key| !own(key)) {
             let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();

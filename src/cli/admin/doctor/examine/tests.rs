@@ -214,6 +214,22 @@ fn doctor_reports_inconsistent_subscriptions_and_disabled_authentication() {
 }
 
 #[test]
+fn lists_of_name_servers_may_differ_if_each_names_one_that_another_group_hosts() {
+    let mut facts = healthy();
+    for (broker, list) in facts.brokers.values_mut().zip(["a:1;b:1", "a:1;b:1", "a:1;c:1"]) {
+        broker.said.as_mut().unwrap().config.insert("namesrvAddr".into(), list.into());
+    }
+    let is_reported =
+        |facts: &ClusterState| examine(facts).iter().any(|it| it.what.contains("namesrvAddr="));
+    assert!(is_reported(&facts));
+    let mut host = said(1, true);
+    host.config.insert("namesrvListenPort".into(), "1".into());
+    host.config.insert("namesrvAddr".into(), "a:1;c:1".into());
+    facts.brokers.insert("a:2".into(), Broker { group: "hosting".into(), said: Ok(host) });
+    assert!(!is_reported(&facts));
+}
+
+#[test]
 fn doctor_reports_config_differences_except_per_member_keys() {
     let finding = with(|said| drop(said.config.insert("fileReservedTime".into(), "1".into())));
     assert_eq!(
