@@ -1,7 +1,13 @@
 //! Users, consumer groups and topics converge on the newest change.
 
+use raftmq_net::access_question;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use serde_json::json;
+
 use super::Site;
-use crate::support::{accounts, admin};
+use crate::support::cluster::BOOT_LIMIT;
+use crate::support::{accounts, admin, poll};
 
 #[test]
 fn groups_that_are_started_together_copy_from_the_one_with_topics() {
@@ -100,4 +106,47 @@ fn rights_that_two_groups_changed_separately_wait_for_the_operators_choice() {
     assert!(rights().contains("of-b") && !rights().contains("of-a"));
     site.order("syncBrokerGroup -g b --apply --from a");
     assert!(rights().contains("of-a") && !rights().contains("of-b"));
+}
+
+#[test]
+fn one_command_adds_all_new_groups_and_one_brings_all_in_line() {
+    let mut site = Site::start(&["c"], accounts::SETTINGS);
+    site.order("updateTopic -c Site -t Orders");
+    site.order("createUser -c Site -u leaver -p a-long-secret");
+    site.add("a", "");
+    site.add("b", "");
+    site.order("addBrokerGroup -c Site");
+    assert!(
+        ["a", "b"]
+            .iter()
+            .all(|it| site.topic(it, "Orders").is_some() && site.has_user(it, "leaver"))
+    );
+    assert!(site.order("addBrokerGroup -c Site").contains("every group has topics already"));
+
+    site.order(&format!("deleteUser -b {} -u leaver", site.address("b")));
+    site.order("syncBrokerGroup -c Site --apply");
+    assert!(!["a", "b", "c"].iter().any(|it| site.has_user(it, "leaver")));
+}
+
+#[test]
+fn a_new_group_does_not_decide_on_a_grpc_sign_in_until_it_has_the_accounts() {
+    let mut site = Site::start(&["a"], accounts::SETTINGS);
+    site.order("createUser -c Site -u ann -p a-long-secret");
+    site.order("updateTopic -c Site -t Orders");
+    site.add("b", "");
+    let call =
+        RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", "Orders");
+    let body = access_question::about(&call, [127, 0, 0, 1].into()).body;
+    let check = || {
+        let header = json!({"address": "127.0.0.1", "user": "ann", "signedText": "now", "signature": "wrong"});
+        site.connect("b")
+            .call_as(accounts::ROOT, request::CHECK_ACCESS, header, &body)
+            .unwrap()
+            .code
+    };
+    poll::until("the new group declines to decide", BOOT_LIMIT, || {
+        (check() == response::SERVICE_NOT_AVAILABLE).then_some(())
+    });
+    site.order("addBrokerGroup -g b");
+    assert_eq!(check(), response::NO_PERMISSION);
 }

@@ -72,6 +72,19 @@ fn adding_and_retiring_rewrite_the_order_list_and_name_what_is_at_risk() {
 }
 
 #[test]
+fn groups_that_retire_together_do_not_count_on_each_other() {
+    let site = Site::start(&["a", "b", "c"], "");
+    site.order("updateTopic -c Site -t Ledger -r 1 -w 1 -o true");
+    assert!(
+        site.fail("retireBrokerGroup -g a -g b -g c")
+            .contains("no other group takes sends for Ledger")
+    );
+    assert_eq!(order_list(&site, "Ledger"), "a:1;b:1;c:1");
+    site.order("retireBrokerGroup -g a -g c --wait");
+    assert_eq!(order_list(&site, "Ledger"), "b:1");
+}
+
+#[test]
 fn with_keep_order_keys_move_only_after_their_backlog_is_consumed() {
     let mut site = Site::start(&["a"], "");
     site.order("updateTopic -c Site -t Ledger -r 1 -w 1 -o true");
@@ -80,7 +93,8 @@ fn with_keep_order_keys_move_only_after_their_backlog_is_consumed() {
     let (name_servers, mut a) = (&site.deployment.name_servers(), site.connect("a"));
     let moves = [
         ("addBrokerGroup -g b --allTopics --keepOrder", "a:1", "a:1;b:1"),
-        ("retireBrokerGroup -g a --keepOrder --wait", "a:1;b:1", "b:1"),
+        ("updateTopic -c Site -t Ledger -r 2 -w 2 --keepOrder", "a:1;b:1", "a:2;b:2"),
+        ("retireBrokerGroup -g a --keepOrder --wait", "a:2;b:2", "b:2"),
     ];
     for (consumed, (line, before, after)) in (0..).zip(moves) {
         assert_eq!(send(&mut a, "Ledger", 0), response::SUCCESS);

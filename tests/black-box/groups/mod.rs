@@ -3,6 +3,7 @@
 mod absent;
 mod catalogs;
 mod keys;
+mod machine;
 mod starts;
 
 use raftmq_protocol::code::request;

@@ -1,6 +1,7 @@
 //! A consumer group skips no message that was sent after it had subscribed.
 
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::front_end::ONLY_FORWARD;
 use serde_json::{Value, json};
 
 use super::{Site, commit, of_billing, send};
@@ -89,4 +90,18 @@ fn a_topic_that_spreads_to_a_further_group_takes_its_subscribers_along() {
         assert_eq!([0, 0].map(|queue| send(&mut wire, "Refunds", queue)), [response::SUCCESS; 2]);
         assert_eq!(begin(&mut wire, "Refunds", 0), Some(0), "{group}");
     }
+}
+
+#[test]
+fn a_start_that_a_tool_commits_never_sets_a_consumer_group_back() {
+    let site = Site::start(&["a"], "");
+    site.order("updateTopic -c Site -t Orders -r 1 -w 1");
+    site.order("updateSubGroup -c Site -g billing");
+    let mut wire = site.connect("a");
+    assert_eq!([0, 0].map(|queue| send(&mut wire, "Orders", queue)), [response::SUCCESS; 2]);
+    commit(&mut wire, "Orders", 0, 2);
+    let mut header = of_billing("Orders", 0);
+    (header["commitOffset"], header[ONLY_FORWARD]) = (json!("0"), json!("true"));
+    call(&mut wire, request::UPDATE_CONSUMER_OFFSET, header, b"").succeeded().unwrap();
+    assert_eq!(begin(&mut wire, "Orders", 0), Some(2));
 }
