@@ -32,7 +32,7 @@ use tokio::time::{sleep, timeout};
 
 pub use self::feature_settings::{AMQP_PORT, ARCHIVED_HOURS, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
 use self::processes::{start_member, start_name_server};
-pub use self::settings::{PeerConfig, broker_settings, first_configs};
+pub use self::settings::{PeerConfig, ROUTE_SETTLE_MS, broker_settings, first_configs};
 use crate::coverage::Work;
 use crate::faults::Flips;
 use crate::features::Feature;
@@ -44,7 +44,8 @@ use crate::object_store::SimStore;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
-const CLUSTER: &str = "simulated";
+/// The cluster's name.
+pub const CLUSTER: &str = "simulated";
 /// The names of the groups and of their brokers.
 const GROUPS: [&str; 3] = ["group-a", "group-b", "group-c"];
 /// The client port of the first group. The other groups have higher ports.

@@ -155,6 +155,10 @@ features! {
     MistypedKey = "mistyped-key", Needs(4, Parameters::keeps_log_in_epilogue);
     /// The leaders spread over the machines by themselves, instead of by `preferredLeaderId`.
     Balance = "balance", Needs(2, |it| it.groups > 1);
+    /// In the final phase, an operator adds a group, changes the cluster while that group is away, and retires it.
+    ClusterOperator = "cluster-operator", Needs(1, |it| {
+        it.groups > 1 && !(it.ends_in_power_loss || it.lean || it.faults.contains(&Kind::FalseState))
+    });
 }
 
 /// The simulated length of an hour of retention with [`Feature::Turnover`].

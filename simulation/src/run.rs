@@ -2,6 +2,7 @@
 //!
 //! Invariant: every run terminates. Either the cluster meets all deadlines, or a violation reports which one it missed.
 
+mod cluster_operator;
 mod epilogue;
 mod inspect;
 mod liveness;
@@ -20,6 +21,7 @@ use tokio::time::{sleep, timeout};
 use crate::cluster::{self, Cluster, NAME_SERVER};
 use crate::dice::Dice;
 use crate::faults::{self, Counts};
+use crate::features::Feature;
 use crate::history::{History, Outcome};
 use crate::invariants::durable_topics::DurableTopics;
 use crate::invariants::exclusive_locks::ExclusiveLocks;
@@ -242,6 +244,9 @@ async fn whole(
     inspector.examine(&world, left.as_ref());
     if let Some(kind) = world.parameters.epilogue.filter(|_| world.findings.is_empty()) {
         epilogue::play(kind, &world, &inspector).await;
+    }
+    if world.parameters.has(Feature::ClusterOperator) && world.findings.is_empty() {
+        cluster_operator::play(&world, &inspector).await;
     }
     let simulated = world.trace.elapsed();
     let mut report = Report { took, record, ..world.report(simulated, &inspector) };

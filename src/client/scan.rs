@@ -99,7 +99,6 @@ impl Admin {
     }
 
     /// The message at a position of a broker's log; none if no message begins there.
-    #[cfg(not(madsim))]
     #[doc(hidden)]
     pub async fn message_at_position(
         &self,

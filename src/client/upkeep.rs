@@ -137,7 +137,6 @@ impl Admin {
     }
 
     /// Returns a raftmq-specific statistics table from a broker, as JSON.
-    #[cfg(not(madsim))]
     #[doc(hidden)]
     pub async fn table(
         &self,
@@ -151,7 +150,6 @@ impl Admin {
     }
 
     /// Sends an admin operation on the MQTT or AMQP state and returns its result. Both are JSON.
-    #[cfg(not(madsim))]
     #[doc(hidden)]
     pub async fn update_gateway(
         &self,

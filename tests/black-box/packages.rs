@@ -44,7 +44,7 @@ fn cargo_packages_contain_exactly_the_expected_files() {
 }
 
 #[test]
-fn the_client_crate_has_no_server_dependencies_and_the_simulator_no_cli_dependency() {
+fn the_client_crate_has_no_server_dependencies_and_the_simulator_only_the_admin_commands() {
     let dependencies = |folder: &str, package: &str| {
         let mut tree = Command::new(env!("CARGO"));
         tree.args([
@@ -70,7 +70,11 @@ fn the_client_crate_has_no_server_dependencies_and_the_simulator_no_cli_dependen
         assert!(!client.contains(heavy), "the client depends on {heavy}");
     }
     let simulation = dependencies("simulation", "simulation");
-    assert!(simulation.contains("raftmq-broker") && !simulation.contains("raftmq-cli-common"));
+    assert!(simulation.contains("raftmq-broker"), "{simulation:?}");
+    for tool in ["raftmq-bench", "raftmq-harness", "raftmq-mirror", "raftmq-offline", "rust-embed"]
+    {
+        assert!(!simulation.contains(tool), "the simulation depends on {tool}");
+    }
 }
 
 fn root() -> &'static Path {

@@ -86,7 +86,7 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
                 let keys = dice.some(TUNING).into_iter();
                 keys.map(|(key, values)| format!("{key}={}\n", dice.pick(values))).collect()
             }
-            Feature::Balance => "leaderBalanceEnable=true\npreferredLeaderId=".to_owned(),
+            Feature::Balance => "leaderBalanceEnable=true".to_owned(),
             Feature::RaisedLevel => "featureLevelRaiseAfterMs=3000".to_owned(),
             Feature::Compaction => "compactionDeletionReservedMs=5000".to_owned(),
             Feature::Mqtt if group == 0 => format!("mqttPort={MQTT_PORT}"),

@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use raftmq_config::{BrokerConfig, ConfigError, Configuration};
 
 use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, member_ip, peer, port};
+use crate::features::Feature;
 use crate::parameters::Parameters;
 
 /// How long a disconnected client keeps its queue locks. Covers the client-side lease.
 const LOCK_RETURN_MS: u64 = 33_000;
+/// `routeSettleMillis`.
+pub const ROUTE_SETTLE_MS: u64 = 1_200;
 /// The deduplication window, longer than any injected wall clock jump.
 const DEDUP_WINDOW_MS: i64 = 2_592_000_000;
 
@@ -22,10 +25,11 @@ fn with_memory(mut config: BrokerConfig, parameters: &Parameters) -> BrokerConfi
 /// The configuration of the name server.
 pub(super) fn name_server_settings(parameters: &Parameters) -> String {
     format!(
-        "kvConfigPath=/namesrv/kvConfig.json\nlistenPort=9876\nrouteGraceMillis=3000\nrouteSettleMillis=1200\n\
-         brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval={}\n",
+        "kvConfigPath=/namesrv/kvConfig.json\nlistenPort=9876\nrouteGraceMillis=3000\nrouteSettleMillis={ROUTE_SETTLE_MS}\n\
+         brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval={}\norderMessageEnable={}\n",
         parameters.broker_expiry_ms,
         parameters.register_period_ms / 2,
+        parameters.has(Feature::ClusterOperator),
     )
 }
 
@@ -78,9 +82,9 @@ pub fn broker_settings(
     let PeerConfig { peers, joins } = listing;
     let peers: Vec<String> = peers.iter().map(|number| peer(group, *number)).collect();
     // With several groups each machine prefers to lead another group, which spreads the load.
-    let preferred = match parameters.groups {
-        1 => String::new(),
-        _ => format!("preferredLeaderId=n{}\n", group % parameters.members),
+    let preferred = match parameters.groups == 1 || parameters.has(Feature::Balance) {
+        true => String::new(),
+        false => format!("preferredLeaderId=n{}\n", group % parameters.members),
     };
     let hours: Vec<String> = (0..24).map(|hour| format!("{hour:02}")).collect();
     let retention = match parameters.retention {

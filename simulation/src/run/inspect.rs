@@ -451,8 +451,13 @@ impl Observations {
         let is_epilogue = self.strangers.is_some();
         let strangers = self.strangers.iter().flatten();
         let strangers = Vec::from_iter(strangers.map(|number| cluster.members[*number].node));
+        // A group that the final phase adds has one member, so there is nothing to compare.
+        let is_compared = |node: &NodeId, group: &str| {
+            !strangers.contains(node) && cluster::group_of(group).is_some()
+        };
         let applied = raftmq_state_machine::observe::take_applied().into_iter();
-        for ((node, group), entry) in applied.filter(|((node, _), _)| !strangers.contains(node)) {
+        for ((node, group), entry) in applied.filter(|((node, group), _)| is_compared(node, group))
+        {
             let logs = &mut self.group(&group).equal_logs;
             let known = logs.entries().len();
             logs.seen(name_of(cluster, node), entry, findings);
@@ -467,7 +472,7 @@ impl Observations {
         }
         cluster.work.count_origins();
         for ((node, group), index, digest) in raftmq_state_machine::observe::take_digests() {
-            if !strangers.contains(&node) && !has_diverged_state(cluster, node, &group, index.0) {
+            if is_compared(&node, &group) && !has_diverged_state(cluster, node, &group, index.0) {
                 let states = &mut self.group(&group).equal_state;
                 states.seen(name_of(cluster, node), index.0, digest, findings);
             }

@@ -17,7 +17,7 @@ const NOT_DRAWN: &[(&str, &str)] = &[
         "the final phase of `held-site` sets the field itself",
         "namesrvListenPort groupAddressHeldByLeader",
     ),
-    ("no workload selects its queues by a route's order list", "orderMessageEnable"),
+    ("`cluster-operator` sets it in the name server's own file", "orderMessageEnable"),
     ("no balancer is simulated", "groupAddressOnly proxyProtocolAddresses"),
     ("a run sets the field itself, below the key's minimum", "memoryBudgetBytes sendQueueBytesMax"),
     (

@@ -13,13 +13,19 @@
     clippy::print_stderr,
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
+#![cfg_attr(
+    madsim,
+    allow(dead_code, unused_imports, reason = "a simulation runs only a few commands")
+)]
 
 mod access;
 mod arguments;
 mod cluster;
 mod common;
+#[cfg(not(madsim))]
 pub mod console;
 mod doctor;
+#[cfg(not(madsim))]
 pub mod everyday;
 mod gateways;
 mod group;
@@ -27,11 +33,16 @@ mod message;
 mod raft;
 mod search;
 mod settings;
+#[cfg(madsim)]
+pub mod simulated;
 mod topic;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
+#[cfg(madsim)]
+use arguments::{AdminArgs, AdminCommand};
+#[cfg(not(madsim))]
 pub use arguments::{AdminArgs, AdminCommand, BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG, released};
 use common::AdminError;
 pub(crate) use message::json as message_json;
@@ -46,10 +57,12 @@ const TIMEOUT_BUDGET: Duration = Duration::from_secs(3);
 
 /// Runs one admin command. Exit code 0 on success, otherwise 1, or 2 where `doctor` found errors, with
 /// a message on standard error.
+#[cfg(not(madsim))]
 pub fn run(arguments: AdminArgs) -> ExitCode {
     run_to_end("admin", dispatch(arguments))
 }
 
+#[cfg(not(madsim))]
 fn run_to_end(name: &str, command: impl Future<Output = Result<(), AdminError>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let done = runtime.map_err(AdminError::from).and_then(|rt| rt.block_on(command));

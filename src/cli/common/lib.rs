@@ -12,4 +12,5 @@ pub mod help;
 pub mod ledger;
 pub mod progress;
 pub mod sign_in;
+#[cfg(not(madsim))]
 pub mod tls_args;

@@ -14,6 +14,10 @@ const ELSEWHERE: Duration = Duration::from_secs(5);
 
 /// Runs `work`, and shows the text of `line` at intervals.
 pub async fn during<T>(work: impl Future<Output = T>, line: impl FnMut() -> String) -> T {
+    if cfg!(madsim) {
+        // A simulated run must not depend on the terminal that shows it.
+        return work.await;
+    }
     let error = std::io::stderr();
     let is_terminal = error.is_terminal();
     let show = ProgressWriter { out: error, is_terminal, is_shown: false };

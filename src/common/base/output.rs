@@ -20,7 +20,6 @@ pub struct Captured {
 }
 
 /// Runs `work` and captures its output and diagnostics instead of printing them.
-#[cfg(not(madsim))]
 pub async fn captured<T>(work: impl Future<Output = T>) -> (T, Captured) {
     CAPTURED.scope(RefCell::default(), async { (work.await, CAPTURED.with(RefCell::take)) }).await
 }

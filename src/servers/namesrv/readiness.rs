@@ -14,6 +14,7 @@
 
 use std::collections::BTreeSet;
 
+use raftmq_base::inject_bug;
 use raftmq_config::NamesrvConfig;
 
 /// Timestamps that determine the end of the startup grace period.
@@ -51,6 +52,7 @@ impl Readiness {
 
     /// Returns whether a route may still lack a group that is about to register.
     pub fn awaits_groups(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
+        inject_bug!(GivesPartialRoutes => return false);
         let wait_ms = signed(config.route_settle_ms.min(config.route_grace_ms));
         !self.awaited.is_empty()
             && self.first_topics_ms.is_some_and(|first_ms| now_ms - first_ms < wait_ms)

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftmq_base::output;
+use raftmq_base::{inject_bug, output};
 use raftmq_cli_common::progress;
 use raftmq_client::{Admin, ClientError};
 use raftmq_namesrv::ORDER_TOPIC_CONFIG;
@@ -99,6 +99,7 @@ async fn set_permission(
 
 /// Waits until no consumer group has a backlog in the topics.
 async fn drain(admin: &Admin, held: &[(&str, &TopicConfig)]) -> Result<(), AdminError> {
+    inject_bug!(MovesKeysUndrained => return Ok(()));
     let deadline = Instant::now() + DRAIN_TIMEOUT;
     for (group, TopicConfig { topic_name, .. }) in held {
         let drained = async {

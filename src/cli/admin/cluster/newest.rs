@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use raftmq_base::inject_bug;
 use raftmq_protocol::body::{AclInfo, ChangeRecord, UserInfo};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 
@@ -150,6 +151,9 @@ pub fn newest(catalogs: &[&Catalog], item: Item<'_>) -> Newest {
         changes: it.changes.of_resource(&resource),
         complete_from_ms: it.changes.complete_from_ms,
     }));
+    inject_bug!(RevivesDeleted => if let Some(at) = replicas.iter().position(|it| it.version.is_some()) {
+        return Newest::In(at);
+    });
     let is_current = |at: &usize| !replicas.iter().any(|other| replicas[*at].is_behind(other));
     let current = Vec::from_iter((0..replicas.len()).filter(is_current));
     let deleted_in = current.iter().copied().find(|at| replicas[*at].deletion().is_some());

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
+use raftmq_base::inject_bug;
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 
@@ -28,8 +29,8 @@ impl Readers {
         Ok(Readers(readers))
     }
 
-    /// Commits the first offset of each queue of `topics` at a broker, for the readers that exist there. In a topic that
-    /// was not just `created`, a consumer group with offsets stays as it is.
+    /// Commits the first offset of each queue of `topics` at a broker, for the readers that exist there. In a topic
+    /// that was not just `created`, a consumer group with offsets stays as it is.
     pub async fn begin_at(
         &self,
         admin: &Admin,
@@ -37,6 +38,7 @@ impl Readers {
         topics: &BTreeSet<&str>,
         created: &BTreeSet<&str>,
     ) -> Result<(), ClientError> {
+        inject_bug!(AddsWithoutStarts => return Ok(()));
         let groups = admin.all_group_configs(to).await?.subscription_group_table;
         let own = admin.all_offsets(to).await?.offset_table;
         for topic in topics {
@@ -61,7 +63,8 @@ impl Readers {
     }
 }
 
-/// Lets the readers that a topic has elsewhere begin at its first messages at the brokers `new`, which have just got it.
+/// Lets the readers that a topic has elsewhere begin at its first messages at the brokers `new`, which have just got
+/// it.
 pub async fn spread(admin: &Admin, topic: &str, new: &[String]) -> Result<(), ClientError> {
     // A topic without a route is new everywhere, or the command has no name server.
     let Ok(route) = admin.route(topic).await else { return Ok(()) };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use raftmq_base::inject_bug;
 use raftmq_client::{Admin, BrokerAddress, ClientError};
 use raftmq_protocol::absent::AbsentGroup;
 use raftmq_protocol::route::MASTER_ID;
@@ -51,6 +52,7 @@ impl KnownGroups {
             }
         }
         known.absent.retain(|name, _| !known.registered.contains_key(name));
+        inject_bug!(IgnoresAbsentGroups => known.absent.clear());
         known
     }
 

@@ -121,7 +121,7 @@ fn select(export: &str) -> Result<Selection, String> {
 pub async fn resend(admin: &Admin, arguments: &ResendLostArgs) -> Result<(), AdminError> {
     let ResendLostArgs { common, file, broker_name, from_line } = arguments;
     let unread = |source| AdminError::File { file: file.display().to_string(), source };
-    let bytes = tokio::fs::read(file).await.map_err(unread)?;
+    let bytes = std::fs::read(file).map_err(unread)?;
     let export = text_file::decode(&bytes).map_err(unread)?;
     let Selection { mut messages, left_out } = select(&export).map_err(AdminError::Impossible)?;
     if !admin.brokers(None).await?.iter().any(|it| it.broker_name == *broker_name) {

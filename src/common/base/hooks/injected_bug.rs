@@ -232,6 +232,16 @@ bugs! {
     AcceptsLateTimers = "accepts-late-timers",
     /// A subscription begins with its first commit, not with its first heartbeat.
     StartsAtFirstCommit = "starts-at-first-commit",
+    /// A command for the cluster takes the registered groups for all groups.
+    IgnoresAbsentGroups = "ignores-absent-groups",
+    /// What one group has and another lacks counts as omitted there, even if it was deleted.
+    RevivesDeleted = "revives-deleted",
+    /// A restarted name server gives routes before its known groups are back.
+    GivesPartialRoutes = "gives-partial-routes",
+    /// An added broker group does not learn where consumer groups begin.
+    AddsWithoutStarts = "adds-without-starts",
+    /// Ordered keys move to other queues before their backlog is consumed.
+    MovesKeysUndrained = "moves-keys-undrained",
 }
 
 thread_local! {
