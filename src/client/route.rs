@@ -178,7 +178,7 @@ impl Routes {
     }
 
     /// Tries the NameServers until one responds, starting with the last one that did. A response from a NameServer that
-    /// reports being partitioned from the brokers is used only as a last resort.
+    /// is partitioned from the brokers, or has just started, is used only as a last resort.
     pub(super) async fn ask_name_server(&self, ask: &Ask) -> Result<Answer, ClientError> {
         let name_servers = &Arc::clone(&self.asked.lock());
         let (start, count) = (self.current.load(Ordering::Relaxed), name_servers.len());
@@ -196,7 +196,10 @@ impl Routes {
             };
             match answered {
                 None => return last,
-                Some((index, Ok(answer))) if answer.text(IS_CUT_OFF).is_none() => {
+                Some((index, Ok(answer)))
+                    if answer.text(IS_CUT_OFF).is_none()
+                        && answer.code() != response::SYSTEM_ERROR =>
+                {
                     self.current.store(index, Ordering::Relaxed);
                     return Ok(answer);
                 }

@@ -490,15 +490,23 @@ async fn a_paused_queue_is_not_pulled_until_it_is_resumed() {
 }
 
 #[tokio::test]
-async fn a_route_lookup_skips_unresponsive_or_partitioned_name_servers() {
+async fn a_route_lookup_skips_unresponsive_partitioned_or_starting_name_servers() {
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let cut_off = server(|_| {
         let unknown = RemotingCommand::error(response::TOPIC_NOT_EXIST, "no such topic");
         Some(unknown.with_ext(raftmq_protocol::liveness::IS_CUT_OFF, true))
     });
     let (cut_off, well) = (cut_off.await, name_server(Arc::default()).await);
-    let all =
-        format!("{};{};{}", silent.local_addr().unwrap(), cut_off.local_addr(), well.local_addr());
+    let starting =
+        server(|_| Some(RemotingCommand::error(response::SYSTEM_ERROR, "name server not ready")))
+            .await;
+    let all = [
+        silent.local_addr().unwrap(),
+        cut_off.local_addr(),
+        starting.local_addr(),
+        well.local_addr(),
+    ];
+    let all = all.map(|it| it.to_string()).join(";");
     let options = ClientOptions { request_timeout: 2 * LIMIT, ..ClientOptions::new(&all) };
     let client = Client::start(options).await.unwrap();
     let route = timeout(LIMIT, client.shared.routes.for_reading(TOPIC)).await.unwrap().unwrap();

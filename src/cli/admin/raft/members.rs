@@ -13,6 +13,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{leader_of, member_name};
 use crate::arguments::{AddMemberArgs, ChangeArgs, SwitchSiteArgs};
+use crate::common::known_groups::KnownGroups;
 use crate::common::{AdminError, print, profile};
 
 pub(super) const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -178,7 +179,12 @@ pub(crate) async fn at_leader<T, F: Future<Output = Result<T, ClientError>>>(
     };
     loop {
         admin.renew_patience();
-        match call(leader_of(admin.brokers(None).await?, group)?).await {
+        let mut brokers = admin.brokers(None).await?;
+        if brokers.iter().all(|it| it.broker_name != group) {
+            // That name server may have started a moment ago.
+            brokers = KnownGroups::ask(admin).await?.registered.remove(group).unwrap_or_default();
+        }
+        match call(leader_of(brokers, group)?).await {
             Err(error) if may_pass(&error) && Instant::now() < deadline => sleep(POLL_PERIOD).await,
             answer => return Ok(answer?),
         }
