@@ -5,8 +5,9 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from typing import Self
 
-from flows import AMQP, GO, GRPC, JAVA_4, JAVA_4_ORDERED, JAVA_5, JAVA_5_ORDERED, KEYS, MQTT, History, flows_of
+from flows import AMQP, GO, GRPC, JAVA_4, JAVA_4_ORDERED, JAVA_5, JAVA_5_ORDERED, KEYS, MQTT, Flow, History, flows_of
 from network import GRPC_PORT, NAME_SERVER_PORT, Machine, at_all_members, execute
 from plans import HELD, PROJECT, Mode, Plan
 from servers import APPLICATION
@@ -35,31 +36,37 @@ def build() -> None:
 
 
 class Clients:
-    def __init__(self, machine: Machine, plan: Plan) -> None:
-        self.machine = machine
-        self.by_topic = {flow.topic: History() for flow in flows_of(plan.mode)}
+    def __init__(self, machine: Machine, flows: list[Flow], is_secured: bool, *java_options: str) -> None:
+        self.machine, self.is_secured, self.java_options = machine, is_secured, java_options
+        self.by_topic = {flow.topic: History() for flow in flows}
         self.read_bytes: dict[Path, int] = {}
+        if is_secured:
+            os.environ["CLIENT_USER"], os.environ["CLIENT_PASSWORD"] = APPLICATION
+
+    @classmethod
+    def of_mode(cls, machine: Machine, plan: Plan) -> Self:
+        """Starts all clients that the mode has."""
+        clients = cls(machine, flows_of(plan.mode), plan.mode == Mode.SECURED)
         name_servers = at_all_members(NAME_SERVER_PORT)
         endpoints = f"{plan.group_address}:{GRPC_PORT}" if plan.mode != Mode.DIRECT else at_all_members(GRPC_PORT)
-        self.is_secured = plan.mode == Mode.SECURED
-        if self.is_secured:
-            os.environ["CLIENT_USER"], os.environ["CLIENT_PASSWORD"] = APPLICATION
         # Sites and JVMs take turns, because among many starting JVMs a client misses the deadline of its first call.
         with open(__file__) as turn:
             fcntl.flock(turn, fcntl.LOCK_EX)
-            self.start_java("v5-java", endpoints, GRPC.topic)
-            self.start_java("java-5.5.0", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
-            self.start_java("java-4.9.8", name_servers, JAVA_4.topic, JAVA_4_ORDERED.topic, str(KEYS))
+            clients.start_java("v5-java", endpoints, GRPC.topic)
+            clients.start_java("java-5.5.0", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
+            clients.start_java("java-4.9.8", name_servers, JAVA_4.topic, JAVA_4_ORDERED.topic, str(KEYS))
             for role in ("consume", "produce") if GO in flows_of(plan.mode) else ():
-                self.start(f"go-{role}", BUILT / "go", role, name_servers, GO.topic)
+                clients.start(f"go-{role}", BUILT / "go", role, name_servers, GO.topic)
             if plan.mode in HELD:
-                self.start("gateways", PYTHON, SOURCES / "reconnecting.py", plan.group_address, MQTT.topic, AMQP.topic)
-            require("all producers send", lambda: all(it.acknowledged for it in self.histories().values()))
+                gateways = [PYTHON, SOURCES / "reconnecting.py"]
+                clients.start("gateways", *gateways, plan.group_address, MQTT.topic, AMQP.topic)
+            require("all producers send", lambda: all(it.acknowledged for it in clients.histories().values()))
+        return clients
 
     def start_java(self, suite: str, *arguments: str) -> None:
         options = [f"-Duser.home={self.machine.folder / suite}", "-cp", (BUILT / suite / "classpath").read_text()]
         options += ["-Dtls.enable=true"] if self.is_secured else []
-        self.start(suite, "java", *LIGHT_JVM, *options, MAIN_CLASSES[suite], *arguments)
+        self.start(suite, "java", *LIGHT_JVM, *self.java_options, *options, MAIN_CLASSES[suite], *arguments)
         require(f"{suite} sends", lambda: EVENT.search(self.machine.log(suite).read_bytes()))
 
     def start(self, name: str, *command: str | Path) -> None:

@@ -74,7 +74,7 @@ class Site:
             self.servers.create_topic(flow.topic, flow.ordered)
         if plan.mode == Mode.FIREWALLED:
             self.servers.network.hide_members()
-        self.clients = Clients(self.servers.network.clients, plan)
+        self.clients = Clients.of_mode(self.servers.network.clients, plan)
         self.await_clients()
 
     def watch_holders(self) -> None:

@@ -12,6 +12,12 @@ final class Events {
     static final String USER = System.getenv("CLIENT_USER");
     static final String PASSWORD = System.getenv("CLIENT_PASSWORD");
 
+    /** The distance between the keys of an ordered topic, so that a few of them reach many queues. */
+    static final int KEY_STEP = Integer.getInteger("keyStep", 1);
+    /** How long a consumer in order works on some messages. Their queues get a backlog meanwhile. */
+    private static final int STALL_MS = Integer.getInteger("stallMs", 0);
+    private static final int STALL_EVERY = 25;
+
     interface Sender {
         void send(int number, byte[] body) throws Exception;
     }
@@ -33,6 +39,17 @@ final class Events {
 
     static void delivered(String topic, String body) {
         print("delivered", topic, body.trim());
+    }
+
+    static void deliveredInOrder(String topic, String body, int keys) {
+        if (Integer.parseInt(body.trim()) / keys % STALL_EVERY == 0) {
+            try {
+                Thread.sleep(STALL_MS);
+            } catch (InterruptedException interrupted) {
+                throw new IllegalStateException(interrupted);
+            }
+        }
+        delivered(topic, body);
     }
 
     private static void print(String event, String topic, String rest) {

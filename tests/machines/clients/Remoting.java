@@ -1,5 +1,4 @@
 import java.nio.charset.StandardCharsets;
-import java.util.List;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
@@ -26,7 +25,7 @@ public final class Remoting {
     private static void startPlain(String nameServers, String topic) throws MQClientException {
         var consumer = subscribe(nameServers, topic);
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            report(topic, messages);
+            messages.forEach(message -> Events.delivered(topic, bodyOf(message)));
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
@@ -37,14 +36,14 @@ public final class Remoting {
     private static void startOrdered(String nameServers, String topic, int keys) throws MQClientException {
         var consumer = subscribe(nameServers, topic);
         consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
-            report(topic, messages);
+            messages.forEach(message -> Events.deliveredInOrder(topic, bodyOf(message), keys));
             return ConsumeOrderlyStatus.SUCCESS;
         });
         consumer.start();
         var producer = startProducer(nameServers, topic);
         var byKey = new SelectMessageQueueByHash();
         Events.produce(topic, (number, body) ->
-            requireOk(producer.send(new Message(topic, body), byKey, number % keys)));
+            requireOk(producer.send(new Message(topic, body), byKey, number % keys * Events.KEY_STEP)));
     }
 
     private static DefaultMQPushConsumer subscribe(String nameServers, String topic) throws MQClientException {
@@ -65,10 +64,8 @@ public final class Remoting {
         return Events.USER == null ? null : new AclClientRPCHook(new SessionCredentials(Events.USER, Events.PASSWORD));
     }
 
-    private static void report(String topic, List<MessageExt> messages) {
-        for (MessageExt message : messages) {
-            Events.delivered(topic, new String(message.getBody(), StandardCharsets.UTF_8));
-        }
+    private static String bodyOf(MessageExt message) {
+        return new String(message.getBody(), StandardCharsets.UTF_8);
     }
 
     private static void requireOk(SendResult result) {
