@@ -55,6 +55,7 @@ mod pipelines;
 mod pop;
 mod pop_failovers;
 mod pop_retries;
+mod probes;
 mod procedures;
 mod queue_locks;
 mod quickstart;

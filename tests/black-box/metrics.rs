@@ -19,7 +19,7 @@ const GROUP: &str = "reader";
 const QUEUES: i32 = 2;
 const SENDS: usize = 120;
 const LIMIT: Duration = Duration::from_secs(60);
-const EXPORTED: &str = "metricsExporterType=PROM\n\
+pub const EXPORTED: &str = "metricsExporterType=PROM\n\
                         metricsPromExporterPort=0\n\
                         metricsPromExporterHost=127.0.0.1";
 const GET_BROKER_RUNTIME_INFO: i32 = 28;
@@ -28,7 +28,7 @@ const GET_CONSUME_STATS: i32 = 208;
 const VIEW_BROKER_STATS_DATA: i32 = 315;
 
 /// The status and the body of a GET.
-fn get(address: SocketAddr, path: &str) -> (String, String) {
+pub fn get(address: SocketAddr, path: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: broker\r\n\r\n").unwrap();

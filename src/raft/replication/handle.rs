@@ -286,8 +286,17 @@ impl<P> ReplicaHandle<P> {
     #[doc(hidden)]
     pub fn group_commit(&self) -> LogIndex {
         let status = self.inner.status.borrow();
-        let heard = LogIndex(self.inner.roster.leader_commit.load(Ordering::Relaxed));
+        let heard = LogIndex(self.inner.roster.leader_commit.lock().unwrap_or(0));
         if status.role == Role::Leader { status.commit } else { status.commit.max(heard) }
+    }
+
+    /// Returns whether this member is known to have all committed entries, so that the group could commit with it.
+    #[doc(hidden)]
+    pub fn has_committed_entries(&self) -> bool {
+        let status = self.inner.status.borrow();
+        let heard = *self.inner.roster.leader_commit.lock();
+        // The member's own last entries may be those of a deposed leader, so they do not count.
+        status.role == Role::Leader || heard.is_some_and(|it| status.commit.0 >= it)
     }
 
     /// Returns the number of queued proposals.

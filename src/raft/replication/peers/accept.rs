@@ -263,7 +263,7 @@ impl Acceptor {
                 && message.get_msg_type() == MessageType::MsgHeartbeat
             {
                 // Noted here, because a hung disk can block the Raft task.
-                self.identity.roster.leader_commit.store(message.index, Ordering::Relaxed);
+                *self.identity.roster.leader_commit.lock() = Some(message.index);
             }
             let Ok(place) = events.reserve().await else {
                 break; // The member stops.

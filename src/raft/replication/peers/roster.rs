@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use raft_log::{Disk, GroupMembers, HistoryFile, LogError, MembersFile};
@@ -34,8 +34,9 @@ pub(crate) struct Roster {
     /// Wakes the task that adopts memberships.
     pub wakeup: Arc<Notify>,
     leads: AtomicBool,
-    /// The commit index in the last heartbeat of another leader. Zero from releases that do not send it.
-    pub leader_commit: AtomicU64,
+    /// The commit index in the last heartbeat of another leader, if one has come. Zero from releases that do not send
+    /// it.
+    pub leader_commit: Mutex<Option<u64>>,
     /// The history to which the membership belongs.
     pub lineage: Arc<Lineage>,
 }
@@ -79,7 +80,7 @@ impl Roster {
             wakeup,
             lineage: Arc::new(lineage),
             leads: AtomicBool::new(false),
-            leader_commit: AtomicU64::new(0),
+            leader_commit: Mutex::default(),
         };
         roster.rebuild_peer_table(&membership);
         Arc::new(roster)

@@ -2,6 +2,8 @@
 //!
 //! Invariant: no member of an idle group is stalled, and none of a group whose disks all hang.
 
+use std::sync::atomic::AtomicBool;
+
 use parking_lot::Mutex;
 use raft_log::LogIndex;
 use tokio::time::{Duration, Instant};
@@ -14,12 +16,15 @@ pub struct Progress {
     limit: Duration,
     /// The applied index at which the member is behind, with the first and the last time that this was seen.
     behind: Mutex<Option<(LogIndex, Instant, Instant)>>,
+    /// Whether the member has had all committed entries since its start. Later lag does not clear it, because load
+    /// alone must not make all members unready.
+    pub has_caught_up: AtomicBool,
 }
 
 impl Progress {
     pub fn new(election_timeout_ms: u64) -> Progress {
         let limit = STALLED_AFTER_MIN.max(Duration::from_millis(election_timeout_ms));
-        Progress { limit, behind: Mutex::default() }
+        Progress { limit, behind: Mutex::default(), has_caught_up: AtomicBool::new(false) }
     }
 
     /// Takes a sample.

@@ -84,6 +84,10 @@ fn observe_progress(consuming: &Consuming, forwarded_pulls: bool) -> bool {
     let member = &consuming.member;
     let committed = if member.is_member() { member.replica.group_commit() } else { LogIndex(0) };
     member.progress.observe(member.view.applied(), committed, Instant::now());
+    member
+        .progress
+        .has_caught_up
+        .fetch_or(member.replica.has_committed_entries(), Ordering::Relaxed);
     let forwards_pulls = member.forwards_pulls();
     if forwards_pulls && !forwarded_pulls {
         tracing::warn!(

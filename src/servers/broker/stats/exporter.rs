@@ -7,6 +7,7 @@
 //! and makes progress is ready. Behind a balancer it stays ready during a short election.
 
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use raftmq_base::metrics::text;
@@ -126,6 +127,7 @@ fn unready(status: &ReplicaStatus, clients: &Clients) -> Option<&'static str> {
     if !member.members().votes(status.member) {
         return Some("this broker is not a voter of its group: see raftmq admin raftStatus");
     }
+    let has_caught_up = member.progress.has_caught_up.load(Ordering::Relaxed);
     match (status.role, status.leader) {
         (Role::Recovering, _) => {
             Some("this member may have lost votes or entries and is recovering")
@@ -133,7 +135,11 @@ fn unready(status: &ReplicaStatus, clients: &Clients) -> Option<&'static str> {
         _ if !status.serving && member.progress.is_stalled() => {
             Some("this member applies nothing while its group commits")
         }
-        _ if stays_ready_during_election(clients) => None,
+        // A supervisor stops the next member as soon as this one is ready.
+        (_, Some(_)) if !status.serving && !has_caught_up => {
+            Some("this member is catching up after its start")
+        }
+        _ if has_caught_up && stays_ready_during_election(clients) => None,
         (_, None) => Some("no leader is known"),
         (Role::Leader, _) if !status.serving => {
             Some("this member was elected and does not serve yet")

@@ -1,0 +1,61 @@
+//! `/ready` tells a supervisor the truth while a member starts and stops.
+
+use std::io::{self, Read as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, OnceLock};
+use std::{fs, thread};
+
+use crate::metrics::{EXPORTED, exporter, get};
+use crate::support::cluster::{BOOT_LIMIT, Cluster};
+use crate::support::poll;
+use crate::support::wire::SUCCESS;
+
+/// Relays connections to a port. Each passes its first MiB, and the rest once the returned cell is set.
+fn relay(to: SocketAddr) -> (SocketAddr, Arc<OnceLock<()>>) {
+    let (listener, opened) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::new(OnceLock::new()));
+    let relay = (listener.local_addr().unwrap(), Arc::clone(&opened));
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(to) else { continue };
+            let (mut from, mut back) = (far.try_clone().unwrap(), near.try_clone().unwrap());
+            thread::spawn(move || io::copy(&mut from, &mut back));
+            let opened = Arc::clone(&opened);
+            thread::spawn(move || {
+                io::copy(&mut (&near).take(1 << 20), &mut &far)?;
+                opened.wait();
+                io::copy(&mut &near, &mut &far)
+            });
+        }
+    });
+    relay
+}
+
+fn await_probe(address: SocketAddr, answer: &str) {
+    poll::until(&format!("/ready says {answer:?}"), BOOT_LIMIT, || {
+        (get(address, "/ready").1.trim_end() == answer).then_some(())
+    });
+}
+
+#[test]
+fn a_member_that_returns_is_not_ready_until_it_has_caught_up() {
+    let mut cluster = Cluster::start_with(EXPORTED);
+    cluster.admin(&["updateTopic", "-c", "RaftCluster", "-t", "Backlog"]);
+    let real = cluster.raft_address(2);
+    let (relayed, opened) = relay(real);
+    cluster.kill_all();
+    for file in ["broker-n0.conf", "broker-n1.conf"].map(|it| cluster.directory().join(it)) {
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(file, text.replace(&real.to_string(), &relayed.to_string())).unwrap();
+    }
+    cluster.restart_all(&[0, 1]);
+    let mut leader = cluster.connect(cluster.await_leader(Some(2)).0);
+    for _ in 0..16 {
+        leader.request_send("Backlog", 0, &vec![7; 256 << 10]).unwrap();
+        assert_eq!(leader.receive().unwrap().code, SUCCESS);
+    }
+    cluster.restart(2);
+    let probed = exporter(&cluster, 2);
+    await_probe(probed, "this member is catching up after its start");
+    opened.set(()).unwrap();
+    await_probe(probed, "ready");
+}
