@@ -3,11 +3,13 @@
 use std::io::{self, Read as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use crate::metrics::{EXPORTED, exporter, get};
 use crate::support::cluster::{BOOT_LIMIT, Cluster};
 use crate::support::poll;
+use crate::support::ports::HeldPorts;
 use crate::support::wire::SUCCESS;
 
 /// Relays connections to a port. Each passes its first MiB, and the rest once the returned cell is set.
@@ -58,4 +60,20 @@ fn a_member_that_returns_is_not_ready_until_it_has_caught_up() {
     await_probe(probed, "this member is catching up after its start");
     opened.set(()).unwrap();
     await_probe(probed, "ready");
+}
+
+#[test]
+fn a_stopping_member_behind_a_balancer_takes_connections_after_it_has_failed_its_probe() {
+    let balancer = HeldPorts::new(1);
+    let mut cluster = Cluster::start_with(&format!(
+        "{EXPORTED}\ngroupAddress=127.0.0.1:{}\ngroupAddressCheckEnable=false\ndrainTimeoutMs=2000",
+        balancer.numbers()[0]
+    ));
+    let follower = (cluster.await_leader(None).0 + 1) % 3;
+    let (probed, began) = (exporter(&cluster, follower), Instant::now());
+    cluster.process_mut(follower).terminate();
+    await_probe(probed, "the broker is stopping");
+    TcpStream::connect(cluster.address(follower)).unwrap();
+    assert!(cluster.process_mut(follower).wait().success());
+    assert!(began.elapsed() >= Duration::from_secs(2));
 }

@@ -3,14 +3,15 @@
 //! A stock client refreshes its routes every 30 s, and no response makes it do so earlier. It keeps its connection
 //! afterwards, so the member cannot detect the refresh and waits the full time.
 //!
-//! Invariant: a drain lasts at most `drainTimeoutMs`. It ends early if no such clients remain, or no other member
-//! leads.
+//! Invariant: a drain lasts at most `drainTimeoutMs`. It ends early if no other member leads, or if no such clients
+//! remain and a balancer has had time to notice.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use raftmq_config::MetricsExporterType;
 use raftmq_net::remoting::{Connection, RemotingCommand};
 use raftmq_protocol::code::request;
 use raftmq_protocol::requests::Purpose;
@@ -22,6 +23,8 @@ use crate::member::forward;
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 /// How long a drain continues without a known leader. Longer than an election.
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a balancer or a Kubernetes Service may send new connections to a member that fails `/ready`.
+const BALANCER_DELAY: Duration = Duration::from_secs(5);
 
 /// The connections of clients that found this member through a route, and whether draining has begun.
 #[derive(Default)]
@@ -62,12 +65,17 @@ pub async fn wait(clients: &Clients) {
     let member = &clients.member;
     let timeout_ms = member.config.drain_timeout_ms;
     let (began, mut led_at) = (Instant::now(), Instant::now());
+    let is_probed = member.config.metrics_exporter_type == MetricsExporterType::Prom;
+    let is_balanced = is_probed
+        && member.group_address().is_some()
+        && !member.config.group_address_held_by_leader;
     while began.elapsed() < Duration::from_millis(timeout_ms) {
         if member.leader_elsewhere().is_some() {
             led_at = Instant::now();
         }
         let connections = connections(clients, &clients.drain).len();
-        if connections == 0 || member.serving() || led_at.elapsed() >= LEADERLESS_TIMEOUT {
+        let is_needed = connections > 0 || is_balanced && began.elapsed() < BALANCER_DELAY;
+        if !is_needed || member.serving() || led_at.elapsed() >= LEADERLESS_TIMEOUT {
             return;
         }
         if !clients.drain.has_begun.swap(true, Ordering::Relaxed) {
