@@ -97,6 +97,18 @@ fn admin_finds_a_sent_message_by_key_id_and_offset() {
 }
 
 #[test]
+fn query_msg_by_id_finds_a_message_whose_id_has_the_address_of_a_member_that_is_gone() {
+    let mut cluster = start();
+    let leader = cluster.await_leader(None).0;
+    let mut wire = cluster.connect(leader);
+    wire.request_send(TOPIC, 0, b"kept").unwrap();
+    let id = wire.receive().unwrap().ext["msgId"].clone();
+    cluster.kill(leader);
+    cluster.await_leader(Some(leader));
+    assert_eq!(json(&cluster, "-o", &["queryMsgById", "-i", &id])["body"], "kept");
+}
+
+#[test]
 fn query_msg_by_id_shows_several_messages_and_can_resend() {
     let cluster = start();
     let ids = ["a", "b"].map(|body| send(&cluster, "0", body));

@@ -11,7 +11,7 @@ pub mod time;
 
 pub use answer::{complete, print, print_each, repeat};
 pub use error::AdminError;
-pub use place::{brokers, change_each, groups_of, whole};
+pub use place::{brokers, change_each, groups_of, one_broker_per_group, whole};
 
 /// Returns the current settings of a topic or group, for an update to preserve. A user may have update permission
 /// without read permission. The update then uses defaults, as mqadmin does.

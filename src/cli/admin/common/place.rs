@@ -40,6 +40,13 @@ pub async fn brokers(
     Ok(brokers)
 }
 
+/// One member of each broker group: its leader, if it has one.
+pub async fn one_broker_per_group(admin: &Admin) -> Result<Vec<BrokerAddress>, ClientError> {
+    let mut brokers = admin.brokers(None).await?;
+    brokers.dedup_by(|later, first| later.broker_name == first.broker_name);
+    Ok(brokers)
+}
+
 /// The outcome of a change that has reached at least one broker.
 #[must_use]
 pub struct Changed<T> {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 
 use super::api_error::ApiError;
-use super::queries::one_broker_per_group;
+use crate::message::at_position;
 use crate::message_json;
 use crate::search::{self, Span, plain_body};
 
@@ -157,11 +157,7 @@ async fn by_id(
     if found.is_empty()
         && let Ok(place) = OffsetMessageId::decode(id)
     {
-        // Every member has the message at the same position, so it is found after a failover too.
-        for broker in one_broker_per_group(admin).await? {
-            let there = admin.message_at_position(&broker, place.offset).await?;
-            found.extend(there.filter(|stored| stored.message.store_host == place.store_host));
-        }
+        found = at_position(admin, &place).await?;
     }
     Ok(found)
 }

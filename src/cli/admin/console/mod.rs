@@ -39,7 +39,6 @@ use raftmq_protocol::credentials::Secret;
 use tokio::net::TcpListener;
 use tokio::task::LocalSet;
 
-pub(crate) use self::queries::one_broker_per_group;
 use self::server::ConsoleState;
 use self::sessions::Sessions;
 

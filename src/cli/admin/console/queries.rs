@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::api_error::ApiError;
+use crate::common::one_broker_per_group;
 
 /// Maximum number of a group's consumers that are queried for their queue assignments.
 const READERS_MAX: usize = 64;
@@ -29,13 +30,6 @@ pub struct Table {
     name: String,
     key: String,
     of_all_members: bool,
-}
-
-/// One member of each broker group: its leader, if it has one.
-pub async fn one_broker_per_group(admin: &Admin) -> Result<Vec<BrokerAddress>, ClientError> {
-    let mut brokers = admin.brokers(None).await?;
-    brokers.dedup_by(|later, first| later.broker_name == first.broker_name);
-    Ok(brokers)
 }
 
 pub async fn brokers(admin: &Admin) -> Result<Value, ApiError> {

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::table;
 use crate::arguments::OutputFormat;
+use crate::common::one_broker_per_group;
 use crate::common::{AdminError, complete};
-use crate::console::one_broker_per_group;
 
 #[derive(Debug, Args)]
 pub struct ListArgs {

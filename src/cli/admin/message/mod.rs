@@ -13,7 +13,7 @@ pub mod trace;
 pub mod track;
 
 use raftmq_base::output;
-use raftmq_client::{Admin, Producer, ReceivedMessage, StoredMessage};
+use raftmq_client::{Admin, ClientError, Producer, ReceivedMessage, StoredMessage};
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::properties;
 use raftmq_protocol::queue::MessageQueue;
@@ -28,7 +28,7 @@ use super::arguments::{
 };
 use super::common::table::{Column, left, render, right};
 use super::common::time;
-use super::common::{AdminError, print};
+use super::common::{AdminError, one_broker_per_group, print};
 
 /// Longest body printed whole, in bytes.
 const BODY_BYTES_SHOWN: usize = 4096;
@@ -255,12 +255,33 @@ async fn find(
         why = format!("no broker of topic {topic} has it");
     }
     if let Some(offset_id) = offset_id {
-        match admin.view_message(&offset_id).await {
+        let direct = admin.view_message(&offset_id).await;
+        admin.renew_patience();
+        // The member may be down, or its address may now be that of another group's member.
+        if !direct.as_ref().is_ok_and(|it| it.message.store_host == offset_id.store_host)
+            && let Some(stored) = at_position(admin, &offset_id).await.unwrap_or_default().pop()
+        {
+            return Ok(stored);
+        }
+        match direct {
             Ok(stored) => return Ok(stored),
             Err(error) => why = format!("{why}; as an offset id: {error}"),
         }
     }
     Err(no_message(why))
+}
+
+/// Asks every group for the message of an offset id. All members of its group have it at the same position.
+pub(crate) async fn at_position(
+    admin: &Admin,
+    id: &OffsetMessageId,
+) -> Result<Vec<StoredMessage>, ClientError> {
+    let mut found = Vec::new();
+    for broker in one_broker_per_group(admin).await? {
+        let there = admin.message_at_position(&broker, id.offset).await?;
+        found.extend(there.filter(|stored| stored.message.store_host == id.store_host));
+    }
+    Ok(found)
 }
 
 fn lines(stored: &StoredMessage, charset: Charset) -> Vec<(&'static str, String)> {
