@@ -123,6 +123,7 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     let mut findings = silence::name_servers(facts);
     findings.extend(silence::vanished_groups(facts));
     findings.extend(super::absent::examine(facts));
+    findings.extend(super::memory::examine(facts));
     let groups = groups(facts);
     if groups.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error) {
         findings.push(error("cluster", what::no_brokers(), advice::start_brokers()));

@@ -15,6 +15,7 @@ mod history;
 mod ignored;
 mod machines;
 mod members;
+mod memory;
 mod messages;
 mod retention;
 mod silence;

@@ -213,6 +213,8 @@ pub async fn runtime_info(parts: &Parts) -> Outcome {
     schedule_stats(&member.view, &member.config, &mut put);
     timer_stats(&member.view, &member.stats, &mut put);
     log_stats(member, &mut put);
+    #[cfg(not(madsim))]
+    memory_stats(&member.config, &mut put);
     put(FILE_SETTINGS, file_settings(member));
     put(ABSENT_KEYS, member.absent_keys());
     put(LACKS_ARCHIVE, member.lacks_archive().to_string());
@@ -299,6 +301,17 @@ fn identity_stats(clients: &Clients, put: Put<'_>) {
     let (days, hours, minutes) = (up_s / 86_400, up_s / 3_600 % 24, up_s / 60 % 60);
     let text = format!("[ {days} days, {hours} hours, {minutes} minutes, {} seconds ]", up_s % 60);
     put("runtime", text);
+}
+
+#[cfg(not(madsim))]
+fn memory_stats(config: &BrokerConfig, put: Put<'_>) {
+    let is_tiered = config.tiered_storage_level != raftmq_config::TieredStorageLevel::Disable;
+    let cache_bytes = if is_tiered { config.tiered_store_cache_bytes } else { 0 };
+    let budgets_bytes = config.memory_budget_bytes + config.answers_bytes_max() + cache_bytes;
+    put("memoryBudgetsBytes", budgets_bytes.to_string());
+    let limit = crate::stats::cgroup::memory_limit();
+    put("cgroupMemoryLimitBytes", limit.map_or(0, |it| it.bytes).to_string());
+    put("cgroupId", limit.map_or(0, |it| it.cgroup_id).to_string());
 }
 
 fn traffic_stats(parts: &Parts, put: Put<'_>) {

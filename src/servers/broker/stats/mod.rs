@@ -1,5 +1,7 @@
 //! The broker's counters, and their output formats for tools and Prometheus.
 
+#[cfg(not(madsim))]
+pub mod cgroup;
 // The exporter serves monitoring systems, which a simulation does not have.
 #[cfg(not(madsim))]
 pub mod exporter;

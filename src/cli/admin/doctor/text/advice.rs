@@ -94,6 +94,9 @@ texts! {
     raise_dedup_keys():
         "raise dedupKeysMax, about 80 bytes of memory each, or lower dedupWindowMs",
         "请调高 dedupKeysMax（每个约占 80 字节内存），或调低 dedupWindowMs";
+    raise_memory_limit():
+        "raise the container's memory limit or the unit's MemoryMax, or lower memoryBudgetBytes",
+        "请调高容器的内存限制或服务的 MemoryMax，或调低 memoryBudgetBytes";
     align_files():
         "make their files equal and restart the members one after the other",
         "请使配置文件一致，并逐个重启成员";

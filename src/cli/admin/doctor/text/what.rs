@@ -84,6 +84,9 @@ texts! {
         "it recognises copies of a message for {now_s} s only, and not for {wanted_s} s (dedupWindowMs): it has \
          too many keys",
         "只能在 {now_s} 秒内识别重复消息，而不是 {wanted_s} 秒（dedupWindowMs）：键太多";
+    budgets_exceed_cgroup(budgets_mib, limit_mib):
+        "its members' memory budgets are {budgets_mib} MiB, but their cgroup allows {limit_mib} MiB",
+        "其成员的内存预算共 {budgets_mib} MiB，但所在 cgroup 只允许 {limit_mib} MiB";
     files_differ(values):
         "members are configured differently: {values}",
         "成员的配置不一致：{values}";
