@@ -325,6 +325,12 @@ impl Routes {
         }
         let is_application = self.is_application.load(Ordering::Relaxed);
         let (data, provisional) = match self.fetch(topic, is_application).await {
+            // The template's queues would move the keys of a topic that is known to exist.
+            Err(error @ ClientError::NotReady(_))
+                if self.cached(topic).is_some_and(|it| !it.provisional) =>
+            {
+                return Err(error);
+            }
             Err(error @ (ClientError::NoRoute(_) | ClientError::NotReady(_))) if may_create => {
                 (self.fetch(AUTO_CREATE_TOPIC, is_application).await.map_err(|_| error)?, true)
             }

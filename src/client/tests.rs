@@ -514,6 +514,38 @@ async fn a_route_lookup_skips_unresponsive_partitioned_or_starting_name_servers(
 }
 
 #[tokio::test]
+async fn a_known_route_is_kept_while_a_restarted_name_server_has_only_the_template() {
+    let is_ready = Arc::new(Mutex::new(true));
+    let names = server({
+        let is_ready = Arc::clone(&is_ready);
+        move |command| {
+            let is_template = command.ext_fields.get("topic") != Some(TOPIC);
+            if !is_template && !*is_ready.lock() {
+                return Some(RemotingCommand::error(
+                    response::SYSTEM_ERROR,
+                    "name server not ready",
+                ));
+            }
+            let queues = QueueData {
+                broker_name: "b".into(),
+                perm: 6,
+                write_queue_nums: 8,
+                ..QueueData::default()
+            };
+            let route = TopicRouteData { queue_datas: vec![queues], ..TopicRouteData::default() };
+            Some(RemotingCommand::response(response::SUCCESS).with_body(route.encode()))
+        }
+    })
+    .await;
+    let client = client(&names).await;
+    let routes = &client.shared.routes;
+    let known = routes.for_sending(TOPIC).await.unwrap();
+    *is_ready.lock() = false;
+    assert!(matches!(routes.refresh(TOPIC, known.generation).await, Err(ClientError::NotReady(_))));
+    assert!(Arc::ptr_eq(&routes.for_sending(TOPIC).await.unwrap(), &known));
+}
+
+#[tokio::test]
 async fn a_pop_without_readable_queues_does_not_block_its_thread() {
     let names = server(|_| {
         let write_only = QueueData {
