@@ -77,3 +77,17 @@ fn a_stopping_member_behind_a_balancer_takes_connections_after_it_has_failed_its
     assert!(cluster.process_mut(follower).wait().success());
     assert!(began.elapsed() >= Duration::from_secs(2));
 }
+
+#[test]
+fn a_member_takes_part_although_its_peers_have_a_former_address_of_it() {
+    let (mut cluster, former) = (Cluster::start_with(EXPORTED), HeldPorts::new(1));
+    cluster.kill_all();
+    let file = cluster.directory().join("broker-n0.conf");
+    let (real, former) = (cluster.raft_address(2), format!("127.0.0.1:{}", former.numbers()[0]));
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(&real.to_string(), &former))
+        .unwrap();
+    cluster.restart_all(&[0, 2]);
+    for member in [0, 2] {
+        await_probe(exporter(&cluster, member), "ready");
+    }
+}

@@ -165,6 +165,7 @@ impl Replica {
             Identity {
                 level: machine.level(),
                 former_keys: machine.former_keys(),
+                listen_addr: listener.local_addr().ok(),
                 ..identity_of(&options, Arc::clone(&roster))
             },
             listener,
@@ -341,6 +342,7 @@ fn identity_of(options: &ReplicaOptions, roster: Arc<Roster>) -> Identity {
         group: options.group.clone(),
         member: options.member,
         client_addr: options.client_addr.clone(),
+        listen_addr: None,
         // The instance id only has to change with every restart.
         instance: history::random_id(),
         level: 0,

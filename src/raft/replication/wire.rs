@@ -76,6 +76,9 @@ pub(super) struct Hello {
     /// See [`crate::machine::FormerKeys`].
     #[prost(bytes = "vec", tag = "15")]
     pub former_keys: Vec<u8>,
+    /// The IP address and port of the sender's Raft listener. Empty from versions that do not announce it.
+    #[prost(string, tag = "16")]
+    pub listen_addr: String,
 }
 
 /// The sender's history id and fencing state, as sent in a handshake.

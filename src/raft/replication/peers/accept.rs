@@ -123,7 +123,7 @@ impl Acceptor {
         } else {
             reader.set_frame_bytes_max(bounds.frame_bytes_max);
             peer.heard.lock().note(hello.instance, Claim::default());
-            self.listen(events, &mut reader, &peer, &hello).await;
+            self.listen(events, &mut reader, &peer, &hello, from).await;
         }
     }
 
@@ -217,10 +217,15 @@ impl Acceptor {
         reader: &mut FrameReader<Stream>,
         peer: &Arc<Peer>,
         hello: &Hello,
+        from: SocketAddr,
     ) {
         let instance = hello.instance;
+        // Behind NAT or a relay, the peer's own address may be that of another host here.
+        let listen_addr =
+            hello.listen_addr.parse().ok().filter(|it: &SocketAddr| it.ip() == from.ip());
         let sequence = peer.inbound_count.fetch_add(1, Ordering::Relaxed);
-        *peer.inbound.lock() = Some(Inbound { sequence, instance, heard: Instant::now() });
+        *peer.inbound.lock() =
+            Some(Inbound { sequence, instance, listen_addr, heard: Instant::now() });
         let _mute = InboundGuard { peer, sequence };
         let reason = match self.pump(events, reader, peer, sequence, hello).await {
             Ok(()) => "closed".to_owned(),

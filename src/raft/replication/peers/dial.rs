@@ -103,6 +103,7 @@ pub(super) async fn run(
                 pause_from = Instant::now();
                 *peer.seen_at.lock() = Instant::now();
                 peer.connected.store(false, Ordering::Relaxed);
+                peer.forget_announced_address();
                 tracing::warn!(
                     group = %identity.group, peer = %MemberName(peer.id), reason = %broken,
                     "connection to peer lost"

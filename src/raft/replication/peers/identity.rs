@@ -1,5 +1,6 @@
 //! The identity that this member presents in a handshake.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_log::Claim;
@@ -18,6 +19,8 @@ pub(crate) struct Identity {
     pub group: String,
     pub member: u64,
     pub client_addr: String,
+    /// Where this process accepts its peers. `None` while the log is being repaired.
+    pub listen_addr: Option<SocketAddr>,
     /// Random id of this process, generated at startup.
     pub instance: u64,
     /// The highest supported feature level. Zero while the log is being repaired, because every protocol version
@@ -48,6 +51,7 @@ impl Identity {
             members: self.roster.text(),
             history: Some(self.roster.lineage.report_to(to)),
             former_keys: self.former_keys.as_ref().map(|keys| keys.wrapped()).unwrap_or_default(),
+            listen_addr: self.listen_addr.map(|it| it.to_string()).unwrap_or_default(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Per-peer state: connections and the send queue.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
@@ -32,6 +33,8 @@ pub(super) struct Inbound {
     /// The connection's number among those of this peer.
     pub(super) sequence: u64,
     pub(super) instance: u64,
+    /// Where the peer listens, if this connection comes from that host.
+    pub(super) listen_addr: Option<SocketAddr>,
     /// When a frame last arrived.
     pub(super) heard: Instant,
 }
@@ -41,6 +44,8 @@ pub(crate) struct Peer {
     pub id: u64,
     /// The address in this member's configuration and the one in the membership, if they differ. The first is in use.
     pub(super) addresses: Mutex<VecDeque<String>>,
+    /// The address that the peer has announced, while it is used in place of those.
+    announced_in_use: Mutex<Option<String>>,
     pub(super) queue: mpsc::Sender<Envelope>,
     /// The other end of the queue, until the task that connects to the peer takes it.
     pub(super) queued: Mutex<Option<mpsc::Receiver<Envelope>>>,
@@ -77,6 +82,7 @@ impl Peer {
         Peer {
             id,
             addresses: Mutex::default(),
+            announced_in_use: Mutex::default(),
             queue,
             queued: Mutex::new(Some(queued)),
             tasks: Tasks::default(),
@@ -99,16 +105,30 @@ impl Peer {
 
     /// Where this member tries to reach the peer.
     pub(super) fn address(&self) -> String {
-        self.addresses.lock().front().cloned().unwrap_or_default()
+        let announced = self.announced_in_use.lock().clone();
+        announced.or_else(|| self.addresses.lock().front().cloned()).unwrap_or_default()
     }
 
-    /// Records that the peer was not reachable at `address`, so that the next attempt uses its other address.
+    /// Records that the peer was not reachable at `address`, so that the next attempt uses another address.
+    ///
+    /// If the peer is connected to this member, that is the one which it has announced. A host name may resolve to the
+    /// peer's former IP address for as long as DNS caches it.
     pub(super) fn mark_unreachable_at(&self, address: &str) {
         self.leads.store(false, Ordering::Relaxed);
+        let announced =
+            self.inbound.lock().as_ref().and_then(|it| Some(it.listen_addr?.to_string()));
         let mut addresses = self.addresses.lock();
         if addresses.front().is_some_and(|first| first == address) {
             addresses.rotate_left(1);
         }
+        let announced = announced.filter(|it| it != address && !addresses.contains(it));
+        drop(addresses);
+        *self.announced_in_use.lock() = announced;
+    }
+
+    /// Makes the next attempt use a configured address again.
+    pub(super) fn forget_announced_address(&self) {
+        *self.announced_in_use.lock() = None;
     }
 
     /// Returns whether the peer reported being leader in the last handshake.

@@ -179,7 +179,8 @@ impl<D: Disk> Cluster<D> {
     }
 
     pub async fn options(&self, id: u64) -> ReplicaOptions {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // The links connect from another address, so no member takes this one for a way around them.
+        let listener = TcpListener::bind("127.0.0.2:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut options = ReplicaOptions::new(&self.name(), "group", id, Listen::Bound(listener));
         for (&(from, to), link) in &self.links {
