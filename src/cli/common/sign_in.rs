@@ -1,4 +1,4 @@
-//! Loads the tools' credentials from the environment or from mqadmin's credentials file.
+//! Loads the tools' credentials from the environment, from a server's file, or from mqadmin's file.
 //!
 //! Invariant: no secret is taken from the command line, which every user of the machine can read.
 
@@ -10,6 +10,8 @@ use yaml_rust2::YamlLoader;
 
 /// The variables with the user's name and secret.
 const VARIABLES: [&str; 2] = ["RAFTMQ_ACCESS_KEY", "RAFTMQ_SECRET_KEY"];
+/// The variable with a file that has both, as a server's `initAuthenticationUserFile` does.
+const FILE_VARIABLE: &str = "RAFTMQ_CREDENTIALS_FILE";
 /// The variable with RocketMQ's directory.
 const HOME: &str = "ROCKETMQ_HOME";
 /// mqadmin's credentials file, relative to RocketMQ's directory.
@@ -37,6 +39,9 @@ pub enum SignInError {
 pub fn credentials() -> Result<Option<Credentials>, SignInError> {
     if let Some(credentials) = of_variables(VARIABLES)? {
         return Ok(Some(credentials));
+    }
+    if let Some(file) = given(FILE_VARIABLE) {
+        return of_file(Path::new(&file));
     }
     let file = given(HOME).map(|home| PathBuf::from(home).join(FILE));
     file.filter(|file| file.exists()).map_or(Ok(None), |file| of_file(&file))
@@ -72,12 +77,12 @@ fn of_file(file: &Path) -> Result<Option<Credentials>, SignInError> {
 fn of_text(text: &str) -> Result<Option<Credentials>, String> {
     let documents = YamlLoader::load_from_str(text).map_err(|error| error.to_string())?;
     let Some(document) = documents.first() else { return Ok(None) };
-    let value = |key: &str| match &document[key] {
+    let value = |key: &str, alias: &str| match document[key].borrowed_or(&document[alias]) {
         yaml_rust2::Yaml::String(text) => text.clone(),
         yaml_rust2::Yaml::Integer(number) => number.to_string(),
         _ => String::new(),
     };
-    match (value("accessKey"), value("secretKey")) {
+    match (value("accessKey", "username"), value("secretKey", "password")) {
         (name, secret) if name.is_empty() && secret.is_empty() => Ok(None),
         (name, secret) if !name.is_empty() && !secret.is_empty() => {
             Ok(Some(Credentials::new(name, secret)))
@@ -97,5 +102,11 @@ mod tests {
         assert_eq!(of_text("# nothing\n"), Ok(None));
         assert!(of_text("accessKey: a").unwrap_err().contains("both"));
         assert!(of_text("a: [").is_err());
+    }
+
+    #[test]
+    fn a_servers_credentials_file_is_parsed() {
+        let read = of_text(r#"{"username":"cluster","password":"0012\\a"}"#).unwrap();
+        assert_eq!(read, Some(Credentials::new("cluster", "0012\\a")));
     }
 }
