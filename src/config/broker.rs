@@ -123,6 +123,11 @@ settings_with_tls! {
             "The port for gRPC clients, both plaintext and TLS. 0: none. Default: 8081, unless another program on this \
              machine uses it. One port serves the whole cluster, so several brokers on one machine need only one. (In \
              RocketMQ this is a key of the proxy.)";
+        [Equal] grpc_internal_hosts: String = "grpcInternalHosts", "", "", Any,
+            "Host names of a load balancer that resets no connections, such as a Kubernetes Service, separated by \
+             semicolons. Clients whose endpoint has one of them get the other members' own endpoints in routes, so \
+             that they go on when a member falls silent. They must reach each brokerIP1 at the same port. (Not a key \
+             of RocketMQ.)";
         [Member] tls_cert_path: PathBuf = "tlsCertPath", "", "", Any,
             "The certificate chain for the gRPC port, in PEM. Default: tls.server.certPath. (In RocketMQ this is a key \
              of the proxy.)";

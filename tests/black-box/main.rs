@@ -41,6 +41,7 @@ mod lite_topics;
 mod log_files;
 mod long_polls;
 mod lost_disk;
+mod member_endpoints;
 mod members;
 mod metrics;
 mod mirror;

@@ -8,7 +8,7 @@ use simulation::parameters::Parameters;
 
 /// Configuration keys that no run sets, with the reason. A trailing `*` matches any suffix.
 const NOT_DRAWN: &[(&str, &str)] = &[
-    ("the simulation has no TLS and no HTTP", "tls* grpcServerPort metrics* console* objectStore*"),
+    ("the simulation has no TLS and no HTTP", "tls* grpc* metrics* console* objectStore*"),
     (
         "a simulated machine has one address, and no process of the operating system",
         "bindAddress vipChannelEnable watchdogTimeoutMs logDir logFilesMax",

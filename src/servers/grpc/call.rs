@@ -179,15 +179,17 @@ fn timeout(text: &str) -> Option<Duration> {
 /// Parses `host:port`.
 fn endpoints_of(authority: &str) -> Option<Endpoints> {
     let (host, port) = authority.rsplit_once(':')?;
+    Some(endpoints_at(host, port.parse::<u16>().ok().filter(|port| *port > 0)?.into()))
+}
+
+pub(super) fn endpoints_at(host: &str, port: i32) -> Endpoints {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let scheme = match host.parse::<std::net::IpAddr>() {
         Ok(std::net::IpAddr::V4(_)) => AddressScheme::Ipv4,
         Ok(std::net::IpAddr::V6(_)) => AddressScheme::Ipv6,
         Err(_) => AddressScheme::DomainName,
     };
-    let port = i32::from(port.parse::<u16>().ok().filter(|port| *port > 0)?);
-    let address = Address { host: host.to_owned(), port };
-    Some(Endpoints { scheme: scheme.into(), addresses: vec![address] })
+    Endpoints { scheme: scheme.into(), addresses: vec![Address { host: host.to_owned(), port }] }
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@
 //! | [`access`] | whether a client may do what it asks for |
 //! | [`call`], [`clients`], [`telemetry`], [`settings`] | who calls, and what is agreed with each client |
 //! | [`registration`] | tells brokers who the clients are |
-//! | [`route`], [`produce`], [`consume`] | routes, and the calls of producers and consumers |
+//! | [`route`], [`member_endpoints`] | routes, and the endpoints in them |
+//! | [`produce`], [`consume`] | the calls of producers and consumers |
 //! | [`message`], [`status`] | what both protocols share, translated |
 //!
 //! Invariant: any invalid input gets a status that describes the problem, and does not affect other clients.
@@ -33,6 +34,7 @@ mod consume;
 #[cfg(any(madsim, test))]
 mod direct;
 pub mod limits;
+mod member_endpoints;
 #[cfg(not(madsim))]
 mod memory_budget;
 mod message;
@@ -122,6 +124,7 @@ pub struct FrontEnd {
     limit_per_address: Arc<AddressLimit>,
     #[cfg(not(madsim))]
     balancers: parking_lot::Mutex<raftmq_net::balancers::Balancers>,
+    member_endpoints: parking_lot::Mutex<member_endpoints::MemberEndpoints>,
     /// Becomes true when this front end stops.
     stopping: watch::Sender<bool>,
     /// Each pop or release in flight holds a receiver, so that shutdown can wait for it.
@@ -169,6 +172,7 @@ impl FrontEnd {
             limit_per_address: AddressLimit::new(connections_per_address_max),
             #[cfg(not(madsim))]
             balancers: parking_lot::Mutex::default(),
+            member_endpoints: parking_lot::Mutex::default(),
             stopping: watch::Sender::new(false),
             unfinished: watch::Sender::new(()),
             shedding: watch::Sender::new(false),
@@ -190,6 +194,17 @@ impl FrontEnd {
     #[doc(hidden)]
     pub fn set_shedding(&self, sheds: bool) {
         self.shedding.send_if_modified(|known| std::mem::replace(known, sheds) != sheds);
+    }
+
+    /// Sets the hosts of the group's other members, which go into the routes of clients that use one of
+    /// `balancer_hosts`.
+    #[doc(hidden)]
+    pub fn set_member_endpoints(&self, balancer_hosts: &[String], member_hosts: Vec<String>) {
+        self.member_endpoints.lock().set(
+            balancer_hosts,
+            member_hosts,
+            raftmq_base::clock::now_ms(),
+        );
     }
 
     /// Spawns a task that shutdown briefly waits for, because messages would stay invisible if it did not finish.

@@ -1,7 +1,7 @@
 //! Serves topic routes and consumer assignments.
 //!
-//! Clients connect to the broker address in a queue's route. That address is always the front end that the client
-//! already uses: each front end finds the leader itself, so clients need not track elections.
+//! Clients connect to the broker address in a queue's route. That is the front end that the client already uses, or
+//! one of [`super::member_endpoints`]. Each front end finds the leader itself, so clients need not track elections.
 //!
 //! Invariant: a route has at least one queue, and each queue sets every field that any released client requires.
 
@@ -13,6 +13,7 @@ use raftmq_protocol::topic_policy::{TopicPolicy, TopicType};
 
 use super::FrontEnd;
 use super::call::Call;
+use super::member_endpoints::queue_count;
 use super::wire::{
     Assignment, Broker, Code, Endpoints, MessageQueue, MessageType, Permission,
     QueryAssignmentRequest, QueryRouteRequest, Resource, Status,
@@ -33,11 +34,14 @@ impl FrontEnd {
         self.may_query_route(call, &name).await?;
         let route = self.route_of(&name).await?;
         let types = accepted_types(&*self.gateway.topic(&name).await?);
-        let queue = |id, permission: Permission, broker_name: &str| MessageQueue {
+        let endpoints =
+            self.member_endpoints.lock().for_topic(endpoints, types, queue_count(&route));
+        let mut endpoints = endpoints.iter().cycle();
+        let mut queue = |id, permission: Permission, broker_name: &str| MessageQueue {
             topic: request.topic.clone(),
             id,
             permission: permission.into(),
-            broker: Some(broker(broker_name, endpoints.clone())),
+            broker: endpoints.next().map(|it| broker(broker_name, it.clone())),
             accept_message_types: types.iter().map(|kind| i32::from(*kind)).collect(),
         };
         let mut queues = Vec::new();
@@ -64,8 +68,9 @@ impl FrontEnd {
         let group = call.group(request.group.as_ref())?;
         self.may_consume(call, &group, &name).await?;
         let route = self.route_of(&name).await?;
+        let topic = self.gateway.topic(&name).await?;
         // One call receives from all lite topics of a broker.
-        let in_order = !self.gateway.topic(&name).await?.has_lite_topics()
+        let in_order = !topic.has_lite_topics()
             && self.gateway.group(&name, &group).await?.consume_message_orderly;
         let mut readable: BTreeMap<&str, i32> = BTreeMap::new();
         for queue in &route.subscribe {
@@ -75,7 +80,7 @@ impl FrontEnd {
             let text = format!("topic {name} has no queue that may be read");
             return Err(Status::new(Code::Forbidden, text));
         }
-        let assignment = |broker_name: &str, id| Assignment {
+        let assignment = |broker_name: &str, id, endpoints: &Endpoints| Assignment {
             message_queue: Some(MessageQueue {
                 topic: request.topic.clone(),
                 id,
@@ -84,13 +89,15 @@ impl FrontEnd {
                 accept_message_types: vec![MessageType::Normal.into()],
             }),
         };
-        Ok(match in_order {
-            true => readable
-                .iter()
-                .flat_map(|(name, count)| (0..*count).map(|id| assignment(name, id)))
-                .collect(),
-            false => readable.keys().map(|name| assignment(name, ANY_QUEUE)).collect(),
-        })
+        if in_order {
+            let queues =
+                readable.iter().flat_map(|(name, count)| (0..*count).map(move |id| (name, id)));
+            return Ok(queues.map(|(name, id)| assignment(name, id, &endpoints)).collect());
+        }
+        let (types, queues) = (accepted_types(&topic), queue_count(&route));
+        let endpoints = self.member_endpoints.lock().for_topic(endpoints, types, queues);
+        let at_each = |name| endpoints.iter().map(move |it| assignment(name, ANY_QUEUE, it));
+        Ok(readable.into_keys().flat_map(at_each).collect())
     }
 
     /// Checks that a topic accepts messages of this type.

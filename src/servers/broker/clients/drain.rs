@@ -4,7 +4,7 @@
 //! afterwards, so the member cannot detect the refresh and waits the full time.
 //!
 //! Invariant: a drain lasts at most `drainTimeoutMs`. It ends early if no other member leads, or if no such clients
-//! remain and a balancer has had time to notice.
+//! remain, a balancer has had time to notice, and no gRPC route names this member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,12 +69,14 @@ pub async fn wait(clients: &Clients) {
     let is_balanced = is_probed
         && member.group_address().is_some()
         && !member.config.group_address_held_by_leader;
+    let is_in_grpc_routes = !member.config.grpc_internal_hosts.is_empty();
     while began.elapsed() < Duration::from_millis(timeout_ms) {
         if member.leader_elsewhere().is_some() {
             led_at = Instant::now();
         }
         let connections = connections(clients, &clients.drain).len();
-        let is_needed = connections > 0 || is_balanced && began.elapsed() < BALANCER_DELAY;
+        let is_needed =
+            connections > 0 || is_in_grpc_routes || is_balanced && began.elapsed() < BALANCER_DELAY;
         if !is_needed || member.serving() || led_at.elapsed() >= LEADERLESS_TIMEOUT {
             return;
         }

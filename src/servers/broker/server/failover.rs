@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_log::LogIndex;
+use raftmq_config::split_host_port;
 use raftmq_grpc::FrontEnd;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
@@ -133,6 +134,22 @@ pub async fn shed_grpc_clients(clients: Arc<Clients>, front_end: Arc<FrontEnd>) 
             reaches = front_end.gateway().reaches_a_leader() => reaches,
         };
         front_end.set_shedding(!is_useful);
+        sleep(POLL_PERIOD).await;
+    }
+}
+
+/// Tells the gRPC front end which other members serve clients, for `grpcInternalHosts`. A member that is stopping has
+/// given up leading, so it leaves the routes before its port closes.
+pub async fn publish_member_endpoints(member: Arc<Member>, front_end: Arc<FrontEnd>) {
+    let balancer_hosts =
+        member.config.grpc_internal_hosts.split(';').map(|it| it.trim().to_owned());
+    let balancer_hosts = Vec::from_iter(balancer_hosts);
+    loop {
+        let peers = member.status.borrow().peers.clone();
+        let serving = peers.iter().filter(|it| it.connected && it.may_lead);
+        let hosts =
+            serving.filter_map(|it| Some(split_host_port(it.client_addr.as_ref()?)?.0.to_owned()));
+        front_end.set_member_endpoints(&balancer_hosts, hosts.collect());
         sleep(POLL_PERIOD).await;
     }
 }

@@ -51,6 +51,11 @@ pub(super) fn for_failover(
     front_end: Option<Arc<FrontEnd>>,
 ) -> Vec<JoinHandle<()>> {
     let mut tasks = vec![spawn(failover::follow_leader(parts.clone(), front_end.clone()))];
+    let spreading =
+        front_end.clone().filter(|_| !parts.member.config.grpc_internal_hosts.is_empty());
+    tasks.extend(
+        spreading.map(|it| spawn(failover::publish_member_endpoints(parts.member.clone(), it))),
+    );
     tasks.extend(front_end.map(|it| spawn(failover::shed_grpc_clients(parts.clients.clone(), it))));
     tasks
 }
