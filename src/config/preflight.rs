@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use crate::TieredStorageLevel;
 use crate::group::BrokerGroupSettings;
+use crate::{BrokerConfig, TieredStorageLevel};
 
 /// What the check compares of a group, or of the member that is to follow it.
 #[derive(Debug, Clone)]
@@ -20,6 +20,21 @@ pub struct Profile {
     pub has_tiers: bool,
     pub group_address: Option<String>,
     pub used_percent: u8,
+}
+
+impl Profile {
+    /// The profile that a config file gives, before any disk is used.
+    pub fn of_file(name: &str, config: &BrokerConfig) -> Profile {
+        Profile {
+            name: name.to_owned(),
+            settings: BrokerGroupSettings::of(config),
+            has_accounts: config.authentication_enabled,
+            has_key: !config.encryption_key_file.as_os_str().is_empty(),
+            has_tiers: false,
+            group_address: config.group_address.0.clone(),
+            used_percent: 0,
+        }
+    }
 }
 
 /// The findings of the check.
@@ -119,7 +134,7 @@ impl fmt::Display for Preflight {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::{BrokerConfig, Configuration as _};
+    use crate::Configuration as _;
 
     fn profile(lines: &str, used_percent: u8) -> Profile {
         let settings = BrokerGroupSettings::of(&BrokerConfig::from_text(lines).unwrap());

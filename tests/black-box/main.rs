@@ -62,6 +62,7 @@ mod queue_locks;
 mod quickstart;
 mod rights;
 mod rolling_upgrade;
+mod rollout;
 mod rust_client;
 mod rust_producer;
 mod search;

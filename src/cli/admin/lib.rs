@@ -31,6 +31,7 @@ mod gateways;
 mod group;
 mod message;
 mod raft;
+mod rollout;
 mod search;
 mod settings;
 #[cfg(madsim)]
@@ -177,6 +178,8 @@ pub(crate) async fn execute_command(
             raft::members::change(admin, &a.old.change, &a.with, &a.old.member).await
         }
         C::SyncMembers(a) => raft::sync_members::run(admin, a).await,
+        C::PrepareRollout(a) => rollout::prepare(admin, a).await,
+        C::CompleteRollout(a) => rollout::complete(admin, a).await,
         C::AddStandby(a) => raft::members::add_standbys(admin, a).await,
         C::SwitchSite(a) => raft::members::switch_site(admin, a).await,
         C::RewindTime(a) => raft::time::rewind(admin, a).await,

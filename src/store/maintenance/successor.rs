@@ -106,15 +106,7 @@ impl Successor {
     /// Compares this machine with the group, and takes in what others know. `used_percent` is its disk with the log.
     pub fn check(&mut self, survey: &Survey, used_percent: u8) {
         let (config, state) = (&self.config, &self.cut.state);
-        let next = Profile {
-            name: config.member_id().to_owned(),
-            settings: BrokerGroupSettings::of(config),
-            has_accounts: config.authentication_enabled,
-            has_key: !config.encryption_key_file.as_os_str().is_empty(),
-            has_tiers: false,
-            group_address: None,
-            used_percent,
-        };
+        let next = Profile { used_percent, ..Profile::of_file(config.member_id(), config) };
         let group = Profile {
             name: config.broker_name.clone(),
             settings: self.settings,

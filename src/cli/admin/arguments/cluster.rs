@@ -1,5 +1,7 @@
 //! Arguments of the commands that wait for members, and that add, retire or look at broker groups.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 use super::CommonArgs;
@@ -54,6 +56,16 @@ pub struct WaitUntilBackArgs {
     /// Only the members of this machine, as status names it.
     #[arg(long = "machine", value_name = "HOST", conflicts_with = "broker_name")]
     pub machine: Option<String>,
+}
+
+/// Arguments of `prepareRollout` and `completeRollout`.
+#[derive(Debug, Clone, Args)]
+pub struct RolloutArgs {
+    #[command(flatten)]
+    pub wait: WaitArgs,
+    /// Directory with the new config file of each broker group of the cluster.
+    #[arg(short = 'f', long = "configDir", value_name = "DIR")]
+    pub directory: PathBuf,
 }
 
 /// Arguments of `addBrokerGroup`.

@@ -109,6 +109,8 @@ const HEADINGS: [(&str, &[&str]); 9] = [
             "removeMember",
             "replaceMember",
             "syncMembers",
+            "prepareRollout",
+            "completeRollout",
             "addStandby",
             "switchSite",
             "forgetHistory",

@@ -164,6 +164,15 @@ pub enum AdminCommand {
     ///
     /// Prints a plan, and changes nothing without --apply. Start the new members first, with empty directories.
     SyncMembers(SyncMembersArgs),
+    /// Check new config files before a rollout, and begin their member changes.
+    ///
+    /// Refuses if a group would lose its majority or messages. The supervisor must restart each group's members from
+    /// the last to the first, each when the one before is ready. The Helm chart runs this before an upgrade.
+    PrepareRollout(RolloutArgs),
+    /// Wait for a rollout's new members, and give new groups their topics.
+    ///
+    /// The Helm chart runs this after an upgrade.
+    CompleteRollout(RolloutArgs),
     /// Add non-voting replicas (standbys), for example at a second site.
     ///
     /// Start each standby with an empty directory and raftJoinsGroup=true.
@@ -287,6 +296,7 @@ impl AdminCommand {
             C::TransferLeader(a) => (&a.common.namesrv, &a.broker),
             C::RaiseFeatureLevel(a) => (&a.common.namesrv, &a.place.broker),
             C::SyncMembers(a) => (&a.common.namesrv, &None),
+            C::PrepareRollout(a) | C::CompleteRollout(a) => (&a.wait.common.namesrv, &None),
             C::SwitchSite(a) => (&a.change.common.namesrv, &None),
             C::AddMember(a) | C::AddStandby(a) => (&a.change.common.namesrv, &None),
             C::RemoveMember(a) => (&a.change.common.namesrv, &None),

@@ -30,7 +30,21 @@ struct Prepared {
 }
 
 pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), AdminError> {
-    let AddBrokerGroupArgs { common, broker_names, all_topics, keep_order, .. } = arguments;
+    let reports = add(admin, arguments).await?;
+    if reports.is_empty() {
+        output::diagnostic(
+            "admin: every group has topics already; to complete one, name it with -g",
+        );
+    }
+    print_each(&arguments.common, &arguments.broker_names, reports)
+}
+
+/// Returns the report of each added group, as text and as JSON.
+pub async fn add(
+    admin: &Admin,
+    arguments: &AddBrokerGroupArgs,
+) -> Result<Vec<(String, serde_json::Value)>, AdminError> {
+    let AddBrokerGroupArgs { broker_names, all_topics, keep_order, .. } = arguments;
     let cluster = Catalogs::of(admin, broker_names, arguments.cluster.as_deref()).await?;
     let new = match broker_names.len() {
         0 => without_topics(&cluster, arguments.from.as_deref()),
@@ -56,12 +70,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
         lists.store(admin).await
     };
     keeping_order(admin, &cluster, &closed, change).await?;
-    if groups.is_empty() {
-        output::diagnostic(
-            "admin: every group has topics already; to complete one, name it with -g",
-        );
-    }
-    print_each(common, broker_names, groups.iter().map(|it| it.report(&closed)).collect())
+    Ok(groups.iter().map(|it| it.report(&closed)).collect())
 }
 
 /// Returns the indexes of the groups without topics. If no group has any, the one with the most items is the source.

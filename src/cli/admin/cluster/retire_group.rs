@@ -77,7 +77,7 @@ pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(),
     outcome.and(print_each(common, names, reports))
 }
 
-async fn remains(admin: &Admin, name: &str) -> Result<Remains, AdminError> {
+pub async fn remains(admin: &Admin, name: &str) -> Result<Remains, AdminError> {
     let ask = |leader: String| async move { admin.remains(&leader).await };
     at_leader(admin, name, ask).await.map_err(|error| match error {
         AdminError::Client(it) if it.code() == Some(response::REQUEST_CODE_NOT_SUPPORTED) => {
@@ -172,19 +172,23 @@ async fn check_others_take_topics(
 }
 
 fn may_go(remains: &Remains, arguments: &RetireBrokerGroupArgs) -> bool {
+    is_drained(remains)
+        && (arguments.ignore_unread || remains.unread == 0)
+        && (arguments.ignore_kept || remains.kept == 0)
+}
+
+/// Returns whether the group refuses sends, and no consumer group has anything to get from it.
+pub fn is_drained(remains: &Remains) -> bool {
     let left = [
         remains.takes_sends_for_ms,
         remains.unconsumed,
         remains.waiting,
         remains.open_transactions,
     ];
-    remains.retired
-        && left == [0; 4]
-        && (arguments.ignore_unread || remains.unread == 0)
-        && (arguments.ignore_kept || remains.kept == 0)
+    remains.retired && left == [0; 4]
 }
 
-fn summary(remains: &Remains) -> String {
+pub fn summary(remains: &Remains) -> String {
     let Remains { unconsumed, unread, waiting, open_transactions, .. } = remains;
     let mut text = format!(
         "{unconsumed} unconsumed, {unread} unread, {waiting} waiting, {open_transactions} transactions open"

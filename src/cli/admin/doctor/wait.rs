@@ -85,6 +85,21 @@ pub(crate) async fn until_back(
     print(&wait.common, text, || json!({"back": true}))
 }
 
+/// Waits until each group keeps a majority of the given voters when the last of them stops. A rolling update stops that
+/// one first, and each further one only when the one before is back.
+pub(crate) async fn until_rollable(
+    admin: &Admin,
+    wait: &WaitArgs,
+    voters_by_group: &BTreeMap<&str, BTreeSet<u64>>,
+) -> Result<(), AdminError> {
+    let check = |look: &PolledState<'_>| {
+        voters_by_group
+            .iter()
+            .try_for_each(|(name, voters)| look.is_rollable(&look.group(name)?, voters))
+    };
+    until(admin, wait, Duration::ZERO, check).await
+}
+
 fn raft_id(member: &str) -> Result<u64, AdminError> {
     MemberName::parse(member)
         .map(|name| name.0)
@@ -238,6 +253,20 @@ impl<'a> PolledState<'a> {
             .into())
     }
 
+    fn is_rollable(&self, group: &Group<'_>, voters: &BTreeSet<u64>) -> Result<(), NotReady> {
+        let (leader, quorum) = (leader_of(group)?, voters.len() / 2 + 1);
+        // With fewer than three voters, any restart is a pause.
+        let others = voters.iter().take(voters.len().saturating_sub(1).max(quorum));
+        let (ready, missing): (Vec<_>, Vec<_>) =
+            others.map(|it| self.counts(group, leader, *it)).partition(Result::is_ok);
+        match missing.into_iter().find_map(Result::err) {
+            Some(why) if ready.len() < quorum => {
+                Err(format!("a restart would cost {} its majority: {why}", group.name).into())
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that a member is ready. The error gives the reason if it is not.
     fn counts(&self, group: &Group<'_>, leader: u64, member: u64) -> Result<(), String> {
         let lacks = |what: &str| Err(format!("{} {what}", group.place(member)));
@@ -359,6 +388,18 @@ mod tests {
         facts.listed[0].remove("h:2");
         assert!(stoppable(&facts, 3).is_err());
         assert!(matches!(stoppable(&facts, 4), Err(NotReady::ForGood(_))));
+    }
+
+    #[test]
+    fn a_rolling_update_may_begin_while_only_its_first_member_is_away() {
+        let rollable = |behind: &str, voters: &[u64]| {
+            let mut facts = healthy();
+            facts.brokers.get_mut(behind).unwrap().said.as_mut().unwrap().status.applied -= 1;
+            let look = PolledState { facts: &facts, committed_before: &BTreeMap::new() };
+            look.is_rollable(&look.group("g").unwrap(), &voters.iter().copied().collect()).is_ok()
+        };
+        assert!(rollable("h:3", &[1, 2, 3]) && !rollable("h:2", &[1, 2, 3]));
+        assert!(rollable("h:2", &[1]) && !rollable("h:2", &[2]));
     }
 
     #[test]

@@ -144,7 +144,7 @@ async fn run_change<F: Future<Output = Result<GroupMembers, ClientError>>>(
 }
 
 /// Waits, without a deadline, for new members to catch up. Writes their progress to `doing`.
-pub(super) async fn await_end(
+pub(crate) async fn await_end(
     admin: &Admin,
     group: &str,
     mut members: GroupMembers,

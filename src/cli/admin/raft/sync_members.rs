@@ -12,7 +12,7 @@ use raftmq_client::Admin;
 use raftmq_config::Setting as _;
 use raftmq_config::directory::{self, GroupFile};
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Duration, Instant, sleep};
 
 use super::members::{LEADER_TIMEOUT, POLL_PERIOD, at_leader, await_end};
 use crate::arguments::SyncMembersArgs;
@@ -22,9 +22,15 @@ use crate::common::{AdminError, print};
 
 /// What a group's voters lack, in the form of `dLegerPeers`, and the names of those that its file does not list.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Change {
-    add: String,
-    remove: String,
+pub(crate) struct Change {
+    pub add: String,
+    pub remove: String,
+}
+
+impl Change {
+    pub fn json(&self, broker_name: &str) -> serde_json::Value {
+        json!({"brokerName": broker_name, "add": self.add, "remove": self.remove})
+    }
 }
 
 pub(crate) async fn run(admin: &Admin, arguments: &SyncMembersArgs) -> Result<(), AdminError> {
@@ -34,7 +40,7 @@ pub(crate) async fn run(admin: &Admin, arguments: &SyncMembersArgs) -> Result<()
     files.retain(|it| !it.values.dleger_peers.is_empty());
     let doing = Mutex::new("waiting until every group has a leader".to_owned());
     let all = async {
-        await_leaders(admin, &files).await?;
+        await_leaders(admin, &files, LEADER_TIMEOUT).await?;
         Ok::<_, AdminError>(join_all(files.iter().map(|it| sync(admin, it, *apply, &doing))).await)
     };
     let outcomes = progress::during(all, || format!("admin: {}", doing.lock())).await?;
@@ -61,7 +67,7 @@ pub(crate) async fn run(admin: &Admin, arguments: &SyncMembersArgs) -> Result<()
             (false, false) => table + "This is the plan; --apply carries it out.\n",
         }
     };
-    let one = |(name, it): &(&str, Change)| json!({"brokerName": name, "add": it.add, "remove": it.remove});
+    let one = |(name, it): &(&str, Change)| it.json(name);
     let json = || json!({"applied": apply, "changes": Vec::from_iter(changes.iter().map(one))});
     let printed = print(common, text, json);
     match failures.is_empty() {
@@ -74,8 +80,12 @@ pub(crate) async fn run(admin: &Admin, arguments: &SyncMembersArgs) -> Result<()
 }
 
 /// Groups and their hosted name servers may have been started a moment ago.
-async fn await_leaders(admin: &Admin, files: &[GroupFile]) -> Result<(), AdminError> {
-    let deadline = Instant::now() + LEADER_TIMEOUT;
+pub(crate) async fn await_leaders(
+    admin: &Admin,
+    files: &[GroupFile],
+    limit: Duration,
+) -> Result<(), AdminError> {
+    let deadline = Instant::now() + limit;
     loop {
         admin.renew_patience();
         let known = KnownGroups::ask(admin).await;
@@ -88,28 +98,44 @@ async fn await_leaders(admin: &Admin, files: &[GroupFile]) -> Result<(), AdminEr
     }
 }
 
-async fn sync(
+/// Returns the group's change, after it has ended if it `applies`.
+pub(crate) async fn sync(
     admin: &Admin,
     file: &GroupFile,
     applies: bool,
     doing: &Mutex<String>,
 ) -> Result<Change, AdminError> {
-    let name = file.broker_name();
-    let look = |leader: String| async move { admin.group_members(&leader).await };
-    let (_, mut members) = at_leader(admin, name, look).await?;
-    let change = difference(file, &members);
-    if applies {
-        if change != Change::default() {
-            let Change { add, remove } = &change;
-            let begin = |leader: String| async move {
-                admin.change_group_members(&leader, add, remove).await
-            };
-            members = at_leader(admin, name, begin).await?;
-        }
-        // A repeated command waits for the change that an interrupted one has begun.
-        await_end(admin, name, members, doing).await?;
+    if !applies {
+        return Ok(difference(file, &members_of(admin, file).await?));
     }
+    let (change, members) = begin(admin, file).await?;
+    // A repeated command waits for the change that an interrupted one has begun.
+    await_end(admin, file.broker_name(), members, doing).await?;
     Ok(change)
+}
+
+pub(crate) async fn members_of(
+    admin: &Admin,
+    file: &GroupFile,
+) -> Result<GroupMembers, AdminError> {
+    let look = |leader: String| async move { admin.group_members(&leader).await };
+    Ok(at_leader(admin, file.broker_name(), look).await?.1)
+}
+
+/// Begins the change that the file asks for, if any. Returns it with the membership that follows.
+pub(crate) async fn begin(
+    admin: &Admin,
+    file: &GroupFile,
+) -> Result<(Change, GroupMembers), AdminError> {
+    let mut members = members_of(admin, file).await?;
+    let change = difference(file, &members);
+    if change != Change::default() {
+        let Change { add, remove } = &change;
+        let ask =
+            |leader: String| async move { admin.change_group_members(&leader, add, remove).await };
+        members = at_leader(admin, file.broker_name(), ask).await?;
+    }
+    Ok((change, members))
 }
 
 fn difference(file: &GroupFile, members: &GroupMembers) -> Change {
