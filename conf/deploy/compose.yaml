@@ -1,7 +1,7 @@
 # A name server, a group of three brokers and a balancer on one machine, each in a container (Docker
 # Compose 2.23.1 or later, for `content`).
 #   docker compose -f conf/deploy/compose.yaml up --build --wait
-#   docker compose -f conf/deploy/compose.yaml exec namesrv raftmq admin clusterList -n 127.0.0.1:9876
+#   docker compose -f conf/deploy/compose.yaml exec broker-0 raftmq admin doctor
 # Clients use the name server 127.0.0.1:9876, or 127.0.0.1:8081 if they speak gRPC. For clients on
 # other machines or in containers, set RAFTMQ_ADDRESS to an IPv4 address of this machine. Switch
 # accounts on first (docs/deploy/security.md): ports that Docker publishes bypass most firewall rules.
@@ -10,6 +10,8 @@ name: raftmq
 
 x-broker: &broker
   image: raftmq:0.1.1
+  # For raftmq admin.
+  environment: [NAMESRV_ADDR=namesrv:9876]
   depends_on:
     namesrv: {condition: service_healthy}
   # `on-failure` would not start it after a reboot. A container that ends again and again with exit
@@ -179,6 +181,7 @@ configs:
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
       queueLockReturnMs=33000
       groupAddressOnly=true
+      groupAddressCheckEnable=false
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -197,6 +200,7 @@ configs:
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
       queueLockReturnMs=33000
       groupAddressOnly=true
+      groupAddressCheckEnable=false
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -215,6 +219,7 @@ configs:
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
       queueLockReturnMs=33000
       groupAddressOnly=true
+      groupAddressCheckEnable=false
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -234,6 +239,7 @@ configs:
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
       queueLockReturnMs=33000
       groupAddressOnly=true
+      groupAddressCheckEnable=false
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -253,6 +259,7 @@ configs:
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
       queueLockReturnMs=33000
       groupAddressOnly=true
+      groupAddressCheckEnable=false
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM

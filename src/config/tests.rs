@@ -513,7 +513,7 @@ fn every_sample_config_loads_without_warnings() {
         };
         assert_eq!(found, [], "{}", path.display());
     }
-    assert_eq!(brokers, 3 + 9 + 3 + 3 + 1);
+    assert_eq!(brokers, 3 + 9 + 3 + 3 + 1 + 1);
 }
 
 #[test]

@@ -21,7 +21,7 @@ const TOP_KEYS: &str = "name x-broker services volumes configs";
 const SERVICE_KEYS: &str = "\
     << image build context dockerfile depends_on namesrv condition restart stop_grace_period \
     cap_drop security_opt ulimits healthcheck test interval timeout retries start_period \
-    start_interval hostname command configs source target volumes ports profiles";
+    start_interval hostname command configs source target volumes ports profiles environment";
 
 pub fn check(file: &str) -> Problems {
     let mut problems = Problems::new();

@@ -78,7 +78,8 @@ fn check_sources(copied: &[&str], problems: &mut Problems) {
                 problems.push(format!("COPY {line}: there is no {source}"));
             } else if from.is_dir() {
                 copy_folder(&from, &place.path().join(target));
-            } else {
+            } else if !target.starts_with('/') {
+                // An absolute target is in the second stage, and no part of the workspace.
                 fs::copy(&from, place.path().join(target).join(source)).unwrap();
             }
         }

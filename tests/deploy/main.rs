@@ -52,7 +52,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("Containerfile", "ENTRYPOINT [\"/usr/local/bin/raftmq\"]", "ENTRYPOINT raftmq"),
     ("Containerfile", "USER 10001", "USER root"),
     ("Containerfile", "STOPSIGNAL SIGTERM", "STOPSIGNAL SIGINT"),
-    ("Containerfile", "10911", "10912"),
+    ("Containerfile", "9876 10911", "9876 10912"),
     ("compose.yaml", "listenPort=9876", "listenPort=9877"),
     ("compose.yaml", "listenPort=10911", "listenPorts=10911"),
     ("compose.yaml", "metricsPromExporterPort=5557", "metricsPromExporterPort=5558"),
