@@ -1,248 +1,238 @@
-//! The Kubernetes manifest: names that resolve, ports that are open, and one member for each pod.
+//! Kubernetes objects, from the manifest or from the chart: names that resolve, ports that are open, files that are
+//! mounted, and one member for each pod.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
 
 use yaml_rust2::Yaml;
 
-use super::program::{self, InForce, check_group, raft_port, store};
-use super::yaml::{at, check_keys, documents, list, number, text, texts};
-use super::{Problems, STOP_SECONDS_MIN, expect};
+use super::program::{self, InForce, client_ports, raft_port, store};
+use super::yaml::{at, documents, keys, list, number, text, texts};
+use super::{Problems, STOP_SECONDS_MIN, expect, root};
 
-const NAMESPACE: &str = "raftmq";
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
-/// The StatefulSets. Their Services, ConfigMaps and PodDisruptionBudgets have the same names.
-const SETS: [&str; 2] = ["raftmq-namesrv", "raftmq-broker"];
-/// The Service that clients use.
-const GROUP: &str = "raftmq-group";
-/// Number of extra brokers that have a file in the `ConfigMap` but that the manifest does not start.
-const SPARE_BROKERS: i64 = 2;
-const KEYS: &str = "\
-    accessModes affinity allowPrivilegeEscalation apiVersion args automountServiceAccountToken \
-    capabilities clusterIP configMap containerPort containers cpu data drop enableServiceLinks \
-    env failureThreshold fieldPath fieldRef fsGroup fsGroupChangePolicy httpGet image kind \
-    labelSelector labels limits livenessProbe matchLabels maxUnavailable memory metadata \
-    minReadySeconds mountPath name namespace path periodSeconds podAntiAffinity \
-    podManagementPolicy port ports publishNotReadyAddresses readOnly readOnlyRootFilesystem \
-    readinessProbe replicas requests requiredDuringSchedulingIgnoredDuringExecution resources \
-    runAsGroup runAsNonRoot runAsUser seccompProfile securityContext selector serviceName spec \
-    storage targetPort tcpSocket template terminationGracePeriodSeconds timeoutSeconds \
-    topologyKey type updateStrategy valueFrom volumeClaimTemplates volumeMounts volumes";
-/// (kind, API version, names of the objects)
-const OBJECTS: &[(&str, &str, &[&str])] = &[
-    ("Namespace", "v1", &[NAMESPACE]),
-    ("ConfigMap", "v1", &SETS),
-    ("Service", "v1", &SETS),
-    ("Service", "v1", &[GROUP]),
-    ("PodDisruptionBudget", "policy/v1", &SETS),
-    ("StatefulSet", "apps/v1", &SETS),
-];
+/// Where pods have the files of their Secrets.
+const SECRETS: &str = "/etc/raftmq-secrets";
 
 /// Objects by kind and name.
-type Objects = BTreeMap<(String, String), Yaml>;
+pub struct Objects(pub BTreeMap<(String, String), Yaml>);
+
+impl Objects {
+    /// Leaves out Helm's hooks.
+    pub fn of(file: &str, problems: &mut Problems) -> Objects {
+        let all = documents(file, problems).into_iter().filter(|it| it.is_hash());
+        let all = all.filter(|it| !keys(it, "metadata/annotations").contains(&"helm.sh/hook"));
+        let name = |it: &Yaml| (text(it, "kind").to_owned(), text(it, "metadata/name").to_owned());
+        Objects(all.map(|it| (name(&it), it)).collect())
+    }
+
+    /// The value at a path of an object.
+    pub fn at(&self, kind: &str, name: &str, path: &str) -> &Yaml {
+        self.0.get(&(kind.to_owned(), name.to_owned())).map_or(&Yaml::BadValue, |it| at(it, path))
+    }
+
+    pub fn names(&self, kind: &str) -> Vec<&str> {
+        self.0.keys().filter(|it| it.0 == kind).map(|it| it.1.as_str()).collect()
+    }
+}
 
 pub fn check(file: &str) -> Problems {
     let mut problems = Problems::new();
-    let documents = documents(file, &mut problems);
-    let mut objects = Objects::new();
-    for object in documents {
-        check_keys(&object, KEYS, &mut problems);
-        let (kind, name) = (text(&object, "kind").to_owned(), text(&object, "metadata/name"));
-        let namespace = text(&object, "metadata/namespace");
-        let wanted = if kind == "Namespace" { "" } else { NAMESPACE };
-        expect(&mut problems, namespace == wanted, || format!("{kind} {name} is in {namespace:?}"));
-        let key = (kind, name.to_owned());
-        objects.insert(key, object);
+    let objects = Objects::of(file, &mut problems);
+    // Deleting a Namespace would delete the volumes, and a rendered Secret would change with each render.
+    for kind in ["Namespace", "Secret", "PersistentVolumeClaim"] {
+        expect(&mut problems, objects.names(kind).is_empty(), || format!("it has a {kind}"));
     }
-    let mut expected = 0;
-    for (kind, version, names) in OBJECTS {
-        for name in *names {
-            expected += 1;
-            let found = objects.get(&(kind.to_string(), name.to_string()));
-            let right = found.is_some_and(|object| text(object, "apiVersion") == *version);
-            expect(&mut problems, right, || format!("no {kind} {name} of {version}"));
+    let sets = objects.names("StatefulSet");
+    expect(&mut problems, sets.len() >= 2, || format!("the StatefulSets are {sets:?}"));
+    let secrets = make_secrets();
+    for name in sets {
+        let mut own = Problems::new();
+        check_set(&objects, name, &mut own);
+        match in_force(&objects, name, secrets.path()) {
+            Ok(in_force) => check_server(&objects, name, &in_force, &mut own),
+            Err(problem) => own.push(problem),
         }
+        problems.extend(own.into_iter().map(|problem| format!("{name}: {problem}")));
     }
-    expect(&mut problems, objects.len() == expected, || format!("{} objects", objects.len()));
-    if !problems.is_empty() {
-        return problems;
-    }
-    let name_servers = check_set(&objects, SETS[0], &mut problems);
-    let brokers = check_set(&objects, SETS[1], &mut problems);
-    if !problems.is_empty() {
-        return problems;
-    }
-    let of_namesrv =
-        |(host, in_force): &(String, InForce)| format!("{host}:{}", in_force["listenPort"]);
-    let addresses: Vec<String> = name_servers.iter().map(of_namesrv).collect();
-    let (hosts, members): (Vec<_>, Vec<_>) = brokers.into_iter().unzip();
-    let group_host = format!("{GROUP}.{NAMESPACE}.svc.cluster.local");
-    check_group(&mut problems, &members, &hosts, &addresses, &group_host);
-    check_group_service(&objects, &mut problems);
-    check_finding(&objects, &mut problems);
     problems
 }
 
-/// Clients have one address that never changes, and reach only ready members through it.
-fn check_group_service(objects: &Objects, problems: &mut Problems) {
-    let spec = |kind: &str, name: &str| at(&objects[&(kind.to_owned(), name.to_owned())], "spec");
-    let (service, set) = (spec("Service", GROUP), spec("StatefulSet", SETS[1]));
-    let ports = |name: &str| texts_at(list(spec("Service", name), "ports"), "targetPort");
-    for (holds, what) in [
-        (at(service, "publishNotReadyAddresses").is_badvalue(), "publishNotReadyAddresses"),
-        (at(service, "clusterIP").is_badvalue(), "clusterIP"),
-        (at(service, "selector") == at(set, "template/metadata/labels"), "selector"),
-        (ports(GROUP) == ["remoting", "vip", "grpc"], "ports"),
-        (ports(SETS[1]) == ["raft", "metrics"], "another Service has ports for clients"),
-    ] {
-        expect(problems, holds, || format!("{GROUP}: {what}"));
-    }
-    check_ports(GROUP, at(set, "template/spec/containers/0"), service, problems);
+/// Returns a folder with the files of the manual's command.
+fn make_secrets() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    fs::copy(root().join("conf/helm/secrets.properties"), folder.path().join("secrets.properties"))
+        .unwrap();
+    let mut secure = Command::new(program::PATH);
+    let made =
+        secure.args(["secure", "-c", "secrets.properties"]).current_dir(&folder).output().unwrap();
+    assert!(made.status.success(), "{made:?}");
+    folder
 }
 
-/// Members must resolve each other's names before any of them is ready.
-fn check_finding(objects: &Objects, problems: &mut Problems) {
-    let broker = |kind: &str| &objects[&(kind.to_owned(), SETS[1].to_owned())];
-    let published = at(broker("Service"), "spec/publishNotReadyAddresses").as_bool();
-    expect(problems, published == Some(true), || {
-        "members that are not ready are hidden".to_owned()
-    });
-    let container = at(broker("StatefulSet"), "spec/template/spec/containers/0");
-    for (probe, path) in [("readinessProbe", "/ready"), ("livenessProbe", "/live")] {
-        let asked = at(container, &format!("{probe}/httpGet"));
-        let right = text(asked, "path") == path && text(asked, "port") == "metrics";
-        expect(problems, right, || format!("{probe} asks {asked:?}"));
-    }
-}
-
-/// Checks a StatefulSet with its Service, PodDisruptionBudget and ConfigMap. Returns the host and the
-/// configuration in force of each pod.
-fn check_set(objects: &Objects, name: &str, problems: &mut Problems) -> Vec<(String, InForce)> {
-    let object = |kind: &str| &objects[&(kind.to_owned(), name.to_owned())];
-    let set = at(object("StatefulSet"), "spec");
-    let service = at(object("Service"), "spec");
-    let budget = at(object("PodDisruptionBudget"), "spec");
-    let pod = at(set, "template/spec");
+/// Checks a StatefulSet with its Services and its PodDisruptionBudget.
+fn check_set(objects: &Objects, name: &str, problems: &mut Problems) {
+    let spec = |kind| objects.at(kind, name, "spec");
+    let (set, service, budget) =
+        (spec("StatefulSet"), spec("Service"), spec("PodDisruptionBudget"));
+    let (pod, container) = (at(set, "template/spec"), at(set, "template/spec/containers/0"));
     let apart =
         at(pod, "affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution/0");
-    let labels = [
-        at(set, "template/metadata/labels"),
+    let selectors = [
         at(set, "selector/matchLabels"),
         at(service, "selector"),
         at(budget, "selector/matchLabels"),
-        at(apart, "labelSelector/matchLabels"),
     ];
-    let one = labels.iter().all(|of| of.is_hash() && *of == labels[0]);
-    expect(problems, one, || format!("{name}: the labels differ: {labels:?}"));
-    let grace = number(pod, "terminationGracePeriodSeconds");
-    let volumes = texts_at(list(pod, "volumes"), "configMap/name");
+    let selects =
+        |it: &Yaml| it.as_hash().is_some_and(|all| all.len() == 1) && text(it, "app") == name;
+    let is_true = |value, path| at(value, path).as_bool() == Some(true);
     for (holds, what) in [
+        (selectors.into_iter().all(selects), "selectors"),
+        (apart.is_badvalue() || selects(at(apart, "labelSelector/matchLabels")), "podAntiAffinity"),
+        (text(set, "template/metadata/labels/app") == name, "the pods' label"),
         (text(set, "serviceName") == name, "serviceName"),
         (text(set, "podManagementPolicy") == "Parallel", "podManagementPolicy"),
         (text(service, "clusterIP") == "None", "clusterIP"),
+        (is_true(service, "publishNotReadyAddresses"), "publishNotReadyAddresses"),
         (number(budget, "maxUnavailable") == 1, "maxUnavailable"),
-        (text(apart, "topologyKey") == "kubernetes.io/hostname", "topologyKey"),
-        (at(pod, "securityContext/runAsNonRoot").as_bool() == Some(true), "runAsNonRoot"),
-        (grace >= STOP_SECONDS_MIN, "terminationGracePeriodSeconds"),
-        (volumes == [name], "configMap"),
+        (is_true(pod, "securityContext/runAsNonRoot"), "runAsNonRoot"),
+        (
+            number(pod, "terminationGracePeriodSeconds") >= STOP_SECONDS_MIN,
+            "terminationGracePeriodSeconds",
+        ),
+        (text(container, "image") == IMAGE, "image"),
     ] {
-        expect(problems, holds, || format!("{name}: {what}"));
+        expect(problems, holds, || what.to_owned());
     }
-
-    let container = at(pod, "containers/0");
-    expect(problems, text(container, "image") == IMAGE, || format!("{name}: not {IMAGE}"));
-    check_ports(name, container, service, problems);
-    let files = at(object("ConfigMap"), "data");
-    let pods = 0..number(set, "replicas") + if name == SETS[1] { SPARE_BROKERS } else { 0 };
-    let mut members = Vec::new();
-    let mut unread: BTreeSet<&str> =
-        files.as_hash().into_iter().flat_map(|data| data.keys()).filter_map(Yaml::as_str).collect();
-    for number in pods {
-        let pod = format!("{name}-{number}");
-        let host = format!("{pod}.{name}.{NAMESPACE}.svc.cluster.local");
-        match configuration_of(&pod, set, files, &mut unread) {
-            Ok(in_force) => {
-                check_member(&pod, &in_force, set, problems);
-                members.push((host, in_force));
-            }
-            Err(problem) => problems.push(format!("{pod}: {problem}")),
+    for probe in ["readinessProbe", "livenessProbe"] {
+        let asked =
+            ["httpGet/port", "tcpSocket/port"].map(|it| text(at(container, probe), it)).concat();
+        expect(problems, ports_of(container).contains_key(&*asked), || {
+            format!("{probe} asks {asked:?}")
+        });
+    }
+    for service in objects.names("Service") {
+        let spec = objects.at("Service", service, "spec");
+        let pod = text(at(spec, "selector"), "app") == name
+            || at(spec, "selector")["statefulset.kubernetes.io/pod-name"]
+                .as_str()
+                .is_some_and(|it| it.rsplit_once('-').is_some_and(|it| it.0 == name));
+        for port in list(spec, "ports").iter().filter(|_| pod) {
+            let (target, number) = (text(port, "targetPort"), number(port, "port").to_string());
+            let leads = ports_of(container).get(target) == Some(&number);
+            expect(problems, leads, || format!("the port {target} of {service} leads nowhere"));
         }
     }
-    expect(problems, unread.is_empty(), || format!("{name}: nobody reads {unread:?}"));
-    members
 }
 
-/// Returns a pod's effective configuration. The pod's argument names a file of the mounted `ConfigMap`.
-fn configuration_of(
-    pod: &str,
-    set: &Yaml,
-    files: &Yaml,
-    unread: &mut BTreeSet<&str>,
-) -> Result<InForce, String> {
-    let container = at(set, "template/spec/containers/0");
-    let named = list(container, "env").iter().any(|variable| {
-        text(variable, "name") == "POD_NAME"
-            && text(variable, "valueFrom/fieldRef/fieldPath") == "metadata.name"
-    });
-    let of_pod =
-        |word: &str| if named { word.replace("$(POD_NAME)", pod) } else { word.to_owned() };
-    let words: Vec<String> = texts(container, "args").into_iter().map(of_pod).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let mounts = list(container, "volumeMounts").iter();
-    let mut mounts = mounts.filter(|mount| text(mount, "name") == "configuration");
-    let folder = mounts.next().map_or("", |mount| text(mount, "mountPath"));
-    let file = words.last().and_then(|path| path.strip_prefix(folder)?.strip_prefix('/'));
-    let Some(content) = file.and_then(|file| files[file].as_str()) else {
-        return Err(format!("{words:?}: no such file in the ConfigMap"));
+fn ports_of(container: &Yaml) -> BTreeMap<&str, String> {
+    let ports = list(container, "ports").iter();
+    ports.map(|port| (text(port, "name"), number(port, "containerPort").to_string())).collect()
+}
+
+/// Returns the effective configuration of a StatefulSet's first pod, with the files that this pod has mounted.
+fn in_force(objects: &Objects, name: &str, secrets: &Path) -> Result<InForce, String> {
+    let pod = objects.at("StatefulSet", name, "spec/template/spec");
+    let volume_at = |path: &str| {
+        let mounts = list(pod, "containers/0/volumeMounts").iter();
+        let mut names =
+            mounts.filter(|it| text(it, "mountPath") == path).map(|it| text(it, "name"));
+        let name = names.next();
+        list(pod, "volumes")
+            .iter()
+            .find(|it| Some(text(it, "name")) == name)
+            .unwrap_or(&Yaml::BadValue)
     };
-    unread.remove(file.unwrap_or_default());
-    program::text_in_force(&words, content)
+    let mounted = tempfile::tempdir().unwrap();
+    let sources = list(volume_at(SECRETS), "projected/sources").iter();
+    for item in sources.flat_map(|it| list(it, "secret/items")) {
+        let (key, path) = (text(item, "key"), text(item, "path"));
+        fs::copy(secrets.join(key), mounted.path().join(path))
+            .map_err(|_| format!("no Secret has {key}"))?;
+    }
+    let words = texts(pod, "containers/0/args").into_iter();
+    let mut words = Vec::from_iter(words.map(|it| it.replace("$(POD_NAME)", &format!("{name}-0"))));
+    let (folder, file) = words.get(2).and_then(|it| it.rsplit_once('/')).ok_or("no file")?;
+    let files = objects.at("ConfigMap", text(volume_at(folder), "configMap/name"), "data");
+    let content = files[file].as_str().ok_or_else(|| format!("no ConfigMap has {file}"))?;
+    let content = content.replace(SECRETS, mounted.path().to_str().unwrap());
+    let mut named = content.lines().filter_map(|it| it.split_once('=')).map(|it| Path::new(it.1));
+    if let Some(missing) = named.find(|it| it.starts_with(&mounted) && !it.exists()) {
+        return Err(format!("{:?} is not mounted", missing.file_name()));
+    }
+    // A pod finds this by its host name.
+    words.extend((words[0] == "broker").then(|| "dLegerSelfId=n0".to_owned()));
+    program::text_in_force(&Vec::from_iter(words.iter().map(String::as_str)), &content)
 }
 
 /// Checks a configuration against its pod: the ports are open, and the store is on the pod's own volume.
-fn check_member(pod: &str, in_force: &InForce, set: &Yaml, problems: &mut Problems) {
+fn check_server(objects: &Objects, name: &str, in_force: &InForce, problems: &mut Problems) {
+    let set = objects.at("StatefulSet", name, "spec");
     let container = at(set, "template/spec/containers/0");
     let mut open = BTreeMap::from([("remoting", in_force["listenPort"].clone())]);
     if in_force.contains_key("dLegerPeers") {
-        open.insert("raft", raft_port(in_force));
-        let client_port: u16 = in_force["listenPort"].parse().unwrap();
-        open.insert("vip", (client_port - 2).to_string());
-        open.insert("grpc", in_force["grpcServerPort"].clone());
-        open.insert("metrics", in_force["metricsPromExporterPort"].clone());
+        let [_, vip, grpc] = client_ports(in_force);
+        open.extend([("raft", raft_port(in_force)), ("vip", vip), ("grpc", grpc)]);
+        let others =
+            [("metrics", "metricsPromExporterPort"), ("mqtt", "mqttPort"), ("amqp", "amqpPort")];
+        let others = others.into_iter().chain([("console", "consolePort")]);
+        open.extend(others.map(|(port, key)| (port, in_force[key].clone())));
+        open.retain(|_, port| port != "0");
+        check_group(objects, name, in_force, problems);
     }
-    let declared: BTreeMap<&str, String> = list(container, "ports")
-        .iter()
-        .map(|port| (text(port, "name"), number(port, "containerPort").to_string()))
-        .collect();
-    expect(problems, open == declared, || format!("{pod}: {open:?} open, {declared:?} declared"));
+    let declared = ports_of(container);
+    expect(problems, open == declared, || format!("{open:?} open, {declared:?} declared"));
     let claims = texts_at(list(set, "volumeClaimTemplates"), "metadata/name");
     let kept = store(in_force);
     let on_own_disk = list(container, "volumeMounts").iter().any(|mount| {
         claims.contains(&text(mount, "name"))
             && kept.starts_with(&format!("{}/", text(mount, "mountPath")))
     });
-    expect(problems, on_own_disk, || format!("{pod}: {kept} is on no claimed volume"));
+    expect(problems, on_own_disk, || format!("{kept} is on no claimed volume"));
 }
 
-/// The Service and the probes name ports of the container, with the same numbers.
-fn check_ports(name: &str, container: &Yaml, service: &Yaml, problems: &mut Problems) {
-    let declared = list(container, "ports");
-    let number_of = |wanted: &str| {
-        let found = declared.iter().find(|port| text(port, "name") == wanted);
-        found.map(|port| number(port, "containerPort"))
+/// Checks that each address in a member's configuration has its Service.
+fn check_group(objects: &Objects, name: &str, in_force: &InForce, problems: &mut Problems) {
+    let set = objects.at("StatefulSet", name, "spec");
+    let namespace =
+        objects.at("StatefulSet", name, "metadata/namespace").as_str().unwrap_or_default();
+    let domain = format!(".{namespace}.svc.cluster.local");
+    let service_at = |address: &str| {
+        let (host, port) = address.rsplit_once(':').unwrap_or_default();
+        let spec = objects.at("Service", host.strip_suffix(&domain).unwrap_or(host), "spec");
+        let has_port = list(spec, "ports").iter().any(|it| number(it, "port").to_string() == port);
+        if has_port && at(spec, "clusterIP").is_badvalue() { spec } else { &Yaml::BadValue }
     };
-    for port in list(service, "ports") {
-        let target = text(port, "targetPort");
-        let same = number_of(target) == Some(number(port, "port"));
-        expect(problems, same, || format!("{name}: the Service's {target} leads nowhere"));
+    let peers =
+        (0..number(set, "replicas")).map(|it| format!("n{it}-{name}-{it}:{}", raft_port(in_force)));
+    let peers = Vec::from_iter(peers);
+    expect(problems, in_force["dLegerPeers"] == peers.join(";"), || {
+        format!("not the peers {peers:?}")
+    });
+    let own = format!("{}:{}", in_force["brokerIP1"], in_force["listenPort"]);
+    let of_peers = peers.iter().filter_map(|it| Some(it.split_once('-')?.1));
+    for address in of_peers.chain(in_force["namesrvAddr"].split(';')).chain([&*own]) {
+        let service = service_at(address);
+        let pod = at(service, "selector")["statefulset.kubernetes.io/pod-name"].as_str();
+        let is_found = pod == address.split(['.', ':']).next()
+            && at(service, "publishNotReadyAddresses").as_bool() == Some(true);
+        expect(problems, is_found, || {
+            format!("{address} does not lead to its pod before that is ready")
+        });
     }
-    for probe in ["readinessProbe", "livenessProbe"] {
-        let asked: Vec<&str> = ["httpGet/port", "tcpSocket/port"]
-            .iter()
-            .map(|path| text(container, &format!("{probe}/{path}")))
-            .filter(|port| !port.is_empty())
-            .collect();
-        let open = matches!(asked[..], [port] if number_of(port).is_some());
-        expect(problems, open, || format!("{name}: {probe} asks {asked:?}"));
+    let address = &in_force["groupAddress"];
+    if !objects.names("Service").iter().any(|it| it.ends_with("-external")) {
+        let service = service_at(address);
+        let is_right = text(service, "selector/app") == name
+            && at(service, "publishNotReadyAddresses").is_badvalue();
+        expect(problems, is_right, || format!("{address} does not lead to the ready members"));
+    }
+    for (probe, path) in [("readinessProbe", "/ready"), ("livenessProbe", "/live")] {
+        let asked = at(set, &format!("template/spec/containers/0/{probe}/httpGet"));
+        let right = text(asked, "path") == path && text(asked, "port") == "metrics";
+        expect(problems, right, || format!("{probe} asks {asked:?}"));
     }
 }
 

@@ -1,10 +1,11 @@
-//! The files in conf/deploy/ fit the built program: its commands, keys, ports, exit codes and sources. No
-//! container engine and no cluster is started; the files are parsed and compared.
+//! The files in conf/deploy/ and conf/helm/ fit the built program: its commands, keys, ports, exit codes and sources.
+//! No container engine and no cluster is started; the files are parsed and compared.
 //!
 //! The second test injects errors into the files, to prove that each check can fail.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
 
+mod chart;
 mod compose;
 mod image;
 mod kubernetes;
@@ -83,13 +84,14 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("kubernetes.yaml", "containerPort: 8081", "containerPort: 8080"),
     ("kubernetes.yaml", "targetPort: raft}", "targetPort: dledger}"),
     ("kubernetes.yaml", "replicas: 3", "replicas: 5"),
-    ("kubernetes.yaml", "n2-raftmq-broker-2.raftmq-broker.raftmq", "n2-raftmq-broker-2.raftmq"),
-    ("kubernetes.yaml", "raftmq-broker-1.conf", "raftmq-broker-3.conf"),
+    ("kubernetes.yaml", "pod-name: raftmq-broker-2", "pod-name: raftmq-broker-1"),
+    ("kubernetes.yaml", "broker-a.conf: |", "broker-b.conf: |"),
     ("kubernetes.yaml", "$(POD_NAME)", "broker"),
     ("kubernetes.yaml", "readinessProbe", "readyProbe"),
     ("kubernetes.yaml", "{matchLabels: {app: raftmq-broker}}", "{matchLabels: {app: broker}}"),
     ("kubernetes.yaml", "maxUnavailable: 1", "maxUnavailable: 2"),
     ("kubernetes.yaml", "mountPath: /var/lib/raftmq", "mountPath: /data"),
+    ("kubernetes.yaml", "---\n", "---\nkind: Namespace\n---\n"),
 ];
 
 /// The length of the request that a health check sends.
