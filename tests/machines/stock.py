@@ -35,11 +35,35 @@ def build() -> None:
     subprocess.run([*go_build, "-o", BUILT / "go", SOURCES / "client.go"], cwd=OFFICIAL / "go", check=True)
 
 
-class Clients:
-    def __init__(self, machine: Machine, flows: list[Flow], is_secured: bool, *java_options: str) -> None:
-        self.machine, self.is_secured, self.java_options = machine, is_secured, java_options
-        self.by_topic = {flow.topic: History() for flow in flows}
+class EventLogs:
+    """Follows what clients print."""
+
+    def __init__(self, by_topic: dict[str, History]) -> None:
+        self.by_topic = by_topic
         self.read_bytes: dict[Path, int] = {}
+
+    def histories(self) -> dict[str, History]:
+        """By topic, up to now."""
+        for path, position in self.read_bytes.items():
+            with path.open("rb") as log:
+                log.seek(position)
+                whole_lines = log.read().rpartition(b"\n")[0]
+            self.read_bytes[path] += len(whole_lines)
+            for event, topic, at_ms, number in EVENT.findall(whole_lines):
+                self.by_topic[topic.decode()].note(event.decode(), int(number), int(at_ms) / 1000)
+        return self.by_topic
+
+    def steady_since(self, moment: float) -> bool:
+        return all(history.steady_since(moment) for history in self.histories().values())
+
+    def have_delivered(self, began: float, ended: float) -> bool:
+        return not any(history.undelivered(began, ended) for history in self.histories().values())
+
+
+class Clients(EventLogs):
+    def __init__(self, machine: Machine, flows: list[Flow], is_secured: bool, *java_options: str) -> None:
+        super().__init__({flow.topic: History() for flow in flows})
+        self.machine, self.is_secured, self.java_options = machine, is_secured, java_options
         if is_secured:
             os.environ["CLIENT_USER"], os.environ["CLIENT_PASSWORD"] = APPLICATION
 
@@ -72,20 +96,3 @@ class Clients:
     def start(self, name: str, *command: str | Path) -> None:
         self.machine.start(name, *command)
         self.read_bytes[self.machine.log(name)] = 0
-
-    def histories(self) -> dict[str, History]:
-        """By topic, up to now."""
-        for path, position in self.read_bytes.items():
-            with path.open("rb") as log:
-                log.seek(position)
-                whole_lines = log.read().rpartition(b"\n")[0]
-            self.read_bytes[path] += len(whole_lines)
-            for event, topic, at_ms, number in EVENT.findall(whole_lines):
-                self.by_topic[topic.decode()].note(event.decode(), int(number), int(at_ms) / 1000)
-        return self.by_topic
-
-    def steady_since(self, moment: float) -> bool:
-        return all(history.steady_since(moment) for history in self.histories().values())
-
-    def have_delivered(self, began: float, ended: float) -> bool:
-        return not any(history.undelivered(began, ended) for history in self.histories().values())

@@ -25,9 +25,14 @@ func main() {
 	log.Fatal(roles[os.Args[1]](strings.Split(os.Args[2], ";"), os.Args[3]))
 }
 
+// credentials are empty unless the site has accounts, and the clients then sign nothing.
+func credentials() primitive.Credentials {
+	return primitive.Credentials{AccessKey: os.Getenv("CLIENT_USER"), SecretKey: os.Getenv("CLIENT_PASSWORD")}
+}
+
 // produce sends 0, 1, 2 and so on, each once, whatever becomes of it.
 func produce(nameServers []string, topic string) error {
-	client, err := rocketmq.NewProducer(producer.WithNameServer(nameServers))
+	client, err := rocketmq.NewProducer(producer.WithNameServer(nameServers), producer.WithCredentials(credentials()))
 	if err != nil {
 		return err
 	}
@@ -48,7 +53,8 @@ func produce(nameServers []string, topic string) error {
 
 func consume(nameServers []string, topic string) error {
 	client, err := rocketmq.NewPushConsumer(
-		consumer.WithNameServer(nameServers), consumer.WithGroupName(topic+"-consumer"))
+		consumer.WithNameServer(nameServers), consumer.WithGroupName(topic+"-consumer"),
+		consumer.WithCredentials(credentials()))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,140 @@
+"""One release of the chart, in a namespace that exists only for this run."""
+
+import json
+import os
+import secrets
+import subprocess
+import time
+from argparse import Namespace
+from pathlib import Path
+from typing import Any, Self
+
+from manual import blocks
+from plans import PROJECT
+from servers import APPLICATION
+from trials import announce
+from waiting import SiteError, within
+
+PAGE = PROJECT / "docs/deploy/kubernetes.md"
+CHART = "conf/helm"
+BROKERS = "raftmq-broker"
+MEMBERS = 3
+COMMAND_LIMIT_S = 600
+ARCHIVE = "raftmq-archive"
+# What the production values need and a test cluster lacks. Go's client has no TLS.
+OVERRIDES = {
+    "archive": {"claimName": ARCHIVE, "s3": {"bucket": "", "secretName": ""}},
+    "serviceMonitor": {"enabled": False},
+    "prometheusRule": {"enabled": False},
+    "tls": {"mode": "permissive"},
+}
+
+
+class Release:
+    def __init__(self, arguments: Namespace, folder: Path) -> None:
+        self.arguments, self.folder = arguments, folder
+        self.namespace = f"raftmq-test-{secrets.token_hex(3)}"
+        self.domain = f"{self.namespace}.svc.cluster.local"
+        self.environment = os.environ | {"PATH": f"{arguments.program.resolve().parent}:{os.environ['PATH']}"}
+
+    def __enter__(self) -> Self:
+        if (current := self.kubectl("config", "current-context").strip()) != self.arguments.context:
+            raise SiteError(f"kubectl points to the context {current}, not to {self.arguments.context}")
+        # With a copy, no command can reach another context or namespace, whatever the user does meanwhile.
+        config = self.folder / "kubeconfig"
+        config.write_text(self.kubectl("config", "view", "--minify", "--flatten"))
+        self.environment["KUBECONFIG"] = str(config)
+        self.kubectl("config", "set-context", "--current", "--namespace", self.namespace)
+        self.kubectl("create", "namespace", self.namespace)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kubectl("delete", "namespace", self.namespace, "--wait=false")
+
+    def attempt(self, *command: str, text: str = "", folder: Path = PROJECT) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            command,
+            input=text,
+            cwd=folder,
+            env=self.environment,
+            capture_output=True,
+            text=True,
+            timeout=COMMAND_LIMIT_S,
+            check=False,
+        )
+
+    def execute(self, *command: str, text: str = "", folder: Path = PROJECT) -> str:
+        done = self.attempt(*command, text=text, folder=folder)
+        if done.returncode:
+            raise SiteError(f"{' '.join(command)}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def kubectl(self, *words: str, text: str = "") -> str:
+        return self.execute("kubectl", *words, text=text)
+
+    def get(self, *words: str) -> Any:
+        return json.loads(self.kubectl("get", *words, "-o", "json"))
+
+    def admin(self, *words: str) -> str:
+        return self.kubectl("exec", f"{BROKERS}-0", "--", "raftmq", "admin", *words)
+
+    def follow(self, heading: str, block: int = 0, folder: Path = PROJECT) -> None:
+        """Runs commands of the manual as they are printed."""
+        commands = blocks(PAGE, heading)[block]
+        announce(commands.strip())
+        self.execute("bash", "-euo", "pipefail", "-c", commands, folder=folder)
+
+    def upgrade(self, *flags: str) -> subprocess.CompletedProcess[str]:
+        announce(f"helm upgrade {' '.join(flags)}")
+        return self.attempt("helm", "upgrade", "raftmq", CHART, "--reuse-values", *flags)
+
+    def install(self) -> None:
+        self.kubectl("label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted")
+        (self.folder / "conf").symlink_to(PROJECT / "conf")
+        self.follow("Production", folder=self.folder)
+        claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+        claim |= {"storageClassName": self.arguments.archive_class} if self.arguments.archive_class else {}
+        archive = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": ARCHIVE}, "spec": claim}
+        self.kubectl("create", "-f", "-", text=json.dumps(archive))
+        host = self.arguments.external_host
+        external = {"external": {"enabled": True, "type": "NodePort", "hosts": [host]}} if host else {}
+        files = [f"{CHART}/values-production.yaml", "-", *(it.resolve() for it in self.arguments.values)]
+        announce("helm install")
+        command = ["helm", "install", "raftmq", CHART, *(f"--values={it}" for it in files)]
+        self.execute(*command, text=json.dumps(OVERRIDES | external))
+        self.await_whole()
+        user, password = APPLICATION
+        self.admin("createUser", "-c", "RaftCluster", "-u", user, "-p", password)
+        rights = ["-r", "Topic:*,Group:*", "-a", "Pub,Sub", "-d", "Allow"]
+        self.admin("createAcl", "-c", "RaftCluster", "-s", f"User:{user}", *rights)
+
+    def await_whole(self) -> None:
+        """Waits until every pod is of the newest revision, and every member is back."""
+        for item in self.get("statefulsets")["items"]:
+            self.kubectl("rollout", "status", f"statefulset/{item['metadata']['name']}")
+        command = ["kubectl", "exec", f"{BROKERS}-0", "--", "raftmq", "admin", "waitUntilBack", "--timeout", "10"]
+        if not within(COMMAND_LIMIT_S, lambda: self.attempt(*command).returncode == 0):
+            self.execute(*command)
+
+    def members(self) -> list[Any]:
+        """What each member of the first group says of itself."""
+        said = json.loads(self.admin("raftStatus", "-o", "json"))
+        return [it["status"] for it in said if it["status"]["brokerName"] == "broker-a"]
+
+    def leader(self) -> int:
+        """The number of the leader's pod."""
+        return next(int(it["member"]) - 1 for it in self.members() if it["role"] == "Leader")
+
+    def node_of(self, member: int) -> str:
+        return str(self.get("pod", f"{BROKERS}-{member}")["spec"]["nodeName"])
+
+    def cluster_ip(self, service: str) -> str:
+        return str(self.get("service", service)["spec"]["clusterIP"])
+
+    def lose_volumes(self, *members: int) -> float:
+        """Kills the members and deletes their volumes. Returns the time before that."""
+        began, pods = time.time(), [f"{BROKERS}-{it}" for it in members]
+        self.kubectl("delete", "persistentvolumeclaim", *(f"store-{it}" for it in pods), "--wait=false")
+        self.kubectl("delete", "pod", *pods, "--grace-period=1", "--wait=false")
+        self.kubectl("wait", "--for=delete", *(f"persistentvolumeclaim/store-{it}" for it in pods), "--timeout=5m")
+        return began
