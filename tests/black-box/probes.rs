@@ -6,11 +6,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use rustix::process::Signal;
+
 use crate::metrics::{EXPORTED, exporter, get};
 use crate::support::cluster::{BOOT_LIMIT, Cluster};
-use crate::support::poll;
 use crate::support::ports::HeldPorts;
 use crate::support::wire::SUCCESS;
+use crate::support::{poll, process};
 
 /// Relays connections to a port. Each passes its first MiB, and the rest once the returned cell is set.
 fn relay(to: SocketAddr) -> (SocketAddr, Arc<OnceLock<()>>) {
@@ -90,4 +92,30 @@ fn a_member_takes_part_although_its_peers_have_a_former_address_of_it() {
     for member in [0, 2] {
         await_probe(exporter(&cluster, member), "ready");
     }
+}
+
+#[test]
+fn a_stopping_member_resets_a_connection_only_after_its_answers() {
+    let balancer = HeldPorts::new(1);
+    let mut cluster = Cluster::start_with(&format!(
+        "groupAddress=127.0.0.1:{}\ngroupAddressCheckEnable=false\ndrainTimeoutMs=60000\nraftElectionTimeoutMs=4000",
+        balancer.numbers()[0]
+    ));
+    let leader = cluster.await_leader(None).0;
+    let follower = (leader + 1) % 3;
+    cluster.connect(leader).create_topic("Orders", 1).unwrap();
+    let [mut waiting, mut idle] = [0, 1].map(|_| cluster.connect(follower));
+    for connection in [&mut waiting, &mut idle] {
+        connection.request_send("Orders", 0, b"first").unwrap();
+        assert_eq!(connection.receive().unwrap().code, SUCCESS);
+    }
+    cluster.process_mut(follower).terminate();
+    let sheds = || cluster.process(follower).said("its clients are sent away").then_some(());
+    poll::until("the drain begins", BOOT_LIMIT, sheds);
+    process::signal(Signal::STOP, cluster.process(leader).id());
+    waiting.request_send("Orders", 0, b"second").unwrap();
+    let reset = idle.receive().map(drop).unwrap_err();
+    process::signal(Signal::CONT, cluster.process(leader).id());
+    assert_eq!(reset.kind(), io::ErrorKind::ConnectionReset);
+    assert_eq!(waiting.receive().unwrap().code, SUCCESS);
 }

@@ -111,8 +111,11 @@ fn shed(parts: &Parts, since: Option<Instant>) -> Instant {
         return Instant::now();
     };
     if parts.member.group_address().is_some() && since.elapsed() >= BALANCER_NOTICES_WITHIN {
+        // A member that is only stopping can still answer, and a send with a queue selector has no retry.
+        let is_cut_off = parts.clients.leader_contact.is_cut_off.load(Ordering::Relaxed);
         drain::connections(&parts.clients, &parts.clients.drain)
             .iter()
+            .filter(|connection| is_cut_off || connection.unanswered() == 0)
             .for_each(|connection| connection.close_with_reset());
     }
     since
