@@ -132,6 +132,8 @@ fn a_restore_brings_all_members_to_one_moment_and_deletes_nothing() {
     };
     send_and_archive();
     let restore = format!("restore -c groups --to {}", jiff::Timestamp::now());
+    // This also keeps the next send out of the moment's millisecond, which a restore includes.
+    assert_eq!(machine.messages(), 2);
     send_and_archive();
     let is_refused = |line: &str, why: &str| {
         let said = String::from_utf8(machine.run(line).stderr).unwrap();
