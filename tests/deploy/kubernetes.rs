@@ -9,12 +9,25 @@ use std::process::Command;
 use yaml_rust2::Yaml;
 
 use super::program::{self, InForce, client_ports, raft_port, store};
-use super::yaml::{at, documents, keys, list, number, text, texts};
+use super::yaml::{at, check_keys, documents, keys, list, number, text, texts};
 use super::{Problems, STOP_SECONDS_MIN, expect, root};
 
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 /// Where pods have the files of their Secrets.
 const SECRETS: &str = "/etc/raftmq-secrets";
+/// The keys that the manifest may have.
+const KEYS: &str = "\
+    accessModes affinity allowPrivilegeEscalation annotations apiVersion args \
+    automountServiceAccountToken capabilities clusterIP configMap containerPort containers cpu \
+    data drop enableServiceLinks env failureThreshold fieldPath fieldRef fsGroup \
+    fsGroupChangePolicy httpGet image imagePullPolicy kind labelSelector labels limits \
+    livenessProbe matchLabels maxUnavailable memory metadata minReadySeconds mountPath name \
+    namespace path periodSeconds podAntiAffinity podManagementPolicy port ports \
+    publishNotReadyAddresses readOnly readOnlyRootFilesystem readinessProbe replicas requests \
+    requiredDuringSchedulingIgnoredDuringExecution resources runAsGroup runAsNonRoot runAsUser \
+    seccompProfile securityContext selector serviceName spec storage targetPort tcpSocket template \
+    terminationGracePeriodSeconds terminationMessagePolicy timeoutSeconds topologyKey type \
+    updateStrategy value valueFrom volumeClaimTemplates volumeMounts volumes";
 
 /// Objects by kind and name.
 pub struct Objects(pub BTreeMap<(String, String), Yaml>);
@@ -36,6 +49,15 @@ impl Objects {
     pub fn names(&self, kind: &str) -> Vec<&str> {
         self.0.keys().filter(|it| it.0 == kind).map(|it| it.1.as_str()).collect()
     }
+}
+
+/// Like [`check`], and also refuses a mistyped key.
+pub fn check_manifest(file: &str) -> Problems {
+    let mut problems = check(file);
+    for object in documents(file, &mut Problems::new()) {
+        check_keys(&object, KEYS, &mut problems);
+    }
+    problems
 }
 
 pub fn check(file: &str) -> Problems {

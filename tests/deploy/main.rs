@@ -87,6 +87,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("kubernetes.yaml", "pod-name: raftmq-broker-2", "pod-name: raftmq-broker-1"),
     ("kubernetes.yaml", "broker-a.conf: |", "broker-b.conf: |"),
     ("kubernetes.yaml", "$(POD_NAME)", "broker"),
+    ("kubernetes.yaml", "minReadySeconds", "minReadySecond"),
     ("kubernetes.yaml", "readinessProbe", "readyProbe"),
     ("kubernetes.yaml", "{matchLabels: {app: raftmq-broker}}", "{matchLabels: {app: broker}}"),
     ("kubernetes.yaml", "maxUnavailable: 1", "maxUnavailable: 2"),
@@ -122,7 +123,7 @@ fn read(name: &str) -> String {
 fn problems_of(name: &str, text: &str) -> Problems {
     let mut problems = match name {
         "compose.yaml" => compose::check(text),
-        "kubernetes.yaml" => kubernetes::check(text),
+        "kubernetes.yaml" => kubernetes::check_manifest(text),
         "Containerfile" => image::check(text),
         _ => units::check(name, text),
     };

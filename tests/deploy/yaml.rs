@@ -5,7 +5,7 @@ use yaml_rust2::{Yaml, YamlLoader};
 use super::{Problems, expect};
 
 /// Keys whose child keys are user-defined.
-const NAMED: &[&str] = &["data", "labels", "matchLabels", "selector", "ulimits"];
+const NAMED: &[&str] = &["annotations", "data", "labels", "matchLabels", "selector", "ulimits"];
 
 /// Parses all documents of a text.
 pub fn documents(text: &str, problems: &mut Problems) -> Vec<Yaml> {
