@@ -15,6 +15,15 @@ use super::{Problems, STOP_SECONDS_MIN, expect, root};
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 /// Where pods have the files of their Secrets.
 const SECRETS: &str = "/etc/raftmq-secrets";
+const ANTI_AFFINITY: &str =
+    "affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution/0";
+/// The kinds that the manifest may have.
+const API_VERSIONS: &[(&str, &str)] = &[
+    ("ConfigMap", "v1"),
+    ("Service", "v1"),
+    ("PodDisruptionBudget", "policy/v1"),
+    ("StatefulSet", "apps/v1"),
+];
 /// The keys that the manifest may have.
 const KEYS: &str = "\
     accessModes affinity allowPrivilegeEscalation annotations apiVersion args \
@@ -51,11 +60,27 @@ impl Objects {
     }
 }
 
-/// Like [`check`], and also refuses a mistyped key.
+/// Like [`check`], and also checks the keys, the API versions, and what follows from the chart's default values.
 pub fn check_manifest(file: &str) -> Problems {
     let mut problems = check(file);
-    for object in documents(file, &mut Problems::new()) {
-        check_keys(&object, KEYS, &mut problems);
+    let objects = Objects::of(file, &mut Problems::new());
+    for ((kind, name), object) in &objects.0 {
+        check_keys(object, KEYS, &mut problems);
+        let is_right = API_VERSIONS.contains(&(kind, text(object, "apiVersion")))
+            && text(object, "metadata/namespace") == "raftmq";
+        expect(&mut problems, is_right, || format!("{kind} {name}: apiVersion or namespace"));
+    }
+    for name in objects.names("StatefulSet") {
+        let pod = objects.at("StatefulSet", name, "spec/template/spec");
+        let is_spread = text(at(pod, ANTI_AFFINITY), "topologyKey") == "kubernetes.io/hostname";
+        expect(&mut problems, is_spread, || format!("{name}: topologyKey"));
+    }
+    for (name, wanted) in [
+        ("raftmq-group", &["grpc", "remoting", "vip"][..]),
+        ("raftmq-broker", &["metrics", "raft"]),
+    ] {
+        let ports = texts_at(list(objects.at("Service", name, "spec"), "ports"), "targetPort");
+        expect(&mut problems, ports == wanted, || format!("{name} has the ports {ports:?}"));
     }
     problems
 }
@@ -100,8 +125,7 @@ fn check_set(objects: &Objects, name: &str, problems: &mut Problems) {
     let (set, service, budget) =
         (spec("StatefulSet"), spec("Service"), spec("PodDisruptionBudget"));
     let (pod, container) = (at(set, "template/spec"), at(set, "template/spec/containers/0"));
-    let apart =
-        at(pod, "affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution/0");
+    let apart = at(pod, ANTI_AFFINITY);
     let selectors = [
         at(set, "selector/matchLabels"),
         at(service, "selector"),

@@ -88,6 +88,8 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("kubernetes.yaml", "broker-a.conf: |", "broker-b.conf: |"),
     ("kubernetes.yaml", "$(POD_NAME)", "broker"),
     ("kubernetes.yaml", "minReadySeconds", "minReadySecond"),
+    ("kubernetes.yaml", "policy/v1", "policy/v1beta1"),
+    ("kubernetes.yaml", "kubernetes.io/hostname", "kubernetes.io/os"),
     ("kubernetes.yaml", "readinessProbe", "readyProbe"),
     ("kubernetes.yaml", "{matchLabels: {app: raftmq-broker}}", "{matchLabels: {app: broker}}"),
     ("kubernetes.yaml", "maxUnavailable: 1", "maxUnavailable: 2"),
