@@ -520,7 +520,8 @@ settings_with_tls! {
     "Pulling" => {
         [Equal] max_transfer_bytes: usize = "maxTransferBytesOnMessageInMemory", "1048576", "bytes",
             Between(1_024, 128 * MIB),
-            "The most bytes that one pull returns, unless its first message alone is larger.";
+            "The most bytes that one pull returns, unless its first message alone is larger. At the default, a pull of \
+             up to 32 messages that names no limit gets 256 KiB, as in RocketMQ.";
         [Equal] max_transfer_count: usize = "maxTransferCountOnMessageInMemory", "512", "messages",
             Between(1, 100_000),
             "The most messages one pull returns.";

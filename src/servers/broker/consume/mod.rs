@@ -40,6 +40,7 @@ pub mod recent_resets;
 pub mod reset_notices;
 pub mod retry_owner;
 pub mod stuck;
+mod transfer_limit;
 
 /// Maximum number of offset commits that wait to be written to the log.
 const COMMITS_MAX: usize = 100_000;

@@ -29,6 +29,7 @@ use crate::clients::filter::{Filter, check_allowed};
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
 use crate::consume::offsets::initial_offset;
+use crate::consume::transfer_limit::transfer_bytes;
 use crate::consume::{Consuming, paced_fetch, retry_owner};
 use crate::member::disk::LogDisk;
 use crate::member::forward::pop_hold;
@@ -195,7 +196,8 @@ pub(super) async fn take_from(
         if left == 0 || bytes_left == 0 {
             break;
         }
-        let limits = FetchLimits::of_pull(left, bytes_left);
+        let queue_bytes = bytes_left.min(transfer_bytes(&consuming.member.config, left));
+        let limits = FetchLimits::of_pull(left, queue_bytes);
         let reader = if taken.is_empty() { checked.reader } else { Reader::CannotWait };
         let found = match take(consuming, checked, kind, key, limits, reader).await {
             // The other queues do not wait for the repair.

@@ -26,6 +26,7 @@ use self::serve::Step;
 use super::catch_up::Reader;
 use super::commits::OffsetKey;
 use super::parked_pull::Pull;
+use super::transfer_limit::transfer_bytes;
 use super::{Consuming, offsets, pull_filter};
 use crate::clients::filter::Filter;
 use crate::group_address::check_staying;
@@ -280,9 +281,13 @@ fn check(
 
 fn limits(config: &BrokerConfig, messages: i32, bytes: Option<i32>) -> FetchLimits {
     let messages = usize::try_from(messages).unwrap_or(0).clamp(1, config.max_transfer_count);
-    let asked = bytes.and_then(|bytes| usize::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
-    let bytes_max = config.max_transfer_bytes;
-    FetchLimits::of_pull(messages, asked.unwrap_or(bytes_max).min(bytes_max))
+    // Java's pull consumers have the largest number as their default.
+    let asked = bytes.filter(|bytes| (1..i32::MAX).contains(bytes));
+    let bytes = match asked.and_then(|bytes| usize::try_from(bytes).ok()) {
+        Some(asked) => asked.min(config.max_transfer_bytes),
+        None => transfer_bytes(config, messages),
+    };
+    FetchLimits::of_pull(messages, bytes)
 }
 
 fn hold(member: &Member, header: &PullHeader<'_>) -> Option<Duration> {
@@ -295,4 +300,29 @@ fn hold(member: &Member, header: &PullHeader<'_>) -> Option<Duration> {
     } else {
         Duration::from_millis(member.config.short_polling_time_ms)
     })
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use raftmq_config::{Configuration as _, Environment, Properties};
+
+    use super::*;
+
+    #[test]
+    fn a_pull_with_a_stock_clients_defaults_gets_rocketmqs_256_kib() {
+        let (mut config, _) =
+            BrokerConfig::with_warnings(&Properties::default(), &Environment::fixed()).unwrap();
+        // Go, Java's push consumer, and Java's lite pull consumer.
+        for (messages, bytes) in [(32, None), (32, Some(256 << 10)), (10, Some(i32::MAX))] {
+            assert_eq!(limits(&config, messages, bytes).bytes, 256 << 10);
+        }
+        for (messages, bytes) in [(33, None), (500, Some(i32::MAX)), (32, Some(2 << 20))] {
+            assert_eq!(limits(&config, messages, bytes).bytes, 1 << 20);
+        }
+        for configured in [64 << 10, 4 << 20] {
+            config.max_transfer_bytes = configured;
+            assert_eq!(limits(&config, 32, None).bytes, configured);
+        }
+    }
 }
