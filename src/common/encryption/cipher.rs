@@ -7,15 +7,19 @@ use aes_gcm::aes::Aes256;
 use aes_gcm::{AeadInOut as _, AesGcm, KeyInit as _};
 use ctr::Ctr32BE;
 use ctr::cipher::{KeyIvInit as _, StreamCipher as _, StreamCipherSeek as _};
+use ghash::GHash;
+use ghash::universal_hash::UniversalHash as _;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, UnboundKey};
 use sm4::Sm4;
+use zeroize::Zeroizing;
 
 pub(crate) type Key = [u8; 32];
 pub(crate) type Nonce = [u8; 12];
 pub(crate) type Tag = [u8; 16];
 
-/// The first counter value for data. GCM reserves counter 1 for the tag.
-const FIRST_COUNTER: u32 = 2;
+const BLOCK_BYTES: usize = 16;
+/// GCM masks its tag with this counter's block, and encrypts the text from the next one on.
+const TAG_COUNTER: u32 = 1;
 const TEXT_FITS: &str = "a text is far below GCM's 64 GiB";
 
 /// A cipher. The discriminant is its id in the envelope header.
@@ -77,21 +81,100 @@ impl Cipher {
 
     /// Decrypts the part of a ciphertext that starts at `offset`, without verifying the tag.
     pub(crate) fn decrypt_part(self, key: &Key, nonce: &Nonce, offset: u64, part: &mut [u8]) {
-        let mut first = [0; 16];
-        first[..12].copy_from_slice(nonce);
-        first[12..].copy_from_slice(&FIRST_COUNTER.to_be_bytes());
+        self.keystream(key, counter_block(nonce, TAG_COUNTER + 1), offset).apply(part);
+    }
+
+    /// Returns the counter mode's keystream, from `offset` bytes after the block `first` on.
+    fn keystream(self, key: &Key, first: [u8; BLOCK_BYTES], offset: u64) -> Keystream {
         match self {
             Cipher::Aes256Gcm => {
-                let mut stream = Ctr32BE::<Aes256>::new(key.into(), &first.into());
+                let mut stream = Ctr32BE::new(key.into(), &first.into());
                 stream.seek(offset);
-                stream.apply_keystream(part);
+                Keystream::Aes(stream)
             }
             Cipher::Sm4Gcm => {
-                let mut stream = Ctr32BE::<Sm4>::new(half(key).into(), &first.into());
+                let mut stream = Ctr32BE::new(half(key).into(), &first.into());
                 stream.seek(offset);
-                stream.apply_keystream(part);
+                Keystream::Sm4(stream)
             }
         }
+    }
+}
+
+#[allow(
+    clippy::large_enum_variant,
+    reason = "a pull makes one for each record, without allocating"
+)]
+enum Keystream {
+    Aes(Ctr32BE<Aes256>),
+    Sm4(Ctr32BE<Sm4>),
+}
+
+impl Keystream {
+    fn apply(&mut self, text: &mut [u8]) {
+        match self {
+            Keystream::Aes(stream) => stream.apply_keystream(text),
+            Keystream::Sm4(stream) => stream.apply_keystream(text),
+        }
+    }
+}
+
+fn counter_block(nonce: &Nonce, counter: u32) -> [u8; BLOCK_BYTES] {
+    let mut block = [0; BLOCK_BYTES];
+    block[..12].copy_from_slice(nonce);
+    block[12..].copy_from_slice(&counter.to_be_bytes());
+    block
+}
+
+/// GCM over a text that comes in pieces, after NIST SP 800-38D. Its results are those of [`Cipher::encrypt`].
+pub(crate) struct PiecewiseGcm {
+    keystream: Keystream,
+    hash: GHash,
+    tag_mask: Tag,
+    /// The ciphertext after the last whole block, which is not hashed yet.
+    unhashed: Vec<u8>,
+    bound_bytes: u64,
+    text_bytes: u64,
+}
+
+impl PiecewiseGcm {
+    pub(crate) fn new(cipher: Cipher, key: &Key, nonce: &Nonce, bound: &[u8]) -> PiecewiseGcm {
+        let (mut hash_key, mut tag_mask) = (Zeroizing::new([0; BLOCK_BYTES]), [0; BLOCK_BYTES]);
+        cipher.keystream(key, [0; BLOCK_BYTES], 0).apply(&mut *hash_key);
+        let mut keystream = cipher.keystream(key, counter_block(nonce, TAG_COUNTER), 0);
+        keystream.apply(&mut tag_mask);
+        let mut hash = GHash::new((&*hash_key).into());
+        hash.update_padded(bound);
+        let (unhashed, bound_bytes) = (Vec::new(), bound.len() as u64);
+        PiecewiseGcm { keystream, hash, tag_mask, unhashed, bound_bytes, text_bytes: 0 }
+    }
+
+    pub(crate) fn encrypt(&mut self, piece: &mut [u8]) {
+        self.keystream.apply(piece);
+        self.authenticate(piece);
+    }
+
+    pub(crate) fn decrypt(&mut self, piece: &mut [u8]) {
+        self.authenticate(piece);
+        self.keystream.apply(piece);
+    }
+
+    fn authenticate(&mut self, ciphertext: &[u8]) {
+        self.text_bytes += ciphertext.len() as u64;
+        self.unhashed.extend_from_slice(ciphertext);
+        let whole_bytes = self.unhashed.len() - self.unhashed.len() % BLOCK_BYTES;
+        self.hash.update_padded(&self.unhashed[..whole_bytes]);
+        self.unhashed.drain(..whole_bytes);
+    }
+
+    /// Returns the tag of the text so far.
+    pub(crate) fn tag(&self) -> Tag {
+        let mut hash = self.hash.clone();
+        hash.update_padded(&self.unhashed);
+        let bits = [self.bound_bytes, self.text_bytes].map(|bytes| (8 * bytes).to_be_bytes());
+        hash.update_padded(bits.as_flattened());
+        let hash = hash.finalize();
+        std::array::from_fn(|at| hash[at] ^ self.tag_mask[at])
     }
 }
 

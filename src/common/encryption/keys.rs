@@ -25,7 +25,7 @@ const WRAPS_MAX: usize = 128;
 const NO_ENTRY: u64 = u64::MAX;
 
 /// A master key. Kept on the heap, so that moves leave no unzeroed copies.
-type Master = Arc<Zeroizing<Key>>;
+pub(crate) type Master = Arc<Zeroizing<Key>>;
 
 /// The fingerprint of a master key. It reveals nothing about the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -238,6 +238,10 @@ impl Keys {
         let master = self.0.read().key(key)?;
         Ok(derive(&master, b'a', &[name]))
     }
+
+    pub(crate) fn master(&self, key: KeyId) -> Result<Master, KeyError> {
+        self.0.read().key(key)
+    }
 }
 
 impl Keyring {
@@ -323,10 +327,31 @@ fn parse(line: &str) -> Option<Master> {
 
 /// Derives 32 bytes from a master key with HMAC-SHA-256. The leading `purpose` byte separates the uses.
 fn derive(master: &Key, purpose: u8, parts: &[&[u8]]) -> [u8; 32] {
-    let mut digest = Hmac::<Sha256>::new_from_slice(master).expect("HMAC takes any key");
-    digest.update(&[purpose]);
+    let mut digest = derivation(master, purpose);
     parts.iter().for_each(|part| digest.update(part));
     digest.finalize().into_bytes().into()
+}
+
+fn derivation(master: &Key, purpose: u8) -> Hmac<Sha256> {
+    let digest = Hmac::<Sha256>::new_from_slice(master).expect("HMAC takes any key");
+    digest.chain_update([purpose])
+}
+
+/// Derives a salt from a text, so that equal texts give equal bytes, and different texts never share a key.
+pub(crate) struct SaltOfText(Hmac<Sha256>);
+
+impl SaltOfText {
+    pub(crate) fn new(master: &Key, index: u64) -> SaltOfText {
+        SaltOfText(derivation(master, b's').chain_update(index.to_be_bytes()))
+    }
+
+    pub(crate) fn add(&mut self, text: &[u8]) {
+        self.0.update(text);
+    }
+
+    pub(crate) fn finish(self) -> Salt {
+        first(self.0.finalize().into_bytes().into())
+    }
 }
 
 fn first<const N: usize>(digest: [u8; 32]) -> [u8; N] {
@@ -337,7 +362,7 @@ fn id_of(master: &Key) -> KeyId {
     KeyId(u64::from_be_bytes(first(derive(master, b'i', &[]))))
 }
 
-fn data_key(master: &Key, envelope: &Envelope) -> Zeroizing<Key> {
+pub(crate) fn data_key(master: &Key, envelope: &Envelope) -> Zeroizing<Key> {
     derive(master, b'k', &[&[envelope.seal.cipher as u8], &envelope.salt]).into()
 }
 
@@ -349,7 +374,9 @@ fn encrypt(master: &Key, mut envelope: Envelope, index: u64, buffer: &mut [u8]) 
 }
 
 fn encrypted(master: &Key, seal: Seal, index: u64, text: &[u8]) -> Vec<u8> {
-    let salt = first(derive(master, b's', &[&index.to_be_bytes(), text]));
+    let mut salt = SaltOfText::new(master, index);
+    salt.add(text);
+    let salt = salt.finish();
     let mut buffer = [&[0; ENVELOPE_BYTES], text].concat();
     encrypt(master, Envelope { seal, salt, counter: 0, tag: [0; 16] }, index, &mut buffer);
     buffer

@@ -7,6 +7,7 @@
 mod cipher;
 mod envelope;
 mod keys;
+mod stream;
 
 pub use self::cipher::Cipher;
 pub use self::envelope::{ENVELOPE_BYTES, Envelope, Salt, Seal, is_encrypted};
