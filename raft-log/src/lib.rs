@@ -54,7 +54,12 @@ pub use files::history::{Fork, History, HistoryFile, HistoryRecord, HistoryState
 pub use files::members::{GroupMembers, MembersFile};
 pub use files::noted::remove_unreadable_files;
 pub use files::recovery_state::{Past, RecoveryState};
-pub use files::snapshot::{BoundarySnapshot, SnapshotStore};
+pub use files::snapshot::{
+    BoundarySnapshot, SNAPSHOT_BYTES_MAX, SNAPSHOT_PIECE_BYTES, SnapshotCheck,
+};
+pub use files::snapshot_file::{SnapshotFile, SnapshotPieces};
+pub use files::snapshot_store::{PendingSnapshot, SnapshotStore};
+pub use files::snapshot_writer::{IncomingSnapshot, ReceivedSnapshot, SnapshotState};
 pub use memory::tail::ENTRY_MEMORY_BYTES;
 pub use memory::wanted::{Asker, Brought, Wanted};
 pub use open::Opened;

@@ -95,17 +95,16 @@ pub mod engine {
     pub use raftmq_state_machine::released::{
         CommandOutcome, CommandReply, DeliveryOutcome, DeliveryProposal, DeliveryReply,
         DueMessages, Group, GroupOptions, GroupSequencer, KeyedProposal, MessagesProposal,
-        NotedProposal, PlacedMessage, Proposal, SendOutcome, SendReply, TransactionOutcome,
-        TransactionProposal, TransactionReply, open,
+        NotedProposal, PlacedMessage, Proposal, SendOutcome, SendReply, StateSnapshot,
+        TransactionOutcome, TransactionProposal, TransactionReply, newest_snapshot, open,
     };
     pub use raftmq_state_machine::{
         Advance, Arrival, Boundary, DEDUP_ATTRIBUTE, DedupLimits, DedupStatistics as DedupFigures,
         DiskUse, DueTimers as Timeline, EffectsSink, FetchLimits, FetchResult, FetchStatus,
         GroupMachine, GroupPending, GroupView, KeyQuery, KeyQueryResult, Mark, MessageKey,
-        NewMessage, QueueBounds, RetentionSettings, Revival, SegmentAge, StateSnapshot, Stored,
-        TimersAdvance, TimersRead, TimersToRewrite as OldTimers, TopicRef, TransactionChange,
-        Verdict, WaitingTimer, Wanted, deduplicates, may_deduplicate, newest_snapshot,
-        retain_position,
+        NewMessage, QueueBounds, RetentionSettings, Revival, SegmentAge, Stored, TimersAdvance,
+        TimersRead, TimersToRewrite as OldTimers, TopicRef, TransactionChange, Verdict,
+        WaitingTimer, Wanted, deduplicates, may_deduplicate, retain_position,
     };
 }
 

@@ -12,7 +12,7 @@ use crate::error::{IoContext, LogError};
 use crate::files::format::Format;
 use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::segment::Segment;
-use crate::files::snapshot::boundary_of;
+use crate::files::snapshot_file::SnapshotFile;
 use crate::files::{self, FileKind};
 
 const MAGIC: u32 = 0x524d_514e; // "RMQN"
@@ -43,10 +43,8 @@ pub(crate) fn complete_install<D: Disk>(
     hard_state: &mut HardStateFile<D::File>,
     create: impl FnOnce() -> Result<Segment<D>, LogError>,
 ) -> Result<Segment<D>, LogError> {
-    let Some((boundary, _)) = boundary_of(disk, dir, position)? else {
-        let path = files::snapshot_path(dir, position);
-        return Err(LogError::corrupt(&path, position, "the snapshot being installed is damaged"));
-    };
+    // The callers have verified the snapshot.
+    let boundary = SnapshotFile::open(disk, dir, position)?.boundary();
     for name in disk.list(dir).during("list", dir)? {
         let goes = match FileKind::of(&name) {
             FileKind::Segment(_) | FileKind::Index(_) => true,

@@ -22,6 +22,9 @@ pub(crate) mod reserve;
 pub(crate) mod sealed_text;
 pub(crate) mod segment;
 pub(crate) mod snapshot;
+pub(crate) mod snapshot_file;
+pub(crate) mod snapshot_store;
+pub(crate) mod snapshot_writer;
 pub(crate) mod unsynced;
 
 use std::path::{Path, PathBuf};
@@ -72,6 +75,13 @@ impl FileKind {
     }
 }
 
+/// Whether the space of removed files is needed immediately.
+#[derive(Clone, Copy)]
+pub(crate) enum SpaceUrgency {
+    WantedNow,
+    NotAwaited,
+}
+
 pub(crate) fn segment_path(dir: &Path, start: u64) -> PathBuf {
     dir.join(format!("{start:020}"))
 }
@@ -82,6 +92,11 @@ pub(crate) fn index_path(dir: &Path, start: u64) -> PathBuf {
 
 pub(crate) fn snapshot_path(dir: &Path, position: u64) -> PathBuf {
     dir.join(format!("{position:020}{SNAPSHOT}"))
+}
+
+/// Returns the path of a snapshot that is still being written or received.
+pub(crate) fn partial_snapshot_path(dir: &Path, number: u64) -> PathBuf {
+    dir.join(format!("partial-{number}{SNAPSHOT}{TEMPORARY}"))
 }
 
 /// Returns the path of a removed segment's file that is kept for recycling.

@@ -1,29 +1,31 @@
-//! Snapshots of the state machine at segment boundaries.
+//! The format of the state machine's snapshots at segment boundaries.
 //!
 //! A snapshot replaces the log before its boundary, so it stores what the next entry must match: index, term, position
-//! and chain checksum. The file is sent to peers unchanged, and is written atomically.
-
-use std::future::Future;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+//! and chain checksum. The file is sent to peers unchanged.
 
 use bytes::Bytes;
 use protobuf::Message;
 use raft::eraftpb::{ConfState, Snapshot};
 
-use crate::disk::{Disk, Lane};
 use crate::entry::{be32, be64};
-use crate::error::{IoContext, LogError};
+use crate::error::LogError;
 use crate::files::format::Format;
-use crate::files::reserve::with_reserve;
-use crate::files::{self, FileKind};
 use crate::types::{Boundary, LogIndex, Position, Term};
 
 const MAGIC: u32 = 0x524d_5153; // "RMQS"
 const VERSION: u16 = 1;
 pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 60 };
-const HEADER_BYTES: usize = 64;
+pub(super) const HEADER_BYTES: usize = 64;
 const _: () = assert!(HEADER_BYTES == FORMAT.header_bytes());
+/// Room for thousands of members.
+const CONF_BYTES_MAX: usize = 64 << 10;
+/// The largest snapshot that is read or received. GCM encrypts at most 64 GiB under one tag.
+pub const SNAPSHOT_BYTES_MAX: u64 = 60 << 30;
+/// The bytes of a snapshot that are read, written or sent at a time. A simulation has small states.
+pub const SNAPSHOT_PIECE_BYTES: usize = if cfg!(madsim) { 300 } else { 1 << 20 };
+
+pub(super) const CORRUPT_HEADER: &str = "its header is corrupt";
+pub(super) const WRONG_LENGTH: &str = "its length does not match its header";
 
 /// A snapshot in memory.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,49 +37,60 @@ pub struct BoundarySnapshot {
     /// The state machine's bytes.
     pub state: Bytes,
     /// The whole snapshot in its on-disk encoding.
-    encoded: Bytes,
+    pub(super) encoded: Bytes,
 }
 
-struct Header {
-    boundary: Boundary,
-    conf_bytes: usize,
-    state_bytes: usize,
-    body_crc: u32,
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Header {
+    pub boundary: Boundary,
+    pub conf_bytes: usize,
+    pub state_bytes: u64,
+    /// The checksum of the members and the state.
+    pub body_crc: u32,
 }
 
-fn encode_header(boundary: Boundary, conf: &[u8], state: &[u8]) -> [u8; HEADER_BYTES] {
-    let mut body = crc32fast::Hasher::new();
-    body.update(conf);
-    body.update(state);
-    let conf_bytes = u32::try_from(conf.len()).expect("a handful of member ids");
-    let mut out = [0; HEADER_BYTES];
-    out[8..16].copy_from_slice(&boundary.index.0.to_be_bytes());
-    out[16..24].copy_from_slice(&boundary.term.0.to_be_bytes());
-    out[24..32].copy_from_slice(&boundary.position.0.to_be_bytes());
-    out[32..36].copy_from_slice(&boundary.chain_crc.to_be_bytes());
-    out[36..40].copy_from_slice(&conf_bytes.to_be_bytes());
-    out[40..48].copy_from_slice(&(state.len() as u64).to_be_bytes());
-    out[48..52].copy_from_slice(&body.finalize().to_be_bytes());
-    FORMAT.seal(&mut out);
-    out
-}
-
-fn decode_header(bytes: &[u8]) -> Option<Header> {
-    let header: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
-    if !FORMAT.is_valid(header) {
-        return None;
+impl Header {
+    /// The length of the header and the members, after which the state begins.
+    pub fn head_bytes(&self) -> usize {
+        HEADER_BYTES + self.conf_bytes
     }
-    Some(Header {
+
+    pub fn file_bytes(&self) -> u64 {
+        self.head_bytes() as u64 + self.state_bytes
+    }
+
+    pub fn encode(&self) -> [u8; HEADER_BYTES] {
+        let boundary = self.boundary;
+        let conf_bytes = u32::try_from(self.conf_bytes).expect("a handful of member ids");
+        let mut out = [0; HEADER_BYTES];
+        out[8..16].copy_from_slice(&boundary.index.0.to_be_bytes());
+        out[16..24].copy_from_slice(&boundary.term.0.to_be_bytes());
+        out[24..32].copy_from_slice(&boundary.position.0.to_be_bytes());
+        out[32..36].copy_from_slice(&boundary.chain_crc.to_be_bytes());
+        out[36..40].copy_from_slice(&conf_bytes.to_be_bytes());
+        out[40..48].copy_from_slice(&self.state_bytes.to_be_bytes());
+        out[48..52].copy_from_slice(&self.body_crc.to_be_bytes());
+        FORMAT.seal(&mut out);
+        out
+    }
+}
+
+pub(super) fn decode_header(bytes: &[u8]) -> Option<Header> {
+    let encoded: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
+    let header = Header {
         boundary: Boundary {
-            index: LogIndex(be64(header, 8)),
-            term: Term(be64(header, 16)),
-            position: Position(be64(header, 24)),
-            chain_crc: be32(header, 32),
+            index: LogIndex(be64(encoded, 8)),
+            term: Term(be64(encoded, 16)),
+            position: Position(be64(encoded, 24)),
+            chain_crc: be32(encoded, 32),
         },
-        conf_bytes: be32(header, 36) as usize,
-        state_bytes: usize::try_from(be64(header, 40)).ok()?,
-        body_crc: be32(header, 48),
-    })
+        conf_bytes: be32(encoded, 36) as usize,
+        state_bytes: be64(encoded, 40),
+        body_crc: be32(encoded, 48),
+    };
+    let is_bounded =
+        header.conf_bytes <= CONF_BYTES_MAX && header.state_bytes <= SNAPSHOT_BYTES_MAX;
+    (FORMAT.is_valid(encoded) && is_bounded).then_some(header)
 }
 
 impl BoundarySnapshot {
@@ -86,11 +99,14 @@ impl BoundarySnapshot {
         conf_state: &ConfState,
         state: &[u8],
     ) -> Result<Self, LogError> {
-        let conf = conf_state
-            .write_to_bytes()
-            .map_err(|error| LogError::BadSnapshot(format!("members: {error}")))?;
+        let conf = encode_members(conf_state)?;
+        let mut body = crc32fast::Hasher::new();
+        body.update(&conf);
+        body.update(state);
+        let (conf_bytes, state_bytes) = (conf.len(), state.len() as u64);
+        let header = Header { boundary, conf_bytes, state_bytes, body_crc: body.finalize() };
         let mut encoded = Vec::with_capacity(HEADER_BYTES + conf.len() + state.len());
-        encoded.extend_from_slice(&encode_header(boundary, &conf, state));
+        encoded.extend_from_slice(&header.encode());
         encoded.extend_from_slice(&conf);
         encoded.extend_from_slice(state);
         let encoded = Bytes::from(encoded);
@@ -103,18 +119,10 @@ impl BoundarySnapshot {
     /// # Errors
     /// `BadSnapshot` when the bytes are not a whole snapshot.
     pub fn decode(encoded: Bytes) -> Result<Self, LogError> {
-        let bad = |what: &str| LogError::BadSnapshot(what.to_owned());
-        let header = decode_header(&encoded).ok_or_else(|| bad("its header is corrupt"))?;
-        let body = encoded.slice(HEADER_BYTES..);
-        if header.conf_bytes.checked_add(header.state_bytes) != Some(body.len()) {
-            return Err(bad("its length does not match its header"));
-        }
-        if crc32fast::hash(&body) != header.body_crc {
-            return Err(bad("its checksum does not match"));
-        }
-        let conf_state = ConfState::parse_from_bytes(&body[..header.conf_bytes])
-            .map_err(|_| bad("its members cannot be read"))?;
-        let state = body.slice(header.conf_bytes..);
+        let mut check = SnapshotCheck::default();
+        check.add(&encoded)?;
+        let (header, conf_state) = check.verified()?;
+        let state = encoded.slice(header.head_bytes()..);
         Ok(Self { boundary: header.boundary, conf_state, state, encoded })
     }
 
@@ -124,25 +132,13 @@ impl BoundarySnapshot {
     /// `BadSnapshot` when the data is corrupt or contradicts the snapshot's metadata.
     pub fn from_raft(snapshot: &Snapshot) -> Result<Self, LogError> {
         let decoded = Self::decode(snapshot.data.clone())?;
-        let metadata = snapshot.get_metadata();
-        let boundary = decoded.boundary;
-        if (metadata.index, metadata.term) != (boundary.index.0, boundary.term.0) {
-            return Err(LogError::BadSnapshot(format!(
-                "it was announced for index {} of term {} and is for index {} of term {}",
-                metadata.index, metadata.term, boundary.index, boundary.term
-            )));
-        }
+        check_announced(snapshot, decoded.boundary)?;
         Ok(decoded)
     }
 
     /// Converts to a Raft snapshot message.
     pub fn to_raft(&self) -> Snapshot {
-        let mut snapshot = Snapshot { data: self.encoded.clone(), ..Snapshot::default() };
-        let metadata = snapshot.mut_metadata();
-        metadata.index = self.boundary.index.0;
-        metadata.term = self.boundary.term.0;
-        metadata.set_conf_state(self.conf_state.clone());
-        snapshot
+        Snapshot { data: self.encoded.clone(), ..announce(self.boundary, self.conf_state.clone()) }
     }
 
     /// Returns the on-disk encoding.
@@ -151,192 +147,103 @@ impl BoundarySnapshot {
     }
 }
 
-/// The snapshots in a log's directory. Cheap to clone; its calls block on the disk.
-pub struct SnapshotStore<D: Disk> {
-    inner: Arc<Inner<D>>,
+/// Verifies an encoded snapshot that is read or received in pieces. It keeps only the header and the members.
+#[derive(Default)]
+pub struct SnapshotCheck {
+    /// The header and the members, as far as they have arrived.
+    head: Vec<u8>,
+    header: Option<Header>,
+    body_crc: crc32fast::Hasher,
+    bytes: u64,
 }
 
-impl<D: Disk> Clone for SnapshotStore<D> {
-    fn clone(&self) -> Self {
-        Self { inner: self.inner.clone() }
-    }
-}
-
-struct Inner<D: Disk> {
-    disk: D,
-    dir: PathBuf,
-    /// The current membership. Its lock also serializes changes to snapshot files.
-    conf_state: Mutex<ConfState>,
-}
-
-impl<D: Disk> SnapshotStore<D> {
-    pub(crate) fn new(disk: D, dir: PathBuf, conf_state: ConfState) -> Self {
-        Self { inner: Arc::new(Inner { disk, dir, conf_state: Mutex::new(conf_state) }) }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ConfState> {
-        self.inner.conf_state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn set_conf_state(&self, conf_state: ConfState) {
-        *self.lock() = conf_state;
-    }
-
-    /// Saves the state as of `boundary`, which [`crate::LogReader::boundary_before`] gave; durable on
-    /// return. Blocks on the disk.
+impl SnapshotCheck {
+    /// Takes the next bytes of the snapshot.
     ///
     /// # Errors
-    /// When disk I/O fails. A full disk leaves the older snapshots as they were.
-    pub fn save(&self, boundary: Boundary, state: &[u8]) -> Result<BoundarySnapshot, LogError> {
-        let conf_state = self.lock();
-        let snapshot = BoundarySnapshot::new(boundary, &conf_state, state)?;
-        self.write(&snapshot)?;
-        Ok(snapshot)
-    }
-
-    pub(crate) fn put(&self, snapshot: &BoundarySnapshot) -> Result<(), LogError> {
-        let _guard = self.lock();
-        self.write(snapshot)
-    }
-
-    fn write(&self, snapshot: &BoundarySnapshot) -> Result<(), LogError> {
-        let (disk, dir) = (&self.inner.disk, &self.inner.dir);
-        let path = files::snapshot_path(dir, snapshot.boundary.position.0);
-        with_reserve(disk, dir, || {
-            files::replace_with(disk, dir, &path, &[snapshot.encoded()]).map(drop)
-        })
-    }
-
-    /// Positions of the snapshots, ascending.
-    ///
-    /// # Errors
-    /// When disk I/O fails.
-    pub fn positions(&self) -> Result<Vec<Position>, LogError> {
-        let dir = &self.inner.dir;
-        let names = self.inner.disk.list(dir).during("list", dir)?;
-        let position = |name: &String| match FileKind::of(name) {
-            FileKind::Snapshot(position) => Some(Position(position)),
-            _ => None,
-        };
-        Ok(names.iter().filter_map(position).collect())
-    }
-
-    /// Whether there is a snapshot at a position, readable or not.
-    ///
-    /// # Errors
-    /// When disk I/O fails.
-    pub fn contains(&self, position: Position) -> Result<bool, LogError> {
-        files::exists(&self.inner.disk, &files::snapshot_path(&self.inner.dir, position.0))
-    }
-
-    /// The snapshot at a position.
-    ///
-    /// # Errors
-    /// `Corrupt` when the file fails validation.
-    pub fn at(&self, position: Position) -> Result<Option<BoundarySnapshot>, LogError> {
-        if !self.contains(position)? {
-            return Ok(None);
-        }
-        let path = files::snapshot_path(&self.inner.dir, position.0);
-        let content = files::read_if_readable(&self.inner.disk, &path)?.unwrap_or_default();
-        match BoundarySnapshot::decode(Bytes::from(content)) {
-            Ok(snapshot) if snapshot.boundary.position == position => Ok(Some(snapshot)),
-            Ok(_) => Err(LogError::corrupt(
-                &path,
-                position.0,
-                "the snapshot belongs to another position",
-            )),
-            Err(error) => Err(LogError::corrupt(&path, position.0, error.to_string())),
-        }
-    }
-
-    /// Reads the encoded snapshot at a position in the background, for sending to a peer.
-    ///
-    /// # Errors
-    /// `Corrupt` when the file fails validation.
-    pub fn fetch(
-        &self,
-        position: Position,
-    ) -> impl Future<Output = Result<Option<Bytes>, LogError>> + Send + 'static {
-        let store = self.clone();
-        let read = self.inner.disk.offload(Lane::Prepare, move || store.at(position));
-        async move {
-            let found = read.await.unwrap_or(Err(LogError::Closed))?;
-            Ok(found.map(|snapshot| snapshot.encoded))
-        }
-    }
-
-    /// Returns the newest readable snapshot, skipping corrupt ones.
-    ///
-    /// # Errors
-    /// When disk I/O fails.
-    pub fn latest(&self) -> Result<Option<BoundarySnapshot>, LogError> {
-        self.at_or_below(Position(u64::MAX))
-    }
-
-    /// Returns the boundary of the newest readable snapshot at or below `position`. The log can be compacted up to
-    /// there if nothing before `position` is needed. Blocks on the disk.
-    ///
-    /// # Errors
-    /// When disk I/O fails.
-    pub fn boundary_at_or_below(&self, position: Position) -> Result<Option<Boundary>, LogError> {
-        Ok(self.at_or_below(position)?.map(|snapshot| snapshot.boundary))
-    }
-
-    /// The newest snapshot at or below `position` that can be read.
-    fn at_or_below(&self, position: Position) -> Result<Option<BoundarySnapshot>, LogError> {
-        for at in self.positions()?.into_iter().rev().filter(|at| *at <= position) {
-            match self.at(at) {
-                Ok(Some(snapshot)) => return Ok(Some(snapshot)),
-                Ok(None) => {}
-                Err(error @ LogError::Corrupt { .. }) => {
-                    tracing::warn!(%error, "skipping a corrupt snapshot");
-                }
-                Err(error) => return Err(error),
+    /// `BadSnapshot` when the header is corrupt, or there are more bytes than it states.
+    pub fn add(&mut self, mut piece: &[u8]) -> Result<(), LogError> {
+        self.bytes += piece.len() as u64;
+        if self.header.is_none() {
+            piece = self.fill_head(HEADER_BYTES, piece);
+            if self.head.len() < HEADER_BYTES {
+                return Ok(());
             }
         }
-        Ok(None)
+        let header = self.valid_header()?;
+        self.header = Some(header);
+        if self.bytes > header.file_bytes() {
+            return Err(bad(WRONG_LENGTH));
+        }
+        self.fill_head(header.head_bytes(), piece);
+        self.body_crc.update(piece);
+        Ok(())
     }
 
-    /// Removes the snapshots from `position` on that cover later entries than `index`.
+    /// Extends the head up to a length, and returns the rest of the piece.
+    fn fill_head<'a>(&mut self, head_bytes: usize, piece: &'a [u8]) -> &'a [u8] {
+        let (taken, rest) = piece.split_at(piece.len().min(head_bytes - self.head.len()));
+        self.head.extend_from_slice(taken);
+        rest
+    }
+
+    fn valid_header(&self) -> Result<Header, LogError> {
+        self.header.or_else(|| decode_header(&self.head)).ok_or_else(|| bad(CORRUPT_HEADER))
+    }
+
+    /// Returns whether as many bytes have arrived as the header states.
+    pub fn is_complete(&self) -> bool {
+        self.header.is_some_and(|header| header.file_bytes() == self.bytes)
+    }
+
+    /// Returns the snapshot's boundary and members.
     ///
     /// # Errors
-    /// When disk I/O fails.
-    pub fn remove_later(&self, position: Position, index: LogIndex) -> Result<(), LogError> {
-        let _guard = self.lock();
-        for later in self.positions()?.into_iter().filter(|later| *later >= position) {
-            // Unreadable snapshots are removed too.
-            if !matches!(self.at(later), Ok(Some(found)) if found.boundary.index <= index) {
-                let path = files::snapshot_path(&self.inner.dir, later.0);
-                files::remove_if_exists(&self.inner.disk, &path)?;
-            }
-        }
-        files::sync_dir(&self.inner.disk, &self.inner.dir)
+    /// `BadSnapshot` when the bytes so far are not a whole snapshot.
+    pub fn finish(&self) -> Result<(Boundary, ConfState), LogError> {
+        let (header, conf_state) = self.verified()?;
+        Ok((header.boundary, conf_state))
     }
 
-    /// Removes the snapshots below `position`.
-    pub(crate) fn remove_below(&self, position: Position) -> Result<(), LogError> {
-        let _guard = self.lock();
-        for old in self.positions()?.into_iter().filter(|old| *old < position) {
-            let path = files::snapshot_path(&self.inner.dir, old.0);
-            files::remove_if_exists(&self.inner.disk, &path)?;
+    pub(super) fn verified(&self) -> Result<(Header, ConfState), LogError> {
+        let header = self.valid_header()?;
+        if !self.is_complete() {
+            return Err(bad(WRONG_LENGTH));
         }
-        files::sync_dir(&self.inner.disk, &self.inner.dir)
+        if self.body_crc.clone().finalize() != header.body_crc {
+            return Err(bad("its checksum does not match"));
+        }
+        let conf_state = ConfState::parse_from_bytes(&self.head[HEADER_BYTES..]);
+        Ok((header, conf_state.map_err(|_| bad("its members cannot be read"))?))
     }
 }
 
-/// The boundary in the header of a snapshot file, none when the header is damaged.
-pub(crate) fn boundary_of<D: Disk>(
-    disk: &D,
-    dir: &std::path::Path,
-    position: u64,
-) -> Result<Option<(Boundary, ConfState)>, LogError> {
-    let path = files::snapshot_path(dir, position);
-    let content = files::read_if_readable(disk, &path)?.unwrap_or_default();
-    match BoundarySnapshot::decode(Bytes::from(content)) {
-        Ok(snapshot) if snapshot.boundary.position.0 == position => {
-            Ok(Some((snapshot.boundary, snapshot.conf_state)))
-        }
-        _ => Ok(None),
+fn bad(what: &str) -> LogError {
+    LogError::BadSnapshot(what.to_owned())
+}
+
+/// Checks that a snapshot is the one that raft's metadata announces.
+pub(crate) fn check_announced(snapshot: &Snapshot, boundary: Boundary) -> Result<(), LogError> {
+    let metadata = snapshot.get_metadata();
+    if (metadata.index, metadata.term) == (boundary.index.0, boundary.term.0) {
+        return Ok(());
     }
+    Err(LogError::BadSnapshot(format!(
+        "it was announced for index {} of term {} and is for index {} of term {}",
+        metadata.index, metadata.term, boundary.index, boundary.term
+    )))
+}
+
+/// Returns raft's form of a snapshot, without its data.
+pub(crate) fn announce(boundary: Boundary, conf_state: ConfState) -> Snapshot {
+    let mut snapshot = Snapshot::default();
+    let metadata = snapshot.mut_metadata();
+    metadata.index = boundary.index.0;
+    metadata.term = boundary.term.0;
+    metadata.set_conf_state(conf_state);
+    snapshot
+}
+
+pub(super) fn encode_members(conf_state: &ConfState) -> Result<Vec<u8>, LogError> {
+    conf_state.write_to_bytes().map_err(|error| LogError::BadSnapshot(format!("members: {error}")))
 }

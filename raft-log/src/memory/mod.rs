@@ -27,7 +27,7 @@ use crate::error::LogError;
 use crate::files::group::{GroupWriter, PendingWrite};
 use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::segment::{Segment, SyncMarker};
-use crate::files::snapshot::SnapshotStore;
+use crate::files::snapshot_store::SnapshotStore;
 use crate::memory::checksums::ChecksumCache;
 use crate::memory::group_size::GroupSize;
 use crate::memory::idle_detector::IdleDetector;

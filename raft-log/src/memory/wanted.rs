@@ -29,7 +29,7 @@ pub(crate) enum ReadKind {
     /// Entries from `first` on.
     Entries { first: u64, max_bytes: u64 },
     /// The snapshot at the log's start.
-    Snapshot { position: Position },
+    Snapshot { position: Position, with_data: bool },
 }
 
 /// The waiter for an asynchronous read, which determines how Raft is resumed.

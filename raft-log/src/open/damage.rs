@@ -22,7 +22,7 @@ use crate::entry::{
 use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::segment::{Segment, TRAILER_BYTES};
-use crate::files::snapshot::SnapshotStore;
+use crate::files::snapshot_store::SnapshotStore;
 use crate::memory::table::Table;
 use crate::open::scan::Window;
 use crate::options::LogOptions;

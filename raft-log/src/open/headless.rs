@@ -12,7 +12,7 @@ use crate::disk::{Disk, DiskFile, read_or_lost};
 use crate::entry::{EntryHeader, EntryKind, HEADER};
 use crate::error::{IoContext, LogError};
 use crate::files;
-use crate::files::snapshot::SnapshotStore;
+use crate::files::snapshot_store::SnapshotStore;
 use crate::options::LogOptions;
 use crate::types::{LogIndex, Position};
 

@@ -14,7 +14,8 @@ use crate::files::hard_state::HardStateFile;
 use crate::files::marker::{complete_install, decode_marker};
 use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::Segment;
-use crate::files::snapshot::{SnapshotStore, boundary_of};
+use crate::files::snapshot_file::boundary_of;
+use crate::files::snapshot_store::SnapshotStore;
 use crate::types::Position;
 
 /// An interrupted snapshot installation.

@@ -22,7 +22,7 @@ use crate::files::members::MembersFile;
 use crate::files::recovery_state::RecoveryState;
 use crate::files::reserve::with_reserve;
 use crate::files::segment::Segment;
-use crate::files::snapshot::SnapshotStore;
+use crate::files::snapshot_store::SnapshotStore;
 use crate::files::{self, noted};
 use crate::memory::Shared;
 use crate::open::create::{create, is_discarded, is_unused};

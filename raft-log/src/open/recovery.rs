@@ -23,7 +23,7 @@ use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::index::{IndexHeader, SealedIndex, SegmentIndex};
 use crate::files::segment::{Segment, SyncMarker, TRAILER_BYTES};
-use crate::files::snapshot::boundary_of;
+use crate::files::snapshot_file::boundary_of;
 use crate::memory::damaged::DamagedEntries;
 use crate::memory::table::{Table, TableSegment};
 use crate::memory::tail::Tail;

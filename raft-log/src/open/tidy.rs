@@ -10,9 +10,13 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::files;
 use crate::files::index::{IndexHeader, SealedIndex, SegmentIndex};
-use crate::files::snapshot::boundary_of;
+use crate::files::snapshot_file::{SnapshotFile, unless_corrupt};
 use crate::memory::table::Table;
 use crate::open::recovery::Recovery;
+
+/// A start reads the newest snapshots whole until it has read this much. Of the others it reads only the headers,
+/// because there is one for each segment. They are verified when they are used.
+const VERIFIED_BYTES_MAX: u64 = 256 << 20;
 
 impl<D: Disk> Recovery<'_, D> {
     /// Removes everything that is not part of the log, and makes the log durable.
@@ -91,23 +95,34 @@ impl<D: Disk> Recovery<'_, D> {
 
     /// Removes snapshots that do not belong to this log, and takes the members from the newest.
     fn tidy_snapshots(&mut self, table: &Table<D>) -> Result<(), LogError> {
-        for &position in &self.inventory.snapshots {
-            let found = boundary_of(self.disk, self.dir, position)?;
-            let ours = match (&found, position) {
-                (Some((boundary, _)), _) if position >= table.first_position() => {
-                    table.boundary_before(position)? == Some(*boundary)
-                }
-                _ => false,
-            };
-            match found {
-                Some((_, conf_state)) if ours => self.conf_state = conf_state,
-                _ => {
-                    tracing::warn!(position, "snapshot removed, it does not belong to the log");
-                    let path = files::snapshot_path(self.dir, position);
-                    files::remove_if_exists(self.disk, &path)?;
+        let (mut members, mut verified_bytes) = (None, 0);
+        for &position in self.inventory.snapshots.iter().rev() {
+            let mut found = unless_corrupt(SnapshotFile::open(self.disk, self.dir, position))?;
+            if let Some(snapshot) = &found
+                && (verified_bytes < VERIFIED_BYTES_MAX || members.is_none())
+            {
+                verified_bytes += snapshot.bytes();
+                match unless_corrupt(snapshot.verify())? {
+                    Some(conf_state) if is_of(table, snapshot)? => {
+                        members.get_or_insert(conf_state);
+                    }
+                    _ => found = None,
                 }
             }
+            if !found.map_or(Ok(false), |snapshot| is_of(table, &snapshot))? {
+                tracing::warn!(position, "snapshot removed, it does not belong to the log");
+                files::remove_if_exists(self.disk, &files::snapshot_path(self.dir, position))?;
+            }
+        }
+        if let Some(conf_state) = members {
+            self.conf_state = conf_state;
         }
         Ok(())
     }
+}
+
+fn is_of<D: Disk>(table: &Table<D>, snapshot: &SnapshotFile) -> Result<bool, LogError> {
+    let boundary = snapshot.boundary();
+    Ok(boundary.position.0 >= table.first_position()
+        && table.boundary_before(boundary.position.0)? == Some(boundary))
 }

@@ -70,7 +70,7 @@ impl<D: Disk> DamagedLog<D> {
         let snapshots = self.snapshots();
         snapshots.put(snapshot)?;
         // Otherwise recovery would finish the compaction at an older snapshot, inside the corrupt range.
-        snapshots.remove_below(position)?;
+        snapshots.remove_below(position, files::SpaceUrgency::WantedNow)?;
         for name in disk.list(dir).during("list", dir)? {
             if let FileKind::Segment(start) = FileKind::of(&name)
                 && start < position.0

@@ -9,20 +9,42 @@ use bytes::Bytes;
 
 use crate::disk::{Disk, Lane};
 use crate::error::LogError;
-use crate::files::snapshot::{BoundarySnapshot, SnapshotStore};
+use crate::files::snapshot::BoundarySnapshot;
+use crate::files::snapshot_file::unless_corrupt;
+use crate::files::snapshot_store::SnapshotStore;
 use crate::memory::Shared;
 use crate::read::LogReader;
 use crate::types::{Boundary, Position};
 
 impl<D: Disk> Shared<D> {
-    fn check_snapshot_now(&self) -> Result<(), LogError> {
+    /// Runs a step on the thread that also prepares segments.
+    async fn step<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, LogError> + Send + 'static,
+    ) -> Result<T, LogError> {
+        self.disk.offload(Lane::Prepare, work).await.unwrap_or(Err(LogError::Closed))
+    }
+
+    /// Returns whether the snapshot exists. Each piece is a step, so that a large one does not delay the next segment.
+    async fn verify_snapshot(&self, position: Position) -> Result<bool, LogError> {
+        let snapshots = self.snapshots.clone();
+        let Some(file) = self.step(move || snapshots.open(position)).await? else {
+            return Ok(false);
+        };
+        let mut unread = Some(file.pieces());
+        while let Some(mut pieces) = unread {
+            unread = self.step(move || Ok(pieces.next().transpose()?.map(|_| pieces))).await?;
+        }
+        Ok(true)
+    }
+
+    async fn check_snapshot(&self) -> Result<(), LogError> {
         let start = self.table().start;
-        let is_there = start.index.0 == 0
-            || match self.snapshots.at(start.position) {
-                Ok(found) => found.is_some(),
-                Err(LogError::Corrupt { .. }) => false,
-                Err(error) => return Err(error),
-            };
+        // A log that starts at index 1 needs no snapshot.
+        if start.index.0 == 0 {
+            return Ok(());
+        }
+        let is_there = unless_corrupt(self.verify_snapshot(start.position).await)? == Some(true);
         // If the log's start has moved meanwhile, the snapshot was removed on purpose.
         if self.table().start != start {
             return Ok(());
@@ -71,16 +93,7 @@ impl<D: Disk> LogReader<D> {
     /// Verifies the snapshot at the log's start in the background, and marks it as lost if it is unreadable.
     pub fn check_snapshot(&self) -> impl Future<Output = Result<(), LogError>> + Send + 'static {
         let shared = self.shared.clone();
-        let check = move || shared.check_snapshot_now();
-        // A log that starts at index 1 needs no snapshot.
-        let needed = self.first_index().0 > 1;
-        let checked = needed.then(|| self.shared.disk.offload(Lane::Prepare, check));
-        async move {
-            match checked {
-                Some(checked) => checked.await.unwrap_or(Err(LogError::Closed)),
-                None => Ok(()),
-            }
-        }
+        async move { shared.check_snapshot().await }
     }
 
     /// Durably replaces the snapshot at the log's start with a peer's copy.

@@ -59,7 +59,7 @@ impl<D: Disk> Log<D> {
 
     /// The snapshot at `position`, where the log starts.
     pub(crate) fn snapshot_in_place(&self, position: Position) -> raft::Result<Snapshot> {
-        let read = self.reader().start_snapshot(position);
+        let read = self.reader().start_snapshot(position, self.offers_snapshot_data);
         read.map_err(|_| raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable))
     }
 }

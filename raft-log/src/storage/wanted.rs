@@ -14,6 +14,8 @@ use raft::eraftpb::{Entry, Snapshot};
 
 use crate::disk::Disk;
 use crate::error::LogError;
+use crate::files::snapshot::announce;
+use crate::files::snapshot_file::SnapshotFile;
 use crate::memory::tail::within;
 use crate::memory::wanted::{Asker, Brought, ReadData, ReadKind, Wanted};
 use crate::read::LogReader;
@@ -25,6 +27,12 @@ impl<D: Disk> Log<D> {
     /// [`Log::take_wanted`].
     pub fn read_beside_raft(&mut self) {
         self.reads_beside_raft = true;
+    }
+
+    /// Makes Raft's snapshot messages carry only metadata. The caller sends the data from
+    /// [`crate::SnapshotStore::open`].
+    pub fn omit_snapshot_data(&mut self) {
+        self.offers_snapshot_data = false;
     }
 
     /// Returns the entries from `first` on if they have been fetched; otherwise registers a read request.
@@ -44,7 +52,7 @@ impl<D: Disk> Log<D> {
 
     /// Returns the snapshot at `position` if it has been fetched; otherwise registers a read request for member `to`.
     pub(crate) fn offered_snapshot(&self, position: Position, to: u64) -> Option<Snapshot> {
-        let what = ReadKind::Snapshot { position };
+        let what = ReadKind::Snapshot { position, with_data: self.offers_snapshot_data };
         if let Some(ReadData::Snapshot(snapshot)) = self.wanted.offered(what) {
             return Some(snapshot);
         }
@@ -77,8 +85,8 @@ impl<D: Disk> LogReader<D> {
     pub fn bring(&self, wanted: Wanted) -> Brought {
         let found = match wanted.what {
             ReadKind::Entries { first, max_bytes } => self.entries_for_raft(first, max_bytes),
-            ReadKind::Snapshot { position } => {
-                self.start_snapshot(position).map(ReadData::Snapshot)
+            ReadKind::Snapshot { position, with_data } => {
+                self.start_snapshot(position, with_data).map(ReadData::Snapshot)
             }
         };
         Brought { wanted, found }
@@ -91,9 +99,17 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// The snapshot at `position`, where the log started when raft asked for it.
-    pub(crate) fn start_snapshot(&self, position: Position) -> Result<Snapshot, LogError> {
-        match self.shared.snapshots.at(position) {
-            Ok(Some(snapshot)) => return Ok(snapshot.to_raft()),
+    pub(crate) fn start_snapshot(
+        &self,
+        position: Position,
+        with_data: bool,
+    ) -> Result<Snapshot, LogError> {
+        let for_raft = |file: SnapshotFile| match with_data {
+            true => Ok(file.read()?.to_raft()),
+            false => Ok(announce(file.boundary(), file.verify()?)),
+        };
+        match self.shared.snapshots.open(position).and_then(|it| it.map(for_raft).transpose()) {
+            Ok(Some(snapshot)) => return Ok(snapshot),
             // Report a loss only if the log's start has not moved meanwhile.
             Ok(None) | Err(LogError::Corrupt { .. }) if self.start().position == position => {
                 self.shared.note_lost_snapshot(position);

@@ -10,8 +10,8 @@ use std::sync::atomic::Ordering;
 
 use crate::disk::{Disk, Lane};
 use crate::error::{IoContext as _, LogError};
-use crate::files;
 use crate::files::segment::Segment;
+use crate::files::{self, SpaceUrgency};
 use crate::memory::Shared;
 use crate::types::{Boundary, Position};
 use crate::write::Log;
@@ -69,7 +69,7 @@ impl<D: Disk> Log<D> {
         );
         shared.latch(shared.release_spares())?;
         shared.latch(remove_oldest_first(&shared, removed, SpaceUrgency::WantedNow))?;
-        shared.latch(self.snapshots.remove_below(boundary.position))?;
+        shared.latch(self.snapshots.remove_below(boundary.position, SpaceUrgency::WantedNow))?;
         Ok(true)
     }
 
@@ -107,7 +107,7 @@ impl<D: Disk> Log<D> {
                     if !all || shared.closed.load(Ordering::Acquire) {
                         return Ok(());
                     }
-                    snapshots.remove_below(position)
+                    snapshots.remove_below(position, SpaceUrgency::NotAwaited)
                 });
             // The next write reports the error.
             let _ = shared.latch(removed);
@@ -115,13 +115,6 @@ impl<D: Disk> Log<D> {
         // Submitted work runs even if its future is dropped.
         drop(work);
     }
-}
-
-/// Whether the space of removed segments is needed immediately.
-#[derive(Clone, Copy)]
-enum SpaceUrgency {
-    WantedNow,
-    NotAwaited,
 }
 
 /// Removes segments one by one, each durably before the next. Returns false if the log was closed first; the rest is

@@ -15,7 +15,8 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::files::index::SegmentIndex;
 use crate::files::segment::{Segment, SyncMarker};
-use crate::files::snapshot::BoundarySnapshot;
+use crate::files::snapshot::{BoundarySnapshot, check_announced};
+use crate::files::snapshot_writer::ReceivedSnapshot;
 use crate::files::{self, marker};
 use crate::memory::NextSegment;
 use crate::memory::damaged::DamagedEntries;
@@ -31,8 +32,22 @@ impl<D: Disk> Log<D> {
     /// later. Any other error is fatal.
     pub fn install_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
         self.shared.check_writable()?;
-        let snapshot = BoundarySnapshot::from_raft(snapshot)?;
-        let boundary = snapshot.boundary;
+        self.install_received(snapshot, &BoundarySnapshot::from_raft(snapshot)?.into())
+    }
+
+    /// Like [`Log::install_snapshot`], for a snapshot whose data came in pieces. Only the metadata of `announced` is
+    /// used.
+    ///
+    /// # Errors
+    /// As [`Log::install_snapshot`].
+    pub fn install_received(
+        &mut self,
+        announced: &Snapshot,
+        received: &ReceivedSnapshot,
+    ) -> Result<(), LogError> {
+        self.shared.check_writable()?;
+        let boundary = received.snapshot.boundary();
+        check_announced(announced, boundary)?;
         let segment_bytes = self.shared.segment_bytes;
         if boundary.index.0 == 0 || !boundary.position.0.is_multiple_of(segment_bytes) {
             return Err(LogError::BadSnapshot(format!(
@@ -49,7 +64,7 @@ impl<D: Disk> Log<D> {
         }
         let shared = self.shared.clone();
         loop {
-            match self.install(&snapshot) {
+            match self.install(received) {
                 Err(error) if shared.is_recoverable(&error) && self.release_space()? => {}
                 installed => break shared.latch_unless_recoverable(installed)?,
             }
@@ -62,14 +77,14 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    fn install(&mut self, snapshot: &BoundarySnapshot) -> Result<(), LogError> {
+    fn install(&mut self, received: &ReceivedSnapshot) -> Result<(), LogError> {
         let shared = self.shared.clone();
         let (disk, dir) = (&shared.disk, &shared.dir);
-        let boundary = snapshot.boundary;
+        let boundary = received.snapshot.boundary();
         let _background = shared.pause_background();
         let mut persist = shared.persist();
         let (position, segment_bytes) = (boundary.position.0, shared.segment_bytes);
-        let file = self.allocate_for(snapshot)?;
+        let file = self.allocate_for(received)?;
 
         persist.epoch += 1;
         self.epoch = persist.epoch;
@@ -109,20 +124,20 @@ impl<D: Disk> Log<D> {
             self.hard_state.term = value.term;
             self.hard_state.vote = 0;
         }
-        self.conf_state = snapshot.conf_state.clone();
+        self.conf_state = received.conf_state.clone();
         self.snapshots.set_conf_state(self.conf_state.clone());
         Ok(())
     }
 
     /// Writes the snapshot, an empty segment, and then the install marker. Rolls all of them back if the disk is full.
-    fn allocate_for(&self, snapshot: &BoundarySnapshot) -> Result<D::File, LogError> {
+    fn allocate_for(&self, received: &ReceivedSnapshot) -> Result<D::File, LogError> {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
-        let position = snapshot.boundary.position;
+        let position = received.snapshot.boundary().position;
         let was_there = self.snapshots.contains(position)?;
         let marker = marker::encode_marker(position.0);
         let path = dir.join(files::INSTALL);
         let provide = || Segment::provide(disk, dir, position.0, self.shared.segment_bytes);
-        let taken = self.snapshots.put(snapshot).and_then(|()| {
+        let taken = self.snapshots.put_received(received).and_then(|()| {
             let file = self.shared.write_with_reserve(provide)?;
             let mark = || files::replace_with(disk, dir, &path, &[&marker]);
             self.shared.write_with_reserve(mark)?;
@@ -132,7 +147,7 @@ impl<D: Disk> Log<D> {
             let segment = files::segment_path(dir, position.0);
             files::remove_if_exists(disk, &files::temporary_path(&segment))?;
             if !was_there {
-                files::remove_durably(disk, dir, &files::snapshot_path(dir, position.0))?;
+                self.snapshots.withdraw_received(received)?;
             }
         }
         taken

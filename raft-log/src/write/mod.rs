@@ -29,7 +29,7 @@ use crate::files::history::HistoryFile;
 use crate::files::members::MembersFile;
 use crate::files::recovery_state::RecoveryState;
 use crate::files::segment::{Segment, SyncMarker};
-use crate::files::snapshot::SnapshotStore;
+use crate::files::snapshot_store::SnapshotStore;
 use crate::files::unsynced;
 use crate::memory::Shared;
 use crate::memory::wanted::PendingReads;
@@ -59,6 +59,8 @@ pub struct Log<D: Disk> {
     groups: u64,
     pub(crate) on_read_failure: Option<ReadFailureHandler>,
     pub(crate) reads_beside_raft: bool,
+    /// Whether the snapshots that Raft gets have their data.
+    pub(crate) offers_snapshot_data: bool,
     pub(crate) wanted: PendingReads,
     /// The last field, so that the lock is released after everything else was dropped.
     _lock: Arc<D::Lock>,
@@ -103,6 +105,7 @@ impl<D: Disk> Log<D> {
             groups: 0,
             on_read_failure: None,
             reads_beside_raft: false,
+            offers_snapshot_data: true,
             wanted: PendingReads::default(),
             _lock: lock,
         }

@@ -24,6 +24,7 @@ mod repair;
 mod reuse;
 mod scarce;
 mod scrub;
+mod snapshot_pieces;
 mod stopped;
 mod support;
 mod unreadable;

@@ -122,6 +122,10 @@ async fn serve(
         let own_snapshot = broker.status().borrow().first_index.0 - 1;
         let snapshot = (!distrust.rebuilt).then_some(own_snapshot);
         machine.state_rebuilt(number, before.view.applied().0, snapshot);
+        // The member's first snapshot was wrong, and no peer had it any more, so it has discarded its log.
+        if distrust.rebuilt && own_snapshot == 0 {
+            machine.forgot(number);
+        }
     };
     keep(&machine.boot(), &configs, &mut brokers, stopped, again).await;
     match drains {

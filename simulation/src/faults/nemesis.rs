@@ -69,6 +69,7 @@ pub async fn inject_storage_faults(
 /// Ends all faults. Members that are down stay down.
 pub fn heal(cluster: &Cluster, consumers: &Consumers, parameters: &Parameters) {
     cluster.trace.tell(format_args!("network, disks and name server are well again"));
+    raftmq_base::hooks::buggify::end_snapshot_lag();
     cluster.network.heal();
     cluster.network.set_latency_ms(parameters.network_ms);
     for (number, member) in cluster.members.iter().enumerate() {

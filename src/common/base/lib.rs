@@ -8,6 +8,7 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+pub mod blocking;
 pub mod clock;
 pub mod contained;
 pub mod hash;

@@ -24,11 +24,14 @@ mod identity;
 mod location;
 #[cfg(any(test, madsim))]
 pub mod memory;
+#[cfg(not(madsim))]
+mod multipart;
 mod object;
 mod prune;
 #[cfg(not(madsim))]
 mod remote;
 mod run;
+mod snapshot;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -44,6 +47,6 @@ pub use self::head::Head;
 pub use self::location::{Bucket, Location};
 pub use self::prune::Pruned;
 pub use self::run::{Archive, Run, Traffic};
-pub use self::store::{Answer, ObjectStore};
+pub use self::store::{Answer, ObjectStore, Pieces};
 pub use self::walk::Walk;
 pub use self::writer::{GroupMetadata, Writer};

@@ -18,23 +18,45 @@ const _: () = assert!(HEADER_BYTES == MAGIC.len() + size_of_val(&VERSION) + 2 + 
 #[serde(rename_all = "camelCase")]
 struct ObjectMetadata<T> {
     name: String,
-    body_bytes: usize,
+    body_bytes: u64,
     facts: T,
 }
 
 pub(crate) fn encode(name: &str, facts: &impl Serialize, body: Bytes) -> Vec<Bytes> {
-    let front = ObjectMetadata { name: name.to_owned(), body_bytes: body.len(), facts };
+    vec![encode_front(name, facts, body.len() as u64), body]
+}
+
+/// Encodes what precedes the body.
+pub(crate) fn encode_front(name: &str, facts: &impl Serialize, body_bytes: u64) -> Bytes {
+    let front = ObjectMetadata { name: name.to_owned(), body_bytes, facts };
     let json = serde_json::to_vec(&front).expect("facts are numbers, texts and lists");
     let length = u32::try_from(json.len()).expect("facts are short").to_be_bytes();
     let start = [&MAGIC[..], &VERSION.to_be_bytes(), &[0; 2], &length].concat();
     let crc = checksum(&start, &json).to_be_bytes();
-    vec![[&start[..], &crc, &json].concat().into(), body]
+    [&start[..], &crc, &json].concat().into()
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(
     name: &str,
     object: &Bytes,
 ) -> Result<(T, Bytes), ArchiveError> {
+    let (facts, body_bytes, body) = decode_front(name, object)?;
+    check_length(name, body_bytes, body.len() as u64)?;
+    Ok((facts, body))
+}
+
+pub(crate) fn check_length(name: &str, stated: u64, found: u64) -> Result<(), ArchiveError> {
+    match stated == found {
+        true => Ok(()),
+        false => Err(ArchiveError::damaged(name, "its length does not match its header")),
+    }
+}
+
+/// Decodes the first bytes of an object. Returns its facts, the length of its body, and the start of that body.
+pub(crate) fn decode_front<T: DeserializeOwned>(
+    name: &str,
+    object: &Bytes,
+) -> Result<(T, u64, Bytes), ArchiveError> {
     let damaged = |reason| ArchiveError::damaged(name, reason);
     let header: Option<&[u8; HEADER_BYTES]> = object.first_chunk();
     let header = header.filter(|it| it.starts_with(&MAGIC));
@@ -55,10 +77,7 @@ pub(crate) fn decode<T: DeserializeOwned>(
     if front.name != name {
         return Err(damaged("it belongs to another place or another archive"));
     }
-    if front.body_bytes != body.len() {
-        return Err(damaged("its length does not match its header"));
-    }
-    Ok((front.facts, body))
+    Ok((front.facts, front.body_bytes, body))
 }
 
 fn checksum(start: &[u8], json: &[u8]) -> u32 {

@@ -9,26 +9,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::aws::{AmazonS3Builder, AwsCredential, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, ClientOptions, ObjectStoreExt as _, PutPayload, RetryConfig};
+use object_store::{BackoffConfig, ClientOptions, GetResult, ObjectStoreExt as _, RetryConfig};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::{Answer, ArchiveError, Bucket, Location, ObjectStore, credentials};
+use crate::multipart::{PART_BYTES, Parts, Upload};
+use crate::{Answer, ArchiveError, Bucket, Location, ObjectStore, Pieces, credentials};
 
-/// Maximum object size. A block holds at most one segment, and a snapshot is smaller.
+/// The largest object that is read whole. A block holds at most one segment.
 const OBJECT_BYTES_MAX: u64 = raft_log::SEGMENT_BYTES_MAX + (1 << 20);
 /// Default number of retries. Low, because callers retry themselves and report the error meanwhile.
 const RETRIES_MAX: usize = 2;
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
 /// Credentials are read again after this time.
 const CREDENTIALS_AGE_MAX: Duration = Duration::from_secs(1);
-/// Read timeout for a connection that delivers no data.
-const READ_TIMEOUT: Duration = Duration::from_secs(20);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long a response may take to begin, and to continue. A download of any length has no other limit.
+const READ_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 20 });
+/// An upload above this size gets [`UPLOAD_TIMEOUT`], because the read timeout runs while it is being sent.
+const SMALL_UPLOAD_BYTES: usize = 256 << 10;
+/// The time for one part, which needs 28 KB a second. TCP notices a dead peer much sooner.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 type Client = Arc<dyn object_store::ObjectStore>;
 
@@ -43,7 +48,17 @@ pub(crate) struct Remote {
 struct Clients {
     credential: Option<AwsCredential>,
     plain: Client,
+    for_uploads: Client,
     with_checksum: Client,
+}
+
+/// What a client is set up for.
+#[derive(Clone, Copy)]
+enum Use {
+    /// Reads, and small uploads.
+    Plain,
+    Uploads,
+    UploadsWithChecksum,
 }
 
 impl Remote {
@@ -68,6 +83,13 @@ impl Remote {
     async fn client(&self) -> Result<Client, ArchiveError> {
         Ok(Arc::clone(&self.clients().await?.plain))
     }
+
+    async fn find(&self, name: &str) -> Result<Option<GetResult>, ArchiveError> {
+        match self.client().await?.get(&path(name)?).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            found => found.map(Some).map_err(|error| failure(&error)),
+        }
+    }
 }
 
 /// Keeps the former clients, with their connections, while the credentials are the same.
@@ -79,15 +101,16 @@ fn renew(location: &Location, former: Option<Arc<Clients>>) -> Result<Arc<Client
     if let Some(former) = former.filter(|former| former.credential == credential) {
         return Ok(former);
     }
-    let plain = open(location, credential.as_ref(), None)?;
-    let with_checksum = open(location, credential.as_ref(), Some(Checksum::SHA256))?;
-    Ok(Arc::new(Clients { credential, plain, with_checksum }))
+    let open = |used_for| open(location, credential.as_ref(), used_for);
+    let (plain, for_uploads) = (open(Use::Plain)?, open(Use::Uploads)?);
+    let with_checksum = open(Use::UploadsWithChecksum)?;
+    Ok(Arc::new(Clients { credential, plain, for_uploads, with_checksum }))
 }
 
 fn open(
     location: &Location,
     credential: Option<&AwsCredential>,
-    checksum: Option<Checksum>,
+    used_for: Use,
 ) -> Result<Client, ArchiveError> {
     match location {
         // A missing directory is not created: it may be a file system that is not mounted.
@@ -98,13 +121,11 @@ fn open(
                 path.display()
             ))),
         },
-        Location::Bucket(bucket) => {
-            let builder = credential.map_or_else(AmazonS3Builder::from_env, signing);
-            open_bucket(
-                bucket,
-                checksum.into_iter().fold(builder, AmazonS3Builder::with_checksum_algorithm),
-            )
-        }
+        Location::Bucket(bucket) => open_bucket(
+            bucket,
+            credential.map_or_else(AmazonS3Builder::from_env, signing),
+            used_for,
+        ),
     }
 }
 
@@ -114,7 +135,11 @@ fn signing(AwsCredential { key_id, secret_key, token }: &AwsCredential) -> Amazo
     token.iter().fold(builder, AmazonS3Builder::with_token)
 }
 
-fn open_bucket(bucket: &Bucket, mut builder: AmazonS3Builder) -> Result<Client, ArchiveError> {
+fn open_bucket(
+    bucket: &Bucket,
+    mut builder: AmazonS3Builder,
+    used_for: Use,
+) -> Result<Client, ArchiveError> {
     let (name, folder) = bucket.name.split_once('/').unwrap_or((&bucket.name, ""));
     let (scheme, host) = bucket.endpoint.split_once("://").unwrap_or(("https", &bucket.endpoint));
     if !host.is_empty() {
@@ -131,9 +156,14 @@ fn open_bucket(bucket: &Bucket, mut builder: AmazonS3Builder) -> Result<Client, 
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     let options = ClientOptions::new()
         .with_allow_http(scheme == "http")
-        .with_no_system_certificates(scheme == "http" && !bucket.may_ask_metadata)
-        .with_timeout(REQUEST_TIMEOUT)
-        .with_read_timeout(READ_TIMEOUT);
+        .with_no_system_certificates(scheme == "http" && !bucket.may_ask_metadata);
+    let options = match used_for {
+        Use::Plain => options.with_timeout_disabled().with_read_timeout(READ_TIMEOUT),
+        Use::Uploads | Use::UploadsWithChecksum => options.with_timeout(UPLOAD_TIMEOUT),
+    };
+    if let Use::UploadsWithChecksum = used_for {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
     let store = builder
         .with_bucket_name(name)
         .with_region(&bucket.region)
@@ -176,16 +206,38 @@ fn failure(error: &dyn Error) -> ArchiveError {
 
 impl ObjectStore for Remote {
     fn put<'a>(&'a self, name: &'a str, content: Vec<Bytes>) -> Answer<'a, ()> {
+        self.put_pieces(name, stream::iter(content).map(Ok).boxed())
+    }
+
+    fn put_pieces<'a>(&'a self, name: &'a str, content: Pieces) -> Answer<'a, ()> {
         Box::pin(async move {
-            let (clients, path) = (self.clients().await?, path(name)?);
-            let content = PutPayload::from_iter(content);
-            if !self.needs_checksum.load(Ordering::Relaxed) {
-                match clients.plain.put(&path, content.clone()).await {
+            let (clients, path, mut parts) =
+                (self.clients().await?, path(name)?, Parts::new(content));
+            let (first, needs_checksum) =
+                (parts.next().await?, self.needs_checksum.load(Ordering::Relaxed));
+            let client = match first.content_length() {
+                _ if needs_checksum => &clients.with_checksum,
+                ..=SMALL_UPLOAD_BYTES => &clients.plain,
+                _ => &clients.for_uploads,
+            };
+            if first.content_length() == PART_BYTES {
+                let put = match client.put_multipart(&path).await {
+                    Ok(upload) => Upload::new(upload).finish(first, parts).await?,
+                    Err(error) => Err(error),
+                };
+                // The contents are used up, so it is the caller's next attempt that tries the other form.
+                if put.as_ref().is_err_and(is_bad_request) {
+                    self.needs_checksum.store(!needs_checksum, Ordering::Relaxed);
+                }
+                return put.map_err(|error| failure(&error));
+            }
+            if !needs_checksum {
+                match client.put(&path, first.clone()).await {
                     Err(error) if is_bad_request(&error) => {}
                     put => return put.map(drop).map_err(|error| failure(&error)),
                 }
             }
-            let put = clients.with_checksum.put(&path, content).await;
+            let put = clients.with_checksum.put(&path, first).await;
             self.needs_checksum.store(put.is_ok(), Ordering::Relaxed);
             put.map(drop).map_err(|error| failure(&error))
         })
@@ -193,15 +245,19 @@ impl ObjectStore for Remote {
 
     fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Option<Bytes>> {
         Box::pin(async move {
-            match self.client().await?.get(&path(name)?).await {
-                Ok(found) if found.meta.size > OBJECT_BYTES_MAX => {
+            match self.find(name).await? {
+                Some(found) if found.meta.size > OBJECT_BYTES_MAX => {
                     Err(ArchiveError::damaged(name, "it is larger than any object of an archive"))
                 }
-                Ok(found) => found.bytes().await.map(Some).map_err(|error| failure(&error)),
-                Err(object_store::Error::NotFound { .. }) => Ok(None),
-                Err(error) => Err(failure(&error)),
+                Some(found) => found.bytes().await.map(Some).map_err(|error| failure(&error)),
+                None => Ok(None),
             }
         })
+    }
+
+    fn get_pieces<'a>(&'a self, name: &'a str) -> Answer<'a, Option<Pieces>> {
+        let pieces = |found: GetResult| found.into_stream().map_err(|it| failure(&it)).boxed();
+        Box::pin(async move { Ok(self.find(name).await?.map(pieces)) })
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> Answer<'a, Vec<String>> {
@@ -228,7 +284,7 @@ impl ObjectStore for Remote {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -241,6 +297,12 @@ mod tests {
             while let Ok((stream, _)) = listener.accept().await {
                 let (mut stream, mut head) = (BufReader::new(stream), String::new());
                 while stream.read_line(&mut head).await.unwrap() > 2 {}
+                let length = head.lines().find_map(|it| it.strip_prefix("content-length: "));
+                let mut body = vec![0; length.map_or(0, |it| it.parse().unwrap())];
+                stream.read_exact(&mut body).await.unwrap();
+                if head.starts_with("PUT /b/slow ") {
+                    tokio::time::sleep(READ_TIMEOUT * 5 / 4).await;
+                }
                 let rest = "etag: 1\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
                 stream
                     .write_all(format!("HTTP/1.1 {} \r\n{rest}", status(&head)).as_bytes())
@@ -260,6 +322,25 @@ mod tests {
             };
             Location::Bucket(bucket(status).await).store().put("o", Vec::new()).await.unwrap();
         }
+    }
+
+    #[tokio::test]
+    async fn an_upload_may_take_longer_than_the_read_timeout() {
+        let store = Location::Bucket(bucket(|_| 200).await).store();
+        store.put("slow", vec![vec![0; 1 << 20].into()]).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_object_of_several_parts_appears_whole_or_not_at_all() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Location::Directory(directory.path().to_owned()).store();
+        let piece = Bytes::from(Vec::from_iter(0..=250).repeat(PART_BYTES / 400));
+        let failure = ArchiveError::Store("unreadable".to_owned());
+        let pieces = |last| stream::iter([Ok(piece.clone()), Ok(piece.clone()), last]).boxed();
+        assert_eq!(store.put_pieces("o", pieces(Err(failure.clone()))).await, Err(failure));
+        assert_eq!(store.get("o").await, Ok(None));
+        store.put_pieces("o", pieces(Ok(piece.clone()))).await.unwrap();
+        assert!(store.get("o").await.unwrap().unwrap() == piece.repeat(3));
     }
 
     #[tokio::test]

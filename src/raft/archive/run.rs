@@ -33,7 +33,7 @@ pub struct Traffic {
 /// The archive of one broker group. Cheap to clone.
 #[derive(Clone)]
 pub struct Archive {
-    store: Arc<dyn ObjectStore>,
+    pub(crate) store: Arc<dyn ObjectStore>,
     folder: Arc<str>,
     traffic: Arc<Traffic>,
 }
@@ -41,7 +41,7 @@ pub struct Archive {
 /// An archive run: a contiguous copy of one history's log. Cheap to clone.
 #[derive(Clone)]
 pub struct Run {
-    archive: Archive,
+    pub(crate) archive: Archive,
     name: Arc<str>,
 }
 
@@ -250,27 +250,6 @@ impl Run {
         self.numbers(SNAPSHOTS).await
     }
 
-    /// Reads the snapshot at a position, and verifies that it ends at `before`, if given.
-    ///
-    /// # Errors
-    /// As [`Run::block`].
-    pub async fn snapshot(
-        &self,
-        position: u64,
-        before: Option<Mark>,
-    ) -> Result<BoundarySnapshot, ArchiveError> {
-        let name = numbered(SNAPSHOTS, position);
-        let damaged = |reason: String| ArchiveError::damaged(&self.path(&name), reason);
-        let ((), body) = self.get(&name).await?;
-        let snapshot =
-            BoundarySnapshot::decode(body).map_err(|error| damaged(error.to_string()))?;
-        let boundary = snapshot.boundary;
-        match boundary.position.0 == position && before.is_none_or(|it| it == boundary.into()) {
-            true => Ok(snapshot),
-            false => Err(damaged("it belongs to a different log".to_owned())),
-        }
-    }
-
     /// The last intact snapshot at or before a position; none for the log's first position, which needs none.
     ///
     /// # Errors
@@ -290,8 +269,8 @@ impl Run {
         if has_beginning { Ok(None) } else { Err(flaw) }
     }
 
-    /// Verifies the restore point and snapshot at a segment's start. Returns `None` if the segment has neither, or is
-    /// the log's first.
+    /// Verifies the restore point at a segment's start, and returns its snapshot. `None` if the segment has neither, or
+    /// is the log's first.
     ///
     /// # Errors
     /// As [`Run::block`].
@@ -299,15 +278,29 @@ impl Run {
         &self,
         position: u64,
     ) -> Result<Option<BoundarySnapshot>, ArchiveError> {
+        self.check_point_by(position, |before| self.snapshot(position, before)).await
+    }
+
+    /// Like [`Run::check_point`], but returns only the snapshot's length, and so needs little memory.
+    ///
+    /// # Errors
+    /// As [`Run::block`].
+    pub async fn scan_point(&self, position: u64) -> Result<Option<u64>, ArchiveError> {
+        self.check_point_by(position, |before| self.scan_snapshot(position, before, |_| ())).await
+    }
+
+    async fn check_point_by<T, F: Future<Output = Result<T, ArchiveError>>>(
+        &self,
+        position: u64,
+        read_snapshot: impl Fn(Option<Mark>) -> F,
+    ) -> Result<Option<T>, ArchiveError> {
         match self.point(position).await {
             point if position == 0 => point.map(|_| None),
-            Err(missing @ ArchiveError::Missing(_)) => {
-                match checked(self.snapshot(position, None).await)? {
-                    Err(ArchiveError::Missing(_)) => Ok(None),
-                    _ => Err(missing),
-                }
-            }
-            point => self.snapshot(position, Some(point?.manifest.end)).await.map(Some),
+            Err(missing @ ArchiveError::Missing(_)) => match checked(read_snapshot(None).await)? {
+                Err(ArchiveError::Missing(_)) => Ok(None),
+                _ => Err(missing),
+            },
+            point => read_snapshot(Some(point?.manifest.end)).await.map(Some),
         }
     }
 

@@ -65,7 +65,7 @@ async fn copy_as(
             let boundary = reader.boundary_before(entry.position).unwrap().unwrap();
             let snapshot =
                 (entry.index.0 > 1).then(|| log.snapshots().save(boundary, b"state").unwrap());
-            writer.push_point(state, snapshot.as_ref());
+            writer.push_point(state, snapshot.map(Into::into));
         }
         writer.push(entry);
         writer
@@ -83,7 +83,7 @@ async fn read(archive: &Archive) -> Result<Vec<StoredEntry>, ArchiveError> {
     let Some(head) = archive.heads().await?.pop() else { return Ok(Vec::new()) };
     head.flaw.clone().map_or(Ok(()), Err)?;
     for position in head.run.points().await? {
-        head.run.check_point(position).await?;
+        head.run.scan_point(position).await?;
     }
     let (mut walk, mut entries) = (head.walk(head.first_position, None), Vec::new());
     while let Some((_, block)) = walk.next().await? {

@@ -8,10 +8,10 @@
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use raft_log::{Boundary, BoundarySnapshot, History, StoredEntry};
+use raft_log::{Boundary, History, SnapshotFile, StoredEntry};
 
 use crate::facts::{Span, TailMetadata};
-use crate::run::{POINTS, SNAPSHOTS, TAIL, block_name, numbered};
+use crate::run::{POINTS, TAIL, block_name, numbered};
 use crate::{
     Archive, ArchiveError, Manifest, Mark, Point, PointInTime, Run, StateFacts, block_end, checked,
 };
@@ -48,7 +48,7 @@ pub struct Writer {
     /// The encoded entries after the last full block.
     open: Vec<u8>,
     full: Vec<(u64, Span, Bytes)>,
-    points: Vec<(Point, Option<Bytes>)>,
+    points: Vec<(Point, Option<SnapshotFile>)>,
     /// The uploaded tail chunks, which hold a prefix of `open`.
     pieces: Vec<TailChunk>,
     /// The tail chunks to delete once the next one is uploaded.
@@ -159,10 +159,9 @@ impl Writer {
 
     /// Queues the restore point at a segment's start. Call before pushing the segment's first entry. The log's first
     /// position has no snapshot.
-    pub fn push_point(&mut self, state: StateFacts, snapshot: Option<&BoundarySnapshot>) {
-        self.close_blocks(snapshot.map_or(0, |snapshot| snapshot.boundary.position.0));
+    pub fn push_point(&mut self, state: StateFacts, snapshot: Option<SnapshotFile>) {
+        self.close_blocks(snapshot.as_ref().map_or(0, |snapshot| snapshot.boundary().position.0));
         let manifest = Manifest { last_stored_ms: state.stored_ms, ..self.pushed.clone() };
-        let snapshot = snapshot.map(|snapshot| Bytes::copy_from_slice(snapshot.encoded()));
         self.points.push((Point { manifest, state }, snapshot));
     }
 
@@ -308,17 +307,17 @@ impl Run {
         self.put(&block_name(segment_bytes, start), &Span { before, last }, body.into()).await
     }
 
-    /// Uploads the encoded snapshot, then its restore point.
+    /// Uploads the snapshot, then its restore point.
     ///
     /// # Errors
     /// When an object store request fails.
     pub async fn put_point(
         &self,
         point: &Point,
-        snapshot: Option<Bytes>,
+        snapshot: Option<SnapshotFile>,
     ) -> Result<(), ArchiveError> {
         if let Some(snapshot) = snapshot {
-            self.put(&numbered(SNAPSHOTS, point.position()), &(), snapshot).await?;
+            self.put_snapshot(&snapshot).await?;
         }
         self.put(&numbered(POINTS, point.position()), point, Bytes::new()).await
     }

@@ -4,8 +4,8 @@
 //! applier reads the entries from the log, prefetching the next batch while it applies the current one.
 //!
 //! Invariant: the state machine sees every committed entry once, in order. Before the first entry of a segment is
-//! applied, the state at the segment's start is saved as a snapshot; only then may earlier segments be deleted. On a
-//! full disk a snapshot may be skipped.
+//! applied, a view of the state is queued as the segment's snapshot. Earlier segments may be deleted only once that is
+//! durable. A snapshot may be skipped; see [`crate::snapshot_saver`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,15 +15,17 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use raft_log::{
     Boundary, Disk, ENTRY_MEMORY_BYTES, EntryKind, GroupMembers, LogError, LogIndex, LogReader,
-    Position, SnapshotStore, StoredEntry, Term,
+    Position, SnapshotFile, SnapshotStore, StoredEntry, Term,
 };
+use raftmq_base::blocking;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::conf_change;
-use super::machine::{ApplyOutcome, Committed, Machine};
+use super::machine::{ApplyOutcome, Committed, Machine, RestoreError};
 use super::peers::Roster;
+use super::snapshot_saver::SnapshotQueue;
 
 /// Capacity of the applier's channel, in batches. The Raft task buffers further batches until there is capacity.
 const BATCHES_MAX: usize = 16;
@@ -42,7 +44,7 @@ pub(super) enum Work<P> {
     /// Committed entries for which no caller waits, to be read from the log.
     Stored { first: LogIndex, last: LogIndex },
     /// Replace the state by this snapshot.
-    Restore { index: LogIndex, term: Term, log_start: Position, snapshot: Bytes },
+    Restore(SnapshotFile),
 }
 
 /// A fatal error of the applier.
@@ -156,7 +158,7 @@ impl<P: Send + 'static> Applier<P> {
                     return;
                 }
             }
-            Work::Restore { .. } => {}
+            Work::Restore(_) => {}
         }
         self.overflow.push_back(work);
         self.push();
@@ -230,6 +232,7 @@ pub(super) struct ApplierTask<D: Disk, M: Machine> {
     pub progress: Arc<Progress>,
     pub reader: LogReader<D>,
     pub snapshots: SnapshotStore<D>,
+    pub unsaved: SnapshotQueue<D>,
     pub roster: Arc<Roster>,
     /// Payload bytes read from the log at a time. A larger entry is read alone.
     pub read_bytes: usize,
@@ -241,24 +244,31 @@ pub(super) struct ApplierTask<D: Disk, M: Machine> {
 }
 
 impl<D: Disk, M: Machine> ApplierTask<D, M> {
-    /// Applies entries until the Raft task exits. The state machine is dropped with this task.
-    pub async fn run(mut self) -> Result<(), ApplyError> {
+    /// Applies entries until the Raft task exits, beside the future that writes the queued snapshots. The state machine
+    /// is dropped after the last of them, because it saves its checkpoint then.
+    pub async fn run(
+        self,
+        saving: impl Future<Output = Result<(), LogError>>,
+    ) -> Result<(), ApplyError> {
+        let saving = async { saving.await.map_err(ApplyError::Save) };
+        futures_util::future::try_join(self.apply_all(), saving).await.map(drop)
+    }
+
+    async fn apply_all(mut self) -> Result<M, ApplyError> {
         while let Some(work) = self.work.recv().await {
             #[cfg(madsim)]
             raftmq_base::hooks::buggify::apply_lag().await;
             match work {
                 Work::Entries(entries) => self.apply(entries).await?,
                 Work::Stored { first, last } => self.apply_stored(first, last).await?,
-                Work::Restore { index, term, log_start, snapshot } => {
-                    self.restore(index, log_start, &snapshot)?;
-                    self.last = (index, term);
-                    self.progress.advance(index, 0);
+                Work::Restore(snapshot) => {
+                    self = blocking::run(move || self.restore(&snapshot).map(|()| self)).await?;
                 }
             }
             // A batch may have taken long, and `recv` does not yield while work is ready.
             tokio::task::yield_now().await;
         }
-        Ok(())
+        Ok(self.machine)
     }
 
     /// Reads entries from the log and applies them, waiting for the repair of any corrupt entry. If the Raft task
@@ -317,7 +327,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         for (entry, pending) in entries {
             assert_eq!(entry.index.0, self.last.0.0 + 1, "entries are applied in order");
             if entry.position == self.reader.segment_start(entry.position) {
-                // Publish the effects of the entries applied so far before blocking on disk I/O.
+                // Publish the effects of the entries applied so far, because the queue of snapshots may be full.
                 self.machine.batch_applied();
                 self.save_boundary(entry.position).await?;
             }
@@ -376,25 +386,14 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         });
     }
 
-    /// Saves the state before the first entry of a segment as a snapshot.
-    // In a simulation `spawn_blocking` runs in place and is marked as deprecated.
-    #[cfg_attr(madsim, allow(deprecated))]
+    /// Queues the state before the first entry of a segment as a snapshot.
     async fn save_boundary(&mut self, position: Position) -> Result<(), ApplyError> {
         match self.reader.boundary_before(position) {
             Ok(Some(boundary)) => {
                 let wanted = boundary.index > LogIndex(0);
                 // During a replay the snapshot exists already.
                 if wanted && !self.snapshots.contains(boundary.position)? {
-                    let (snapshots, state) = (self.snapshots.clone(), self.machine.snapshot());
-                    let saved =
-                        tokio::task::spawn_blocking(move || snapshots.save(boundary, &state));
-                    match saved.await.unwrap_or(Err(LogError::Closed)) {
-                        // Not fatal: compaction can still use an earlier or later snapshot.
-                        Err(error @ LogError::NoSpace { .. }) => {
-                            tracing::warn!(%error, "a segment is left without its snapshot");
-                        }
-                        saved => drop(saved?),
-                    }
+                    self.unsaved.push(boundary, self.machine.snapshot_view()).await;
                 }
                 Ok(())
             }
@@ -405,20 +404,18 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         }
     }
 
-    fn restore(
-        &mut self,
-        index: LogIndex,
-        log_start: Position,
-        snapshot: &[u8],
-    ) -> Result<(), ApplyError> {
-        if let Some(reason) = self.machine.lacks_key_for(snapshot) {
-            return Err(ApplyError::Key { index, reason });
-        }
-        self.machine
-            .restore(index, log_start, snapshot)
-            .map_err(|reason| ApplyError::Restore { index, reason })?;
+    /// Blocks on the disk.
+    fn restore(&mut self, snapshot: &SnapshotFile) -> Result<(), ApplyError> {
+        let Boundary { index, term, position, .. } = snapshot.boundary();
+        let restored = self.machine.restore_from(index, position, Box::new(snapshot.state()));
+        restored.map_err(|error| match error {
+            RestoreError::MissingKey(reason) => ApplyError::Key { index, reason },
+            RestoreError::Unreadable(reason) => ApplyError::Restore { index, reason },
+        })?;
         self.machine.batch_applied();
-        tracing::info!(index = index.0, position = log_start.0, "state replaced by a snapshot");
+        self.last = (index, term);
+        self.progress.advance(index, 0);
+        tracing::info!(index = index.0, position = position.0, "state replaced by a snapshot");
         Ok(())
     }
 }

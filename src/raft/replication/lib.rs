@@ -50,6 +50,7 @@ mod recovery_state;
 mod released;
 mod repair;
 mod slog_bridge;
+mod snapshot_saver;
 pub mod succession;
 #[cfg(test)]
 mod tests;
@@ -136,6 +137,7 @@ impl Replica {
         let heard_file = log.heard_file();
         let heard = heard_file.load();
         log.read_beside_raft();
+        log.omit_snapshot_data();
         let membership = membership_of(&log, &options)?;
         refuse_without_members_file(&options, &membership, &heard)?;
         let roster =
@@ -185,12 +187,14 @@ impl Replica {
         let (applier, work) = Applier::new(aligned.applied, Arc::clone(&wake));
         applier.progress().allow_compaction(machine.retained_from());
         spawn_repair_tasks(&options, &peers, &reader, applier.progress());
+        let (unsaved, saving) = snapshot_saver::queue(snapshots.clone(), applier.progress());
         let applier_task = ApplierTask {
             machine,
             work,
             progress: applier.progress(),
             reader,
             snapshots,
+            unsaved,
             roster: Arc::clone(&roster),
             read_bytes: usize::try_from(options.committed_bytes_max).unwrap_or(usize::MAX),
             last: (aligned.applied, aligned.term),
@@ -200,7 +204,7 @@ impl Replica {
         let (group, member) = (options.group.clone(), options.member);
         let on_fatal = Arc::clone(&options.on_fatal);
         let applying = tokio::spawn(async move {
-            if let Err(error) = applier_task.run().await {
+            if let Err(error) = applier_task.run(saving).await {
                 end_member(&group, member, &MemberError::Apply(error), &on_fatal);
             }
         });

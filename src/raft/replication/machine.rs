@@ -9,10 +9,11 @@
 //! only on the committed payloads.
 
 use std::collections::VecDeque;
+use std::io::Read;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use raft_log::{LogIndex, Position, Term};
+use raft_log::{LogIndex, Position, SnapshotState, Term};
 
 use crate::MemberName;
 
@@ -152,6 +153,15 @@ pub trait FormerKeys: Send + Sync {
     fn hear(&self, wrapped: &[u8]);
 }
 
+/// Why a snapshot cannot replace the state, in words for the operator.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RestoreError {
+    #[error("{0}")]
+    MissingKey(String),
+    #[error("{0}")]
+    Unreadable(String),
+}
+
 /// The replicated state machine, with everything derived from the log.
 pub trait Machine: Send + 'static {
     /// The same type as [`Sequencer::Pending`].
@@ -198,6 +208,31 @@ pub trait Machine: Send + 'static {
 
     /// The whole state as bytes, identical on every member at the same index.
     fn snapshot(&mut self) -> Vec<u8>;
+
+    /// Returns a view that yields the bytes of [`Machine::snapshot`] on another thread, while later entries are
+    /// applied. It is dropped when its snapshot is durable or given up.
+    fn snapshot_view(&mut self) -> Box<dyn SnapshotState> {
+        Box::new(self.snapshot())
+    }
+
+    /// Like [`Machine::restore`], from a reader that may block.
+    ///
+    /// # Errors
+    /// When the snapshot cannot be read. The state is then unchanged.
+    fn restore_from(
+        &mut self,
+        index: LogIndex,
+        log_start: Position,
+        mut reader: Box<dyn Read + Send>,
+    ) -> Result<(), RestoreError> {
+        let mut snapshot = Vec::new();
+        let read = reader.read_to_end(&mut snapshot);
+        read.map_err(|error| RestoreError::Unreadable(error.to_string()))?;
+        if let Some(reason) = self.lacks_key_for(&snapshot) {
+            return Err(RestoreError::MissingKey(reason));
+        }
+        self.restore(index, log_start, &snapshot).map_err(RestoreError::Unreadable)
+    }
 
     /// Replaces the whole state by a snapshot taken after entry `index`. The log now begins at
     /// `log_start`. Index zero comes with an empty snapshot and means the initial state.

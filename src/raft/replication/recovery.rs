@@ -4,7 +4,8 @@
 //! applied index and the log's end. The log is authoritative: a state machine that does not match it is reset to the
 //! log's start.
 
-use bytes::Bytes;
+use std::io::{self, Read};
+
 use raft::Storage as _;
 use raft_log::{Disk, Log, LogIndex, Term};
 
@@ -54,9 +55,9 @@ fn restore<D: Disk, M: Machine>(
     stands_at: u64,
 ) -> Result<(), StartError> {
     let start = log.reader().start();
-    let state = match log.snapshots().at(start.position)? {
-        Some(snapshot) => snapshot.state,
-        None if start.index == LogIndex(0) => Bytes::new(),
+    let state: Box<dyn Read + Send> = match log.snapshots().verified(start.position)? {
+        Some(snapshot) => Box::new(snapshot.state()),
+        None if start.index == LogIndex(0) => Box::new(io::empty()),
         None => {
             let reason = "the log begins there and the snapshot is missing".to_owned();
             return Err(StartError::Restore { index: start.index.0, reason });
@@ -69,8 +70,8 @@ fn restore<D: Disk, M: Machine>(
         "the state does not fit the log and is rebuilt from the log's start"
     );
     machine
-        .restore(start.index, start.position, &state)
-        .map_err(|reason| StartError::Restore { index: start.index.0, reason })?;
+        .restore_from(start.index, start.position, state)
+        .map_err(|error| StartError::Restore { index: start.index.0, reason: error.to_string() })?;
     assert_eq!(machine.applied(), start.index, "a restored machine stands where its snapshot does");
     Ok(())
 }

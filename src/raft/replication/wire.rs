@@ -28,7 +28,7 @@ const COPY_BYTES_MAX: usize = 4096;
 pub(super) enum Purpose {
     /// Everything except snapshots and repairs.
     Messages = 0,
-    /// One snapshot, acknowledged by an empty [`Welcome`].
+    /// One snapshot, acknowledged by a [`Welcome`]. If its message has no data, [`SnapshotPiece`]s follow.
     Snapshot = 1,
     /// Requests for entries that the connecting member lost, and their answers.
     Repair = 2,
@@ -144,6 +144,18 @@ pub(super) struct Welcome {
     /// The history report, as in [`Hello`]. Also sent with a rejection within the same group.
     #[prost(message, optional, tag = "14")]
     pub history: Option<HistoryReport>,
+    /// Whether the responder takes a snapshot in pieces. Earlier versions need it in one frame.
+    #[prost(bool, tag = "15")]
+    pub takes_snapshot_pieces: bool,
+}
+
+/// The next bytes of a snapshot's file. One without data says that the sender cannot read the rest.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct SnapshotPiece {
+    #[prost(fixed32, tag = "1")]
+    pub crc: u32,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: Bytes,
 }
 
 /// A log entry.

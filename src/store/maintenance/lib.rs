@@ -24,7 +24,7 @@ pub mod survivor;
 
 use std::ops::Range;
 
-use raft_log::{BoundarySnapshot, Position};
+use raft_log::{BoundarySnapshot, Position, SnapshotFile};
 use raftmq_archive::StateFacts;
 use raftmq_encryption::Keys;
 use raftmq_state_machine::state::{State, Tier};
@@ -42,12 +42,15 @@ fn state_in(keys: &Keys, snapshot: Option<&BoundarySnapshot>) -> Result<State, R
     State::restore(&plain).map_err(|error| RestoreError::Refused(error.to_string()))
 }
 
-/// Extracts the summary of a snapshot's state that the archive records.
+/// Extracts the summary of a snapshot's state that the archive records. It reads only the beginning of the snapshot,
+/// so the caller must have verified it.
 ///
 /// # Errors
 /// A text for the operator when the snapshot cannot be read.
-pub fn state_facts(keys: &Keys, snapshot: &BoundarySnapshot) -> Result<StateFacts, String> {
-    let state = state_in(keys, Some(snapshot)).map_err(|error| error.to_string())?;
+pub fn state_facts(keys: &Keys, snapshot: &SnapshotFile) -> Result<StateFacts, String> {
+    let plain = keys.decrypt_stream(snapshot.boundary().index.0, Box::new(snapshot.state()));
+    let plain = plain.map_err(|error| error.to_string())?;
+    let state = State::read_summary(plain).map_err(|error| error.to_string())?;
     let (Position(kept_from), Position(local_from)) =
         (state.min_position(), state.local_position());
     let tiers = state.tiers().iter().map(|tier| tier.run.clone()).collect();

@@ -52,7 +52,7 @@ mod write;
 mod tests;
 
 pub use self::apply::{Arrival, EffectsSink, EntryParser, GroupMachine, ParsedEntry};
-pub use self::open::{Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open};
+pub use self::open::{Group, GroupOptions, StorageOptions, StoredState, open};
 pub use self::read::{
     Boundary, DueTimers, FetchLimits, FetchResult, FetchStatus, GroupView, KeyQuery,
     KeyQueryResult, QueueBounds, Reindexing, WaitingTimer, Wanted,

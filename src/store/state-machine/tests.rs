@@ -20,6 +20,7 @@ mod real_log;
 mod released;
 mod rewritten;
 mod sequencing;
+mod snapshot_views;
 mod timers;
 mod transactions;
 mod void;
@@ -118,7 +119,10 @@ fn options(disk: &Disk, heard: Arc<Heard>) -> GroupOptions {
     GroupOptions {
         log: Arc::new(disk.log.clone()),
         last_index: disk.log.last_index(),
-        snapshot: disk.snapshot.clone().map(|(index, state)| StateSnapshot { index, state }),
+        snapshot: disk.snapshot.clone().map(|(index, state)| StoredState {
+            index,
+            state: Box::new(std::io::Cursor::new(state)),
+        }),
         files: Arc::new(disk.files.clone()),
         extent_bytes: EXTENT_BYTES,
         checkpoint: Box::new(disk.checkpoint.clone()),

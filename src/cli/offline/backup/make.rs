@@ -136,10 +136,9 @@ async fn copy(
         } else if entry.position.0 % segment_bytes == 0 {
             match log.snapshot(entry.position)? {
                 Some(snapshot) => {
-                    writer.push_point(
-                        state_facts(keys, &snapshot).map_err(refused)?,
-                        Some(&snapshot),
-                    );
+                    let snapshot = snapshot.into();
+                    writer
+                        .push_point(state_facts(keys, &snapshot).map_err(refused)?, Some(snapshot));
                 }
                 None if entry.position.0 == writer.written().first_position => {
                     return Err(refused(
@@ -203,7 +202,7 @@ fn stored_ms(log: &Log, keys: &Keys, index: LogIndex) -> Result<i64, Error> {
         if last_ms.is_none()
             && let Some(snapshot) = log.snapshot(entry.position)?
         {
-            last_ms = Some(state_facts(keys, &snapshot).map_err(refused)?.stored_ms);
+            last_ms = Some(state_facts(keys, &snapshot.into()).map_err(refused)?.stored_ms);
         }
         last_ms = store_timestamp_ms(keys, &entry).map_err(refused)?.or(last_ms);
         if entry.index >= index {

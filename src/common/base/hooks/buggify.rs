@@ -23,6 +23,8 @@ pub enum Point {
     EarlyCheckpoint,
     /// A member sends small append messages and keeps few of them in flight.
     SmallAppends,
+    /// Writing a snapshot takes long, while entries are applied.
+    SlowSnapshot,
 }
 
 impl Point {
@@ -34,6 +36,7 @@ impl Point {
         Point::LateTick,
         Point::EarlyCheckpoint,
         Point::SmallAppends,
+        Point::SlowSnapshot,
     ];
 
     /// Returns the name used in simulation output.
@@ -45,13 +48,14 @@ impl Point {
             Point::LateTick => "late-tick",
             Point::EarlyCheckpoint => "early-checkpoint",
             Point::SmallAppends => "small-appends",
+            Point::SlowSnapshot => "slow-snapshot",
         }
     }
 
     /// Returns N such that this point fires with probability 1/N.
     fn one_in(self) -> u32 {
         match self {
-            Point::SmallAppends => 2,
+            Point::SmallAppends | Point::SlowSnapshot => 2,
             Point::LateApply | Point::SmallEntry | Point::EarlyEntry => 8,
             Point::LateTick | Point::EarlyCheckpoint => 32,
         }
@@ -62,6 +66,7 @@ thread_local! {
     /// Thread-local because a simulation runs on a single thread.
     static APPLY_LAG_MS: Cell<u64> = const { Cell::new(0) };
     static CHOOSES: Cell<bool> = const { Cell::new(false) };
+    static SLOWS_SNAPSHOTS: Cell<bool> = const { Cell::new(false) };
     static CHOSEN: RefCell<BTreeMap<Point, u64>> = const { RefCell::new(BTreeMap::new()) };
 }
 
@@ -69,6 +74,7 @@ thread_local! {
 pub fn begin(longest_ms: u64, chooses: bool) {
     APPLY_LAG_MS.set(longest_ms);
     CHOOSES.set(chooses);
+    SLOWS_SNAPSHOTS.set(chooses);
     drop(CHOSEN.take());
 }
 
@@ -92,6 +98,21 @@ pub async fn apply_lag() {
     if longest_ms > 0 && choose(Point::LateApply) {
         sleep(Duration::from_millis(thread_rng().gen_range(0..=longest_ms))).await;
     }
+}
+
+/// The time that a state of some hundred MiB takes to write.
+const SNAPSHOT_LAG_MS: u64 = 2_000;
+
+/// Often sleeps for a random time. Called before a snapshot is written.
+pub async fn snapshot_lag() {
+    if SLOWS_SNAPSHOTS.get() && choose(Point::SlowSnapshot) {
+        sleep(Duration::from_millis(thread_rng().gen_range(0..=SNAPSHOT_LAG_MS))).await;
+    }
+}
+
+/// Slow snapshots end with the faults. A simulated state is small, so a replay of the log waits for each snapshot.
+pub fn end_snapshot_lag() {
+    SLOWS_SNAPSHOTS.set(false);
 }
 
 /// Returns the size limit of the next entry, occasionally lowered at random.

@@ -25,6 +25,7 @@ use super::frame::{FrameReader, write_all};
 use super::identity::Identity;
 use super::peer::{Inbound, Peer, PeerBounds, PeerEvent};
 use super::pending_handshakes::{PendingHandshake, PendingHandshakes};
+use super::snapshot;
 use super::tasks::Tasks;
 use crate::MemberName;
 use crate::repair::{self, EntrySource};
@@ -37,9 +38,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A peer heard from this recently is alive. Another process with the same id is then refused.
 const ALIVE: Duration = Duration::from_millis(1500);
-/// Largest snapshot accepted.
-const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
-const _: () = assert!(SNAPSHOT_BYTES_MAX <= u32::MAX as usize, "a frame's length has 32 bits");
 /// Pause after the operating system refuses to accept, usually because no file descriptor is free.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -119,7 +117,9 @@ impl Acceptor {
         }
         let Some((events, bounds)) = &self.member else { return };
         if hello.purpose == Purpose::Snapshot as i32 {
-            receive_snapshot(events, &mut reader, &peer, &welcome).await;
+            if snapshot::receive(&mut reader, &peer, self.source.snapshots(), events).await {
+                let _ = answer(&mut reader, &welcome).await;
+            }
         } else {
             reader.set_frame_bytes_max(bounds.frame_bytes_max);
             peer.heard.lock().note(hello.instance, Claim::default());
@@ -283,33 +283,6 @@ impl Acceptor {
             })?;
         }
         Ok(())
-    }
-}
-
-async fn receive_snapshot(
-    events: &mpsc::Sender<PeerEvent>,
-    reader: &mut FrameReader<Stream>,
-    peer: &Peer,
-    acknowledgement: &Welcome,
-) {
-    reader.set_frame_bytes_max(SNAPSHOT_BYTES_MAX);
-    let received = match reader.next_within(Duration::from_secs(60)).await {
-        Ok(Some(frame)) => wire::decode(frame).map_err(io::Error::other),
-        Ok(None) => Err(io::ErrorKind::UnexpectedEof.into()),
-        Err(error) => Err(error),
-    };
-    match received {
-        Ok(Envelope::Raft(message)) if message.from == peer.id && message.has_snapshot() => {
-            if events.send(PeerEvent::Envelope(Envelope::Raft(message))).await.is_ok() {
-                let _ = answer(reader, acknowledgement).await;
-            }
-        }
-        Ok(_) => {
-            tracing::warn!(peer = %MemberName(peer.id), "a snapshot connection without a snapshot")
-        }
-        Err(error) => {
-            tracing::warn!(peer = %MemberName(peer.id), reason = %error, "snapshot not received")
-        }
     }
 }
 

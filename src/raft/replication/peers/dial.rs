@@ -78,7 +78,7 @@ pub(super) async fn run(
         let switch_count = identity.roster.lineage.switch_count();
         let has_new_history = || identity.roster.lineage.switch_count() != switch_count;
         match connect(&identity, &peer, Purpose::Messages).await {
-            Ok(stream) => {
+            Ok((stream, _)) => {
                 tracing::info!(
                     group = %identity.group, peer = %MemberName(peer.id), level = peer.level(),
                     "connected to peer"
@@ -133,7 +133,7 @@ pub(crate) async fn connect(
     identity: &Identity,
     peer: &Peer,
     purpose: Purpose,
-) -> Result<Stream, DialError> {
+) -> Result<(Stream, Welcome), DialError> {
     let address = peer.address();
     let greeted = greet(identity, &address, || identity.hello(peer.id, purpose)).await;
     let is_answered = greeted.is_ok();
@@ -163,7 +163,7 @@ pub(crate) async fn connect(
         if purpose == Purpose::Messages {
             peer.level.store(welcome.level, Ordering::Relaxed);
         }
-        Ok(stream)
+        Ok((stream, welcome))
     });
     peer.refuses.store(is_answered && connected.is_err(), Ordering::Relaxed);
     if connected.is_err() && !is_there {

@@ -57,6 +57,7 @@ impl Identity {
 
     pub(super) fn welcome(&self, refusal: Option<String>, heard: Claim) -> Welcome {
         Welcome {
+            takes_snapshot_pieces: true,
             magic: MAGIC,
             version: PROTOCOL_VERSION,
             member: self.member,

@@ -15,6 +15,7 @@ pub(super) mod frame;
 pub(super) mod identity;
 pub(super) mod peer;
 mod pending_handshakes;
+pub(super) mod pieces;
 mod roster;
 mod snapshot;
 mod tasks;
@@ -45,6 +46,7 @@ pub(super) struct Peers {
     table: PeerTable,
     events: mpsc::Sender<PeerEvent>,
     bounds: PeerBounds,
+    source: Arc<dyn EntrySource>,
     tasks: Tasks,
 }
 
@@ -66,13 +68,14 @@ impl Peers {
         }
         let acceptor = Arc::new(accept::Acceptor {
             identity: Arc::clone(&identity),
-            source,
+            source: Arc::clone(&source),
             member: Some((events.clone(), bounds)),
             last_refusal: Mutex::default(),
         });
         let serving = tasks.clone();
         tasks.spawn(async move { accept::run(acceptor, &listener, &serving).await });
-        let mut peers = Peers { identity, table: PeerTable::default(), events, bounds, tasks };
+        let mut peers =
+            Peers { identity, table: PeerTable::default(), events, bounds, source, tasks };
         peers.follow_roster();
         (peers, received)
     }
@@ -139,7 +142,8 @@ impl Peers {
             return; // The snapshot under way is reported when it ends.
         }
         let (identity, peer) = (Arc::clone(&self.identity), Arc::clone(peer));
-        self.tasks.spawn(snapshot::send(identity, peer, message, self.events.clone()));
+        let announced = (message, Arc::clone(&self.source));
+        self.tasks.spawn(snapshot::send(identity, peer, announced, self.events.clone()));
     }
 
     /// Spawns a task that is aborted when the transport stops.

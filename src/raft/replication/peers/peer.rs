@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use raft_log::{Claim, Heard};
+use raft::eraftpb::Message;
+use raft_log::{Claim, Heard, LogError, ReceivedSnapshot};
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant};
 
@@ -15,7 +16,6 @@ use crate::clock_sample::ClockSample;
 use crate::wire::Envelope;
 
 /// An event that a connection reports to the Raft task.
-#[derive(Debug)]
 pub(crate) enum PeerEvent {
     /// A message or report arrived.
     Envelope(Envelope),
@@ -24,6 +24,10 @@ pub(crate) enum PeerEvent {
     Closed(u64),
     /// This member's connection to the peer was opened or lost.
     Reachable { peer: u64 },
+    /// A snapshot's message arrived, and its data is verified and stored.
+    Snapshot(Box<(Message, ReceivedSnapshot)>),
+    /// The disk failed while a snapshot was being stored.
+    DiskFailed(LogError),
     /// Sending a snapshot has ended.
     SnapshotSent { to: u64, delivered: bool },
 }

@@ -38,7 +38,7 @@ use std::sync::Arc;
 
 use raft::eraftpb::MessageType;
 use raft::{RawNode, SnapshotStatus, StateRole, raw_node::is_local_msg};
-use raft_log::{Disk, Log, LogError, LogIndex, LogReader};
+use raft_log::{Disk, Log, LogError, LogIndex, LogReader, ReceivedSnapshot};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant};
@@ -134,8 +134,10 @@ pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     stopping: Option<Stopping>,
     commit_notices: CommitNotices,
     recovery: RecoveryTracker,
-    /// The leader's log contradicts an entry that is committed here.
-    contradicted: Option<MemberError>,
+    /// An event has shown that this member must end.
+    failure: Option<MemberError>,
+    /// The data of the snapshot that raft has accepted, until it is installed.
+    received: Option<ReceivedSnapshot>,
     sync_times: SyncTimes,
     succession: Succession,
     metrics: Arc<ReplicaMetrics>,
@@ -197,7 +199,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             timers,
             stopping: None,
             commit_notices: CommitNotices::default(),
-            contradicted: None,
+            failure: None,
+            received: None,
             metrics: parts.metrics,
             clock: parts.clock,
             disks: parts.disks,
@@ -260,8 +263,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.advance_recovery().await?;
         let full = self.take_events();
         self.check_rollback().await?;
-        if let Some(contradiction) = self.contradicted.take() {
-            return Err(contradiction);
+        if let Some(failure) = self.failure.take() {
+            return Err(failure);
         }
         self.take_commands();
         self.tick_if_due()?;
@@ -335,7 +338,18 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 
     fn take_event(&mut self, event: PeerEvent) {
         match event {
+            // A snapshot comes on a connection of its own, with its data.
+            PeerEvent::Envelope(Envelope::Raft(message)) if message.has_snapshot() => {}
             PeerEvent::Envelope(Envelope::Raft(message)) => self.step(message),
+            PeerEvent::Snapshot(received) => {
+                let (message, snapshot) = *received;
+                self.step(message);
+                let accepted = self.raft.snap().map(|it| LogIndex(it.get_metadata().index));
+                if accepted == Some(snapshot.file().boundary().index) {
+                    self.received = Some(snapshot);
+                }
+            }
+            PeerEvent::DiskFailed(error) => self.failure = Some(error.into()),
             PeerEvent::Envelope(Envelope::Report { from, report, .. }) => {
                 self.take_report(from, report);
             }
@@ -372,7 +386,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if kind == MessageType::MsgAppend
             && let Some(contradiction) = self.contradiction(&message)
         {
-            self.contradicted = Some(contradiction);
+            self.failure = Some(contradiction);
             return;
         }
         if message.term >= self.raft.raft.term && !self.lineage.admits(&message) {

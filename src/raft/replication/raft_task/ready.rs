@@ -9,7 +9,7 @@ use std::task::Poll;
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{Ready, StateRole, Storage as _};
-use raft_log::{BoundarySnapshot, Disk, LogError, LogIndex, Term};
+use raft_log::{Boundary, Disk, LogError, LogIndex};
 use tokio::time::Instant;
 
 use super::RaftTask;
@@ -210,19 +210,20 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         }
         let mut ready = self.raft.ready();
         let snapshot = ready.snapshot().clone();
-        let metadata = snapshot.get_metadata();
-        let (index, term) = (LogIndex(metadata.index), Term(metadata.term));
+        let mismatch = || LogError::BadSnapshot("its data is for another index".to_owned());
+        let received = self.received.take().ok_or_else(mismatch)?;
+        let file = received.file().clone();
+        let Boundary { index, term, .. } = file.boundary();
         tracing::info!(
-            group = %self.options.group, index = index.0, term = term.0,
-            bytes = snapshot.get_data().len(), "installing a snapshot"
+            group = %self.options.group, index = index.0, term = term.0, bytes = file.bytes(),
+            "installing a snapshot"
         );
         self.sync_term_before_truncation(&ready).await?;
         if let Some(hard_state) = ready.hs() {
             self.hard_state.give(hard_state.clone());
             self.raft.mut_store().set_hard_state(hard_state.clone());
         }
-        let state = BoundarySnapshot::from_raft(&snapshot)?.state;
-        while let Err(error) = self.raft.mut_store().install_snapshot(&snapshot) {
+        while let Err(error) = self.raft.mut_store().install_received(&snapshot, &received) {
             self.wait_for_space(error).await?;
         }
         let entries = ready.take_entries();
@@ -235,9 +236,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.hard_state.stored(self.hard_state.given().term);
         let log = self.raft.store();
         assert_eq!(log.first_index(), Ok(index.0 + 1), "the log begins after the snapshot");
-        let log_start = log.first_position();
-        let snapshot = state;
-        self.applying.applier.hand(Work::Restore { index, term, log_start, snapshot });
+        self.applying.applier.hand(Work::Restore(file));
         let number = ready.number();
         let messages = ready.take_persisted_messages();
         self.raft.advance_append_async(ready);

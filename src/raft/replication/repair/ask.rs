@@ -10,7 +10,7 @@ use prost::Message as _;
 use raft::eraftpb::Entry;
 use raft_log::{
     DamagedLog, Disk, LogError, LogIndex, LogReader, MendError, Mended, Patch, PatchRefused,
-    Patched, Position, RefillError,
+    Patched, Position, RefillError, SnapshotCheck,
 };
 use raftmq_net::tls::Stream;
 
@@ -19,12 +19,11 @@ use crate::peers::dial::{DialError, connect};
 use crate::peers::frame::{FrameReader, write_all};
 use crate::peers::identity::Identity;
 use crate::peers::peer::Peer;
+use crate::peers::pieces::{self, WHOLE_BYTES_MAX};
 use crate::wire::{FrameBuffer, Purpose, WireError};
 
 /// How long a peer may take to read entries from its disk.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum size of a repair response.
-const ANSWER_BYTES_MAX: usize = 1 << 30;
 
 /// Why a repair from a peer failed.
 #[derive(Debug, thiserror::Error)]
@@ -58,8 +57,8 @@ pub(super) struct RepairClient {
 
 impl RepairClient {
     pub async fn connect(identity: &Identity, peer: &Peer) -> Result<RepairClient, RepairError> {
-        let stream = connect(identity, peer, Purpose::Repair).await?;
-        Ok(RepairClient { reader: FrameReader::new(stream, ANSWER_BYTES_MAX) })
+        let (stream, _) = connect(identity, peer, Purpose::Repair).await?;
+        Ok(RepairClient { reader: FrameReader::new(stream, WHOLE_BYTES_MAX) })
     }
 
     async fn question(&mut self, request: FetchRequest) -> Result<FetchResponse, RepairError> {
@@ -89,10 +88,18 @@ impl RepairClient {
         if answer.lacks_snapshot {
             return Err(RepairError::NoSnapshot);
         }
-        if answer.snapshot.is_empty() {
-            return Err(RepairError::SnapshotLost);
+        if !answer.pieces_follow {
+            return Some(answer.snapshot)
+                .filter(|it| !it.is_empty())
+                .ok_or(RepairError::SnapshotLost);
         }
-        Ok(answer.snapshot)
+        let (mut encoded, mut check) = (Vec::new(), SnapshotCheck::default());
+        while !check.is_complete() {
+            let piece = pieces::next(&mut self.reader).await?.ok_or(RepairError::SnapshotLost)?;
+            check.add(&piece)?;
+            encoded.extend_from_slice(&piece);
+        }
+        Ok(encoded.into())
     }
 
     /// The entry at an index, if the peer has it, and the peer's commit index.

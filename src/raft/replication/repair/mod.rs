@@ -26,4 +26,4 @@ mod wire;
 pub use stage::{MendedLog, mend_log, open_log};
 
 pub(super) use repairer::{Repairer, scrub};
-pub(super) use source::{EntrySource, LiveLog, serve};
+pub(super) use source::{EntrySource, LiveLog, Snapshots, serve};

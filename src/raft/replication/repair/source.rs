@@ -10,13 +10,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use raft_log::{DamagedLog, Disk, HeadlessLog, LogIndex, LogReader, Position, SnapshotStore};
+use raft_log::{
+    DamagedLog, Disk, HeadlessLog, IncomingSnapshot, LogError, LogIndex, LogReader, Position,
+    SnapshotFile, SnapshotStore,
+};
+use raftmq_base::blocking;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
 use super::wire::{FetchRequest, FetchResponse};
 use crate::handle::ReplicaStatus;
 use crate::peers::frame::{FrameReader, write_all};
+use crate::peers::pieces;
 use crate::wire::FrameBuffer;
 
 /// Maximum payload bytes per response, unless the first entry is larger.
@@ -24,10 +29,38 @@ const ANSWER_BYTES: usize = 1 << 20;
 /// How long a peer may take to send its next request, or to read an answer.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A source of entries. Not generic over the disk, so that the connections need not be either.
+/// A source of entries and snapshots. Not generic over the disk, so that the connections need not be either.
 pub(crate) trait EntrySource: Send + Sync + 'static {
-    /// Returns the requested entries or snapshot, as far as they are there.
+    /// Returns the requested entries, as far as they are there.
     fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>>;
+
+    fn snapshots(&self) -> Arc<dyn Snapshots>;
+
+    /// Where the log begins, if it is intact. Only such a log knows that it has no snapshot at a position.
+    fn intact_from(&self) -> Option<Position> {
+        None
+    }
+}
+
+/// The calls of [`SnapshotStore`] that the connections need.
+pub(crate) trait Snapshots: Send + Sync + 'static {
+    fn open(&self, position: Position) -> Result<Option<SnapshotFile>, LogError>;
+    fn is_pending(&self, position: Position) -> bool;
+    fn receive(&self) -> Result<IncomingSnapshot, LogError>;
+}
+
+impl<D: Disk> Snapshots for SnapshotStore<D> {
+    fn open(&self, position: Position) -> Result<Option<SnapshotFile>, LogError> {
+        SnapshotStore::open(self, position)
+    }
+
+    fn is_pending(&self, position: Position) -> bool {
+        SnapshotStore::is_pending(self, position)
+    }
+
+    fn receive(&self) -> Result<IncomingSnapshot, LogError> {
+        SnapshotStore::receive(self)
+    }
 }
 
 /// The log of a running member.
@@ -42,16 +75,18 @@ impl<D: Disk> EntrySource for LiveLog<D> {
         let commit = self.status.borrow().commit;
         let reader = self.reader.clone();
         Box::pin(async move {
-            if request.snapshot > 0 {
-                let found = snapshot_of(reader.snapshots(), request).await;
-                let found =
-                    found.map(|found| found.unwrap_or_else(FetchResponse::without_snapshot));
-                return found.unwrap_or_default();
-            }
             let (first, last) = (LogIndex(request.first), LogIndex(request.last));
             let found = reader.fetch(first, last, ANSWER_BYTES).await;
             answer(reader.first_index(), commit, found)
         })
+    }
+
+    fn snapshots(&self) -> Arc<dyn Snapshots> {
+        Arc::new(self.reader.snapshots())
+    }
+
+    fn intact_from(&self) -> Option<Position> {
+        Some(self.reader.first_position())
     }
 }
 
@@ -60,41 +95,43 @@ impl<D: Disk> EntrySource for Arc<DamagedLog<D>> {
     fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>> {
         let log = Arc::clone(self);
         Box::pin(async move {
-            if request.snapshot > 0 {
-                return snapshot_of(log.snapshots(), request).await.flatten().unwrap_or_default();
-            }
             let (first, last) = (LogIndex(request.first), LogIndex(request.last));
             let found = DamagedLog::fetch(&log, first, last, ANSWER_BYTES).await;
             answer(log.first_index(), log.commit(), found)
         })
     }
+
+    fn snapshots(&self) -> Arc<dyn Snapshots> {
+        Arc::new(DamagedLog::snapshots(self))
+    }
 }
 
 /// The snapshots of a member that lacks the snapshot at its log's start.
 impl<D: Disk> EntrySource for Arc<HeadlessLog<D>> {
-    fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>> {
-        let log = Arc::clone(self);
-        Box::pin(async move {
-            if request.snapshot > 0 {
-                return snapshot_of(log.snapshots(), request).await.flatten().unwrap_or_default();
-            }
-            FetchResponse::default()
-        })
+    fn fetch(&self, _: FetchRequest) -> Pin<Box<dyn Future<Output = FetchResponse> + Send>> {
+        Box::pin(std::future::ready(FetchResponse::default()))
+    }
+
+    fn snapshots(&self) -> Arc<dyn Snapshots> {
+        Arc::new(HeadlessLog::snapshots(self))
     }
 }
 
-/// An answer with the requested snapshot; `None` when it cannot be read, `Some(None)` when it does not exist.
-async fn snapshot_of<D: Disk>(
-    snapshots: SnapshotStore<D>,
+/// Returns the answer to a request for a snapshot, and the snapshot if its pieces are to follow.
+async fn answer_with_snapshot(
+    source: &dyn EntrySource,
     request: FetchRequest,
-) -> Option<Option<FetchResponse>> {
-    match snapshots.fetch(Position(request.snapshot)).await {
-        Ok(found) => Some(found.map(FetchResponse::with_snapshot)),
-        Err(error) => {
-            tracing::warn!(%error, "cannot read the snapshot that a peer lost");
-            None
-        }
-    }
+) -> io::Result<(FetchResponse, Option<SnapshotFile>)> {
+    let (snapshots, position) = (source.snapshots(), Position(request.snapshot));
+    // A member discards its log if all peers lack the snapshot at its start, so one that is being written is not
+    // lacked.
+    let is_final = source.intact_from().is_some() && !snapshots.is_pending(position);
+    Ok(match blocking::run(move || snapshots.open(position)).await.map_err(io::Error::other)? {
+        Some(snapshot) if request.takes_pieces => (FetchResponse::before_pieces(), Some(snapshot)),
+        Some(snapshot) => (FetchResponse::with_snapshot(pieces::whole(snapshot).await?), None),
+        None if is_final => (FetchResponse::without_snapshot(), None),
+        None => (FetchResponse::default(), None),
+    })
 }
 
 fn answer(
@@ -116,10 +153,22 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> io::Result<()> {
     while let Some(frame) = reader.next_within(IO_TIMEOUT).await? {
         let request = FetchRequest::decode(frame).map_err(io::Error::other)?;
-        let answer = source.fetch(request).await;
+        let (answer, snapshot) = match request.snapshot {
+            0 => (source.fetch(request).await, None),
+            _ => answer_with_snapshot(source, request).await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot read the snapshot that a peer lost");
+                (FetchResponse::default(), None)
+            }),
+        };
         let mut frames = FrameBuffer::default();
         frames.put_plain(&answer);
         write_all(reader.get_mut(), &mut frames, IO_TIMEOUT).await?;
+        // After a damaged snapshot the peer may ask for an earlier one. A broken connection ends the loop.
+        if let Some(snapshot) = snapshot
+            && let Err(error) = pieces::send(reader.get_mut(), &snapshot, || true).await
+        {
+            tracing::warn!(%error, "cannot send the snapshot that a peer lost");
+        }
     }
     Ok(())
 }

@@ -21,17 +21,20 @@ pub(crate) struct FetchRequest {
     /// zero.
     #[prost(uint64, tag = "3")]
     pub snapshot: u64,
+    /// The requester takes the snapshot in pieces. Earlier versions ignore this.
+    #[prost(bool, tag = "4")]
+    pub takes_pieces: bool,
 }
 
 impl FetchRequest {
     /// Asks for entries `first..=last`.
     pub fn entries(first: LogIndex, last: LogIndex) -> FetchRequest {
-        FetchRequest { first: first.0, last: last.0, snapshot: 0 }
+        FetchRequest { first: first.0, last: last.0, ..FetchRequest::default() }
     }
 
     /// Asks for the snapshot at a position.
     pub fn snapshot(at: Position) -> FetchRequest {
-        FetchRequest { first: 0, last: 0, snapshot: at.0 }
+        FetchRequest { snapshot: at.0, takes_pieces: true, ..FetchRequest::default() }
     }
 }
 
@@ -55,12 +58,20 @@ pub(crate) struct FetchResponse {
     /// The responder's log is intact but has no such snapshot.
     #[prost(bool, tag = "6")]
     pub lacks_snapshot: bool,
+    /// The snapshot follows this answer in pieces.
+    #[prost(bool, tag = "7")]
+    pub pieces_follow: bool,
 }
 
 impl FetchResponse {
     /// An answer with a snapshot.
     pub fn with_snapshot(snapshot: Bytes) -> FetchResponse {
         FetchResponse { snapshot, ..FetchResponse::default() }
+    }
+
+    /// An answer that precedes the pieces of a snapshot.
+    pub fn before_pieces() -> FetchResponse {
+        FetchResponse { pieces_follow: true, ..FetchResponse::default() }
     }
 
     /// An answer that says that there is no such snapshot.

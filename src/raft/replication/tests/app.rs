@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, BytesMut};
 use parking_lot::Mutex;
-use raft_log::{LogIndex, Position, Term};
+use raft_log::{LogIndex, Position, SnapshotState, Term};
 use tokio::sync::oneshot;
 
 use crate::machine::{ApplyOutcome, Committed, Machine, Refusal, Sequencer, Slot};
@@ -42,6 +42,10 @@ pub struct State {
     pub level: u32,
     /// The next restore waits until the sender is dropped. Needs a runtime with several threads.
     pub hold_restore: Option<std::sync::mpsc::Receiver<()>>,
+    /// The next snapshot is not written until the sender is dropped.
+    pub hold_snapshot: Option<std::sync::mpsc::Receiver<()>>,
+    /// Whether the state claims to have a GiB.
+    pub is_large: bool,
 }
 
 pub type Shared = Arc<Mutex<State>>;
@@ -109,6 +113,23 @@ impl Sequencer for AppSequencer {
     }
 }
 
+struct View {
+    bytes: Vec<u8>,
+    held: Option<std::sync::mpsc::Receiver<()>>,
+    is_large: bool,
+}
+
+impl SnapshotState for View {
+    fn approximate_bytes(&self) -> u64 {
+        u64::from(self.is_large) << 30
+    }
+
+    fn write_to(&self, out: &mut dyn std::io::Write) -> std::io::Result<Vec<u8>> {
+        let _ = self.held.as_ref().map(std::sync::mpsc::Receiver::recv);
+        self.bytes.write_to(out)
+    }
+}
+
 pub struct AppMachine(pub Shared);
 
 impl Machine for AppMachine {
@@ -150,6 +171,11 @@ impl Machine for AppMachine {
 
     fn snapshot(&mut self) -> Vec<u8> {
         self.0.lock().values.iter().flat_map(|value| value.to_be_bytes()).collect()
+    }
+
+    fn snapshot_view(&mut self) -> Box<dyn SnapshotState> {
+        let held = self.0.lock().hold_snapshot.take();
+        Box::new(View { bytes: self.snapshot(), held, is_large: self.0.lock().is_large })
     }
 
     fn restore(

@@ -8,6 +8,7 @@ mod faults;
 mod given_up;
 mod held_disk;
 mod history;
+mod large_state;
 mod lost_disk;
 mod lost_page;
 mod lost_snapshot;

@@ -4,15 +4,15 @@
 //! progress, and a save that started before a snapshot restore is dropped. The interval is measured in log bytes,
 //! because a restart replays those. Each checkpoint is sealed with the digest of the whole state.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use raft_log::{LogIndex, Position};
-use raftmq_base::read_lock::RwLock;
 
-use crate::state::{Change, State};
+use crate::shared::{Shared, Unsaved};
+use crate::state::State;
+use crate::store::StoreError;
 use crate::store::checkpoint::{CheckpointStore, StateDigest, Tally, seal};
 use crate::store::worker::Worker;
 
@@ -21,10 +21,18 @@ const VERIFIED_ITEMS_MAX: u64 = 256;
 /// Number of pending state changes that triggers an early drain. Short-lived items would otherwise pile up until a
 /// save.
 const UNTAKEN_CHANGES_MAX: usize = 4_096;
+/// Bytes of changed rows that trigger an early drain, because a drain copies them while the state is locked.
+const UNTAKEN_ROW_BYTES_MAX: usize = 1 << 20;
 /// Number of new state items that triggers an early save, because each is held in memory twice until saved.
 const UNSAVED_ITEMS_MAX: usize = 16_384;
+/// While a snapshot is being written, a save waits for up to this many intervals. A restart then replays the log across
+/// the snapshot's boundary, and writes it again.
+const DEFERRED_INTERVALS_MAX: u64 = 16;
+/// The whole state is saved in batches of about this size, so that it is not in memory twice.
+const BATCH_BYTES: usize = 4 << 20;
 
 pub(crate) struct Checkpointer {
+    shared: Arc<Shared>,
     store: Arc<Mutex<Box<dyn CheckpointStore>>>,
     worker: Arc<Worker>,
     /// A save is under way.
@@ -34,11 +42,8 @@ pub(crate) struct Checkpointer {
     generation: Arc<AtomicU64>,
     interval_bytes: u64,
     saved_at: Position,
-    tally: Tally,
-    /// Changes since the last save that were already taken from the state for a digest.
-    changed: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    /// Like `changed`, for items created since the last save. Deleting such an item leaves nothing to save.
-    created: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Each view of the state that is not written yet holds a clone.
+    views: Arc<()>,
     /// Whether the incremental and full digests last matched. They may differ after starting from an incorrect
     /// checkpoint.
     was_whole: bool,
@@ -46,13 +51,14 @@ pub(crate) struct Checkpointer {
 
 impl Checkpointer {
     pub(crate) fn new(
+        shared: Arc<Shared>,
         store: Box<dyn CheckpointStore>,
         worker: Arc<Worker>,
         interval_bytes: u64,
         saved_at: Position,
-        tally: Tally,
     ) -> Checkpointer {
         Checkpointer {
+            shared,
             store: Arc::new(Mutex::new(store)),
             worker,
             busy: Arc::default(),
@@ -60,52 +66,52 @@ impl Checkpointer {
             generation: Arc::default(),
             interval_bytes,
             saved_at,
-            tally,
-            changed: BTreeMap::new(),
-            created: BTreeMap::new(),
+            views: Arc::default(),
             was_whole: false,
         }
     }
 
-    fn take_changes(&mut self, state: &mut State) {
-        for change in state.take_changes() {
-            let key = &change.0;
-            let is_saved = !self.created.contains_key(key)
-                && (self.tally.has(key) || self.changed.contains_key(key));
-            self.tally.take([&change]);
-            match change {
-                (key, value) if is_saved => drop(self.changed.insert(key, value)),
-                (key, Some(value)) => drop(self.created.insert(key, value)),
-                (key, None) => drop(self.created.remove(&key)),
-            }
-        }
-    }
-
     /// Drains the state's pending changes if there are too many.
-    pub(super) fn take_changes_if_many(&mut self, state: &RwLock<State>) {
-        if state.read().non_topic_change_count() >= UNTAKEN_CHANGES_MAX {
-            self.take_changes(&mut state.write());
+    pub(super) fn take_changes_if_many(&self) {
+        let are_many = {
+            let state = self.shared.state.read();
+            state.non_topic_change_count() >= UNTAKEN_CHANGES_MAX
+                || state.changed_row_bytes() >= UNTAKEN_ROW_BYTES_MAX
+        };
+        if are_many {
+            let mut state = self.shared.state.write();
+            self.shared.unsaved.lock().take_from(&mut state);
         }
     }
 
     /// Returns the digest of the state, with all changes so far.
     pub(super) fn digest(&mut self, state: &mut State) -> StateDigest {
-        self.take_changes(state);
-        let digest = self.tally.digest();
+        let mut unsaved = self.shared.unsaved.lock();
+        unsaved.take_from(state);
+        let digest = unsaved.tally.digest();
         if cfg!(debug_assertions) && digest.pieces <= VERIFIED_ITEMS_MAX {
-            let mut whole = Tally::default();
-            whole.take(&all_of(state));
-            let is_whole = whole.digest() == digest;
+            let is_whole = tally_of(state).digest() == digest;
             debug_assert!(is_whole || !self.was_whole, "the state notes every item that changes");
             self.was_whole = is_whole;
         }
         digest
     }
 
+    /// Defers saves for as long as the result lives.
+    pub(super) fn defer(&self) -> Arc<()> {
+        Arc::clone(&self.views)
+    }
+
+    pub(super) fn is_deferred(&self) -> bool {
+        Arc::strong_count(&self.views) > 1
+    }
+
     /// Returns whether enough log was applied, or enough state was added, since the last save.
     pub(super) fn is_due(&self, applied_end: Position) -> bool {
-        let enough = applied_end.0.saturating_sub(self.saved_at.0) >= self.interval_bytes
-            || self.created.len() >= UNSAVED_ITEMS_MAX;
+        let intervals = if self.is_deferred() { DEFERRED_INTERVALS_MAX } else { 1 };
+        let enough = applied_end.0.saturating_sub(self.saved_at.0) / intervals
+            >= self.interval_bytes
+            || self.shared.unsaved.lock().created_count() / intervals as usize >= UNSAVED_ITEMS_MAX;
         #[cfg(madsim)]
         let enough = enough || raftmq_base::hooks::buggify::early_checkpoint();
         enough && !self.busy.load(Ordering::Acquire)
@@ -117,17 +123,10 @@ impl Checkpointer {
             return;
         }
         self.saved_at = applied_end;
-        let everything = self.failed.swap(false, Ordering::AcqRel);
-        let seal = seal(self.digest(state), applied);
-        debug_assert!(
-            self.created.keys().all(|key| !self.changed.contains_key(key)),
-            "a save has one value for each item"
-        );
-        let created =
-            std::mem::take(&mut self.created).into_iter().map(|(key, value)| (key, Some(value)));
-        let changed = std::mem::take(&mut self.changed).into_iter().chain(created);
-        let mut changes = if everything { all_of(state) } else { changed.collect() };
-        changes.push(seal);
+        let digest = self.digest(state);
+        let whole = self.failed.swap(false, Ordering::AcqRel).then(|| state.clone());
+        let mut changes = self.shared.unsaved.lock().drain();
+        changes.push(seal(digest, applied));
         let generation = self.generation.load(Ordering::Acquire);
         let (store, busy, failed) =
             (Arc::clone(&self.store), Arc::clone(&self.busy), Arc::clone(&self.failed));
@@ -135,8 +134,11 @@ impl Checkpointer {
         self.worker.submit(move || {
             let mut store = store.lock();
             if current.load(Ordering::Acquire) == generation {
-                let wiped = if everything { store.wipe() } else { Ok(()) };
-                if let Err(error) = wiped.and_then(|()| store.save(&changes, applied)) {
+                let saved = match &whole {
+                    Some(state) => save_whole(&mut **store, state, digest, applied),
+                    None => store.save(&changes, applied),
+                };
+                if let Err(error) = saved {
                     tracing::warn!(%error, "cannot save checkpoint; a restart will replay more log");
                     failed.store(true, Ordering::Release);
                 }
@@ -154,31 +156,53 @@ impl Checkpointer {
         }
     }
 
-    /// Replaces the checkpoint by a restored state.
-    pub(super) fn replace(&mut self, state: &mut State, applied: LogIndex, log_start: Position) {
+    /// Replaces the checkpoint and the shared state by a restored state.
+    pub(super) fn replace(&mut self, state: State, applied: LogIndex, log_start: Position) {
         self.saved_at = log_start;
-        let (everything, tally) = full_checkpoint(state, applied);
-        (self.tally, self.changed, self.created) = (tally, BTreeMap::new(), BTreeMap::new());
-        let mut store = self.store.lock();
-        self.generation.fetch_add(1, Ordering::AcqRel);
-        let saved = store.wipe().and_then(|()| store.save(&everything, applied));
-        self.failed.store(saved.is_err(), Ordering::Release);
-        if let Err(error) = saved {
-            tracing::warn!(%error, "cannot save checkpoint; a restart will replay more log");
+        let tally = tally_of(&state);
+        {
+            let mut store = self.store.lock();
+            self.generation.fetch_add(1, Ordering::AcqRel);
+            let saved = save_whole(&mut **store, &state, tally.digest(), applied);
+            self.failed.store(saved.is_err(), Ordering::Release);
+            if let Err(error) = saved {
+                tracing::warn!(%error, "cannot save checkpoint; a restart will replay more log");
+            }
         }
+        let mut locked = self.shared.state.write();
+        *self.shared.unsaved.lock() = Unsaved::after(tally);
+        let former = std::mem::replace(&mut *locked, state);
+        // Readers do not wait while a large state is freed.
+        drop((locked, former));
     }
 }
 
-/// Returns the whole state as the change set of an initial checkpoint.
-pub(crate) fn full_checkpoint(state: &mut State, applied: LogIndex) -> (Vec<Change>, Tally) {
-    drop(state.take_changes());
-    let mut everything = all_of(state);
+/// Returns the tally of all items of a state.
+pub(crate) fn tally_of(state: &State) -> Tally {
     let mut tally = Tally::default();
-    tally.take(&everything);
-    everything.push(seal(tally.digest(), applied));
-    (everything, tally)
+    for (key, value) in state.entries() {
+        tally.put(&key, &value);
+    }
+    tally
 }
 
-fn all_of(state: &State) -> Vec<Change> {
-    state.entries().map(|(key, value)| (key, Some(value))).collect()
+/// Replaces the checkpoint by a whole state. The seal comes last, so an interrupted save leaves no usable checkpoint.
+pub(crate) fn save_whole(
+    store: &mut dyn CheckpointStore,
+    state: &State,
+    digest: StateDigest,
+    applied: LogIndex,
+) -> Result<(), StoreError> {
+    store.wipe()?;
+    let (mut batch, mut batch_bytes) = (Vec::new(), 0);
+    for (key, value) in state.entries() {
+        batch_bytes += key.len() + value.len();
+        batch.push((key, Some(value)));
+        if batch_bytes >= BATCH_BYTES {
+            store.save(&batch, applied)?;
+            (batch, batch_bytes) = (Vec::new(), 0);
+        }
+    }
+    batch.push(seal(digest, applied));
+    store.save(&batch, applied)
 }

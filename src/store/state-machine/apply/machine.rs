@@ -7,25 +7,29 @@
 //! An entry that is inconsistent with the state is void: every member ignores it. An entry from a newer version stops
 //! the member, because skipping it would make the member's state diverge.
 
+use std::io::{self, BufRead as _, BufReader, Read};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use raft_log::{LogIndex, Position};
+use raft_log::{LogIndex, Position, SnapshotState};
 use raftmq_base::read_lock::RwLock;
-use raftmq_encryption::{Envelope, Seal, is_encrypted};
+use raftmq_encryption::{Envelope, KeyError, Seal, is_encrypted};
 use raftmq_protocol::light_queue;
-use raftmq_replication::machine::{ApplyOutcome, Committed, FormerKeys, Machine, Refusal};
+use raftmq_replication::machine::{
+    ApplyOutcome, Committed, FormerKeys, Machine, Refusal, RestoreError,
+};
 
 use super::checkpointer::Checkpointer;
 use super::dedup_keys::KeyCollector;
 use super::effects::{Arrival, EffectsSink};
 use super::runs::RunCollector;
+use super::state_view::StateView;
 use crate::shared::{KeyWindow, Mark, Shared, is_marked};
 use crate::state::payload::{self, Payload, PayloadError};
 use crate::state::{CommandBatch, Kind, LEVEL, LIGHT_QUEUE_ID, Misfit, State};
 use crate::store::StoreError;
-use crate::store::decrypting::{decrypt_payload, decrypt_snapshot};
+use crate::store::decrypting::decrypt_payload;
 use crate::store::extent::{RecordFacts, RecordSink};
 use crate::store::log::LogEntry;
 use crate::write::GroupPending;
@@ -169,6 +173,23 @@ impl GroupMachine {
         indexed.expect("an entry without a payload has no record that does not parse");
     }
 
+    fn read_state(
+        &self,
+        index: LogIndex,
+        stored: Box<dyn Read + Send>,
+    ) -> Result<State, RestoreError> {
+        let failed = |error: io::Error| match error.get_ref().and_then(|it| it.downcast_ref()) {
+            Some(KeyError::Unknown(_)) => RestoreError::MissingKey(error.to_string()),
+            _ => RestoreError::Unreadable(error.to_string()),
+        };
+        let plain = self.shared.keys.decrypt_stream(index.0, stored).map_err(failed)?;
+        let mut plain = BufReader::new(plain);
+        if index == LogIndex(0) && plain.fill_buf().map_err(failed)?.is_empty() {
+            return Ok(State::default());
+        }
+        State::read_snapshot(plain).map_err(|error| RestoreError::Unreadable(error.to_string()))
+    }
+
     fn is_distrusted(&self) -> bool {
         self.shared.distrusted.load(Ordering::Acquire)
     }
@@ -277,7 +298,7 @@ impl Machine for GroupMachine {
             self.sink.messages_arrived(&self.arrivals);
             self.arrivals.clear();
         }
-        self.checkpointer.take_changes_if_many(&self.shared.state);
+        self.checkpointer.take_changes_if_many();
         let applied_end = self.applied_end();
         if self.checkpointer.is_due(applied_end) && !self.is_distrusted() {
             let applied = self.applied();
@@ -286,14 +307,26 @@ impl Machine for GroupMachine {
     }
 
     fn snapshot(&mut self) -> Vec<u8> {
-        let (snapshot, seal) = {
-            let state = self.shared.state.read();
-            (state.snapshot(), state.seal())
-        };
+        let view = self.snapshot_view();
+        let mut snapshot = vec![0; view.prefix_bytes()];
+        let prefix = view.write_to(&mut snapshot);
+        let prefix = prefix.expect("this member has decrypted with the key of its state");
+        snapshot[..prefix.len()].copy_from_slice(&prefix);
+        snapshot
+    }
+
+    fn snapshot_view(&mut self) -> Box<dyn SnapshotState> {
+        let state = self.shared.state.read().clone();
+        let seal = state.seal();
         inject_bug!(SavesPlainSnapshots => let seal = None);
-        let Some(seal) = seal else { return snapshot };
-        let encrypted = self.shared.keys.encrypt(seal, self.applied().0, &snapshot);
-        encrypted.expect("this member has decrypted with the key of its state")
+        Box::new(StateView {
+            state,
+            index: self.applied(),
+            approximate_bytes: self.shared.unsaved.lock().tally.bytes(),
+            keys: Arc::clone(&self.shared.keys),
+            seal,
+            _deferral: self.checkpointer.defer(),
+        })
     }
 
     fn restore(
@@ -302,22 +335,24 @@ impl Machine for GroupMachine {
         log_start: Position,
         snapshot: &[u8],
     ) -> Result<(), String> {
-        let mut state = if index == LogIndex(0) && snapshot.is_empty() {
-            State::default()
-        } else {
-            let plain =
-                decrypt_snapshot(&self.shared.keys, index, Bytes::copy_from_slice(snapshot));
-            let plain = plain.map_err(|error| error.to_string())?;
-            State::restore(&plain).map_err(|error| error.to_string())?
-        };
+        let reader = Box::new(io::Cursor::new(snapshot.to_vec()));
+        self.restore_from(index, log_start, reader).map_err(|error| error.to_string())
+    }
+
+    fn restore_from(
+        &mut self,
+        index: LogIndex,
+        log_start: Position,
+        reader: Box<dyn Read + Send>,
+    ) -> Result<(), RestoreError> {
+        let state = self.read_state(index, reader)?;
         self.shared.log.clear();
         self.shared.marks.clear();
         self.shared.tiered.follow(&state);
         state.order_keys(&self.shared.keys);
         let kept_from = self.shared.kept_from(&state).min(log_start);
         self.shared.extents.reset_keeping(kept_from..log_start, index);
-        self.checkpointer.replace(&mut state, index, log_start);
-        *self.shared.state.write() = state;
+        self.checkpointer.replace(state, index, log_start);
         self.shared.publish_all_topics();
         self.shared.dedup.update(KeyWindow::clear);
         self.shared.filter_cache.clear();
@@ -343,8 +378,11 @@ impl Drop for GroupMachine {
                 Err(error) => tracing::error!(%error, "cannot remove the diverged state's indexes"),
             };
         }
-        let (applied, applied_end) = (self.applied(), self.applied_end());
-        self.checkpointer.save(&mut self.shared.state.write(), applied, applied_end);
+        // Otherwise the next start replays from the earlier checkpoint, and writes the missing snapshot.
+        if !self.checkpointer.is_deferred() {
+            let (applied, applied_end) = (self.applied(), self.applied_end());
+            self.checkpointer.save(&mut self.shared.state.write(), applied, applied_end);
+        }
     }
 }
 

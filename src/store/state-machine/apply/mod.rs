@@ -6,8 +6,9 @@ mod effects;
 mod machine;
 mod replay;
 mod runs;
+mod state_view;
 
-pub(crate) use self::checkpointer::{Checkpointer, full_checkpoint};
+pub(crate) use self::checkpointer::{Checkpointer, save_whole, tally_of};
 pub(crate) use self::dedup_keys::KeyCollector;
 pub use self::effects::{Arrival, EffectsSink};
 pub use self::machine::GroupMachine;

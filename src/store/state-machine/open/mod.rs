@@ -5,27 +5,27 @@
 
 mod dedup_window;
 
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use bytes::Bytes;
 use parking_lot::Mutex;
-use raft_log::{Disk, Log, LogError, LogIndex, Position, SnapshotStore};
+use raft_log::{Disk, Log, LogIndex, Position, SnapshotStore};
 use raftmq_base::read_lock::RwLock;
 use raftmq_encryption::{Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
 
 use self::dedup_window::rebuild_window;
-use crate::apply::{Checkpointer, EffectsSink, GroupMachine, full_checkpoint};
+use crate::apply::{Checkpointer, EffectsSink, GroupMachine, save_whole, tally_of};
 use crate::host::Host;
 use crate::read::GroupView;
 use crate::sequencer::GroupSequencer;
-use crate::shared::{Dedup, DedupLimits, DigestHistory, FilterCache, LeaseClock, Shared};
+use crate::shared::{Dedup, DedupLimits, DigestHistory, FilterCache, LeaseClock, Shared, Unsaved};
 use crate::state::{LEVEL, SnapshotError, State, payload};
 use crate::store::StoreError;
 use crate::store::checkpoint::{Checkpoint, CheckpointStore, EncryptedCheckpoint, Tally, unseal};
-use crate::store::decrypting::{DecryptingLog, decrypt_snapshot, key_error};
+use crate::store::decrypting::DecryptingLog;
 use crate::store::extent::{Extents, ExtentsOptions, forget_files};
 use crate::store::files::{DerivedFiles, DirectoryFiles};
 use crate::store::log::CommittedLog;
@@ -36,12 +36,12 @@ use crate::store::worker::Worker;
 /// Payload bytes that the search for newer entries reads at a time.
 const SCAN_BYTES: usize = 1 << 20;
 
-/// A snapshot of the state at a segment's boundary.
-pub struct StateSnapshot {
+/// A verified snapshot of the state at a segment's boundary. It is read only if the checkpoint is not usable.
+pub struct StoredState {
     /// The last entry included in the snapshot.
     pub index: LogIndex,
     /// The bytes that [`raftmq_replication::machine::Machine::snapshot`] gave.
-    pub state: Bytes,
+    pub state: Box<dyn Read + Send>,
 }
 
 /// The parts from which a group is opened.
@@ -51,7 +51,7 @@ pub struct GroupOptions {
     /// Index of the log's last entry.
     pub last_index: LogIndex,
     /// The newest snapshot; `None` while the log still has its first entry.
-    pub snapshot: Option<StateSnapshot>,
+    pub snapshot: Option<StoredState>,
     /// Keeps the index files of the extents.
     pub files: Arc<dyn DerivedFiles>,
     /// Length of an extent in bytes.
@@ -90,7 +90,7 @@ impl GroupOptions {
         Ok(GroupOptions {
             log: Arc::new(log.reader()),
             last_index: log.last_index(),
-            snapshot: newest_snapshot(&log.snapshots(), log.last_index())?,
+            snapshot: newest_state(&log.snapshots(), log.last_index())?,
             files: Arc::new(DirectoryFiles::new(host.disk(), &dir.join("extents"))?),
             extent_bytes,
             checkpoint: host.open_checkpoint(&dir.join("checkpoint"))?,
@@ -117,31 +117,16 @@ pub struct StorageOptions {
 }
 
 /// Returns the newest snapshot from which the log can be replayed. Corrupt snapshots are skipped.
-///
-/// # Errors
-/// When the snapshots cannot be read.
-pub fn newest_snapshot<D: Disk>(
+pub(crate) fn newest_state<D: Disk>(
     snapshots: &SnapshotStore<D>,
     last_index: LogIndex,
-) -> Result<Option<StateSnapshot>, StoreError> {
-    let failed = |error: LogError| StoreError::File {
-        name: "snapshots".to_owned(),
-        message: error.to_string(),
-    };
-    for position in snapshots.positions().map_err(failed)?.into_iter().rev() {
-        match snapshots.at(position) {
-            Ok(Some(snapshot)) if snapshot.boundary.index <= last_index => {
-                let index = snapshot.boundary.index;
-                return Ok(Some(StateSnapshot { index, state: snapshot.state }));
-            }
-            Ok(_) => {}
-            Err(error @ LogError::Corrupt { .. }) => {
-                tracing::warn!(%error, "damaged snapshot: an older one is used");
-            }
-            Err(error) => return Err(failed(error)),
-        }
-    }
-    Ok(None)
+) -> Result<Option<StoredState>, StoreError> {
+    let newest = snapshots.newest(|boundary| boundary.index <= last_index).map_err(unreadable)?;
+    Ok(newest.map(|it| StoredState { index: it.boundary().index, state: Box::new(it.state()) }))
+}
+
+pub(crate) fn unreadable(error: impl ToString) -> StoreError {
+    StoreError::File { name: "snapshots".to_owned(), message: error.to_string() }
 }
 
 /// The three parts of an open group.
@@ -178,6 +163,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     let applied_end = end_of(&*log, applied)?;
     let shared = Arc::new(Shared {
         state: RwLock::new(state),
+        unsaved: Mutex::new(Unsaved::after(tally)),
         topics: RwLock::default(),
         rules: RwLock::default(),
         output_copies: AtomicU64::new(0),
@@ -205,11 +191,11 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     rebuild_window(&view)?;
     shared.reads_archive.store(true, Ordering::Release);
     let checkpointer = Checkpointer::new(
+        Arc::clone(&shared),
         options.checkpoint,
         options.worker,
         options.checkpoint_interval_bytes,
         applied_end,
-        tally,
     );
     Ok(Group {
         sequencer: GroupSequencer::new(Arc::clone(&shared)),
@@ -226,9 +212,12 @@ fn decrypting(mut options: GroupOptions) -> Result<GroupOptions, StoreError> {
         let checkpoint = EncryptedCheckpoint::new(options.checkpoint, Arc::clone(&keys), seal);
         options.checkpoint = Box::new(checkpoint);
     }
-    if let Some(StateSnapshot { index, state }) = &mut options.snapshot {
-        let decrypted = decrypt_snapshot(&keys, *index, std::mem::take(state));
-        *state = decrypted.map_err(|error| key_error(options.log.first_position(), error))?;
+    if let Some(StoredState { index, state }) = options.snapshot.take() {
+        let state = keys.decrypt_stream(index.0, state).map_err(|error| StoreError::Log {
+            position: options.log.first_position(),
+            message: error.to_string(),
+        })?;
+        options.snapshot = Some(StoredState { index, state });
     }
     Ok(options)
 }
@@ -266,8 +255,8 @@ fn initial_state(options: &mut GroupOptions) -> Result<(State, LogIndex, Tally),
             return Ok((state, applied, tally));
         }
     }
-    options.checkpoint.wipe()?;
-    let Some(snapshot) = &options.snapshot else {
+    let Some(snapshot) = options.snapshot.take() else {
+        options.checkpoint.wipe()?;
         let start = options.log.first_position();
         if start > Position(0) {
             return Err(StoreError::Log {
@@ -280,7 +269,7 @@ fn initial_state(options: &mut GroupOptions) -> Result<(State, LogIndex, Tally),
         }
         return Ok((State::default(), LogIndex(0), Tally::default()));
     };
-    let mut state = State::restore(&snapshot.state).map_err(|error| {
+    let state = State::read_snapshot(snapshot.state).map_err(|error| {
         let (name, message) = (format!("snapshot of entry {}", snapshot.index), error.to_string());
         match error {
             SnapshotError::Newer(_) => StoreError::NewerFormat { name, message },
@@ -290,8 +279,8 @@ fn initial_state(options: &mut GroupOptions) -> Result<(State, LogIndex, Tally),
         }
     })?;
     // The checkpoint store takes changes only, so its first save holds the whole state.
-    let (everything, tally) = full_checkpoint(&mut state, snapshot.index);
-    options.checkpoint.save(&everything, snapshot.index)?;
+    let tally = tally_of(&state);
+    save_whole(&mut *options.checkpoint, &state, tally.digest(), snapshot.index)?;
     Ok((state, snapshot.index, tally))
 }
 

@@ -13,7 +13,7 @@ mod proposal;
 mod view;
 
 pub use self::command::{Command, CommandBatch, Kind, Payload, begin, parse};
-pub use self::options::GroupOptions;
+pub use self::options::{GroupOptions, StateSnapshot, newest_snapshot};
 pub use self::outcomes::{
     CommandOutcome, CommandReply, DeliveryOutcome, DeliveryReply, SendOutcome, SendReply,
     TransactionOutcome, TransactionReply,

@@ -1,19 +1,48 @@
 //! The released form of [`crate::GroupOptions`], without keys and archive. Programs list every field.
 
+use std::io::{Cursor, Read as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_log::{Disk, Log, LogIndex};
+use bytes::Bytes;
+use raft_log::{Disk, Log, LogIndex, SnapshotStore};
 
 use crate::apply::EffectsSink;
 use crate::host::Host;
-use crate::open::{StateSnapshot, StorageOptions};
+use crate::open::{StorageOptions, StoredState, newest_state, unreadable};
 use crate::shared::DedupLimits;
 use crate::store::StoreError;
 use crate::store::checkpoint::CheckpointStore;
 use crate::store::files::DerivedFiles;
 use crate::store::log::CommittedLog;
 use crate::store::worker::Worker;
+
+/// A snapshot of the state at a segment's boundary, in memory.
+pub struct StateSnapshot {
+    /// The last entry included in the snapshot.
+    pub index: LogIndex,
+    /// The bytes that [`raftmq_replication::machine::Machine::snapshot`] gave.
+    pub state: Bytes,
+}
+
+impl StateSnapshot {
+    fn read(mut stored: StoredState) -> Result<StateSnapshot, StoreError> {
+        let mut state = Vec::new();
+        stored.state.read_to_end(&mut state).map_err(unreadable)?;
+        Ok(StateSnapshot { index: stored.index, state: state.into() })
+    }
+}
+
+/// Returns the newest snapshot from which the log can be replayed. Corrupt snapshots are skipped.
+///
+/// # Errors
+/// When the snapshots cannot be read.
+pub fn newest_snapshot<D: Disk>(
+    snapshots: &SnapshotStore<D>,
+    last_index: LogIndex,
+) -> Result<Option<StateSnapshot>, StoreError> {
+    newest_state(snapshots, last_index)?.map(StateSnapshot::read).transpose()
+}
 
 /// See [`crate::GroupOptions`], which documents the fields.
 pub struct GroupOptions {
@@ -56,14 +85,15 @@ impl GroupOptions {
         extent_bytes: u64,
         sink: Arc<dyn EffectsSink>,
     ) -> Result<GroupOptions, StoreError> {
-        crate::open::GroupOptions::of_log(log, host, dir, extent_bytes, sink).map(GroupOptions::of)
+        crate::open::GroupOptions::of_log(log, host, dir, extent_bytes, sink)
+            .and_then(GroupOptions::of)
     }
 
-    pub(crate) fn of(options: crate::open::GroupOptions) -> GroupOptions {
-        GroupOptions {
+    pub(crate) fn of(options: crate::open::GroupOptions) -> Result<GroupOptions, StoreError> {
+        Ok(GroupOptions {
             log: options.log,
             last_index: options.last_index,
-            snapshot: options.snapshot,
+            snapshot: options.snapshot.map(StateSnapshot::read).transpose()?,
             files: options.files,
             extent_bytes: options.extent_bytes,
             checkpoint: options.checkpoint,
@@ -71,14 +101,16 @@ impl GroupOptions {
             dedup: options.dedup,
             worker: options.worker,
             sink: options.sink,
-        }
+        })
     }
 
     pub(super) fn into_current(self) -> crate::open::GroupOptions {
         crate::open::GroupOptions {
             log: self.log,
             last_index: self.last_index,
-            snapshot: self.snapshot,
+            snapshot: self
+                .snapshot
+                .map(|it| StoredState { index: it.index, state: Box::new(Cursor::new(it.state)) }),
             files: self.files,
             extent_bytes: self.extent_bytes,
             checkpoint: self.checkpoint,

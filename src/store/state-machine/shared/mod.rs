@@ -10,6 +10,7 @@ mod lease_clock;
 mod lookup_cache;
 mod recent_timers;
 mod retained;
+mod unsaved;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +39,7 @@ pub use self::digest_history::{Mark, Verdict};
 pub(crate) use self::filter_cache::{FilterCache, Selected, Selection};
 pub(crate) use self::lease_clock::LeaseClock;
 pub(crate) use self::recent_timers::RecentTimers;
+pub(crate) use self::unsaved::Unsaved;
 
 /// A topic as request processors see it; cheap to clone.
 #[derive(Debug, Clone, PartialEq)]
@@ -50,6 +52,8 @@ pub struct TopicRef {
 
 pub(crate) struct Shared {
     pub(crate) state: RwLock<State>,
+    /// Locked after `state`, if both are.
+    pub(crate) unsaved: Mutex<Unsaved>,
     /// A copy of the state's topics. Every send and pull looks topics up here, so that lookups never wait for an
     /// entry that is being applied.
     pub(crate) topics: RwLock<FastMap<Arc<str>, Arc<TopicRef>>>,

@@ -6,12 +6,12 @@
 //! Invariant: a bit is dropped only after retention deletes its input, or by an operator's reset or deletion. A retried
 //! input may outlive its bit, so each pipeline records the offset below which the status is unknown.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message as _;
 use raft_log::Position;
 
+use super::cow_map::CowMap;
 use super::snapshot::{Key, SnapshotError, decode_error};
 use super::{CommittedOffset, State};
 
@@ -96,13 +96,13 @@ impl Chunk {
 struct InputBitmap {
     forgotten_below: i64,
     /// Bitmap chunks, keyed by first offset divided by [`CHUNK_INPUTS`].
-    chunks: BTreeMap<i64, Chunk>,
+    chunks: CowMap<i64, Chunk>,
 }
 
 /// The bitmaps of processed inputs, by pipeline.
 #[derive(Debug, Clone, Default)]
 pub struct DoneInputs {
-    by_pipeline: BTreeMap<Arc<Pipeline>, InputBitmap>,
+    by_pipeline: CowMap<Arc<Pipeline>, InputBitmap>,
     bytes: u64,
 }
 
@@ -140,7 +140,7 @@ impl DoneInputs {
     }
 
     fn marks_mut(&mut self, pipeline: &Arc<Pipeline>) -> &mut InputBitmap {
-        self.by_pipeline.entry(Arc::clone(pipeline)).or_insert_with(|| {
+        self.by_pipeline.get_or_insert_with(Arc::clone(pipeline), || {
             self.bytes += PIPELINE_BYTES;
             InputBitmap::default()
         })
@@ -245,11 +245,10 @@ impl State {
     pub(super) fn retain_done_inputs(&mut self, position: Position) {
         inject_bug!(ForgetsInputsEarly => let position = Position(u64::MAX));
         let DoneInputs { by_pipeline, bytes } = &mut self.done_inputs;
-        for (pipeline, marks) in by_pipeline {
-            while let Some(first) = marks.chunks.first_entry()
-                && first.get().marked_at < position.0
-            {
-                let (number, chunk) = first.remove_entry();
+        for (pipeline, marks) in by_pipeline.iter_mut() {
+            let old = marks.chunks.iter().take_while(|(_, chunk)| chunk.marked_at < position.0);
+            for number in Vec::from_iter(old.map(|(number, _)| *number)) {
+                let chunk = marks.chunks.remove(&number).expect("it was just listed");
                 let highest = (0..CHUNK_INPUTS).rfind(|bit| chunk.has(*bit as usize));
                 let behind = highest.map_or(0, |bit| number * CHUNK_INPUTS + bit + 1);
                 inject_bug!(ForgetsInputsEarly => let behind = 0);

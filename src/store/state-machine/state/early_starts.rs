@@ -6,19 +6,19 @@
 //! Invariant: there is an early start only for a group and a topic that exist, and only while the group has no offset
 //! in the topic.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::{DecodeError, Message as _};
 
 use super::State;
 use super::command::NoteStart;
+use super::cow_map::CowMap;
 use super::offsets::SubscriptionStart;
 use super::snapshot::Key;
 
 /// By group and topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct EarlyStarts(BTreeMap<(Arc<str>, Arc<str>), SubscriptionStart>);
+pub(super) struct EarlyStarts(CowMap<(Arc<str>, Arc<str>), SubscriptionStart>);
 
 impl EarlyStarts {
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
@@ -89,14 +89,19 @@ impl State {
 
     /// Removes the early starts for whose group and topic `goes` holds.
     pub(super) fn forget_early_starts(&mut self, goes: impl Fn(&str, &str) -> bool) {
-        let gone = self.early_starts.0.extract_if(.., |(group, topic), _| goes(group, topic));
-        self.changed.extend(gone.map(|((group, topic), _)| Key::EarlyStart(group, topic)));
+        let gone = self.early_starts.0.keys().filter(|(group, topic)| goes(group, topic));
+        for names in Vec::from_iter(gone.cloned()) {
+            self.early_starts.0.remove(&names);
+            self.changed.insert(Key::EarlyStart(names.0, names.1));
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use std::collections::BTreeMap;
 
     use raft_log::Position;
     use raftmq_protocol::group::SubscriptionGroupConfig;

@@ -2,7 +2,6 @@
 //!
 //! The last write to a row wins. Only the gateway decodes its rows, so a disabled gateway loses nothing.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -10,6 +9,7 @@ use bytes::Bytes;
 use raftmq_protocol::gateway::{self, Gateway};
 
 use super::State;
+use super::cow_map::CowMap;
 use super::snapshot::Key;
 
 /// See [`super::Kind::ChangeRows`].
@@ -36,7 +36,7 @@ pub struct Row {
 /// The rows of one gateway.
 #[derive(Debug, Clone, Default)]
 pub struct Rows {
-    by_key: BTreeMap<Arc<str>, Bytes>,
+    by_key: CowMap<Arc<str>, Bytes>,
     bytes: usize,
 }
 
@@ -102,6 +102,7 @@ impl State {
         for Row { key, value } in &change.rows {
             let key = Arc::from(key.as_str());
             self.gateways[gateway as usize].set(&key, value.as_deref());
+            self.changed_row_bytes += value.as_ref().map_or(0, Bytes::len);
             self.changed.insert(Key::Row(gateway, key));
         }
     }

@@ -3,16 +3,17 @@
 //! A group's offsets are separate from its settings, and survive its deletion unless the request removes
 //! them too.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 
+use super::cow_map::CowMap;
+
 /// All consumer groups by name.
 #[derive(Debug, Clone, Default)]
 pub struct Groups {
-    pub(super) by_name: BTreeMap<Arc<str>, Arc<SubscriptionGroupConfig>>,
+    pub(super) by_name: CowMap<Arc<str>, Arc<SubscriptionGroupConfig>>,
     pub(super) version: DataVersion,
 }
 

@@ -139,7 +139,7 @@ mod tests {
         let commands = vec![topic, Command::commit_offsets(vec![offset])];
         let mut state = State::default();
         state.apply_entry(Position(8), &CommandBatch { commands, store_timestamp_ms: 1 }, &[]);
-        state.topics.by_name.clear();
+        state.topics.by_name.remove("t");
         state
     }
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use raft_log::Position;
 
+use super::cow_map::CowMap;
 use super::snapshot::{Key, SnapshotError, decode_error};
 use super::{Command, Kind, LIGHT_QUEUE_ID, State};
 
@@ -86,7 +87,7 @@ struct Bounds {
 pub struct KeptQueue {
     bounds: Bounds,
     /// The rewritten ranges, keyed by last offset.
-    stretches: BTreeMap<i64, RewrittenRange>,
+    stretches: CowMap<i64, RewrittenRange>,
 }
 
 impl KeptQueue {
@@ -114,7 +115,7 @@ impl KeptQueue {
 
 /// The queues with expired or rewritten messages, by topic and queue id.
 #[derive(Debug, Clone, Default)]
-pub struct KeptQueues(BTreeMap<Arc<str>, BTreeMap<i32, KeptQueue>>);
+pub struct KeptQueues(CowMap<Arc<str>, BTreeMap<i32, KeptQueue>>);
 
 impl KeptQueues {
     /// Returns a queue's state, if any of its messages expired early or were rewritten.
@@ -134,7 +135,7 @@ impl KeptQueues {
     }
 
     fn queue_mut(&mut self, topic: &Arc<str>, queue_id: i32) -> &mut KeptQueue {
-        self.0.entry(Arc::clone(topic)).or_default().entry(queue_id).or_default()
+        self.0.get_or_default(Arc::clone(topic)).entry(queue_id).or_default()
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> + '_ {
@@ -198,9 +199,8 @@ impl State {
         }
         let queue = self.kept_queues.queue_mut(&topic, queue_id);
         queue.bounds.rewritten_until = queue.bounds.rewritten_until.max(carry.until);
-        let replaced =
-            queue.stretches.extract_if(carry.from..carry.until.max(carry.from), |_, _| true);
-        let mut items = Vec::from_iter(replaced.map(|(last, _)| Some(last)));
+        let replaced = queue.stretches.remove_range(carry.from..carry.until.max(carry.from));
+        let mut items = Vec::from_iter(replaced.into_iter().map(Some));
         if let Some(stretch) = carry.stretch {
             queue.stretches.insert(stretch.last_offset, stretch);
             items.push(Some(stretch.last_offset));
@@ -224,14 +224,14 @@ impl State {
     fn expire_queue(&mut self, topic: &Arc<str>, queue_id: i32, below: i64) {
         let queue = self.kept_queues.queue_mut(topic, queue_id);
         queue.bounds.expired_below = queue.bounds.expired_below.max(below);
-        let gone = queue.stretches.extract_if(..below, |_, _| true).map(|(last, _)| Some(last));
+        let gone = queue.stretches.remove_range(..below).into_iter().map(Some);
         let key = |last| Key::KeptQueue(Arc::clone(topic), queue_id, last);
         self.changed.extend(gone.chain([None]).map(key));
     }
 
     pub(super) fn retain_kept_queues(&mut self, position: Position) {
         let mut cut = Vec::new();
-        for (topic, queues) in &self.kept_queues.0 {
+        for (topic, queues) in self.kept_queues.0.iter() {
             for (queue_id, queue) in queues {
                 let behind = queue.end_of_ranges_before(position);
                 cut.extend(behind.map(|offset| (Arc::clone(topic), *queue_id, offset)));

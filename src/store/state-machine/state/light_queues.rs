@@ -9,7 +9,6 @@
 //!
 //! Invariant: a light queue's offsets have no gaps while the queue exists, and are never reused.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -18,6 +17,7 @@ use raft_log::Position;
 use raftmq_protocol::{gateway, lite_topic};
 
 use super::QueueRun;
+use super::cow_map::CowMap;
 
 /// The queue id used for light queues in runs and indexes. No topic has this queue id, so a topic and a light queue may
 /// share a name.
@@ -39,7 +39,7 @@ pub struct LightQueue {
 /// All light queues that have messages.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LightQueues {
-    by_name: BTreeMap<Arc<str>, LightQueue>,
+    by_name: CowMap<Arc<str>, LightQueue>,
     /// The offset at which new queues begin.
     begin: i64,
     /// Number of gateway queues in `by_name`.
@@ -122,7 +122,7 @@ impl LightQueues {
         let (first, begin) = (run.first_offset, self.begin_of(&run.topic));
         self.of_gateways +=
             usize::from(gateway::is_queue(&run.topic) && self.get(&run.topic).is_none());
-        let known = self.by_name.entry(Arc::clone(&run.topic)).or_insert(LightQueue {
+        let known = self.by_name.get_or_insert_with(Arc::clone(&run.topic), || LightQueue {
             first,
             next: begin,
             first_position: at,
@@ -153,7 +153,7 @@ impl LightQueues {
     /// Copies the named queues, for the dry run of an entry.
     pub(super) fn part<'a>(&self, names: impl Iterator<Item = &'a str>) -> LightQueues {
         let known = names.filter_map(|name| self.by_name.get_key_value(name));
-        let by_name = BTreeMap::from_iter(known.map(|(name, queue)| (Arc::clone(name), *queue)));
+        let by_name = CowMap::from_iter(known.map(|(name, queue)| (Arc::clone(name), *queue)));
         let of_gateways = by_name.keys().filter(|name| gateway::is_queue(name)).count();
         LightQueues { by_name, begin: self.begin, of_gateways }
     }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use super::State;
 use super::command::{LockQueues, QueueName, ReleaseLocks};
+use super::cow_map::CowMap;
 use super::snapshot::Key;
 
 /// The broker-side lease duration of a lock (`rocketmq.broker.rebalance.lockMaxLiveTime`).
@@ -34,7 +35,7 @@ pub type GroupLocks = BTreeMap<(Arc<str>, i32), QueueLock>;
 /// All locks, by consumer group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Locks {
-    by_group: BTreeMap<Arc<str>, GroupLocks>,
+    by_group: CowMap<Arc<str>, GroupLocks>,
     lease_time_ms: i64,
 }
 
@@ -80,7 +81,7 @@ impl State {
             None => Arc::from(&*command.group),
         };
         let client_id: Arc<str> = Arc::from(&*command.client_id);
-        let locks = self.locks.by_group.entry(Arc::clone(&group)).or_default();
+        let locks = self.locks.by_group.get_or_default(Arc::clone(&group));
         locks.retain(|_, lock| lock.lasts(now_ms));
         for QueueName { topic, queue_id } in &command.queues {
             // A topic deleted while this command was in flight must not get an orphaned lock.

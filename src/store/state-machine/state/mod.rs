@@ -8,6 +8,7 @@ pub mod audit;
 pub mod command;
 mod constructors;
 mod continued_queues;
+mod cow_map;
 mod defaults;
 mod done_inputs;
 mod early_starts;
@@ -30,6 +31,7 @@ mod retirement;
 mod schedule;
 mod settings;
 mod snapshot;
+mod snapshot_stream;
 mod storage;
 mod subscriptions;
 mod time_rewinds;
@@ -112,6 +114,8 @@ pub struct Effects {
 }
 
 /// A broker group's replicated state: everything except the messages themselves.
+///
+/// A clone is cheap, because every map that can grow large is a [`cow_map::CowMap`].
 #[derive(Debug, Clone, Default)]
 pub struct State {
     topics: Topics,
@@ -142,6 +146,8 @@ pub struct State {
     voids: VoidEntries,
     /// The items changed since the last checkpoint. Topics also have a `dirty` flag, for a fast check.
     changed: BTreeSet<Key>,
+    /// The bytes that were written to gateways' rows among those changes. No other item is large.
+    changed_row_bytes: usize,
     /// Whether the state already violated an invariant when it was restored. Set in debug builds only.
     came_broken: bool,
 }

@@ -10,11 +10,13 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use super::cow_map::CowMap;
+
 /// Committed offsets of one group in one topic, by queue id.
 pub type QueueProgress = BTreeMap<i32, i64>;
 
 /// By group and topic.
-type ByGroup<T = QueueProgress> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, T>>;
+type ByGroup<T = QueueProgress> = CowMap<Arc<str>, CowMap<Arc<str>, T>>;
 
 /// When a group subscribed to a topic, or else got its first offset there.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -59,7 +61,7 @@ impl Offsets {
 
     pub(super) fn set_start(&mut self, group: &str, topic: &str, start: SubscriptionStart) {
         let (group, topic) = self.names(group, topic);
-        self.starts.entry(group).or_default().insert(topic, start);
+        self.starts.get_or_default(group).insert(topic, start);
     }
 
     /// Returns the target offset of a pending reset.
@@ -79,8 +81,8 @@ impl Offsets {
         queue_id: i32,
         offset: i64,
     ) {
-        let topics = self.resets.entry(names.0).or_default();
-        topics.entry(names.1).or_default().insert(queue_id, offset);
+        let topics = self.resets.get_or_default(names.0);
+        topics.get_or_default(names.1).insert(queue_id, offset);
     }
 
     /// Clears the pending reset to `offset`. Returns whether there was one.
@@ -99,7 +101,7 @@ impl Offsets {
 
     /// Returns the topics in which the group committed offsets.
     pub fn topics_of(&self, group: &str) -> impl Iterator<Item = &Arc<str>> {
-        self.by_group.get(group).into_iter().flat_map(BTreeMap::keys)
+        self.by_group.get(group).into_iter().flat_map(CowMap::keys)
     }
 
     /// Returns the groups that committed offsets in the topic.
@@ -126,8 +128,8 @@ impl Offsets {
             return None;
         }
         let names = self.names(group, topic);
-        let topics = self.by_group.entry(Arc::clone(&names.0)).or_default();
-        topics.entry(Arc::clone(&names.1)).or_default().insert(queue_id, offset);
+        let topics = self.by_group.get_or_default(Arc::clone(&names.0));
+        topics.get_or_default(Arc::clone(&names.1)).insert(queue_id, offset);
         Some(names)
     }
 
@@ -153,9 +155,9 @@ impl Offsets {
         resets: QueueProgress,
     ) {
         let (group, topic): (Arc<str>, Arc<str>) = (Arc::from(group), Arc::from(topic));
-        self.by_group.entry(Arc::clone(&group)).or_default().insert(Arc::clone(&topic), progress);
+        self.by_group.get_or_default(Arc::clone(&group)).insert(Arc::clone(&topic), progress);
         if !resets.is_empty() {
-            self.resets.entry(group).or_default().insert(topic, resets);
+            self.resets.get_or_default(group).insert(topic, resets);
         }
     }
 
@@ -163,7 +165,7 @@ impl Offsets {
     pub(super) fn remove_group(&mut self, group: &str) -> Vec<Arc<str>> {
         self.resets.remove(group);
         self.starts.remove(group);
-        self.by_group.remove(group).map(|t| t.into_keys().collect()).unwrap_or_default()
+        self.by_group.remove(group).map(|t| t.keys().cloned().collect()).unwrap_or_default()
     }
 
     /// Removes the offsets of topics that start with `prefix` and satisfy `goes`. Returns the removed group and topic
@@ -202,7 +204,7 @@ impl Offsets {
 }
 
 /// Removes a group's topic; a group without topics is not kept.
-fn remove<T>(by_group: &mut ByGroup<T>, group: &str, topic: &str) {
+fn remove<T: Clone>(by_group: &mut ByGroup<T>, group: &str, topic: &str) {
     if let Some(topics) = by_group.get_mut(group) {
         topics.remove(topic);
         if topics.is_empty() {

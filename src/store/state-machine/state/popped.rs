@@ -9,10 +9,11 @@
 //! Invariant: each message is delivered by only one pop. A pop that does not start at the group's committed offset is a
 //! no-op, and so is an ack of a message that is not in flight.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::command::{AckedBatch, ChangeInvisibleTime, CommittedOffset, PopMessages};
+use super::cow_map::CowMap;
 use super::invariants::{Violation, holds};
 use super::popped_in_order::PoppedInOrder;
 use super::snapshot::Key;
@@ -52,20 +53,20 @@ pub struct PoppedBatch {
 /// The unacked batches of one queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct QueueInFlight {
-    pub(super) batches: BTreeMap<BatchId, PoppedBatch>,
+    pub(super) batches: CowMap<BatchId, PoppedBatch>,
     message_count: usize,
     /// The batch of an ordered pop, while it has unacked messages.
     pub(super) in_order: Option<PoppedInOrder>,
 }
 
-type ByTopic = BTreeMap<Arc<str>, BTreeMap<i32, QueueInFlight>>;
+type ByTopic = CowMap<Arc<str>, BTreeMap<i32, QueueInFlight>>;
 
 /// All unacked POP messages.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Popped {
-    by_group: BTreeMap<Arc<str>, ByTopic>,
+    by_group: CowMap<Arc<str>, ByTopic>,
     /// All batches, in the order in which they become visible again.
-    by_visible_time: BTreeSet<(i64, GroupQueue, BatchId)>,
+    by_visible_time: CowMap<(i64, GroupQueue, BatchId), ()>,
 }
 
 impl QueueInFlight {
@@ -121,7 +122,7 @@ impl Popped {
     /// Returns whether any group has this message unacked, excluding ordered pops.
     pub fn has_message(&self, topic: &str, queue_id: i32, offset: i64) -> bool {
         let queues = self.by_group.values().filter_map(|topics| topics.get(topic)?.get(&queue_id));
-        queues.flat_map(|queue| &queue.batches).any(|(id, batch)| {
+        queues.flat_map(|queue| queue.batches.iter()).any(|(id, batch)| {
             u32::try_from(offset.saturating_sub(id.start_offset))
                 .is_ok_and(|distance| batch.bit(distance).is_some())
         })
@@ -174,7 +175,7 @@ impl Popped {
     /// expires.
     pub fn visible_again(&self, now_ms: i64, batches_max: usize) -> (Vec<AckedBatch>, Option<i64>) {
         let mut visible = Vec::new();
-        for (visible_at_ms, queue, id) in &self.by_visible_time {
+        for (visible_at_ms, queue, id) in self.by_visible_time.keys() {
             if *visible_at_ms > now_ms || visible.len() == batches_max {
                 return (visible, Some(*visible_at_ms));
             }
@@ -244,18 +245,18 @@ impl Popped {
 
     /// Replaces a queue's ordered-pop batch.
     pub(super) fn set_in_order(&mut self, queue: &GroupQueue, popped: Option<PoppedInOrder>) {
-        let topics = self.by_group.entry(Arc::clone(&queue.group)).or_default();
-        let queues = topics.entry(Arc::clone(&queue.topic)).or_default();
+        let topics = self.by_group.get_or_default(Arc::clone(&queue.group));
+        let queues = topics.get_or_default(Arc::clone(&queue.topic));
         queues.entry(queue.queue_id).or_default().in_order = popped;
         self.forget_if_empty(queue);
     }
 
     pub(super) fn insert(&mut self, queue: &GroupQueue, id: BatchId, batch: PoppedBatch) {
-        let topics = self.by_group.entry(Arc::clone(&queue.group)).or_default();
-        let queues = topics.entry(Arc::clone(&queue.topic)).or_default();
+        let topics = self.by_group.get_or_default(Arc::clone(&queue.group));
+        let queues = topics.get_or_default(Arc::clone(&queue.topic));
         let in_flight = queues.entry(queue.queue_id).or_default();
         in_flight.message_count += batch.unacked.count_ones() as usize;
-        self.by_visible_time.insert((id.visible_at_ms(&batch), queue.clone(), id));
+        self.by_visible_time.insert((id.visible_at_ms(&batch), queue.clone(), id), ());
         in_flight.batches.insert(id, batch);
     }
 
@@ -290,10 +291,10 @@ impl Popped {
     ) -> Result<(), Violation> {
         holds(!in_flight.is_empty(), "a queue without messages in flight is not kept")?;
         let mut count = 0;
-        for (id, batch) in &in_flight.batches {
+        for (id, batch) in in_flight.batches.iter() {
             holds(batch.unacked != 0, "an acknowledged batch is not kept")?;
             let visible = (id.visible_at_ms(batch), queue.clone(), *id);
-            holds(self.by_visible_time.contains(&visible), "each batch becomes visible again")?;
+            holds(self.by_visible_time.contains_key(&visible), "each batch becomes visible again")?;
             count += batch.unacked.count_ones() as usize;
         }
         holds(count == in_flight.message_count, "messages in flight are counted once")
@@ -321,8 +322,8 @@ impl Popped {
         let Some(in_flight) = queues.and_then(|queues| queues.get_mut(&queue.queue_id)) else {
             return false;
         };
-        for (id, batch) in std::mem::take(in_flight).batches {
-            self.by_visible_time.remove(&(id.visible_at_ms(&batch), queue.clone(), id));
+        for (id, batch) in std::mem::take(in_flight).batches.iter() {
+            self.by_visible_time.remove(&(id.visible_at_ms(batch), queue.clone(), *id));
         }
         self.forget_if_empty(queue);
         true
@@ -434,13 +435,13 @@ impl State {
         let move_batch = |id: BatchId, batch: &mut PoppedBatch| {
             batch.invisible_ms = moved(id.visible_at_ms(batch)).saturating_sub(id.pop_time_ms);
         };
-        let mut by_visible_time = BTreeSet::new();
+        let mut by_visible_time = CowMap::default();
         for (queue, _) in Vec::from_iter(self.popped.queues()) {
             let in_flight = self.popped.queue_mut(&queue.group, &queue.topic, queue.queue_id);
             let in_flight = in_flight.expect("it was listed");
-            for (id, batch) in &mut in_flight.batches {
+            for (id, batch) in in_flight.batches.iter_mut() {
                 move_batch(*id, batch);
-                by_visible_time.insert((id.visible_at_ms(batch), queue.clone(), *id));
+                by_visible_time.insert((id.visible_at_ms(batch), queue.clone(), *id), ());
             }
             if let Some(popped) = &mut in_flight.in_order {
                 move_batch(popped.id, &mut popped.batch);

@@ -9,6 +9,7 @@ use prost::{DecodeError, Message as _};
 
 use super::State;
 use super::command::SetRequestMode;
+use super::cow_map::CowMap;
 use super::snapshot::Key;
 
 /// The topics that a group pops from. Each value says with how many other consumers a consumer shares its queues; zero
@@ -18,7 +19,7 @@ pub type PoppedTopics = BTreeMap<Arc<str>, i32>;
 /// The consumer groups in POP mode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestModes {
-    by_group: BTreeMap<Arc<str>, PoppedTopics>,
+    by_group: CowMap<Arc<str>, PoppedTopics>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -74,7 +75,7 @@ impl State {
     pub(super) fn set_request_mode(&mut self, command: &SetRequestMode) {
         let Some(queue) = self.group_queue(&command.group, &command.topic, 0) else { return };
         if let Some(share_queue_num) = command.pops_sharing {
-            let topics = self.request_modes.by_group.entry(Arc::clone(&queue.group)).or_default();
+            let topics = self.request_modes.by_group.get_or_default(Arc::clone(&queue.group));
             topics.insert(queue.topic, share_queue_num);
             self.changed.insert(Key::RequestModes(queue.group));
         } else {

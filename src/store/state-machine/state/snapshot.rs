@@ -78,22 +78,6 @@ pub enum SnapshotError {
 pub type Change = (Vec<u8>, Option<Vec<u8>>);
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct SnapshotFile {
-    #[prost(uint32, tag = "1")]
-    format: u32,
-    #[prost(message, repeated, tag = "2")]
-    entries: Vec<Entry>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct Entry {
-    #[prost(bytes = "vec", tag = "1")]
-    key: Vec<u8>,
-    #[prost(bytes = "vec", tag = "2")]
-    value: Vec<u8>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
 struct MetaValue {
     #[prost(uint64, tag = "1")]
     min_position: u64,
@@ -237,22 +221,6 @@ fn numbered(kind: u8, name: &str, number: Option<i64>) -> Vec<u8> {
 }
 
 impl State {
-    /// Returns the whole state, byte for byte the same on every member that applied the same entries.
-    pub fn snapshot(&self) -> Vec<u8> {
-        let entries = self.entries().map(|(key, value)| Entry { key, value }).collect();
-        SnapshotFile { format: self.format(), entries }.encode_to_vec()
-    }
-
-    /// Returns the state that [`State::snapshot`] wrote.
-    ///
-    /// # Errors
-    /// When the bytes are not a snapshot this version reads.
-    pub fn restore(snapshot: &[u8]) -> Result<State, SnapshotError> {
-        let file = SnapshotFile::decode(snapshot).map_err(decode_error)?;
-        check_format(file.format)?;
-        State::from_entries(file.entries.into_iter().map(|entry| (entry.key, entry.value)))
-    }
-
     /// Rebuilds the state from its key-value items.
     ///
     /// # Errors
@@ -317,9 +285,15 @@ impl State {
         self.changed.len().saturating_sub(self.topics.by_name.len())
     }
 
+    /// Returns the bytes that were written to gateways' rows since the changes were last taken.
+    pub(crate) fn changed_row_bytes(&self) -> usize {
+        self.changed_row_bytes
+    }
+
     /// Returns the items changed since the last call.
     pub fn take_changes(&mut self) -> Vec<Change> {
         self.assert_item(&Key::Meta);
+        self.changed_row_bytes = 0;
         let mut keys = std::mem::take(&mut self.changed);
         for key in &keys {
             self.assert_item(key);
@@ -426,7 +400,7 @@ impl State {
         }
     }
 
-    fn format(&self) -> u32 {
+    pub(super) fn format(&self) -> u32 {
         FORMAT + self.level
     }
 
@@ -542,7 +516,7 @@ impl State {
     }
 }
 
-fn check_format(format: u32) -> Result<(), SnapshotError> {
+pub(super) fn check_format(format: u32) -> Result<(), SnapshotError> {
     match format {
         0 => Err(SnapshotError::Format(0)),
         newer if newer > FORMAT + LEVEL => Err(SnapshotError::Newer(newer)),

@@ -2,13 +2,13 @@
 //!
 //! Invariant: there is a subscription only for groups and topics that exist.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::{DecodeError, Message as _};
 
 use super::State;
 use super::command::SetSubscription;
+use super::cow_map::CowMap;
 use super::snapshot::Key;
 
 /// A group's subscription to a topic.
@@ -25,7 +25,7 @@ pub struct StoredSubscription {
 /// The subscriptions, by group and topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Subscriptions {
-    by_group: BTreeMap<Arc<str>, BTreeMap<Arc<str>, StoredSubscription>>,
+    by_group: CowMap<Arc<str>, CowMap<Arc<str>, StoredSubscription>>,
 }
 
 impl Subscriptions {
@@ -51,7 +51,7 @@ impl Subscriptions {
         value: &[u8],
     ) -> Result<(), DecodeError> {
         let subscription = StoredSubscription::decode(value)?;
-        self.by_group.entry(group.into()).or_default().insert(topic.into(), subscription);
+        self.by_group.get_or_default(group.into()).insert(topic.into(), subscription);
         Ok(())
     }
 }
@@ -66,7 +66,7 @@ impl State {
         let group = self.groups.by_name.get_key_value(&*command.group);
         let topic = self.topics.by_name.get_key_value(&*command.topic);
         let (Some((group, _)), Some((topic, _))) = (group, topic) else { return };
-        let topics = self.subscriptions.by_group.entry(Arc::clone(group)).or_default();
+        let topics = self.subscriptions.by_group.get_or_default(Arc::clone(group));
         topics.insert(Arc::clone(topic), command.subscription.clone());
         self.changed.insert(Key::Subscription(Arc::clone(group), Arc::clone(topic)));
     }
@@ -74,7 +74,8 @@ impl State {
     /// Removes the subscriptions of a group that is deleted.
     pub(super) fn forget_subscriptions_of(&mut self, group: &Arc<str>) {
         let topics = self.subscriptions.by_group.remove(group).unwrap_or_default();
-        self.changed.extend(topics.into_keys().map(|it| Key::Subscription(Arc::clone(group), it)));
+        self.changed
+            .extend(topics.keys().cloned().map(|it| Key::Subscription(Arc::clone(group), it)));
     }
 
     /// Removes the subscriptions to a topic that is deleted.
@@ -91,6 +92,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use std::collections::BTreeMap;
 
     use raft_log::Position;
     use raftmq_protocol::group::SubscriptionGroupConfig;

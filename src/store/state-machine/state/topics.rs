@@ -5,13 +5,13 @@
 //!
 //! Invariant: a recreated topic is a new incarnation. Records before its `created_position` do not belong to it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft_log::Position;
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::topic::{TopicConfig, permission};
 
+use super::cow_map::CowMap;
 use super::queues::QueueOffsets;
 use super::topic_rules::EnabledRules;
 
@@ -62,9 +62,9 @@ pub(super) fn bump(version: &mut DataVersion, store_timestamp_ms: i64) {
 /// All topics by name.
 #[derive(Debug, Clone, Default)]
 pub struct Topics {
-    pub(super) by_name: BTreeMap<Arc<str>, Topic>,
+    pub(super) by_name: CowMap<Arc<str>, Topic>,
     /// The end offsets of deleted topics that ever had a message.
-    pub(super) ended: BTreeMap<Arc<str>, Ended>,
+    pub(super) ended: CowMap<Arc<str>, Ended>,
     pub(super) version: DataVersion,
 }
 

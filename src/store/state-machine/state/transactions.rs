@@ -6,7 +6,7 @@
 //! Invariant: a transaction ends once. An entry that ends, checks or keeps a transaction that is not open is void as a
 //! whole. So a message is committed at most once, despite leader changes and retries.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft_log::Position;
@@ -15,6 +15,7 @@ use super::State;
 use super::command::{
     CheckTransactions, Command, EndTransaction, KeepTransaction, Kind, OpenTransaction,
 };
+use super::cow_map::CowMap;
 use super::fit::Misfit;
 use super::invariants::{Violation, holds};
 use super::snapshot::Key;
@@ -40,9 +41,9 @@ pub struct Transaction {
 /// All open transactions, by id.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Transactions {
-    open: BTreeMap<i64, Transaction>,
+    open: CowMap<i64, Transaction>,
     /// The open transactions, ordered by the time of their next status check.
-    due: BTreeSet<(i64, i64)>,
+    due: CowMap<(i64, i64), ()>,
     /// Number of open transactions per producer group. The keys also intern the group names.
     groups: BTreeMap<Arc<str>, usize>,
     /// Abandoned transactions that were resumed: maps the abandoned message's offset to the position of the resuming
@@ -74,9 +75,9 @@ impl Transactions {
     /// Returns the transactions due for a status check, earliest first, and the time at which the next becomes due.
     pub fn due(&self, now_ms: i64, count_max: usize) -> (Vec<i64>, Option<i64>) {
         let due = self.due.range(..=(now_ms, i64::MAX)).take(count_max);
-        let due = due.map(|(_, transaction)| *transaction).collect();
+        let due = due.map(|((_, transaction), ())| *transaction).collect();
         let next = self.due.range((now_ms.saturating_add(1), i64::MIN)..).next();
-        (due, next.map(|(check_at_ms, _)| *check_at_ms))
+        (due, next.map(|((check_at_ms, _), ())| *check_at_ms))
     }
 
     /// Returns the open transactions whose half messages are stored before `position`.
@@ -129,7 +130,7 @@ impl Transactions {
             transaction.producer_group = Arc::clone(known);
         }
         *self.groups.entry(group).or_default() += 1;
-        self.due.insert((transaction.check_at_ms, offset));
+        self.due.insert((transaction.check_at_ms, offset), ());
         self.open.insert(offset, transaction);
     }
 
@@ -157,7 +158,7 @@ impl Transactions {
         holds(self.due.len() == self.open.len(), "only open transactions are checked")?;
         self.of_item(item).try_for_each(|(offset, open)| {
             holds(
-                self.due.contains(&(open.check_at_ms, offset)),
+                self.due.contains_key(&(open.check_at_ms, offset)),
                 "an open transaction is checked",
             )?;
             holds(self.groups.contains_key(&open.producer_group), "its producer group is known")
@@ -205,16 +206,16 @@ impl State {
             transactions.due.remove(&(transaction.check_at_ms, *offset));
             transaction.checks += 1;
             transaction.check_at_ms = command.check_at_ms;
-            transactions.due.insert((transaction.check_at_ms, *offset));
+            transactions.due.insert((transaction.check_at_ms, *offset), ());
             self.transaction_changed(*offset);
         }
     }
 
     pub(super) fn move_check_times(&mut self, moved: impl Fn(i64) -> i64) {
-        for (check_at_ms, offset) in std::mem::take(&mut self.transactions.due) {
+        for &(check_at_ms, offset) in std::mem::take(&mut self.transactions.due).keys() {
             let Some(transaction) = self.transactions.open.get_mut(&offset) else { continue };
             transaction.check_at_ms = moved(check_at_ms);
-            self.transactions.due.insert((transaction.check_at_ms, offset));
+            self.transactions.due.insert((transaction.check_at_ms, offset), ());
             self.transaction_changed(offset);
         }
     }

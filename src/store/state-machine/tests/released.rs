@@ -6,7 +6,7 @@ use crate::released;
 #[test]
 fn topic_commands_proposed_through_the_legacy_store_api_are_applied_in_order() {
     let disk = Disk::new();
-    let options = released::GroupOptions::of(options(&disk, Arc::default()));
+    let options = released::GroupOptions::of(options(&disk, Arc::default())).unwrap();
     let mut group = released::open(options).unwrap();
     group.sequencer.begin_term(Term(1));
     let commands = [

@@ -5,17 +5,15 @@
 
 use std::sync::Arc;
 
-use raft_log::{
-    BoundarySnapshot, Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry,
-    Term,
-};
-use raftmq_archive::{Archive, GroupMetadata, Location, PointInTime, StateFacts, Writer, checked};
-use raftmq_maintenance::state_facts;
+use raft_log::{Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry, Term};
+use raftmq_archive::{Archive, GroupMetadata, Location, Manifest, PointInTime, Writer, checked};
 use raftmq_replication::ReplicaStatus;
 use raftmq_state_machine::state::Command;
 use raftmq_state_machine::{message_timestamp_ms, store_timestamp_ms};
-use tokio::time::{Duration, Instant, sleep};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Duration, Instant, sleep, timeout};
 
+use super::points::{LocalPoint, PointJob};
 use super::{Failure, Storage, UploadProgress, identity, note};
 use crate::member::is_rehearsal;
 use crate::policy::restored::writes_archive;
@@ -30,12 +28,15 @@ const INTERVALS_PER_CHECK: u32 = 30;
 /// Number of archive intervals between a follower's checks after a failure, or while offloading needs its confirmation.
 const INTERVALS_PER_LOOK: u32 = 5;
 const SEEN_RUNS_MAX: usize = 8;
+/// How long entries wait for the restore points before them. That of a small state is thus there when they are.
+const POINT_PATIENCE: Duration = Duration::from_secs(1);
 
 struct Archiver<'a, D: Disk> {
     storage: &'a Storage,
     archive: &'a Archive,
     log: &'a LogReader<D>,
     snapshots: &'a SnapshotStore<D>,
+    points: mpsc::Sender<PointJob>,
     interval: Duration,
 }
 
@@ -44,6 +45,7 @@ pub(super) async fn run<D: Disk>(
     storage: Arc<Storage>,
     archive: Archive,
     (log, snapshots): (LogReader<D>, SnapshotStore<D>),
+    points: mpsc::Sender<PointJob>,
 ) {
     let member = &storage.member;
     let interval = Duration::from_millis(member.config.archive_interval_ms);
@@ -52,6 +54,7 @@ pub(super) async fn run<D: Disk>(
         archive: &archive,
         log: &log,
         snapshots: &snapshots,
+        points,
         interval,
     };
     let (mut role, mut has_noted_fence) = (member.status.clone(), false);
@@ -137,10 +140,10 @@ impl<D: Disk> Archiver<'_, D> {
             "the group has no history id yet: upgrade all members, then run raftmq admin raiseFeatureLevel",
         )?;
         identity::attach(storage, self.archive, &history).await?;
+        let Some(mut writer) = self.writer(&history, term).await? else { return Ok(()) };
         let is_directory =
             matches!(storage.member.config.archive_location(), Some(Location::Directory(_)));
-        let mut check_due = Instant::now();
-        let Some(mut writer) = self.writer(&history, term).await? else { return Ok(()) };
+        let (mut check_due, mut due_points) = (Instant::now(), self.missed_points(&writer).await?);
         let mut present = GroupMetadata {
             last_stored_ms: writer.written().last_stored_ms,
             last_message_ms: writer.written().last_message_ms,
@@ -164,7 +167,7 @@ impl<D: Disk> Archiver<'_, D> {
                     entries.last().is_none_or(|it| it.index <= applied),
                     "only applied entries are uploaded"
                 );
-                self.push(&mut writer, &entries, &mut present).await?;
+                due_points.extend(self.push(&mut writer, &entries, &mut present).await?);
                 end = entries.last().map_or(end, StoredEntry::end);
             }
             let is_complete = writer.next_index() > applied.0;
@@ -172,9 +175,9 @@ impl<D: Disk> Archiver<'_, D> {
             if is_directory && (began >= due || writer.has_blocks()) {
                 identity::check(self.archive).await?;
             }
-            if began < due {
-                writer.write_blocks(&present).await?;
-            } else {
+            writer.write_blocks(&present).await?;
+            self.queue_points(std::mem::take(&mut due_points), &writer, &present).await;
+            if began >= due {
                 writer.write(&present).await?;
                 due = began + self.interval;
                 if began >= check_due {
@@ -190,6 +193,41 @@ impl<D: Disk> Archiver<'_, D> {
             }
             if is_complete {
                 sleep(BLOCKS_PERIOD.min(self.interval)).await;
+            }
+        }
+    }
+
+    /// Returns the positions of the local snapshots that an earlier writer of the run did not get to upload.
+    async fn missed_points(&self, writer: &Writer) -> Result<Vec<Position>, Failure> {
+        let (uploaded, written) = (writer.run().points().await?, writer.written());
+        // Points are uploaded in order. Reading the archive back finds any earlier one that is lost.
+        let Some(newest) = uploaded.last() else { return Ok(Vec::new()) };
+        let first = (newest + written.segment_bytes).max(self.log.first_position().0);
+        let step = usize::try_from(written.segment_bytes).unwrap_or(usize::MAX);
+        // The point at the end of the blocks is queued with the entry there.
+        Ok((first..written.blocks_end).step_by(step).map(Position).collect())
+    }
+
+    /// Queues restore points for upload, and waits a moment for them.
+    async fn queue_points(
+        &self,
+        positions: Vec<Position>,
+        writer: &Writer,
+        present: &GroupMetadata,
+    ) {
+        let patience = Instant::now() + POINT_PATIENCE;
+        for position in positions {
+            let manifest = Manifest {
+                members_version: present.members_version,
+                former_keys: present.former_keys.clone(),
+                tiers: present.tiers.clone(),
+                ..writer.written().clone()
+            };
+            let (ended, has_ended) = oneshot::channel();
+            let job = PointJob { run: writer.run().clone(), position, manifest, _ended: ended };
+            if self.points.try_send(job).is_ok() {
+                let _ =
+                    timeout(patience.saturating_duration_since(Instant::now()), has_ended).await;
             }
         }
     }
@@ -249,30 +287,23 @@ impl<D: Disk> Archiver<'_, D> {
         Ok(read.await??)
     }
 
+    /// Buffers entries. Returns the positions of their restore points, except the run's first, which precedes them.
     async fn push(
         &self,
         writer: &mut Writer,
         entries: &[StoredEntry],
         present: &mut GroupMetadata,
-    ) -> Result<(), Failure> {
-        let keys = &self.storage.keys;
+    ) -> Result<Vec<Position>, Failure> {
+        let (keys, mut points) = (&self.storage.keys, Vec::new());
         for entry in entries {
-            if entry.position == Position(0) {
-                writer.push_point(StateFacts::default(), None);
+            if entry.position.0 == writer.written().first_position {
+                let first = LocalPoint::at(self.storage, self.snapshots.clone(), entry.position);
+                let LocalPoint { state, snapshot } = first.await?.ok_or(
+                    "the snapshot at the log's start is damaged, or retention has just removed it",
+                )?;
+                writer.push_point(state, snapshot);
             } else if entry.position == self.log.segment_start(entry.position) {
-                match self.snapshots.fetch(entry.position).await? {
-                    Some(bytes) => {
-                        let snapshot = BoundarySnapshot::decode(bytes)?;
-                        writer.push_point(state_facts(keys, &snapshot)?, Some(&snapshot));
-                    }
-                    None if entry.position.0 == writer.written().first_position => {
-                        return Err(
-                            "retention has removed the log's first segment meanwhile".into()
-                        );
-                    }
-                    // A full disk has left this segment without its snapshot.
-                    None => {}
-                }
+                points.push(entry.position);
             }
             writer.push(entry);
         }
@@ -288,7 +319,7 @@ impl<D: Disk> Archiver<'_, D> {
                 break;
             }
         }
-        Ok(())
+        Ok(points)
     }
 
     fn publish(&self, writer: &Writer, end: Position, complete_at: Option<Instant>) {

@@ -6,6 +6,7 @@ mod archiver;
 mod encryption;
 mod identity;
 mod members;
+mod points;
 mod read_back;
 pub mod refill;
 mod reindex;
@@ -65,6 +66,7 @@ pub struct Status {
     /// Whether this process has seen the archive's identity object.
     is_attached: bool,
     archive_failure: Option<String>,
+    point_failure: Option<String>,
     read_back_failure: Option<String>,
     scrub_failure: Option<String>,
     /// When this leader last finished scrubbing the archive.
@@ -168,8 +170,10 @@ pub fn start<D: Disk, K: Disk>(
         if storage.member.config.archive_scrub_bytes_per_second > 0 {
             tasks.push(tokio::spawn(scrub::run(storage.clone(), archive.clone(), log.0.clone())));
         }
+        let (points, jobs) = tokio::sync::mpsc::channel(points::QUEUED_MAX);
         tasks.extend([
-            tokio::spawn(archiver::run(storage.clone(), archive.clone(), log)),
+            tokio::spawn(points::run(storage.clone(), archive.clone(), log.1.clone(), jobs)),
+            tokio::spawn(archiver::run(storage.clone(), archive.clone(), log, points)),
             tokio::spawn(archiver::prune_in_time(storage.clone(), archive.clone())),
             tokio::spawn(reindex::run(storage.clone(), archive)),
             tokio::spawn(async move { cache.0.serve().await }),

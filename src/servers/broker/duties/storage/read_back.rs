@@ -5,14 +5,11 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
-use raft_log::{BoundarySnapshot, Disk, LogIndex, LogReader, Position, StoredEntry};
-use raftmq_archive::{
-    Archive, ArchiveError, Manifest, Mark, Point, Run, StateFacts, block_end, checked,
-};
-use raftmq_maintenance::state_facts;
+use raft_log::{Disk, LogIndex, LogReader, Position, StoredEntry};
+use raftmq_archive::{Archive, ArchiveError, Mark, Run, block_end, checked};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
+use super::points::LocalPoint;
 use super::{Failure, Storage, UploadProgress, identity, note};
 
 /// Time budget for verifying segments before a deletion, so that the results are still fresh.
@@ -110,11 +107,15 @@ impl<D: Disk> Checker<'_, D> {
                     false => pass.errors.extend(last.err()),
                 }
             }
-            if let Some(rate) = self.bytes_per_second {
-                sleep(Duration::from_millis((end - start) * 1_000 / rate)).await;
-            }
+            self.pace(end - start).await;
         }
         Ok(pass)
+    }
+
+    async fn pace(&self, read_bytes: u64) {
+        if let Some(rate) = self.bytes_per_second {
+            sleep(Duration::from_millis(read_bytes * 1_000 / rate)).await;
+        }
     }
 
     fn can_repair(&self, position: u64) -> bool {
@@ -136,25 +137,18 @@ impl<D: Disk> Checker<'_, D> {
 
     /// Verifies a restore point, and re-uploads it if possible. Returns the error that could not be repaired.
     async fn check_point(&self, position: u64) -> Result<Option<ArchiveError>, Failure> {
-        let error = match checked(self.run.check_point(position).await)? {
-            Ok(snapshot) if snapshot.is_some() || position == 0 => return Ok(None),
+        let error = match checked(self.run.scan_point(position).await)? {
+            Ok(bytes) if bytes.is_some() || position == 0 => {
+                self.pace(bytes.unwrap_or(0)).await;
+                return Ok(None);
+            }
             found if !self.can_repair(position) => return Ok(found.err()),
             found => found.err(),
         };
-        let encoded: Option<Bytes> =
-            self.log.snapshots().fetch(Position(position)).await.ok().flatten();
-        let (end, state) = match encoded.clone().map(BoundarySnapshot::decode).transpose()? {
-            Some(snapshot) => {
-                (snapshot.boundary.into(), state_facts(&self.storage.keys, &snapshot)?)
-            }
-            None if position == 0 => (Mark::default(), StateFacts::default()),
-            None => return Ok(error),
-        };
-        let (last_stored_ms, present) = (state.stored_ms, self.written.manifest.clone());
-        let manifest =
-            Manifest { blocks_end: position, in_blocks: end, end, last_stored_ms, ..present };
+        let local = LocalPoint::at(self.storage, self.log.snapshots(), Position(position));
+        let Some(point) = local.await? else { return Ok(error) };
         identity::check(self.archive).await?;
-        self.run.put_point(&Point { manifest, state }, encoded).await?;
+        point.upload(&self.run, self.written.manifest.clone()).await?;
         self.note_repair("point", position);
         Ok(None)
     }

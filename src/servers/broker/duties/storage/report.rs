@@ -79,7 +79,12 @@ pub fn runtime_info(storage: &Storage) -> BTreeMap<String, String> {
     let held_s = held_until_ms(member).map(|until_ms| (until_ms - member.replica.now_ms()) / 1_000);
     let (serving, status) = (member.serving(), storage.status.lock());
 
-    let failures = [&status.archive_failure, &status.read_back_failure, &status.scrub_failure];
+    let failures = [
+        &status.archive_failure,
+        &status.point_failure,
+        &status.read_back_failure,
+        &status.scrub_failure,
+    ];
     let manifest = status.written.as_ref().map(|written| &written.manifest);
     let restorable = manifest.filter(|it| it.end.index >= it.whole_from.index);
     let facts = [

@@ -52,7 +52,7 @@ impl CheckpointStore for EncryptedCheckpoint {
     fn load(&mut self) -> Option<Checkpoint> {
         let Checkpoint { applied, entries } = self.store.load()?;
         let mut entries: Vec<_> =
-            entries.iter().map(|it| self.decrypt(it)).collect::<Option<_>>()?;
+            entries.into_iter().map(|it| self.decrypt(&it)).collect::<Option<_>>()?;
         entries.sort_unstable();
         Some(Checkpoint { applied, entries })
     }

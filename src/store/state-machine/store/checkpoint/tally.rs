@@ -22,12 +22,13 @@ pub struct StateDigest {
     pub sum: u64,
 }
 
-/// The hashes of all state items.
+/// The hashes and lengths of all state items.
 #[derive(Debug, Clone, Default)]
 pub struct Tally {
-    /// The hash of each state item, by the hash of its key.
-    hashes: FastMap<u64, u64>,
+    /// The hash and the length of each state item, by the hash of its key.
+    hashes: FastMap<u64, (u64, u64)>,
     sum: u64,
+    bytes: u64,
 }
 
 impl Tally {
@@ -40,19 +41,31 @@ impl Tally {
                 }
                 None => {
                     let before = self.hashes.remove(&hash_bytes(0, key));
-                    self.sum = self.sum.wrapping_sub(before.unwrap_or(0));
+                    self.subtract(before);
                 }
             }
         }
     }
 
-    /// Adds an item to the digest, replacing any with the same key. Returns the replaced item's hash.
-    fn put(&mut self, key: &[u8], value: &[u8]) -> Option<u64> {
+    /// Adds an item to the digest, replacing any with the same key. Returns whether there was one.
+    pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) -> bool {
+        let bytes = (key.len() + value.len()) as u64;
         let key = hash_bytes(0, key);
         let hash = hash_bytes(key, value);
-        let before = self.hashes.insert(key, hash);
-        self.sum = self.sum.wrapping_add(hash).wrapping_sub(before.unwrap_or(0));
-        before
+        let before = self.hashes.insert(key, (hash, bytes));
+        self.subtract(before);
+        (self.sum, self.bytes) = (self.sum.wrapping_add(hash), self.bytes + bytes);
+        before.is_some()
+    }
+
+    fn subtract(&mut self, item: Option<(u64, u64)>) {
+        let (hash, bytes) = item.unwrap_or_default();
+        (self.sum, self.bytes) = (self.sum.wrapping_sub(hash), self.bytes - bytes);
+    }
+
+    /// Returns the length of all keys and values.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Returns whether a state item exists.
@@ -79,7 +92,7 @@ pub fn unseal(mut checkpoint: Checkpoint) -> Option<(Checkpoint, Tally)> {
     let (_, sealed) = checkpoint.entries.swap_remove(at);
     let mut tally = Tally::default();
     for (key, value) in &checkpoint.entries {
-        if tally.put(key, value).is_some() {
+        if tally.put(key, value) {
             return None;
         }
     }
