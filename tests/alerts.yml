@@ -24,6 +24,10 @@ tests:
         values: 1x20 4x40
       - series: 'raftmq_disk_used_percent{cluster="C",node_id="a",instance="h:5557"}'
         values: 79x60
+      - series: 'raftmq_state_bytes{cluster="C",node_id="a"}'
+        values: 79x60
+      - series: 'raftmq_state_limit_bytes{cluster="C",node_id="a"}'
+        values: 100x60
       - series: 'raftmq_log_sync_seconds_bucket{cluster="C",node_id="a",member="n0",le="0.1"}'
         values: 0+100x60
       - series: 'raftmq_log_sync_seconds_bucket{cluster="C",node_id="a",member="n0",le="1"}'
@@ -77,6 +81,10 @@ tests:
         values: 0+1x60
       - series: 'raftmq_disk_used_percent{cluster="C",node_id="a",instance="h:5557"}'
         values: 91x60
+      - series: 'raftmq_state_bytes{cluster="C",node_id="a"}'
+        values: 80x60
+      - series: 'raftmq_state_limit_bytes{cluster="C",node_id="a"}'
+        values: 100x60
       - series: 'raftmq_log_sync_seconds_bucket{cluster="C",node_id="a",member="n0",le="0.1"}'
         values: 0x60
       - series: 'raftmq_log_sync_seconds_bucket{cluster="C",node_id="a",member="n0",le="1"}'
@@ -117,6 +125,13 @@ tests:
             exp_annotations:
               summary: "No standby of a has the last 10 seconds of its log."
               runbook: "docs/operate/alerts.md#raftmqstandbybehind"
+      - alertname: RaftmqStateNearLimit
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
+            exp_annotations:
+              summary: "The state of a has reached 80 % of stateBytesMax."
+              runbook: "docs/operate/alerts.md#raftmqstatenearlimit"
       - alertname: RaftmqNoLeader
         eval_time: 30m
         exp_alerts:

@@ -445,6 +445,13 @@ settings_with_tls! {
              RocketMQ.)";
     }
 
+    "State" => {
+        [Group] state_bytes_max: u64 = "stateBytesMax", "4294967296", "bytes", Between(0, 32 << 30),
+            "Size limit of the group's state: all that it keeps besides messages. Above it, new topics, consumer \
+             groups, light queues and objects of MQTT and AMQP are refused. What exists keeps working, and can be \
+             deleted. (Not a key of RocketMQ.)";
+    }
+
     "Exactly once" => {
         [Group] exactly_once_bytes_max: u64 = "exactlyOnceBytesMax", "268435456", "bytes", Between(0, i64::MAX),
             "Memory limit for tracking which input messages already have their outputs stored: at most 1.2 bits per \

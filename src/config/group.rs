@@ -88,6 +88,7 @@ group_settings! { |file|
         file.compaction_deletion_reserved_ms, max;
     compaction_live_bytes_max: u64 = "compactionLiveBytesMax", file.compaction_live_bytes_max, first;
     exactly_once_bytes_max: u64 = "exactlyOnceBytesMax", file.exactly_once_bytes_max, first;
+    state_bytes_max: u64 = "stateBytesMax", file.state_bytes_max, first;
     gateway_state_bytes_max: usize = "gatewayStateBytesMax", file.gateway_state_bytes_max, first;
 }
 

@@ -84,6 +84,13 @@ groups:
         annotations:
           summary: "{{ $labels.node_id }} has deleted messages before their time. auditLog names the consumer groups."
           runbook: "docs/operate/alerts.md#raftmqearlyremoval"
+      - alert: RaftmqStateNearLimit
+        expr: max by (cluster, node_id) (raftmq_state_bytes / raftmq_state_limit_bytes) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The state of {{ $labels.node_id }} has reached 80 % of stateBytesMax."
+          runbook: "docs/operate/alerts.md#raftmqstatenearlimit"
       - alert: RaftmqSlowSyncs
         expr: histogram_quantile(0.99, sum by (cluster, node_id, member, le) (rate(raftmq_log_sync_seconds_bucket[5m]))) > 0.5
         for: 10m

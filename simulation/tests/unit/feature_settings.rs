@@ -28,6 +28,7 @@ const NOT_DRAWN: &[(&str, &str)] = &[
         "the faults that fill disks count on the default",
         "diskSpaceCleanForciblyRatio diskSpaceWarningLevelRatio cleanFileForciblyEnable",
     ),
+    ("the operator of `group-settings` changes it while the group runs", "stateBytesMax"),
     ("the model's rollouts set it", "accessMessageInMemoryMaxRatio"),
     (
         "it refuses requests that the workloads need",

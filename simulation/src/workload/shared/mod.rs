@@ -139,6 +139,7 @@ impl Clients {
             self.if_on(Feature::Bystander, self.stand_by()),
             self.if_on(Feature::Accounts, self.revoke_users()),
             self.if_on(Feature::GroupSettings, self.change_settings()),
+            self.if_on(Feature::GroupSettings, self.fill_state()),
             self.if_on(Feature::Retirement, self.retire()),
         );
     }

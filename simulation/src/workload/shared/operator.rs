@@ -7,7 +7,7 @@ use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, signa
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::names::{is_system_group, is_system_topic};
-use raftmq_state_machine::state::State;
+use raftmq_state_machine::state::{State, level};
 use tokio::time::{Instant, sleep};
 
 use super::{Clients, PAUSE, PULLERS, REQUEST_TIMEOUT, TOPICS};
@@ -95,6 +95,27 @@ impl Clients {
             };
             if self.ask(&self.any_member(0), change, &[]).await.is_some() {
                 self.cluster.work.did(Feature::GroupSettings);
+            }
+        }
+    }
+
+    /// Sets the limit of the state to zero for some seconds, in a third of the seeds.
+    pub(super) async fn fill_state(&self) {
+        const KEY: &str = "stateBytesMax";
+        let keeps_settings = |state: &State| state.level() >= level::GROUP_SETTINGS;
+        let is_full = |state: &State| state.settings().get(KEY).is_some_and(|it| it.value == "0");
+        if !self.cluster.parameters.seed.is_multiple_of(3)
+            || !self.goes_on(10_000).await
+            || self.leaders_state(keeps_settings) != Some(true)
+        {
+            return;
+        }
+        self.ask(&self.any_member(0), setting(format!("{KEY}=0")), &[]).await;
+        // A delayed request or a restore may bring the limit back.
+        loop {
+            sleep(20 * PAUSE).await;
+            if self.leaders_state(is_full) == Some(true) {
+                self.retry_request(0, setting(format!("{KEY}={}", 1 << 30)), &[]).await;
             }
         }
     }

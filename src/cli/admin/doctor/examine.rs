@@ -138,6 +138,7 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
         group.members(&mut findings);
         group.closed(&mut findings);
         group.gateways(&mut findings);
+        group.state_size(&mut findings);
         group.links(&mut findings);
         group.change(&mut findings);
         group.standbys(&mut findings);
@@ -383,11 +384,11 @@ impl<'a> Group<'a> {
             let stalled_s =
                 said.runtime.get("raftStalledSeconds").and_then(|it| it.parse::<u64>().ok());
             if let Some(stalled_s) = stalled_s.filter(|it| *it >= STALLED_AFTER_S) {
-                findings.push(warning(
-                    self.place(*member),
-                    what::stalled(stalled_s),
-                    advice::look_at_disk(),
-                ));
+                let (what, advice) = match self.is_getting_state(status) {
+                    true => (what::getting_state(stalled_s), advice::await_state()),
+                    false => (what::stalled(stalled_s), advice::look_at_disk()),
+                };
+                findings.push(warning(self.place(*member), what, advice));
             }
             let lag = committed.saturating_sub(status.applied);
             if lag > LAG_ENTRIES {

@@ -19,6 +19,7 @@ mod memory;
 mod messages;
 mod retention;
 mod silence;
+mod state;
 pub(super) mod status;
 mod storage;
 mod text;

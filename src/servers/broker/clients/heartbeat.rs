@@ -153,6 +153,10 @@ fn missing_groups<'a>(member: &Member, groups: impl Iterator<Item = &'a str>) ->
         }
         let config = member.view.group(group);
         if config.is_none() {
+            // The consumer's first pull is told why.
+            if member.is_state_full() {
+                continue;
+            }
             let config = SubscriptionGroupConfig::new(group);
             missing.push(Command::create_group_if_absent(&config));
         }

@@ -182,6 +182,10 @@ impl Host for BrokerHost {
         (bytes, self.gateways.member.settings().gateway_state_bytes_max)
     }
 
+    fn check_group_state(&self) -> Result<(), String> {
+        self.gateways.member.check_state_room("the object").map_err(|failure| failure.remark)
+    }
+
     fn pools(&self) -> Arc<Pools> {
         Arc::clone(&self.pools)
     }

@@ -42,6 +42,7 @@ pub mod propose;
 pub mod registrar;
 pub mod repair_wait;
 pub mod settings;
+mod state_limit;
 pub mod timeline;
 pub mod topic_changes;
 pub mod topics;
@@ -218,6 +219,7 @@ impl Member {
         if !self.accepts_group(group) {
             return Err(Failure::no_group(group));
         }
+        self.check_state_room("a consumer group")?;
         let config = SubscriptionGroupConfig::new(group);
         self.propose(Command::create_group_if_absent(&config)).await?;
         self.view.group(group).ok_or_else(|| Failure::no_group(group))

@@ -301,6 +301,8 @@ fn identity_stats(clients: &Clients, put: Put<'_>) {
     let (days, hours, minutes) = (up_s / 86_400, up_s / 3_600 % 24, up_s / 60 % 60);
     let text = format!("[ {days} days, {hours} hours, {minutes} minutes, {} seconds ]", up_s % 60);
     put("runtime", text);
+    put("stateBytes", member.view.state_bytes().to_string());
+    put("stateBytesMax", member.settings().state_bytes_max.to_string());
 }
 
 #[cfg(not(madsim))]

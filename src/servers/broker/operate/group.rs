@@ -32,7 +32,7 @@ use crate::stats::named::get_tps;
 
 /// Creates a group or changes its settings.
 pub async fn update(member: &Member, config: SubscriptionGroupConfig) -> Outcome {
-    store(member, &checked(&member.view, config)?).await?;
+    store(member, &checked(member, config)?).await?;
     Ok(success())
 }
 
@@ -44,7 +44,7 @@ pub async fn update_all(member: &Member, list: GroupConfigList) -> Outcome {
         let remark = format!("the request has {count} groups, but at most {LIST_MAX} are allowed");
         return Err(Failure::invalid(remark));
     }
-    let configs = list.group_config_list.into_iter().map(|config| checked(&member.view, config));
+    let configs = list.group_config_list.into_iter().map(|config| checked(member, config));
     let configs: Vec<_> = configs.collect::<Result<_, Failure>>()?;
     try_join_all(configs.iter().map(|config| store(member, config))).await?;
     Ok(success())
@@ -52,12 +52,15 @@ pub async fn update_all(member: &Member, list: GroupConfigList) -> Outcome {
 
 /// The settings to store. They replace the known ones, except that attributes are given as changes.
 fn checked(
-    view: &GroupView,
+    member: &Member,
     mut config: SubscriptionGroupConfig,
 ) -> Result<SubscriptionGroupConfig, Failure> {
     names::validate_group(&config.group_name)
         .map_err(|error| Failure::invalid(error.to_string()))?;
-    let known = view.group(&config.group_name);
+    let known = member.view.group(&config.group_name);
+    if known.is_none() {
+        member.check_state_room("a consumer group")?;
+    }
     let attributes = known.map(|known| known.attributes.clone()).unwrap_or_default();
     config.attributes = attributes::changed_by_pairs(OF_GROUPS, attributes, &config.attributes)?;
     Ok(config)

@@ -57,6 +57,7 @@ pub async fn update(
     .await;
     let (config, rules) = changed(&member.view, wanted)?;
     check(member, &config, &rules, principal)?;
+    check_room(member, &config)?;
     store(member, &config, rules).await?;
     drop(turn);
     member.registrar.register_topics_now(&[config.topic_name.as_str().into()]).await;
@@ -92,6 +93,7 @@ pub async fn update_all(
         )?;
         let rules = confirmed(&config, |key| changes.contains_key(&format!("+{key}")));
         check(member, &config, &rules, principal)?;
+        check_room(member, &config)?;
         configs.push((config, rules));
     }
     try_join_all(configs.iter().map(|(config, rules)| store(member, config, rules.clone())))
@@ -124,6 +126,13 @@ fn confirmed(config: &TopicConfig, is_named: impl Fn(&str) -> bool) -> EnabledRu
         confirms_reserve_time: config.reserve_ms().is_some() && is_named(RESERVE_TIME),
         confirms_cleanup_policy: config.is_compacted() && is_named(CLEANUP_POLICY),
         mapping_json: None,
+    }
+}
+
+fn check_room(member: &Member, config: &TopicConfig) -> Result<(), Failure> {
+    match member.view.topic(&config.topic_name) {
+        Some(_) => Ok(()),
+        None => member.check_state_room("a topic"),
     }
 }
 

@@ -411,6 +411,11 @@ fn storage(member: &Member, page: &mut Page) {
             family.sample(&labels, (member.replica.now_ms() - oldest_ms).max(0));
         }
     }
+    let help = "Size of the state, which is all that the group keeps besides messages.";
+    page.family("raftmq_state_bytes", Gauge, help, &[]).sample(&[], member.view.state_bytes());
+    let help = "The size of the state from which new objects are refused: stateBytesMax.";
+    let bytes_max = member.settings().state_bytes_max;
+    page.family("raftmq_state_limit_bytes", Gauge, help, &[]).sample(&[], bytes_max);
     let help = "Used space of the disk in percent.";
     let used = member.disk.used_percent();
     page.family("raftmq_disk_used_percent", Gauge, help, &[]).sample(&[], used);

@@ -160,6 +160,14 @@ pub trait Host: Send + Sync {
     /// Returns the size of the gateway's applied rows, and `gatewayStateBytesMax`.
     fn state_bytes(&self) -> (usize, usize);
 
+    /// Checks that the whole state of the broker group may grow.
+    ///
+    /// # Errors
+    /// The limit that is reached.
+    fn check_group_state(&self) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Returns what the gateway's users hold.
     fn pools(&self) -> Arc<Pools>;
 

@@ -215,6 +215,7 @@ impl Context {
     /// # Errors
     /// The limit that is reached.
     pub fn check_state_quota(&self, user: &Charge, bytes: usize) -> Result<(), String> {
+        self.host.check_group_state()?;
         [Pool::State, Pool::Memory]
             .into_iter()
             .try_for_each(|pool| self.check_pool(pool, user, bytes))

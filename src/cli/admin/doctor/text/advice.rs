@@ -239,6 +239,12 @@ texts! {
     look_at_disk():
         "its disk hangs or is full: look at dmesg, iostat and df on its machine",
         "其磁盘卡住或已满：请在该机器上查看 dmesg、iostat 和 df";
+    await_state():
+        "wait as long as the link needs for raftmq_state_bytes; if it takes longer, the leader's log says why",
+        "请等待链路传完 raftmq_state_bytes 的数据量；若耗时更长，leader 的日志会说明原因";
+    shrink_state():
+        "delete unused topics, groups and retained messages, or raise stateBytesMax; see docs/deploy/limits.md",
+        "请删除不再使用的主题、消费组和保留消息，或调高 stateBytesMax；参见 docs/deploy/limits.md";
     reach_address():
         "check the address, the firewalls and any load balancer. If only clients can reach it, set \
          groupAddressCheckEnable=false",

@@ -236,6 +236,15 @@ texts! {
     stalled(stalled_s):
         "has stored or applied nothing for {stalled_s} s, although entries wait",
         "有日志条目在等待，但已 {stalled_s} 秒没有写入或应用任何条目";
+    getting_state(seconds):
+        "is getting the group's state from the leader, and has applied nothing for {seconds} s",
+        "正在从 leader 获取组的状态，已 {seconds} 秒没有应用任何条目";
+    state_nearly_full(mib, mib_max):
+        "its state has {mib} MiB; at {mib_max} MiB (stateBytesMax) nothing new can be created",
+        "其状态已有 {mib} MiB；达到 {mib_max} MiB（stateBytesMax）后将无法新建任何对象";
+    state_full(mib, mib_max):
+        "refuses new topics, groups and sessions: its state has {mib} MiB, and stateBytesMax is {mib_max} MiB",
+        "拒绝新建主题、消费组和会话：其状态已有 {mib} MiB，而 stateBytesMax 为 {mib_max} MiB";
     address_shared(address, other):
         "shares groupAddress {address} with {other}",
         "与 {other} 共用 groupAddress {address}";

@@ -74,6 +74,7 @@ fn topic_or_template(
         TopicConfig::new(topic, 1, permission::READ_WRITE)
     } else {
         let template = template(member, header).ok_or_else(|| Failure::no_topic(topic))?;
+        member.check_state_room("a topic")?;
         let queues = header.default_topic_queue_nums.min(template.write_queue_nums).max(1);
         TopicConfig::new(topic, queues, template.perm & !permission::INHERIT)
     };
