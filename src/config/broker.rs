@@ -513,6 +513,9 @@ settings_with_tls! {
         [Member] metrics_prom_exporter_host: String = "metricsPromExporterHost", "", "", Any,
             "The local address for metrics and health checks. Default: bindAddress. (RocketMQ's \
              default is brokerIP1.)";
+        [Member] metrics_series_max: usize = "metricsSeriesMax", "0", "series", Between(0, 1_000_000),
+            "The most topics and groups that one metric names. Those with the largest values keep their series, and \
+             the others share one with the name %OTHER%. 0: no limit. (Not a key of RocketMQ.)";
     }
 
     "Console" => {

@@ -80,6 +80,10 @@ fn a_member_that_lacks_any_kind_of_file_leads_with_all_messages_or_does_not_take
     for names in cases {
         make_leader(&cluster, 0);
         await_whole(&cluster);
+        // `heard` is written in the background.
+        poll::until("the member has the files", LIMIT, || {
+            names.iter().all(|name| log_file(&cluster, 1, name).exists()).then_some(())
+        });
         cluster.kill(1);
         for name in names {
             std::fs::remove_file(log_file(&cluster, 1, name))

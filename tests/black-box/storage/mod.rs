@@ -5,6 +5,7 @@ mod backup;
 mod damage;
 mod encryption;
 mod histories;
+mod large_state;
 mod missing_files;
 mod operator_errors;
 mod restarts;

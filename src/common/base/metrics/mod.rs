@@ -7,4 +7,5 @@
 
 pub mod histogram;
 pub mod history;
+pub mod series_limit;
 pub mod text;

@@ -4,8 +4,10 @@
 //! lines.
 
 use std::fmt::{Display, Write as _};
+use std::sync::Arc;
 
 use super::histogram::Snapshot;
+use super::series_limit::{NAMING_LABELS, OTHER, Series, SeriesLimit};
 
 /// The `Content-Type` of the format.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -29,6 +31,9 @@ pub struct Page {
     text: String,
     /// Labels that every sample has, as text.
     common: String,
+    limit: Option<Arc<SeriesLimit>>,
+    /// The last family, with its series that the limit has yet to choose from.
+    held: (&'static str, Kind, Vec<Series>),
 }
 
 /// A family of samples under construction.
@@ -43,7 +48,21 @@ impl Page {
     pub fn new(common: Labels<'_>) -> Page {
         let mut text = String::new();
         write_labels(&mut text, common);
-        Page { text: String::with_capacity(16 << 10), common: text }
+        let held = ("", Kind::Gauge, Vec::new());
+        Page { text: String::with_capacity(16 << 10), common: text, limit: None, held }
+    }
+
+    /// Bounds the series that name topics or groups.
+    #[doc(hidden)]
+    pub fn set_limit(&mut self, limit: Option<Arc<SeriesLimit>>) {
+        self.limit = limit;
+    }
+
+    fn end_family(&mut self) {
+        let (name, kind, series) = &mut self.held;
+        if let Some(limit) = self.limit.as_ref().filter(|_| !series.is_empty()) {
+            limit.write(name, *kind, std::mem::take(series), &mut self.text);
+        }
     }
 
     /// Begins a family. Its samples have the labels `own` beside those of the page.
@@ -54,6 +73,8 @@ impl Page {
         help: &str,
         own: Labels<'a>,
     ) -> Family<'a> {
+        self.end_family();
+        self.held = (name, kind, Vec::new());
         let kind = match kind {
             Kind::Counter => "counter",
             Kind::Gauge => "gauge",
@@ -65,7 +86,8 @@ impl Page {
     }
 
     /// The text of the page.
-    pub fn finish(self) -> String {
+    pub fn finish(mut self) -> String {
+        self.end_family();
         self.text
     }
 }
@@ -73,8 +95,9 @@ impl Page {
 impl Family<'_> {
     /// Writes one sample.
     pub fn sample(&mut self, labels: Labels<'_>, value: impl Display) -> &mut Self {
+        let start = self.page.text.len();
         self.line("", labels, None, value);
-        self
+        self.hold(start, labels)
     }
 
     /// Writes all samples of one histogram. `per_unit` units of the histogram make one unit of the family.
@@ -82,12 +105,28 @@ impl Family<'_> {
         // Division rounds correctly, so 100 / 1,000,000 prints as 0.0001.
         #[allow(clippy::cast_precision_loss)]
         let scaled = |value: u64| value as f64 / per_unit;
+        let start = self.page.text.len();
         for (bound, count) in &held.cumulative {
             self.line("_bucket", labels, Some(&scaled(*bound).to_string()), count);
         }
         self.line("_bucket", labels, Some("+Inf"), held.count);
         self.line("_sum", labels, None, scaled(held.sum));
         self.line("_count", labels, None, held.count);
+        self.hold(start, labels)
+    }
+
+    /// Takes the lines of a series back from `start` on, if the limit applies to it.
+    fn hold(&mut self, start: usize, labels: Labels<'_>) -> &mut Self {
+        let is_naming = |name: &&str| NAMING_LABELS.contains(name);
+        if self.page.limit.is_none() || !labels.iter().any(|(name, _)| is_naming(name)) {
+            return self;
+        }
+        let text = self.page.text.split_off(start);
+        let value = text.trim_end().rsplit(' ').next().and_then(|it| it.parse().ok());
+        let shared = |(name, value): &(_, _)| (*name, if is_naming(name) { OTHER } else { *value });
+        self.line("", &Vec::from_iter(labels.iter().map(shared)), None, "");
+        let shared_as = self.page.text.split_off(start).trim_end().to_owned();
+        self.page.held.2.push(Series { text, value: value.unwrap_or(0.0), shared_as });
         self
     }
 

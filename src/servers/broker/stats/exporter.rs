@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use raftmq_base::metrics::series_limit::SeriesLimit;
 use raftmq_base::metrics::text;
 use raftmq_config::{BrokerConfig, MetricsExporterType};
 use raftmq_net::spare_port;
@@ -34,9 +35,9 @@ pub struct Exporter {
 }
 
 /// The content of the pages, once the broker has started.
-#[derive(Default)]
 struct Pages {
     parts: OnceLock<Arc<Parts>>,
+    series_limit: Option<Arc<SeriesLimit>>,
 }
 
 impl Exporter {
@@ -61,7 +62,9 @@ impl Exporter {
         let listener = bound.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         tracing::info!(broker = config.broker_name, %address, "metrics at /metrics");
-        let pages = Arc::new(Pages::default());
+        let series_max = Some(config.metrics_series_max).filter(|max| *max > 0);
+        let series_limit = series_max.map(|max| Arc::new(SeriesLimit::new(max)));
+        let pages = Arc::new(Pages { parts: OnceLock::new(), series_limit });
         let serving = tokio::spawn(monitoring::serve(listener, pages.clone()));
         Ok(Some(Exporter { address, pages, serving }))
     }
@@ -107,7 +110,7 @@ impl Site for Pages {
             ("/metrics", Some(parts)) => Some(Answer {
                 status: "200 OK",
                 content_type: text::CONTENT_TYPE,
-                body: metrics::page(parts),
+                body: metrics::page(parts, self.series_limit.clone()),
             }),
             _ => None,
         }

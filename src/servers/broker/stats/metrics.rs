@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raftmq_base::metrics::series_limit::SeriesLimit;
 use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
 use raftmq_base::metrics::text::{Labels, Page};
 use raftmq_config::BrokerConfig;
@@ -40,7 +41,7 @@ const MICROSECONDS_PER_SECOND: f64 = 1e6;
 const FIRST_MESSAGE_SEARCH_BYTES: usize = 1 << 20;
 
 /// Renders all of a broker's metrics for Prometheus.
-pub fn page(parts: &Parts) -> String {
+pub fn page(parts: &Parts, limit: Option<Arc<SeriesLimit>>) -> String {
     let member = &parts.member;
     let config = &member.config;
     let mut page = Page::new(&[
@@ -48,6 +49,7 @@ pub fn page(parts: &Parts) -> String {
         ("node_type", "broker"),
         ("node_id", &config.broker_name),
     ]);
+    page.set_limit(limit);
     stored(&member.view, &member.config, &mut page);
     handed_out(member, &mut page);
     connections(&parts.clients, &mut page);
