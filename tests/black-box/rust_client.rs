@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::support::cluster::Cluster;
+use crate::support::pop::PopGroup;
 use crate::support::wire::{SUCCESS, Wire};
 use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, LitePullConsumer,
-    LitePullOptions, Message, MessageModel, Producer, ProducerOptions, PushConsumer,
-    ReceivedMessage,
+    LitePullOptions, Message, MessageModel, PopConsumer, PopOptions, Producer, ProducerOptions,
+    PushConsumer, ReceivedMessage,
 };
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -449,4 +450,28 @@ async fn request_reply_works_before_and_after_failover() {
     let unanswered = Message::new(TOPIC, "20");
     let error = producer.request(&unanswered, SLOW).await.unwrap_err().to_string();
     assert!(error.contains("no consumer has replied"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn acknowledge_all_acks_exactly_the_given_messages_of_all_queues() {
+    let cluster = Cluster::start();
+    let mut wire = cluster.connect(cluster.await_leader(None).0);
+    wire.create_topic("Popped", QUEUES).unwrap();
+    send(&mut wire, "Popped", 0, 10);
+    let mut options = PopOptions::new("poppers").subscribe("Popped", "*");
+    options.consumer.consume_from = ConsumeFrom::First;
+    let consumer = PopConsumer::start(&client(&cluster, "pop").await, options).await.unwrap();
+    let mut popped = Vec::new();
+    while popped.len() < 10 * QUEUES as usize {
+        popped.extend(consumer.pop(LIMIT).await.unwrap());
+    }
+    // A renewed message is a batch of its own.
+    popped[0] = consumer.change_invisible_time(&popped[0], LIMIT).await.unwrap();
+    let left = Vec::from_iter(popped.extract_if(.., |it| number(&it.message) == 4));
+    let (group, topic) = ("poppers", "Popped");
+    let group = PopGroup { group, topic, invisible_ms: 0, poll_ms: 0, attempt_id: None };
+    for (acked, in_flight) in [(&[][..], 10 * QUEUES), (&popped, QUEUES), (&left, 0)] {
+        consumer.acknowledge_all(acked).await.unwrap();
+        assert_eq!(group.in_flight(&mut wire), i64::from(in_flight));
+    }
 }

@@ -131,7 +131,10 @@ async fn treat(
         9 => sleep(Duration::from_millis(dice.between(0, 6_000))).await,
         _ => {}
     }
-    let is_acknowledged = consumer.acknowledge(delivery).await.is_ok();
+    let is_acknowledged = match delivery.message.queue_offset % 2 {
+        0 => consumer.acknowledge(delivery).await.is_ok(),
+        _ => consumer.acknowledge_all(std::slice::from_ref(delivery)).await.is_ok(),
+    };
     // Only this margin guarantees that the ack beat the visibility timeout, regardless of the members' clocks.
     let is_in_time = asked_at.elapsed() < INVISIBLE / 2;
     if is_acknowledged && is_in_time && !with.parameters.has_wrong_clocks() {

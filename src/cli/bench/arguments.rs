@@ -157,7 +157,7 @@ pub struct PushArgs {
     /// Consumer group of the listener.
     #[arg(short = 'g', long, default_value = "BENCH_PUSH")]
     pub group: String,
-    /// Receive by POP, and acknowledge each message.
+    /// Receive by POP, with several requests in flight, and acknowledge the messages of each together.
     #[arg(long)]
     pub pop: bool,
 }

@@ -8,7 +8,6 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use raftmq_cli_common::progress;
 use raftmq_cli_common::sign_in;
@@ -17,7 +16,7 @@ use raftmq_client::{
     ConsumerOptions, PopConsumer, PopOptions, PushConsumer, ReceivedMessage,
 };
 use serde::Serialize;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::BenchError;
@@ -33,6 +32,8 @@ use super::timeline::Timeline;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a pop may wait for messages.
 const POP_WAIT: Duration = Duration::from_secs(15);
+/// A pop returns at most 32 messages, and takes a commit. One at a time would limit the rate to about 20,000 a second.
+const POPS_IN_FLIGHT: usize = 16;
 const POLL_PERIOD: Duration = Duration::from_millis(20);
 const UNIQUE_KEY: &str = "UNIQ_KEY";
 
@@ -141,16 +142,8 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, ReportData)
 /// The consumer that receives the messages.
 enum Listener {
     Push(PushConsumer),
-    Pop(AbortOnDrop),
-}
-
-/// A task that ends when this is dropped.
-struct AbortOnDrop(JoinHandle<()>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
+    /// The tasks end when this is dropped.
+    Pop(JoinSet<()>),
 }
 
 async fn listen(
@@ -184,31 +177,35 @@ async fn listen(
 async fn pop(
     client: &Client,
     arguments: &PushArgs,
-    take: impl Fn(&ReceivedMessage, Instant) + Send + 'static,
+    take: impl Fn(&ReceivedMessage, Instant) + Clone + Send + 'static,
 ) -> Result<Listener, ClientError> {
     let mut options = PopOptions::new(&arguments.group).subscribe(&arguments.target.topic, "*");
     options.consumer.consume_from = ConsumeFrom::Last;
     let consumer = Arc::new(PopConsumer::start(client, options).await?);
     // The first pop initializes the group's offsets, so no later message is missed.
     consumer.pop(Duration::ZERO).await?;
-    let popping = async move {
-        loop {
-            let popped = match consumer.pop(POP_WAIT).await {
-                Ok(popped) => popped,
-                Err(error) => return tracing::warn!(%error, "the consumer ended"),
-            };
-            let now = Instant::now();
-            popped.iter().for_each(|popped| take(&popped.message, now));
-            let consumer = Arc::clone(&consumer);
-            tokio::spawn(async move {
-                let acks = popped.iter().map(|popped| consumer.acknowledge(popped));
-                if let Err(error) = try_join_all(acks).await {
-                    tracing::warn!(%error, "a message is not acknowledged");
-                }
-            });
-        }
-    };
-    Ok(Listener::Pop(AbortOnDrop(tokio::spawn(popping))))
+    let mut popping = JoinSet::new();
+    for _ in 0..POPS_IN_FLIGHT {
+        popping.spawn(keep_popping(Arc::clone(&consumer), take.clone()));
+    }
+    Ok(Listener::Pop(popping))
+}
+
+async fn keep_popping(consumer: Arc<PopConsumer>, take: impl Fn(&ReceivedMessage, Instant)) {
+    loop {
+        let popped = match consumer.pop(POP_WAIT).await {
+            Ok(popped) => popped,
+            Err(error) => return tracing::warn!(%error, "the consumer ended"),
+        };
+        let now = Instant::now();
+        popped.iter().for_each(|popped| take(&popped.message, now));
+        let consumer = Arc::clone(&consumer);
+        tokio::spawn(async move {
+            if let Err(error) = consumer.acknowledge_all(&popped).await {
+                tracing::warn!(%error, "messages are not acknowledged");
+            }
+        });
+    }
 }
 
 impl Received {

@@ -6,13 +6,16 @@
 //!
 //! Invariant: a message that was acked in time is not redelivered, even after a broker failover.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use raftmq_base::clock;
+use raftmq_protocol::body::{BatchAck, BatchAckBody};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::heartbeat::ConsumeType;
 use raftmq_protocol::names;
 use raftmq_protocol::pop::{PoppedTopic, ReceiptHandle, start_offset_of};
@@ -33,6 +36,8 @@ use crate::remote::{Answer, Ask};
 
 /// Brokers hand out at most this many messages at a time.
 const MESSAGES_MAX: u32 = 32;
+/// The batches of one request to ack. A broker takes ten times as many.
+const ACKED_BATCHES_MAX: usize = 1_000;
 /// Long-polling time per broker group when other broker groups may also have messages.
 const SHARED_POLL_TIME: Duration = Duration::from_millis(200);
 /// Maximum long-polling time of a request.
@@ -99,6 +104,13 @@ impl PoppedMessage {
     pub fn invisible_until_ms(&self) -> i64 {
         self.handle.pop_time_ms.saturating_add(self.handle.invisible_ms)
     }
+
+    /// Identifies the messages that one pop took from one queue. It begins with the topic and the broker group.
+    fn batch(&self) -> ((&str, &str), PoppedTopic, i32, i64, i64) {
+        let PoppedMessage { message, handle } = self;
+        let place = (&*message.topic, &*message.broker_name);
+        (place, handle.topic, message.queue_id, handle.pop_time_ms, handle.start_offset)
+    }
 }
 
 /// A consumer that acknowledges each message. It leaves its group when dropped.
@@ -145,6 +157,9 @@ impl PopConsumer {
 
     /// Returns the next messages, or none if `limit` elapses first. All messages of a call come from one broker group.
     ///
+    /// A call takes one commit of the broker group, and returns at most 32 messages. For high rates, call
+    /// this from several tasks at once.
+    ///
     /// # Errors
     /// When no broker group could be polled before the timeout.
     pub async fn pop(&self, limit: Duration) -> Result<Vec<PoppedMessage>, ClientError> {
@@ -182,6 +197,50 @@ impl PopConsumer {
     /// When no leader accepted the ack.
     pub async fn acknowledge(&self, popped: &PoppedMessage) -> Result<(), ClientError> {
         self.ask_about(popped, Ask::new(request::ACK_MESSAGE)).await.map(drop)
+    }
+
+    /// Acks messages with one request for each broker group and topic. That costs much less than one for each message.
+    ///
+    /// # Errors
+    /// When no leader accepted one of the requests. The others may have taken effect, and the call can be repeated.
+    pub async fn acknowledge_all(&self, popped: &[PoppedMessage]) -> Result<(), ClientError> {
+        let mut by_place = BTreeMap::<_, Vec<BatchAck>>::new();
+        let is_same_batch =
+            |one: &PoppedMessage, other: &PoppedMessage| one.batch() == other.batch();
+        for batch in popped.chunk_by(is_same_batch) {
+            let (place, ..) = batch[0].batch();
+            by_place.entry(place).or_default().push(self.batch_ack(batch));
+        }
+        let mut asked = Vec::new();
+        for ((topic, broker_name), acks) in by_place {
+            for some in acks.chunks(ACKED_BATCHES_MAX) {
+                let body =
+                    BatchAckBody { broker_name: broker_name.to_owned(), acks: some.to_vec() };
+                let ask = Ask::new(request::BATCH_ACK_MESSAGE).with_body(body.encode());
+                asked.push(async move {
+                    self.shared.client.ask_leader(topic, broker_name, &ask, LIMITS).await.map(drop)
+                });
+            }
+        }
+        join_all(asked).await.into_iter().collect()
+    }
+
+    /// Returns the ack for messages that one pop took from one queue.
+    fn batch_ack(&self, batch: &[PoppedMessage]) -> BatchAck {
+        let PoppedMessage { message, handle } = &batch[0];
+        let distance =
+            |it: &PoppedMessage| u32::try_from(it.message.queue_offset - handle.start_offset).ok();
+        BatchAck {
+            consumer_group: self.options.consumer.group.clone(),
+            topic: message.topic.clone(),
+            retry: u8::from(handle.topic == PoppedTopic::Retry).to_string(),
+            start_offset: handle.start_offset,
+            queue_id: message.queue_id,
+            revive_queue_id: handle.revive_queue_id,
+            pop_time_ms: handle.pop_time_ms,
+            invisible_ms: handle.invisible_ms,
+            bits: BatchAck::bits_of(&Vec::from_iter(batch.iter().filter_map(distance))),
+        }
     }
 
     /// Resets a message's visibility timeout, counted from now: shorten it to release the message to other consumers,
