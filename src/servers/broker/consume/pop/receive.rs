@@ -161,7 +161,8 @@ async fn try_pop(
     checked: &CheckedPop<'_>,
     left: usize,
 ) -> Result<(Popped, Next), Failure> {
-    let queues = target.queues_in_turn(consuming);
+    let mut queues = target.queues_in_turn(consuming);
+    consuming.member.view.with_state(|state| queues.omit_consumed(state, target.group));
     let queues = queues.iter().map(|(kind, topic, queue_id)| {
         let (group, topic) = (target.group.to_owned(), topic.to_owned());
         (kind, OffsetKey { group, topic, queue_id })

@@ -6,7 +6,7 @@ use raftmq_protocol::names;
 use raftmq_protocol::pop::PoppedTopic;
 use raftmq_protocol::topic::permission;
 use raftmq_state_machine::GroupView;
-use raftmq_state_machine::state::{POP_MESSAGES_MAX, PoppedInOrder, level};
+use raftmq_state_machine::state::{POP_MESSAGES_MAX, PoppedInOrder, State, level};
 use tokio::time::{Duration, Instant};
 
 use super::waiting::Interest;
@@ -125,8 +125,9 @@ impl<'a> Target<'a> {
     /// Returns the number of messages available to the group, excluding queues blocked by an unacked ordered message.
     pub fn rest(self, member: &Member) -> i64 {
         let now_ms = member.replica.now_ms();
-        let queues = self.queues(member, 0);
+        let mut queues = self.queues(member, 0);
         member.view.with_state(|state| {
+            queues.omit_consumed(state, self.group);
             let rest = |(_, topic, queue_id): (PoppedTopic, &str, i32)| {
                 let in_order = state.popped().in_order(self.group, topic, queue_id);
                 if in_order.is_some_and(|popped| popped.visible_at_ms() > now_ms) {
@@ -150,6 +151,19 @@ pub struct Queues<'a> {
 }
 
 impl Queues<'_> {
+    /// Drops the queues in which a group's offset is at the end. A consumer that keeps up leaves most of them so, and
+    /// claiming and reading a queue costs a hundred times as much as this.
+    pub fn omit_consumed(&mut self, state: &State, group: &str) {
+        let [normal, retry] = [self.topic, &self.retry_topic]
+            .map(|topic| state.topics().get(topic).zip(state.offsets().progress(group, topic)));
+        self.ids.retain(|(kind, queue_id)| {
+            let known = if *kind == PoppedTopic::Normal { normal } else { retry };
+            known.is_none_or(|(topic, progress)| {
+                progress.get(queue_id) != Some(&topic.queues.next(*queue_id))
+            })
+        });
+    }
+
     /// Each queue with its topic.
     pub fn iter(&self) -> impl Iterator<Item = (PoppedTopic, &str, i32)> {
         self.ids.iter().map(|(kind, queue_id)| match kind {
