@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 PULL_MESSAGE, GET_MAX_OFFSET, GET_MIN_OFFSET, SEND_MESSAGE_V2, SEND_BATCH_MESSAGE = 11, 30, 31, 310, 320
+GET_BROKER_RUNTIME_INFO = 28
 QUEUES = 8
 
 
@@ -55,6 +56,10 @@ class Wire:
     def bound(self, code: int, topic: str, queue: int) -> int:
         self.connection.sendall(frame(code, {"topic": topic, "queueId": queue}))
         return int(self.answer()[0].partition(b"offset")[2][4:])
+
+    def runtime_info(self) -> bytes:
+        self.connection.sendall(frame(GET_BROKER_RUNTIME_INFO, {}))
+        return self.answer()[0]
 
     def read(self, topic: str, queue: int) -> Iterator[tuple[int, bytes, bytes]]:
         """The position, the body and the properties of each message."""

@@ -16,6 +16,7 @@ from .consumers import cold, push, reads
 from .gateway_isolation import churn, isolation
 from .hardware import cores, disk
 from .java_clients import java
+from .large_state import state
 from .membership import join, picture, sites
 from .mqtt_amqp import devices, gateways
 from .producers import access, features, groups, secured, sends
@@ -26,16 +27,17 @@ from .stalls import steady, timers
 from .standbys import losses, standby, switches
 from .streams import compaction, pipeline
 from .tables import write_results
+from .together import CLIENTS, SHAPES, popping, together
 
 LOADS = {
     load.__name__: load
     for load in (sends, secured, access, groups, disk, cores, reads, cold, push, steady, timers, growth, backlog)
     + (java, peers, sdk, gateways, devices, isolation, churn, join, sites, picture, switches, losses, standby)
-    + (features, storage, restore, archived, keep, pipeline, compaction, rebalance, sizes)
+    + (features, storage, restore, archived, keep, pipeline, compaction, rebalance, sizes, together, popping, state)
 }
 QUICK: dict[str, object] = {"rounds": 1, "seconds": 1, "steady_seconds": 2, "messages": 100_000, "kills": 1}
 QUICK |= {"peer_kills": 0, "count": 500, "consumers": 50, "keys": 1_000, "mib": 32, "gigabytes": 0.001, "rate": 200}
-QUICK |= {"setups": "aes|disk", "warm_up": 0}
+QUICK |= {"setups": "aes|disk", "warm_up": 0, "shapes": "1x8"}
 # The sockets of a broker and of the load generator, and as many files again for the log.
 OPEN_FILES = 60_000
 
@@ -65,7 +67,9 @@ def parser() -> argparse.ArgumentParser:
     add("--kills", type=int, default=20, help="peers: how often our leader is killed")
     add("--peer-kills", type=int, default=3, help="peers: how often DLedger's leader is killed")
     add("--soak", type=int, default=0, metavar="SECONDS", help="peers: full load while our memory is watched")
-    add("--warm-up", type=int, default=300, metavar="SECONDS", help="java: Kafka's warm-up")
+    add("--warm-up", type=int, default=300, metavar="SECONDS", help="java, together: Kafka's warm-up")
+    add("--shapes", default=",".join(SHAPES), help="together: consumer groups x queues, some of %(default)s")
+    add("--clients-of", default=",".join(CLIENTS), metavar="KINDS", help="together: some of %(default)s")
     add("--chart", type=Path, metavar="FILE.svg", help="java: draw the rates")
     add("--count", type=int, help="churn, sizes: objects of each kind")
     add("--kinds", default=",".join(KINDS), help="sizes: some of %(default)s")
@@ -88,8 +92,9 @@ def main() -> None:
         arguments.set_defaults(**QUICK)
     options = arguments.parse_args()
     chosen = options.loads or list(LOADS)
-    for names, known in ((chosen, LOADS), (options.systems.split(","), SYSTEMS), (options.kinds.split(","), KINDS)):
-        if unknown := [name for name in names if name not in known]:
+    lists = [(",".join(chosen), LOADS), (options.systems, SYSTEMS), (options.kinds, KINDS)]
+    for names, known in [*lists, (options.shapes, SHAPES), (options.clients_of, CLIENTS)]:
+        if unknown := [name for name in names.split(",") if name not in known]:
             arguments.error(f"{unknown[0]} is not one of: {', '.join(known)}")
     measuring.allow_open_files(OPEN_FILES)
     if not options.built:

@@ -22,8 +22,8 @@ MQTT_QUEUES = 4
 
 
 @contextmanager
-def started(options: Namespace, program: Path = systems.RAFTMQ) -> Iterator[Any]:
-    with start(options.folder, kind=WithGateways, program=program) as system:
+def started(options: Namespace, program: Path = systems.RAFTMQ, *settings: str) -> Iterator[Any]:
+    with start(options.folder, *settings, kind=WithGateways, program=program) as system:
         system.poll("the group has its feature level", partial(admin, system, "raiseFeatureLevel"))
         yield system
 
