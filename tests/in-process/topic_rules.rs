@@ -76,6 +76,19 @@ async fn a_closing_reaches_the_route_and_late_sends_are_stored_if_one_way_or_dra
 }
 
 #[tokio::test]
+async fn a_group_that_is_closed_before_it_has_stored_its_settings_stores_late_one_way_sends() {
+    let (ask, cluster) = (Ask::new(), Cluster::start(1, "").await);
+    let at = &leader(&cluster).await;
+    set_topic(&ask, at, "6", "").await;
+    let close =
+        RemotingCommand::request(request::UPDATE_BROKER_CONFIG).with_body("brokerPermission=4");
+    assert_eq!(ask.request(at, close).await.code, 0);
+    assert_eq!(ask.send(at, "Orders", "refused").await.code, response::NO_PERMISSION);
+    ask.client.invoke_oneway(at, send_command("Orders", 0, "one-way", ""));
+    assert_eq!(bodies_of(&ask.pull(at, "Orders", 0, 20_000).await.body), ["one-way"]);
+}
+
+#[tokio::test]
 async fn a_reset_that_goes_to_every_alias_acts_at_the_first_and_only_once() {
     let (_server, name_server, _directory) = name_server().await;
     let (ask, cluster) =

@@ -125,7 +125,10 @@ fn setting(key: &str, value: impl ToString) -> (String, StoredSetting) {
 pub fn note_closing(member: &Member, change: &mut StoredSettings) {
     let is_open =
         |it: &StoredSettings| it.get("brokerPermission")?.value.parse().ok().map(is_writable);
-    if (is_open(&member.stored_settings()), is_open(change)) == (Some(true), Some(false)) {
+    // A new group runs on the file's permission until it has stored its settings.
+    let was_open = is_open(&member.stored_settings())
+        .unwrap_or_else(|| is_writable(Permissions::of(member).0));
+    if was_open && is_open(change) == Some(false) {
         change.extend([setting(CLOSED_AT, member.replica.now_ms())]);
     }
 }
