@@ -16,13 +16,12 @@ impl Member {
     /// Refuses to create `what` in a full state.
     pub fn check_state_room(&self, what: &str) -> Result<(), Failure> {
         match self.is_state_full() {
-            true => Err(self.state_is_full(what)),
+            true => Err(self.full_state_refusal(what)),
             false => Ok(()),
         }
     }
 
-    /// The refusal to create `what`.
-    pub fn state_is_full(&self, what: &str) -> Failure {
+    fn full_state_refusal(&self, what: &str) -> Failure {
         Failure::unavailable(format!(
             "{what} is not created, because the state of {} has reached stateBytesMax, {} bytes: delete what is \
              unused, or raise it",

@@ -51,15 +51,15 @@ pub fn prepare(
     let queues_max = member.config.max_lmq_consume_queue_num;
     let is_new =
         |known: &LightQueues, queue| known.get(queue).is_none() && !gateway::is_queue(queue);
-    let is_state_full = member.is_state_full();
-    let is_one_too_many = member.view.with_state(|state| {
+    let (has_new, count) = member.view.with_state(|state| {
         let known = state.light_queues();
-        (is_state_full || known.count() >= queues_max) && queues.any(|queue| is_new(known, queue))
+        (queues.any(|queue| is_new(known, queue)), known.count())
     });
-    if is_one_too_many && is_state_full {
-        return Err(member.state_is_full("a light queue"));
+    if !has_new {
+        return Ok(());
     }
-    if is_one_too_many {
+    member.check_state_room("a light queue")?;
+    if count >= queues_max {
         let remark = format!(
             "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED] this broker has {queues_max} light queues with messages, which is \
              maxLmqConsumeQueueNum: raise it, or wait until old messages are removed"
