@@ -467,6 +467,10 @@ async fn acknowledge_all_acks_exactly_the_given_messages_of_all_queues() {
     }
     // A renewed message is a batch of its own.
     popped[0] = consumer.change_invisible_time(&popped[0], LIMIT).await.unwrap();
+    let mut mistaken = popped[1].clone();
+    mistaken.message.queue_offset = -1;
+    let error = consumer.acknowledge_all(&[mistaken]).await.unwrap_err().to_string();
+    assert!(error.contains("another's receipt handle"), "{error}");
     let left = Vec::from_iter(popped.extract_if(.., |it| number(&it.message) == 4));
     let (group, topic) = ("poppers", "Popped");
     let group = PopGroup { group, topic, invisible_ms: 0, poll_ms: 0, attempt_id: None };

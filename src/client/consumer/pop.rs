@@ -203,13 +203,14 @@ impl PopConsumer {
     ///
     /// # Errors
     /// When no leader accepted one of the requests. The others may have taken effect, and the call can be repeated.
+    /// When a message has the receipt handle of a later one, nothing is sent.
     pub async fn acknowledge_all(&self, popped: &[PoppedMessage]) -> Result<(), ClientError> {
         let mut by_place = BTreeMap::<_, Vec<BatchAck>>::new();
         let is_same_batch =
             |one: &PoppedMessage, other: &PoppedMessage| one.batch() == other.batch();
         for batch in popped.chunk_by(is_same_batch) {
             let (place, ..) = batch[0].batch();
-            by_place.entry(place).or_default().push(self.batch_ack(batch));
+            by_place.entry(place).or_default().push(self.batch_ack(batch)?);
         }
         let mut asked = Vec::new();
         for ((topic, broker_name), acks) in by_place {
@@ -226,11 +227,18 @@ impl PopConsumer {
     }
 
     /// Returns the ack for messages that one pop took from one queue.
-    fn batch_ack(&self, batch: &[PoppedMessage]) -> BatchAck {
+    fn batch_ack(&self, batch: &[PoppedMessage]) -> Result<BatchAck, ClientError> {
         let PoppedMessage { message, handle } = &batch[0];
-        let distance =
-            |it: &PoppedMessage| u32::try_from(it.message.queue_offset - handle.start_offset).ok();
-        BatchAck {
+        let distance = |it: &PoppedMessage| {
+            let offset = it.message.queue_offset;
+            u32::try_from(offset - handle.start_offset).map_err(|_| {
+                ClientError::IllegalArgument(format!(
+                    "the message at offset {offset} has another's receipt handle: ack it as it was popped"
+                ))
+            })
+        };
+        let distances: Vec<u32> = batch.iter().map(distance).collect::<Result<_, _>>()?;
+        Ok(BatchAck {
             consumer_group: self.options.consumer.group.clone(),
             topic: message.topic.clone(),
             retry: u8::from(handle.topic == PoppedTopic::Retry).to_string(),
@@ -239,8 +247,8 @@ impl PopConsumer {
             revive_queue_id: handle.revive_queue_id,
             pop_time_ms: handle.pop_time_ms,
             invisible_ms: handle.invisible_ms,
-            bits: BatchAck::bits_of(&Vec::from_iter(batch.iter().filter_map(distance))),
-        }
+            bits: BatchAck::bits_of(&distances),
+        })
     }
 
     /// Resets a message's visibility timeout, counted from now: shorten it to release the message to other consumers,
