@@ -97,19 +97,18 @@ impl<D: Disk> Recovery<'_, D> {
     fn tidy_snapshots(&mut self, table: &Table<D>) -> Result<(), LogError> {
         let (mut members, mut verified_bytes) = (None, 0);
         for &position in self.inventory.snapshots.iter().rev() {
-            let mut found = unless_corrupt(SnapshotFile::open(self.disk, self.dir, position))?;
-            if let Some(snapshot) = &found
-                && (verified_bytes < VERIFIED_BYTES_MAX || members.is_none())
-            {
-                verified_bytes += snapshot.bytes();
-                match unless_corrupt(snapshot.verify())? {
-                    Some(conf_state) if is_of(table, snapshot)? => {
-                        members.get_or_insert(conf_state);
-                    }
-                    _ => found = None,
+            let belongs = match unless_corrupt(SnapshotFile::open(self.disk, self.dir, position))? {
+                Some(snapshot) if verified_bytes < VERIFIED_BYTES_MAX || members.is_none() => {
+                    verified_bytes += snapshot.bytes();
+                    let verified = unless_corrupt(snapshot.verify())?;
+                    let belongs = verified.is_some() && is_of(table, &snapshot)?;
+                    members = members.or(verified.filter(|_| belongs));
+                    belongs
                 }
-            }
-            if !found.map_or(Ok(false), |snapshot| is_of(table, &snapshot))? {
+                Some(snapshot) => is_of(table, &snapshot)?,
+                None => false,
+            };
+            if !belongs {
                 tracing::warn!(position, "snapshot removed, it does not belong to the log");
                 files::remove_if_exists(self.disk, &files::snapshot_path(self.dir, position))?;
             }
