@@ -56,7 +56,7 @@ pub struct RaftPeer {
     pub member: u64,
     /// Last index known to be in the member's log.
     pub matched: u64,
-    /// `probe`, `replicate` or `snapshot`.
+    /// `Probe`, `Replicate` or `Snapshot`.
     pub state: String,
     /// Whether the responding member is connected to this peer.
     pub connected: bool,

@@ -123,8 +123,8 @@ async fn answer_with_snapshot(
     request: FetchRequest,
 ) -> io::Result<(FetchResponse, Option<SnapshotFile>)> {
     let (snapshots, position) = (source.snapshots(), Position(request.snapshot));
-    // A member discards its log if all peers lack the snapshot at its start, so one that is being written is not
-    // lacked.
+    // A member discards its log if no peer has the snapshot at its start. So a snapshot that is still being written
+    // must not be reported as missing for good.
     let is_final = source.intact_from().is_some() && !snapshots.is_pending(position);
     Ok(match blocking::run(move || snapshots.open(position)).await.map_err(io::Error::other)? {
         Some(snapshot) if request.takes_pieces => (FetchResponse::before_pieces(), Some(snapshot)),

@@ -152,7 +152,7 @@ pub struct Queues<'a> {
 
 impl Queues<'_> {
     /// Drops the queues in which a group's offset is at the end. A consumer that keeps up leaves most of them so, and
-    /// claiming and reading a queue costs a hundred times as much as this.
+    /// each one that stays is claimed and read.
     pub fn omit_consumed(&mut self, state: &State, group: &str) {
         let [normal, retry] = [self.topic, &self.retry_topic]
             .map(|topic| state.topics().get(topic).zip(state.offsets().progress(group, topic)));
