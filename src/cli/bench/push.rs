@@ -32,8 +32,9 @@ use super::timeline::Timeline;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a pop may wait for messages.
 const POP_WAIT: Duration = Duration::from_secs(15);
-/// A pop returns at most 32 messages, and takes a commit. One at a time would limit the rate to about 20,000 a second.
-const POPS_IN_FLIGHT: usize = 16;
+/// A pop returns at most 32 messages, and waits for a commit. The number of pops in flight so limits the rate: with
+/// commits of 5 ms, each carries 6,400 messages a second.
+const POPS_IN_FLIGHT: usize = 48;
 const POLL_PERIOD: Duration = Duration::from_millis(20);
 const UNIQUE_KEY: &str = "UNIQ_KEY";
 
