@@ -12,6 +12,7 @@ from .tables import FAILED, MISSING, P50, P99, RATE, Figure, Figures
 LEADER_USER, LEADER_KERNEL = Figure("leader, user", "µs"), Figure("leader, kernel", "µs")
 FOLLOWER, IDLE = Figure("follower", "µs"), Figure("cores idle", "%")
 DELIVERY_P50, DELIVERY_P99 = Figure("to the consumer, p50", "ms"), Figure("to the consumer, p99", "ms")
+HEADLINE_S = 10
 FULL_WINDOW = ("-w", "1024")
 
 
@@ -88,6 +89,12 @@ def push(system: Any, seconds: float, topic: str, rate: float, *more: str) -> Fi
 
 def scaled(options: Namespace, size: int) -> int:
     return max(1, size // 100) if options.quick else size
+
+
+def headline_seconds(options: Namespace) -> int:
+    """The length of a measurement whose figure README repeats."""
+    seconds: int = options.seconds
+    return seconds if options.quick else max(seconds, HEADLINE_S)
 
 
 def settle(options: Namespace) -> None:

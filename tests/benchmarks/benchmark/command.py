@@ -49,7 +49,7 @@ def parser() -> argparse.ArgumentParser:
     add("loads", nargs="*", metavar="LOAD", help="default: all")
     add("--quick", action="store_true", help="one short, small round, which only shows that the loads run")
     add("--rounds", "--losses", type=int, default=5)
-    add("--seconds", type=int, default=3, help="length of one measurement")
+    add("--seconds", type=int, default=3, help="length of one measurement; those in README take at least 10")
     add("--other", "--peer", "--against", type=Path, metavar="PROGRAM", help="another build, for the loads of rates")
     add("--built", action="store_true", help="measure target/release/raftmq as it is")
     add("--without-apache", "--without-peer", "--without-peers", action="store_true", help="run no other product")

@@ -12,7 +12,7 @@ from typing import Any
 from groups import measuring, systems
 
 from .chart import bars
-from .clients import process_us, scaled, send
+from .clients import headline_seconds, process_us, scaled, send
 from .consumers import evict, restart_cold
 from .kafka_nats import CLASS_PATH, Kafka, Nats, prepare_java
 from .setups import OTHER, builds, has_peer, start, with_retention
@@ -84,10 +84,12 @@ def send_rounds(options: Namespace, peers: dict[str, Any]) -> Rounds:
             clients["NATS"] = Client(stack, nats, "Sent", NATS_RETENTION)
         cases: dict[str, Case] = {}
         for name, client in clients.items():
-            own = {f"{load}: {name}": partial(client.run, options.seconds, *it) for load, it in SENDS.items()}
+            warming: list[Case] = [partial(client.run, options.seconds, *it) for it in SENDS.values()]
             # Kafka's three servers have much more code to compile than a client.
-            repeat(options.warm_up / (1 if name == "Kafka" else 10), list(own.values()))
-            cases |= own
+            repeat(options.warm_up / (1 if name == "Kafka" else 10), warming)
+            for load, arguments in SENDS.items():
+                seconds = options.seconds if load == ALONE else headline_seconds(options)
+                cases[f"{load}: {name}"] = partial(client.run, seconds, *arguments)
         return alternate(options, cases)
 
 

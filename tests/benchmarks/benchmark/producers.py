@@ -14,7 +14,7 @@ from typing import Any
 
 from groups import admin, systems
 
-from .clients import FULL_WINDOW, LEADER_USER, by_grpc, scaled, send, settle
+from .clients import FULL_WINDOW, LEADER_USER, by_grpc, headline_seconds, scaled, send, settle
 from .setups import (
     APACHE_WARM_UP_S,
     OTHER,
@@ -37,9 +37,10 @@ FEATURES = ("accounts", "TLS", "AES", "dedup")
 STAGES = {Figure("commit", "ms"): "raftmq_raft_commit_seconds", Figure("sync", "ms"): "raftmq_log_sync_seconds"}
 
 
-def send_cases(system: Any, seconds: float) -> dict[str, Case]:
-    shapes = {"one in flight": ("-w", "1"), **WINDOWS, "64 connections": ("-c", "64"), "gRPC": by_grpc(system)}
-    return {name: partial(send, system, seconds, *arguments) for name, arguments in shapes.items()}
+def send_cases(options: Namespace, system: Any) -> dict[str, Case]:
+    shapes = {"one in flight": ("-w", "1"), **WINDOWS, "gRPC": by_grpc(system)}
+    cases: dict[str, Case] = {name: partial(send, system, options.seconds, *it) for name, it in shapes.items()}
+    return cases | {"64 connections": partial(send, system, headline_seconds(options), "-c", "64")}
 
 
 def with_stages(system: Any, case: Case) -> Figures:
@@ -58,14 +59,14 @@ def sends(options: Namespace) -> Table:
         cases: dict[str, Case] = {"bare log": partial(send, bare, options.seconds)}
         for suffix, program in builds(options).items():
             system = stack.enter_context(with_retention(options, program))
-            for name, case in send_cases(system, options.seconds).items():
+            for name, case in send_cases(options, system).items():
                 cases[name + suffix] = partial(with_stages, system, case)
         settle(options)
         rounds = alternate(options, dict(sorted(cases.items())))
     if not options.without_apache:
         with start(options.folder, kind=ApacheWithProxy) as apache:
             for name in ("64 connections", "gRPC"):
-                case = send_cases(apache, options.seconds)[name]
+                case = send_cases(options, apache)[name]
                 rounds[f"{name}, Apache"] = warmed(options, case, APACHE_WARM_UP_S)
     ratios = [
         Ratio(RATE, "64 in flight", "bare log"),
