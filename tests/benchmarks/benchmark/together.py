@@ -24,6 +24,8 @@ SHAPES = {"1x8": (8, 1), "8x8": (8, 8), "1x512": (512, 1), "8x512": (512, 8)}
 RATE_MIN, FIRST_RATE = 20, 2_000
 # The factor between two steps of a search, and of the first search, which has no rate to begin near.
 FINE, COARSE = 1.1, 1.5
+# A warm-up runs near saturation, where the JVMs compile soonest. Later topics need only a share of its time.
+WARM_UP_STEP_MS, WARM_UP_P99_MS, LATER_WARM_UP_SHARE = 2_000, 500, 0.1
 HEAP = ["-Xms2g", "-Xmx2g", "-XX:+ExitOnOutOfMemoryError"]
 TOPIC_NUMBERS = count()
 # The clients of raftmq, by the names that java/Together.java has for them.
@@ -35,9 +37,8 @@ Step = Callable[[float], Figures]
 class Search:
     """Finds the highest rate whose p99 is below the limit. Each search begins at the result of the last."""
 
-    def __init__(self, options: Namespace, step: Step) -> None:
-        self.step, self.is_quick = step, options.quick
-        self.rate, self.factor = float(scaled(options, FIRST_RATE)), COARSE
+    def __init__(self, options: Namespace, step: Step, rate: float) -> None:
+        self.step, self.is_quick, self.rate, self.factor = step, options.quick, rate, COARSE
 
     def attempt(self, rate: float) -> Figures | None:
         figures = self.step(rate)
@@ -67,7 +68,7 @@ class Client:
     def __init__(self, stack: ExitStack, options: Namespace, kind: str) -> None:
         home = stack.enter_context(tempfile.TemporaryDirectory(dir=options.folder))
         command = ["java", *HEAP, f"-Duser.home={home}", "-cp", CLASS_PATH, "Together"]
-        self.options, self.kind, self.is_warm = options, kind, options.quick
+        self.options, self.kind, self.warm_up_share = options, kind, 1.0
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         stack.callback(self.process.wait)
         stack.callback(self.process.kill)
@@ -89,9 +90,17 @@ class Client:
         costs = {figure: (used - before[figure]) / sent for figure, used in self.used_us(system).items()}
         return {DELIVERY_P50: p50_ms, DELIVERY_P99: p99_ms} | costs
 
+    def warm_up(self, seconds: float) -> float:
+        """Runs at about the highest rate that is delivered at all, and returns that rate."""
+        rate, until = float(scaled(self.options, FIRST_RATE)), time.monotonic() + seconds
+        while time.monotonic() < until:
+            p99_ms = self.ask("step", WARM_UP_STEP_MS, round(rate), WARM_UP_P99_MS)[2]
+            rate = max(RATE_MIN, rate * COARSE if p99_ms <= WARM_UP_P99_MS else rate / COARSE)
+        return rate
+
     @contextmanager
     def opened(self, system: Any, shape: str, warm_up_s: float) -> Iterator[Search]:
-        """A search on a new topic. The first one runs for a while, so that the JVMs compile their code."""
+        """A search on a new topic, after a warm-up."""
         (queues, groups), topic = SHAPES[shape], f"Together{next(TOPIC_NUMBERS)}"
         if self.kind == "kafka":
             address = f"127.0.0.1:{system.ports[0]}"
@@ -100,12 +109,8 @@ class Client:
             assert admin(system, f"updateTopic -t {topic} -r {queues} -w {queues}")
             assert all(admin(system, f"updateSubGroup -g {topic}-{group}") for group in range(groups))
         self.ask("open", self.kind, address, topic, queues, groups)
-        search, until = Search(self.options, partial(self.step, system)), time.monotonic() + warm_up_s
-        while not self.is_warm and time.monotonic() < until:
-            # A step with a high limit keeps the code hot.
-            search.factor = COARSE
-            self.ask("step", 5_000, round(max(search()[RATE], FIRST_RATE)), 1_000)
-        self.is_warm, search.factor = True, COARSE
+        rate = self.warm_up(warm_up_s * self.warm_up_share)
+        search, self.warm_up_share = Search(self.options, partial(self.step, system), rate), LATER_WARM_UP_SHARE
         search()
         yield search
         self.ask("close")
@@ -124,7 +129,7 @@ def java_rounds(options: Namespace) -> Rounds:
                 groups = {it: own.enter_context(with_retention(options, program)) for it, program in programs.items()}
                 cases = {}
                 for (kind, suffix), client in ours.items():
-                    opened = client.opened(groups[suffix], shape, options.warm_up / 3)
+                    opened = client.opened(groups[suffix], shape, options.warm_up / 6)
                     cases[f"{shape}: {CLIENTS[kind]}{suffix}"] = own.enter_context(opened)
                 if kafka:
                     cases[f"{shape}: Kafka"] = own.enter_context(kafka[1].opened(kafka[0], shape, options.warm_up))
@@ -173,12 +178,11 @@ def popping(options: Namespace) -> Table:
         return run
 
     with ExitStack() as stack:
-        cases = {}
+        cases, first_rate = {}, scaled(options, 20 * FIRST_RATE)
         for suffix, program in builds(options).items():
             system = stack.enter_context(with_retention(options, program))
             for name, more in (("pull", ()), ("POP", ("--pop",))):
-                search = cases[name + suffix] = Search(options, step(system, program, *more))
-                search.rate *= 5
+                search = cases[name + suffix] = Search(options, step(system, program, *more), first_rate)
                 search()
         ratios = [Ratio(RATE, "POP", "pull", ">= 0.8"), Ratio(RATE, f"POP{OTHER}", f"pull{OTHER}")]
         return Table(alternate(options, cases), ratios + [Ratio(RATE, name, name + OTHER) for name in cases])

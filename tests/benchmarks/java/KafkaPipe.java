@@ -14,9 +14,12 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** Kafka's client with its defaults: acks=all, and batches that wait for 5 ms. It makes and deletes its topic. */
 final class KafkaPipe implements Pipe {
-    /** Keeps the logs on one disk. Only a consumer that is far too late misses a message. */
-    private static final int RETENTION_MS = 10_000;
-    private static final int SEGMENTS_BYTES = 1 << 30;
+    /**
+     * Keeps the logs on one disk. Only a consumer that is far too late misses a message. A limit on time would make
+     * Kafka roll the segments of all quiet partitions again and again.
+     */
+    private static final Map<String, String> RETENTION =
+        Map.of("segment.bytes", "" + (64 << 20), "retention.bytes", "" + (32 << 20));
 
     private final Map<String, Object> settings;
     private final String topic;
@@ -27,9 +30,8 @@ final class KafkaPipe implements Pipe {
     KafkaPipe(String servers, String topic, int queues) throws Exception {
         this.settings = Map.of("bootstrap.servers", servers);
         this.topic = topic;
-        var retention = Map.of("retention.ms", "" + RETENTION_MS, "segment.bytes", "" + SEGMENTS_BYTES / queues);
         try (Admin admin = Admin.create(settings)) {
-            admin.createTopics(List.of(new NewTopic(topic, queues, (short) 3).configs(retention))).all().get();
+            admin.createTopics(List.of(new NewTopic(topic, queues, (short) 3).configs(RETENTION))).all().get();
         }
         producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
     }
