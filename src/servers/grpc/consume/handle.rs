@@ -12,7 +12,7 @@ use raftmq_protocol::properties::{LITE_TOPIC, POP_CK};
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::{light_queue, lite_topic, names};
 
-use crate::wire::{Code, Status};
+use crate::wire::Status;
 
 /// The receipt handle of a received message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -139,7 +139,7 @@ impl Handle {
         let receipt = ReceiptHandle::parse(text).ok().filter(|it| it.queue_offset.is_some());
         match (receipt, position) {
             (Some(receipt), Some(position)) => Ok(Handle { receipt, position, lite_topic }),
-            _ => Err(Status::new(Code::InvalidReceiptHandle, "the receipt handle is malformed")),
+            _ => Err(super::settle::invalid_handle("the receipt handle is malformed")),
         }
     }
 
@@ -204,6 +204,7 @@ impl fmt::Display for Handle {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::Code;
 
     #[test]
     fn a_receipt_handle_round_trips_and_locates_its_message() {

@@ -21,6 +21,7 @@ use tokio::time::{Duration, Instant, sleep, sleep_until};
 
 use super::handle::{Handle, Popped};
 use super::renewal::{LEASE_MS, LeaseHolder};
+use super::settle::check_invisible_ms;
 use crate::FrontEnd;
 use crate::access::ClientIdentity;
 use crate::call::Call;
@@ -41,7 +42,6 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
 const EARLY_PAUSE: Duration = Duration::from_millis(100);
 /// Bounds on the visibility timeout that a consumer may choose.
 const INVISIBLE_MS_MIN: i64 = 10_000;
-const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
 /// The queue id that means any queue of a broker.
 const ANY_QUEUE: i32 = -1;
 /// A group without an offset begins at the end of a queue.
@@ -225,13 +225,7 @@ impl FrontEnd {
             true => LEASE_MS,
             false => request.invisible_duration.map_or(0, wire::Duration::to_ms),
         };
-        if !(INVISIBLE_MS_MIN..=INVISIBLE_MS_MAX).contains(&invisible_ms) {
-            let text = format!(
-                "the invisible duration is {invisible_ms} ms, but must be from {INVISIBLE_MS_MIN} to \
-                 {INVISIBLE_MS_MAX}"
-            );
-            return Err(Status::new(Code::IllegalInvisibleTime, text));
-        }
+        check_invisible_ms(invisible_ms, INVISIBLE_MS_MIN)?;
         let subscription = message::subscription(topic.clone(), request.filter_expression.as_ref());
         self.clients.receives(&call.client_id, &group, &subscription, || {
             let consume_type = match request.auto_renew {

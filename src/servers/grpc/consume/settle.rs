@@ -75,8 +75,7 @@ impl FrontEnd {
         let handle = self.renewals.take(group, topic, &entry.receipt_handle).await?;
         match self.end(group, topic, &handle, call.deadline).await?.text(IS_LATE) {
             None => Ok(()),
-            Some(_) => Err(Status::new(
-                Code::InvalidReceiptHandle,
+            Some(_) => Err(invalid_handle(
                 "the invisible duration was over, so the message may come again: ask for a longer one",
             )),
         }
@@ -116,12 +115,7 @@ impl FrontEnd {
         let (group, topic) =
             self.consumed(call, request.group.as_ref(), request.topic.as_ref()).await?;
         let invisible_ms = request.invisible_duration.map_or(0, Duration::to_ms);
-        if !(0..=INVISIBLE_MS_MAX).contains(&invisible_ms) {
-            let text = format!(
-                "the invisible duration is {invisible_ms} ms, but must be from 0 to {INVISIBLE_MS_MAX}"
-            );
-            return Err(Status::new(Code::IllegalInvisibleTime, text));
-        }
+        check_invisible_ms(invisible_ms, 0)?;
         let handle = self.renewals.take(&group, &topic, &request.receipt_handle).await?;
         let ask = of_client(request::CHANGE_MESSAGE_INVISIBLETIME, &handle);
         self.change(ask, (&group, &topic), &handle, invisible_ms, call.deadline).await
@@ -214,11 +208,48 @@ fn named(ask: Ask, group: &str, topic: &str, handle: &Handle) -> Ask {
         .with("bname", handle.broker_name())
 }
 
+/// Programs match RocketMQ's words at the start of the text, because Java's client has one exception for both.
+pub(super) fn check_invisible_ms(invisible_ms: i64, min_ms: i64) -> Result<(), Status> {
+    let words = match invisible_ms {
+        _ if invisible_ms < min_ms => format!("too small. min is {min_ms}"),
+        _ if invisible_ms > INVISIBLE_MS_MAX => format!("too large. max is {INVISIBLE_MS_MAX}"),
+        _ => return Ok(()),
+    };
+    let text = format!(
+        "the invisibleTime is {words}: the invisible duration is {invisible_ms} ms, but must be from {min_ms} to \
+         {INVISIBLE_MS_MAX}"
+    );
+    Err(Status::new(Code::IllegalInvisibleTime, text))
+}
+
+/// Programs match the code's name in the text.
+pub(super) fn invalid_handle(reason: &str) -> Status {
+    Status::new(Code::InvalidReceiptHandle, format!("INVALID_RECEIPT_HANDLE: {reason}"))
+}
+
 fn refusal(error: ClientError) -> Status {
     let is_useless = matches!(error.code(), Some(response::NO_MESSAGE | response::MESSAGE_ILLEGAL));
     let status = Status::from(error);
     if is_useless {
-        return Status { code: Code::InvalidReceiptHandle.into(), ..status };
+        return invalid_handle(&status.message);
     }
     status
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_have_the_words_of_rocketmq() {
+        let text = |invisible_ms| check_invisible_ms(invisible_ms, 10_000).unwrap_err().message;
+        assert!(text(9_999).starts_with("the invisibleTime is too small. min is 10000"));
+        assert!(text(43_200_001).starts_with("the invisibleTime is too large. max is 43200000"));
+        let late = ClientError::Refused {
+            address: "a".into(),
+            code: response::NO_MESSAGE,
+            remark: "late".into(),
+        };
+        assert!(refusal(late).message.starts_with("INVALID_RECEIPT_HANDLE"));
+    }
 }
