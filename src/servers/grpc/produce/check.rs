@@ -169,10 +169,9 @@ fn check_user_properties(
             let text = format!("property {name} has a name that the system uses: choose another");
             return Err(refused(Code::IllegalMessagePropertyKey, text));
         }
-        let separates = |text: &str| text.contains(['\u{1}', '\u{2}']);
-        if name.is_empty() || separates(name) || separates(value) {
+        if name.is_empty() || has_control(name) || value.contains(['\u{1}', '\u{2}']) {
             let text = format!(
-                "property `{}` has an empty name, or the character 1 or 2 in its name or value",
+                "property `{}` has an empty name, a control character in its name, or the character 1 or 2 in its value",
                 name.escape_debug()
             );
             return Err(refused(Code::IllegalMessagePropertyKey, text));
@@ -304,6 +303,8 @@ mod tests {
             ("TAGS", "a", 40_007),
             ("a\u{1}b", "a", 40_007),
             ("", "a", 40_007),
+            ("\0", "a", 40_007),
+            ("a\nb", "a", 40_007),
             ("a", "x".repeat(PROPERTIES_BYTES_MAX).as_str(), 43_101),
         ] {
             let pair = (name.to_owned(), value.to_owned());
