@@ -418,6 +418,8 @@ settings_with_tls! {
         [Equal] trace_topic_enable: bool = "traceTopicEnable", "true", "", Any,
             "Whether the trace topic is created when the group first starts. Clients with enableMsgTrace record there \
              who sent and who consumed each message. (RocketMQ's default is false.)";
+        [Group] trace_on: bool = "traceOn", "true", "", Any,
+            "Whether clients with enableMsgTrace record traces of the messages that are sent from now on.";
         [Equal] msg_trace_topic_name: String = "msgTraceTopicName", "RMQ_SYS_TRACE_TOPIC", "", Any,
             "The name of the trace topic. Any name but the default must also be configured in the clients.";
     }

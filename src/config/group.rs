@@ -76,6 +76,7 @@ group_settings! { |file|
     auto_create_subscription_group: bool = "autoCreateSubscriptionGroup",
         file.auto_create_subscription_group, first;
     long_polling_enable: bool = "longPollingEnable", file.long_polling_enable, first;
+    trace_on: bool = "traceOn", file.trace_on, first;
     file_reserved_time_hours: u64 = "fileReservedTime", file.file_reserved_time_hours, max;
     clean_file_forcibly_enable: bool = "cleanFileForciblyEnable", file.clean_file_forcibly_enable, min;
     disk_space_clean_forcibly_ratio: u8 = "diskSpaceCleanForciblyRatio", file.disk_space_clean_forcibly_ratio, max;

@@ -40,7 +40,6 @@ const ALWAYS_ON: &[&str] = &[
     "messageIndexEnable",
     "notifyConsumerIdsChangedEnable",
     "realTimeNotifyConsumerChange",
-    "traceOn",
     "useServerSideResetOffset",
     "validateSystemTopicWhenUpdateTopic",
 ];
@@ -289,7 +288,6 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
             "maxTopicLength",
             "rocketmqHome",
             "regionId",
-            "traceOn",
             "brokerConfigPath",
             "configBlackList",
         ],

@@ -37,6 +37,17 @@ async fn stored_messages_get_the_msg_region_property() {
 }
 
 #[tokio::test]
+async fn trace_on_false_tells_producers_and_consumers_to_write_no_trace() {
+    let cluster = Cluster::start_with(1, "", "traceOn=false").await;
+    cluster.leader().await;
+    let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
+    let sent = ask.send(at, "Orders", "body").await;
+    assert_eq!(sent.ext_fields.get(properties::TRACE_ON), Some("false"));
+    let pulled = ask.pull(at, "Orders", 0, 0).await;
+    assert_eq!(records_of(&pulled.body)[0].property(properties::TRACE_ON), Some("false"));
+}
+
+#[tokio::test]
 async fn the_trace_topic_is_created_with_the_configured_name_unless_disabled() {
     for (lines, known, unknown) in [
         ("", "RMQ_SYS_TRACE_TOPIC", "Traces"),

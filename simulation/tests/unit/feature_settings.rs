@@ -46,6 +46,7 @@ const NOT_DRAWN: &[(&str, &str)] = &[
          clientBytesPerSecond",
     ),
     ("the devices speak MQTT 5, without TLS", "mqttSessionExpiry gatewayCertificateIdentity"),
+    ("it only tells clients to write no traces", "traceOn"),
     ("no operator of a run drains a disk", "readOnlyCommitLogStorePaths"),
 ];
 

@@ -63,7 +63,7 @@ pub fn config(member: &Member) -> Outcome {
 
 /// Values that are no settings here, but that RocketMQ's tools expect among a broker's settings. `exportConfigs`
 /// fails if one is missing.
-fn facts(member: &Member) -> [(&'static str, String); 6] {
+fn facts(member: &Member) -> [(&'static str, String); 5] {
     let leads = member.serving();
     let broker_id = if leads { MASTER_ID } else { member.config.follower_broker_id() };
     [
@@ -71,7 +71,6 @@ fn facts(member: &Member) -> [(&'static str, String); 6] {
         ("brokerRole", if leads { "SYNC_MASTER" } else { "SLAVE" }.to_owned()),
         ("filterServerNums", "0".to_owned()),
         ("slaveReadEnable", "false".to_owned()),
-        ("traceOn", "true".to_owned()),
         ("useTLS", "false".to_owned()),
     ]
 }

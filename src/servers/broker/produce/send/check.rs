@@ -92,6 +92,7 @@ pub fn check(
     let mut write =
         Write { guard, commands: Vec::new(), records, create_topics, dedup, reply: Box::new(drop) };
     let receipt = route(producing, sending, &config, &features, &mut write)?;
+    let receipt = Receipt { is_untraced: features.is_untraced, ..receipt };
     Ok(CheckedSend { permit, write, receipt })
 }
 

@@ -31,6 +31,8 @@ type Messages = SmallVec<[NewMessage; 1]>;
 pub struct Features {
     pub has_unique_key: bool,
     pub has_region: bool,
+    /// The group has `traceOn=false`.
+    pub is_untraced: bool,
     /// Whether the message has properties from an earlier delivery, because a consumer is republishing it.
     pub was_delivered: bool,
     /// Whether the message has raftmq-specific properties.
@@ -63,7 +65,7 @@ pub(super) fn single_message(
     check_body(&member.view, &member.config, sending.body.len())?;
     let given = header.properties.as_bytes();
     check_properties(given)?;
-    let mut features = features(given)?;
+    let mut features = Features { is_untraced: !member.settings().trace_on, ..features(given)? };
     // A message of a transaction that is retried is an ordinary message.
     let comes_again = header.reconsume_times > 0 && features.delay_level > 0;
     features.half &= !comes_again && !dead_letter;
@@ -119,9 +121,10 @@ pub(super) fn batch_messages(
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
     let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)
         .map_err(|error| illegal(error.to_string()))?;
-    let mut of_any = Features::default();
+    let mut of_any = Features { is_untraced: !member.settings().trace_on, ..Features::default() };
     let message = |element: batch::BatchElement| {
-        let features = features(&element.properties)?;
+        let features =
+            Features { is_untraced: of_any.is_untraced, ..features(&element.properties)? };
         of_any.has_own |= features.has_own;
         of_any.has_mqtt_topic |= features.has_mqtt_topic;
         if features.half {
@@ -192,8 +195,13 @@ fn completed(identity: &Identity, given: &[u8], features: &Features) -> Bytes {
         let unique_key = identity.unique_ids.next(raftmq_base::clock::now_ms());
         properties::append(&mut completed, properties::UNIQ_KEY, &unique_key);
     }
-    if !has_region && completed.len() + ADDED_BYTES + DESTINATION_BYTES <= PROPERTIES_BYTES_MAX {
+    let has_room = completed.len() + ADDED_BYTES + DESTINATION_BYTES <= PROPERTIES_BYTES_MAX;
+    if !has_region && has_room {
         properties::append(&mut completed, properties::MSG_REGION, REGION);
+    }
+    if features.is_untraced && has_room {
+        // Consumers look for it in the message.
+        return properties::with(&completed, properties::TRACE_ON, "false").freeze();
     }
     completed.freeze()
 }

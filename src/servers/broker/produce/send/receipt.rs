@@ -24,6 +24,8 @@ pub struct Receipt {
     /// The handle by which a timed message can be recalled.
     pub recall_handle: Option<String>,
     pub logical: Option<LogicalQueue>,
+    /// The group has `traceOn=false`.
+    pub is_untraced: bool,
 }
 
 impl Receipt {
@@ -67,6 +69,6 @@ impl Receipt {
             fields.put("recallHandle", recall_handle.as_str());
         }
         fields.put(properties::MSG_REGION, REGION);
-        fields.put(properties::TRACE_ON, true);
+        fields.put(properties::TRACE_ON, !self.is_untraced);
     }
 }
