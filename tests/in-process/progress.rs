@@ -115,13 +115,13 @@ async fn a_rewinding_commit_is_dropped_if_its_client_disconnects_without_unregis
     ask.request(at, heartbeat("stays", "*")).await;
     hear().await;
     let (first, second) = (Progress { at, queue: "0" }, Progress { at, queue: "1" });
-    assert_eq!(first.keep(&ask, 10).await, response::SUCCESS);
 
     for (takes_leave, then) in [(false, 10), (true, 3)] {
         assert_eq!(second.keep(&ask, 10).await, response::SUCCESS);
         let goes = Ask::new();
         goes.request(at, heartbeat("goes", "*")).await;
         hear().await;
+        assert_eq!(first.keep(&ask, 10).await, response::SUCCESS);
         first.tell(&goes.client, 3);
         if takes_leave {
             let leave = [("clientID", "goes"), ("consumerGroup", "g1")];

@@ -93,6 +93,8 @@ pub struct Connection {
     id: u64,
     peer_addr: SocketAddr,
     local_addr: SocketAddr,
+    /// When the connection was opened, unless a balancer has passed it on.
+    opened_at: Option<Instant>,
     outbound: Outbound,
     pending: PendingTable,
     next_opaque: AtomicU32,
@@ -130,6 +132,11 @@ impl Connection {
         !self.is_noted.load(Ordering::Relaxed) && !self.is_noted.swap(true, Ordering::Relaxed)
     }
 
+    /// When the peer connected. `None` if a balancer has named the client, at which it may have waited for any time.
+    pub fn opened_at(&self) -> Option<Instant> {
+        self.opened_at
+    }
+
     pub(super) fn new(
         id: u64,
         stream: &TcpStream,
@@ -138,10 +145,12 @@ impl Connection {
         backlog: Arc<Backlog>,
     ) -> std::io::Result<Arc<Self>> {
         let canonical = raftmq_protocol::record::canonical_host;
+        let is_direct = client.is_none_or(|client| stream.peer_addr().is_ok_and(|it| it == client));
         Ok(Arc::new(Self {
             id,
             peer_addr: canonical(client.map_or_else(|| stream.peer_addr(), Ok)?),
             local_addr: canonical(stream.local_addr()?),
+            opened_at: is_direct.then(Instant::now),
             outbound: Outbound::new(outbound_bytes_max, backlog),
             pending: PendingTable::default(),
             next_opaque: AtomicU32::new(0),

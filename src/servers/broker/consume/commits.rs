@@ -19,6 +19,8 @@ use raftmq_state_machine::state::CommittedOffset;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, timeout};
 
+use super::commit_times::CommitTimes;
+
 /// Identifies a consumer offset.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OffsetKey {
@@ -71,6 +73,7 @@ pub struct OffsetCommits {
     flushed: watch::Sender<u64>,
     period: Duration,
     commits_max: usize,
+    pub times: CommitTimes,
 }
 
 impl OffsetCommits {
@@ -83,6 +86,7 @@ impl OffsetCommits {
             flushed: watch::channel(0).0,
             period,
             commits_max,
+            times: CommitTimes::default(),
         }
     }
 
@@ -264,7 +268,7 @@ impl OffsetCommits {
     pub fn done(&self, flush: Flush, outcome: &Result<(), Refusal>) {
         {
             let mut buffer = self.buffer.lock();
-            buffer.flushing.clear();
+            self.times.note(buffer.flushing.drain(..).map(|it| it.0), Instant::now());
             let mut taken = std::mem::take(&mut buffer.flushing_taken);
             let again = match outcome {
                 Ok(()) | Err(Refusal::NotLeader { .. } | Refusal::ShuttingDown) => false,

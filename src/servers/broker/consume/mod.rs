@@ -26,6 +26,7 @@ use crate::member::Member;
 pub mod assignment;
 pub mod backlog;
 pub mod catch_up;
+mod commit_times;
 pub mod commits;
 pub mod flush;
 pub mod long_polling;
@@ -135,6 +136,7 @@ impl Consuming {
     /// Handles a step-down: rejects buffered commits, which must go to the next leader, and releases parked pulls.
     pub fn on_step_down(&self, refusal: &Refusal) {
         self.commits.abandon(refusal);
+        self.commits.times.sample(false, tokio::time::Instant::now());
         self.reset_notices.clear();
         self.pulled.clear();
         self.release_waiting();

@@ -50,11 +50,19 @@ pub fn commit(consuming: &Arc<Consuming>, request: Request) {
         Err(failure) => return refuse(request.responder, &failure),
     };
     match newest(consuming, &key) {
-        Some(newest) if offset < newest => {
+        Some(newest) if offset < newest && may_be_overtaken(consuming, &request, &key) => {
             commit_back(consuming, request, (key, offset), newest, began)
         }
         _ => take(consuming, request, key, offset, began),
     }
+}
+
+/// Whether another commit may have overtaken this one while it was delayed on its connection.
+fn may_be_overtaken(consuming: &Consuming, request: &Request, key: &OffsetKey) -> bool {
+    let is_newer = |opened_at| consuming.commits.times.is_before(key, opened_at, Instant::now());
+    consuming.commits.unsettled(key)
+        || request.connection.is_abandoned()
+        || !request.connection.opened_at().is_some_and(is_newer)
 }
 
 /// The last offset that a group has committed, whether it is applied or not.

@@ -85,6 +85,7 @@ fn observe_progress(consuming: &Consuming, forwarded_pulls: bool) -> bool {
     let member = &consuming.member;
     let committed = if member.is_member() { member.replica.group_commit() } else { LogIndex(0) };
     member.progress.observe(member.view.applied(), committed, Instant::now());
+    consuming.commits.times.sample(member.serving(), Instant::now());
     member
         .progress
         .has_caught_up
