@@ -19,7 +19,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
-use raftmq_base::{contained, open_files, output};
+use raftmq_base::{contained, open_files, output, text_file};
 use raftmq_broker::BrokerError;
 use raftmq_cli_common::tls_args::TlsArgs;
 use raftmq_config::{
@@ -195,9 +195,12 @@ fn setting(text: &str) -> Result<(String, String), &'static str> {
 
 #[derive(Debug, Args)]
 struct ProxyArgs {
-    /// Configuration file.
-    #[arg(short = 'c', long = "configFile", value_name = "FILE")]
+    /// Configuration file: properties, or RocketMQ's JSON, for which -pc works too.
+    #[arg(short = 'c', long = "configFile", alias = "proxyConfigPath", value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Accepted for RocketMQ's scripts, also as -pm. For their local mode, run a broker: it serves gRPC itself.
+    #[arg(long = "proxyMode", value_name = "MODE", value_parser = ["cluster"], ignore_case = true)]
+    _mode: Option<String>,
     /// Name servers, host:port;host:port; overrides the file's namesrvAddr.
     #[arg(short = 'n', long = "namesrvAddr", value_name = "ADDRS")]
     namesrv_addr: Option<String>,
@@ -321,6 +324,19 @@ fn arguments(given: impl Iterator<Item = OsString>) -> Vec<OsString> {
         // clap has only one-letter short flags, so replace RocketMQ's multi-letter flag with the long form.
         let flags = arguments.iter_mut().filter(|word| *word == admin::BROKER_NAME_FLAG);
         flags.for_each(|flag| *flag = admin::BROKER_NAME_LONG_FLAG.into());
+    }
+    if arguments.get(1).is_some_and(|command| command == "proxy") {
+        // Before a properties file, `-pc` stands for `-p -c`.
+        let is_json = |file: &OsString| {
+            text_file::read(Path::new(file)).is_ok_and(|it| ProxyConfig::is_json(&it))
+        };
+        for at in 3..arguments.len() {
+            if arguments[at - 1] == "-pm" {
+                arguments[at - 1] = "--proxyMode".into();
+            } else if arguments[at - 1] == "-pc" && is_json(&arguments[at]) {
+                arguments[at - 1] = "--configFile".into();
+            }
+        }
     }
     if arguments.get(1).is_some_and(|command| command == "admin") {
         // In some of mqadmin's commands `-o` is an offset or a boolean, which a format never is.

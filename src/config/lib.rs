@@ -76,6 +76,11 @@ pub trait Configuration: Sized {
     /// All keys of the configuration.
     fn keys() -> &'static [KeySpec];
 
+    /// Parses the text of a file.
+    fn properties(text: &str) -> Result<Properties, Problem> {
+        Ok(Properties::parse(text)?)
+    }
+
     /// Reads `properties` and checks the rules between keys.
     fn with_warnings(
         properties: &Properties,
@@ -123,7 +128,7 @@ fn interpret<C: Configuration>(
     overrides: &[(&str, &str)],
     environment: &Environment,
 ) -> Result<(C, Vec<Warning>), Problem> {
-    let mut properties = Properties::parse(text).map_err(Problem::Syntax)?;
+    let mut properties = C::properties(text)?;
     for (key, value) in overrides {
         properties.set(key, value);
     }

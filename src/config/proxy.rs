@@ -1,9 +1,11 @@
 //! The proxy's configuration, with one row for each key that the code reads.
 
+use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use raftmq_protocol::credentials::{Credentials, Secret};
+use serde_json::{Map, Value};
 
 use super::table::Allowed::{Any, Between};
 use super::tls::{check_pair, settings_with_tls};
@@ -59,9 +61,42 @@ settings_with_tls! {
     }
 }
 
+impl ProxyConfig {
+    /// Whether the text of a file is JSON, and not properties.
+    #[doc(hidden)]
+    pub fn is_json(text: &str) -> bool {
+        text.trim_start().starts_with('{')
+    }
+}
+
 impl Configuration for ProxyConfig {
     fn keys() -> &'static [KeySpec] {
         Self::KEYS
+    }
+
+    /// Also reads RocketMQ's `rmq-proxy.json`.
+    fn properties(text: &str) -> Result<Properties, Problem> {
+        if !ProxyConfig::is_json(text) {
+            return Ok(Properties::parse(text)?);
+        }
+        let values: Map<String, Value> = serde_json::from_str(text).map_err(|error| {
+            io::Error::new(io::ErrorKind::InvalidData, format!("it is no valid JSON: {error}"))
+        })?;
+        let mut properties = Properties::default();
+        for (key, value) in values.iter().filter(|it| !it.1.is_null()) {
+            properties.set(key, &value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        }
+        let is_on = |key| properties.get(key).is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        match ["enableACL", "authorizationEnabled"].into_iter().find(|it| is_on(it)) {
+            Some(key) if !is_on("authenticationEnabled") => Err(Problem::Contradiction {
+                key,
+                value: "true".to_owned(),
+                reason: "the proxy would ask clients for no signature".to_owned(),
+                fix: "set authenticationEnabled and innerClientAuthenticationCredentials"
+                    .to_owned(),
+            }),
+            _ => Ok(properties),
+        }
     }
 
     fn with_warnings(
@@ -91,6 +126,23 @@ impl Configuration for ProxyConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rocketmqs_json_file_is_read_with_its_authentication() {
+        let json = r#"{"namesrvAddr": "a:1", "grpcServerPort": 18081, "authenticationEnabled": true, "logDir": null,
+            "innerClientAuthenticationCredentials": "{\"accessKey\": \"own\", \"secretKey\": \"a-long-secret\"}"}"#;
+        let config = ProxyConfig::from_text(json).unwrap();
+        assert_eq!((config.grpc_server_port, config.authentication_enabled), (18_081, true));
+        assert_eq!(config.inner_client_authentication_credentials.unwrap().access_key, "own");
+        for (json, words) in
+            [(r#"{"enableACL": true}"#, "set authenticationEnabled"), ("{ a: 1 }", "no valid JSON")]
+        {
+            assert!(
+                ProxyConfig::from_text(json).unwrap_err().to_string().contains(words),
+                "{json}"
+            );
+        }
+    }
 
     #[test]
     fn a_proxy_config_requires_only_the_name_server_address() {
