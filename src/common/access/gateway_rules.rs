@@ -358,6 +358,19 @@ mod tests {
     }
 
     #[test]
+    fn a_refusal_names_the_exchange_or_the_mqtt_topic_and_not_the_default_topic() {
+        let worker = principal(&["Topic:amqp:/:queue:work Sub Allow"]);
+        let amqp = Some(AmqpResource::Exchange("/", "jobs"));
+        let exchange = Target { topic: AMQP_TOPIC, name: "jobs", mqtt_topic: None, amqp };
+        let device =
+            Target { topic: MQTT_TOPIC, name: "a", mqtt_topic: Some("a/b".into()), amqp: None };
+        for (target, name) in [(exchange, "Topic:amqp:/:exchange:jobs"), (device, "Topic:a/b")] {
+            let remark = worker.may_subscribe(&target, "").unwrap_err().remark;
+            assert!(remark.contains(name) && !remark.contains("DEFAULT"), "{remark}");
+        }
+    }
+
+    #[test]
     fn an_acl_rule_with_a_malformed_mqtt_or_amqp_resource_is_rejected() {
         let is_valid =
             |name: &str| validate(&account(&[&format!("Topic:{name} Pub Deny")]).custom[0]).is_ok();

@@ -245,7 +245,24 @@ impl User {
             || gateway::is_default_topic(target.topic);
         match has_own_name.then(|| self.ask(client_id, actions).rule_for_target(target)).flatten() {
             Some(rule) => self.enforce(rule),
-            None => self.rule(target.topic, actions).map(drop),
+            None => {
+                let need = to_topic(target.topic.into(), actions);
+                let Err(reason) = self.account.allowing_rule(&need, actions, self.from) else {
+                    return Ok(());
+                };
+                // Whoever grants the default topic that a refusal names opens the messages of all teams.
+                let own_name = target
+                    .amqp
+                    .map(|it| it.to_string())
+                    .or(target.mqtt_topic.as_deref().map(str::to_owned));
+                let own_name = own_name.filter(|_| gateway::is_default_topic(target.topic));
+                let named = own_name.map_or(need, |name| Need {
+                    kind: ResourceKind::Topic,
+                    name: Some(name.into()),
+                    actions,
+                });
+                Err(Denied::lacks(&self.name, &named, self.from, reason))
+            }
         }
     }
 
