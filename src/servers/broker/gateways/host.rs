@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::Gateways;
 use crate::policy::admission::{Origin, Sent};
 use crate::policy::message_size::check_body;
+use crate::policy::permissions::Permissions;
 use crate::request::answer::Failure;
 
 /// Approximate size limit of one read. At least one message is always returned.
@@ -159,6 +160,10 @@ impl Host for BrokerHost {
     fn is_throttled(&self, user: &User) -> bool {
         let quotas = &self.gateways.access.quotas;
         quotas.are_limited() && !quotas.has_room(&quota_name(user), Instant::now())
+    }
+
+    fn is_readable(&self) -> bool {
+        Permissions::of(&self.gateways.member).closed_by(permission::READ, None).is_none()
     }
 
     fn is_disk_full(&self) -> bool {

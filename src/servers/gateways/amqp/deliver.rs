@@ -213,8 +213,11 @@ impl Amqp {
         loop {
             let (number, (connection, credit)) =
                 self.queues[&id].consumers.ready().zip(self.credits(id)).next()?;
-            let buffers = &mut context.connections;
-            if credit > 0 && buffers.has_room(connection) && buffers.has_room_for(connection, bytes)
+            let (buffers, delivers) = (&mut context.connections, context.delivers);
+            if credit > 0
+                && delivers
+                && buffers.has_room(connection)
+                && buffers.has_room_for(connection, bytes)
             {
                 return Some((number, credit));
             }
@@ -336,7 +339,7 @@ impl Amqp {
         while !context.is_full() && context.connections.has_room(place.connection) {
             let lane = self.queues[&id].front(&*context.host).map_or(id, |lane| lane.id);
             let Ok(found) = self.look(context, (id, lane), 1) else { break };
-            let Some(stored) = found.first() else {
+            let Some(stored) = found.first().filter(|_| context.delivers) else {
                 frames::send(
                     context,
                     place,

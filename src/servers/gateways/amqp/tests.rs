@@ -127,6 +127,22 @@ fn unacked_messages_are_redelivered_in_order_and_flagged_after_failover() {
 }
 
 #[test]
+fn deliveries_pause_while_the_group_is_closed_for_reading() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[]);
+    let client = broker.connect_as("");
+    broker.say(client, &[amqp::consume("q")]);
+    broker.0.world.lock().is_unreadable = true;
+    broker.publish("q", &["a", "b"]);
+    assert!(bodies(&broker.ask(&[amqp::get("q")])).is_empty());
+    for (is_unreadable, expected) in [(true, &[][..]), (false, &["a", "b"])] {
+        broker.0.world.lock().is_unreadable = is_unreadable;
+        broker.0.pass(1_000);
+        assert_eq!(bodies(&broker.heard(client)), expected);
+    }
+}
+
+#[test]
 fn a_recreated_queue_is_empty_and_ignores_stale_delivery_tags() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);

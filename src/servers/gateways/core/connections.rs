@@ -109,6 +109,10 @@ impl Connections {
         }
     }
 
+    pub(crate) fn ids(&self) -> impl Iterator<Item = ConnectionId> {
+        self.open.keys().copied()
+    }
+
     /// Returns the number of open connections.
     pub fn count(&self) -> usize {
         self.open.len()

@@ -97,6 +97,8 @@ pub struct Context {
     pub limits: Limits,
     /// The buffers of the connections.
     pub connections: Connections,
+    /// False while the group is closed for reading. Consumers then have no room, as behind a full buffer.
+    pub delivers: bool,
     pub(crate) step: Step,
     /// Sequence number of the step being built.
     pub(crate) number: u64,
@@ -115,6 +117,7 @@ impl Context {
             host,
             limits,
             connections: Connections::new(limits.message_bytes_max),
+            delivers: true,
             step: Step::default(),
             number: 1,
             applied: 0,

@@ -148,6 +148,9 @@ pub trait Host: Send + Sync {
     /// Whether the group refuses messages for lack of disk space.
     fn is_disk_full(&self) -> bool;
 
+    /// Whether `brokerPermission` lets clients read.
+    fn is_readable(&self) -> bool;
+
     /// Whether the group currently accepts internal copies of messages, such as dead letters.
     fn accepts_dead_letters(&self) -> bool;
 

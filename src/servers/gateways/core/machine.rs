@@ -215,6 +215,10 @@ impl Machine {
     /// Handles packets until the step is full. Calls `is_hungry` for each connection that needs more bytes.
     pub fn read(&mut self, mut is_hungry: impl FnMut(ConnectionId)) {
         let Machine { protocol, context, unread, waiting, added, throttled, .. } = self;
+        let delivers = context.host.is_readable();
+        if !std::mem::replace(&mut context.delivers, delivers) && delivers {
+            context.connections.ids().for_each(|id| protocol.on_writable(id));
+        }
         while !context.is_full()
             && let Some(id) = unread.pop_front()
         {

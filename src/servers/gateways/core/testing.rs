@@ -37,6 +37,8 @@ pub struct World {
     pub is_damaged: bool,
     /// If set, the disk is full and all publishes are rejected.
     pub is_full: bool,
+    /// If set, the group is closed for reading.
+    pub is_unreadable: bool,
     /// If set, all users are at their rate limit.
     pub is_throttled: bool,
     /// `gatewayStateBytesMax`, if it is not the default.
@@ -130,6 +132,10 @@ impl Host for Mutex<World> {
 
     fn is_throttled(&self, _: &User) -> bool {
         self.lock().is_throttled
+    }
+
+    fn is_readable(&self) -> bool {
+        !self.lock().is_unreadable
     }
 
     fn is_disk_full(&self) -> bool {

@@ -44,7 +44,8 @@ impl Mqtt {
     /// How many more messages a session may get now.
     fn room(&self, context: &mut Context, id: u64) -> usize {
         let session = &self.sessions[&id];
-        let open = session.connection.filter(|it| context.connections.has_room(*it));
+        let open =
+            session.connection.filter(|it| context.delivers && context.connections.has_room(*it));
         let window = open.map_or(0, |connection| self.connections[&connection].window);
         window.saturating_sub(session.flights.len() - session.unsent)
     }

@@ -105,6 +105,22 @@ fn one_publish_to_ten_thousand_subscribers_is_stored_once() {
 }
 
 #[test]
+fn deliveries_pause_while_the_group_is_closed_for_reading() {
+    let mut broker = Broker::new();
+    let clients = [("a", "t", 0), ("b", "t", 1), ("c", "$share/g/t", 1)];
+    let clients = clients.map(|(id, filter, qos)| broker.subscriber(id, filter, qos));
+    broker.0.world.lock().is_unreadable = true;
+    broker.publish("t", "m", 1);
+    for (is_unreadable, expected) in [(true, &[][..]), (false, &["m"])] {
+        broker.0.world.lock().is_unreadable = is_unreadable;
+        broker.0.pass(1_000);
+        for client in clients {
+            assert_eq!(broker.payloads(client), expected);
+        }
+    }
+}
+
+#[test]
 fn a_qos_2_publish_resent_after_failover_is_stored_once() {
     let mut broker = Broker::new();
     let message = Publish::new("t", "once", 2);
