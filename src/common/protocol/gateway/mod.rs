@@ -69,6 +69,9 @@ const _: () = assert!(
 pub const QUEUE_ROWS: &str = "q/";
 /// Key prefix of route rows.
 pub const ROUTE_ROWS: &str = "r/";
+/// The prefix of AMQP's rows with the account of a deleted user, without its secret. The state machine writes one at
+/// each deletion, and the gateway removes those that no route needs.
+pub const FORMER_USER_ROWS: &str = "former/";
 
 /// A gateway protocol whose state is replicated in the log. The discriminants are persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -185,8 +185,8 @@ impl<'a> Driver<'a> {
         debug_assert!(shared.machine.lock().is_none(), "the earlier state machine is discarded");
         // Open the inbox before the state machine reads any queue, so that it misses no arrival.
         shared.inbox.open();
-        let host =
-            Arc::new(BrokerHost { gateways: Arc::clone(gateways), gateway, pools: Arc::default() });
+        let (pools, former) = Default::default();
+        let host = Arc::new(BrokerHost { gateways: Arc::clone(gateways), gateway, pools, former });
         let protocol = match gateway {
             Gateway::Mqtt => {
                 let settings = raftmq_mqtt::Settings {

@@ -2,14 +2,17 @@
 //!
 //! Invariant: every permission is checked against current accounts. A gateway runs only on the leader, which has them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use raftmq_access::{Denied, Principal, gateway_rules};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use raftmq_access::{Account, Caller, Denied, Principal, gateway_rules};
 use raftmq_gateway::{Batch, Host, Permission, Pools, Refusal, StoredMessage, User};
 use raftmq_grpc::plain_body;
 use raftmq_protocol::code::{request, response};
-use raftmq_protocol::gateway::{Gateway, Target};
+use raftmq_protocol::gateway::{FORMER_USER_ROWS, Gateway, Target};
 use raftmq_protocol::record::records;
 use raftmq_protocol::topic::permission;
 use raftmq_protocol::{light_queue, sysflag};
@@ -30,6 +33,8 @@ pub struct BrokerHost {
     pub gateways: Arc<Gateways>,
     pub gateway: Gateway,
     pub pools: Arc<Pools>,
+    /// The rights of deleted users, each with the row from which it was decoded.
+    pub former: Mutex<BTreeMap<String, (Bytes, Arc<Account>)>>,
 }
 
 /// Compares two secrets in constant time.
@@ -78,6 +83,36 @@ impl Host for BrokerHost {
     fn has_account(&self, name: &str) -> bool {
         self.gateways.member.accounts().get(name).is_some()
             || self.principal(&User::trusted(name, "")).is_ok()
+    }
+
+    fn could_send(&self, user: &User, target: &Target<'_>) -> bool {
+        let key = format!("{FORMER_USER_ROWS}{}", user.name);
+        let row = self
+            .gateways
+            .member
+            .view
+            .with_state(|state| state.rows(Gateway::Amqp).get(&key).cloned());
+        let Some(row) = row else { return true };
+        let mut former = self.former.lock();
+        let account = match former.get(&user.name).filter(|it| it.0 == row) {
+            Some((_, account)) => Arc::clone(account),
+            None => {
+                let Ok(account) = Account::decode(&row).map(Arc::new) else { return false };
+                former.insert(user.name.clone(), (row, Arc::clone(&account)));
+                account
+            }
+        };
+        let (caller, authorizer) =
+            (Caller::user(&user.name, &account), &self.gateways.access.authorizer);
+        let principal = authorizer.principal(&caller, request::RELAY_CONNECTION, user.address.ip());
+        principal.may_publish(target, "").is_ok()
+    }
+
+    fn former_users(&self) -> Vec<String> {
+        self.gateways.member.view.with_state(|state| {
+            let rows = state.rows(self.gateway).below(FORMER_USER_ROWS);
+            rows.map(|(key, _)| key[FORMER_USER_ROWS.len()..].to_owned()).collect()
+        })
     }
 
     fn may_replace(&self, name: &str, former: &str) -> bool {

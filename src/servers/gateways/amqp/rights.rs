@@ -3,6 +3,8 @@
 //! Invariant: a message is delivered only if its consumer may now read where it was published. A dead-letter exchange,
 //! alternate exchange or binding forwards it only to a target that the declaring user may now publish to.
 
+use std::collections::BTreeSet;
+
 use raftmq_gateway::{Context, Host, Permission, StoredMessage, User};
 use raftmq_protocol::gateway::{
     self, AMQP_EXCHANGE, AMQP_TOPIC, AmqpResource, FIRST_AMQP_KIND, MQTT_TOPIC, SHARED_EXCHANGE,
@@ -167,7 +169,8 @@ impl Amqp {
     }
 
     /// Whether a route may forward a message with these keys to an exchange. If the declaring user was deleted, a fixed
-    /// target and the default topics are still allowed, so that rotating credentials does not break retry queues.
+    /// target and the default topics are still allowed, so that rotating credentials does not break retry queues. They
+    /// stay closed if the user had been denied them.
     pub(crate) fn may_forward(
         &self,
         host: &dyn Host,
@@ -178,9 +181,31 @@ impl Amqp {
         inject_bug!(ForwardsUnchecked => return true);
         let is_deleted = host.has_accounts() && !host.has_account(&declarer.user);
         keys.iter().map(|key| self.target_of(host, exchange, key)).all(|target| match is_deleted {
-            true => declarer.has_fixed_target || gateway::is_default_topic(target.topic),
+            true => {
+                (declarer.has_fixed_target || gateway::is_default_topic(target.topic))
+                    && host.could_send(&declarer.as_user(), &target)
+            }
             false => host.check(&declarer.as_user(), Permission::Send(&target)).is_ok(),
         })
+    }
+
+    /// Removes the kept rights of deleted users that have declared no route.
+    pub(crate) fn forget_former_users(&self, context: &mut Context) {
+        let mut unused = BTreeSet::from_iter(context.host.former_users());
+        if unused.is_empty() {
+            return;
+        }
+        let exchanges =
+            self.hosts.values().flat_map(|it| it.exchanges.values()).map(|it| &it.row.declarer);
+        let queues = self.queues.values().map(|it| &it.row.declarer);
+        for declarer in
+            exchanges.chain(queues).chain(self.bindings.values().map(|it| &it.declarer)).flatten()
+        {
+            unused.remove(&declarer.user);
+        }
+        unused
+            .iter()
+            .for_each(|user| context.remove(format!("{}{user}", gateway::FORMER_USER_ROWS)));
     }
 
     /// Whether a redeclaration takes over a route, because its user is unknown, gone, or denied the route's target.

@@ -109,6 +109,12 @@ pub trait Host: Send + Sync {
     /// Whether there is an account of this name, enabled or not.
     fn has_account(&self, name: &str) -> bool;
 
+    /// Whether a deleted user could publish to a target at its deletion. True if the group has kept no rights of it.
+    fn could_send(&self, user: &User, target: &Target<'_>) -> bool;
+
+    /// The deleted users whose rights the group keeps in [`raftmq_protocol::gateway::FORMER_USER_ROWS`].
+    fn former_users(&self) -> Vec<String>;
+
     /// Whether user `name` has the same permissions as the enabled user `former`, and may therefore resume that user's
     /// sessions.
     fn may_replace(&self, name: &str, former: &str) -> bool;

@@ -138,6 +138,18 @@ impl Host for Mutex<World> {
         !self.lock().is_unreadable
     }
 
+    fn could_send(&self, user: &User, target: &Target<'_>) -> bool {
+        self.check(user, Permission::Send(target)).is_ok()
+    }
+
+    fn former_users(&self) -> Vec<String> {
+        self.lock()
+            .rows
+            .keys()
+            .filter_map(|it| Some(it.strip_prefix(gateway::FORMER_USER_ROWS)?.to_owned()))
+            .collect()
+    }
+
     fn is_disk_full(&self) -> bool {
         self.lock().is_full
     }

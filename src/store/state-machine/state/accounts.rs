@@ -6,10 +6,13 @@
 use std::sync::Arc;
 
 use raftmq_access::{Account, Accounts};
+use raftmq_protocol::credentials::Secret;
+use raftmq_protocol::gateway::{FORMER_USER_ROWS, Gateway};
 
-use super::State;
 use super::command::SetAccount;
+use super::gateways::{ChangeRows, Row};
 use super::snapshot::Key;
+use super::{State, level};
 
 impl State {
     /// Returns the users of the group.
@@ -22,6 +25,9 @@ impl State {
             return;
         }
         let account = command.account_json.as_deref().map(Account::decode).transpose();
+        if matches!(account, Ok(None)) {
+            self.keep_rights_for_routes(&command.user);
+        }
         match account {
             Ok(account) => Arc::make_mut(&mut self.accounts).set(&command.user, account),
             Err(error) => {
@@ -31,6 +37,18 @@ impl State {
             }
         }
         self.changed.insert(Key::Account(command.user.as_str().into()));
+    }
+
+    /// Keeps the rights of a user that is being deleted, so that the deletion opens none of its AMQP routes.
+    fn keep_rights_for_routes(&mut self, user: &str) {
+        let is_kept = self.level() >= level::FORMER_USERS && self.rows(Gateway::Amqp).bytes() > 0;
+        let Some(account) = self.accounts.get(user).filter(|_| is_kept) else { return };
+        let rights = Account { secret: Secret::new("-"), ..Account::clone(account) };
+        let row = Row {
+            key: format!("{FORMER_USER_ROWS}{user}"),
+            value: Some(rights.encode(user).into()),
+        };
+        self.change_rows(&ChangeRows { gateway: Gateway::Amqp as u32, rows: vec![row] });
     }
 
     pub(super) fn read_account(&mut self, user: &str, json: &[u8]) -> Result<(), String> {
@@ -61,6 +79,23 @@ mod tests {
             format!("{name} {}", account.secret.expose())
         };
         state.accounts().iter().map(text).collect()
+    }
+
+    #[test]
+    fn from_level_15_a_deleted_users_rights_are_kept_for_amqp_without_its_secret() {
+        for (level, is_kept) in [(14, false), (15, true)] {
+            let mut state = State::default();
+            let batch =
+                CommandBatch { commands: vec![Command::raise_level(level)], store_timestamp_ms: 1 };
+            state.apply_entry(Position(8), &batch, &[]);
+            let rows = vec![Row { key: "x/1".to_owned(), value: Some("row".into()) }];
+            state.change_rows(&ChangeRows { gateway: Gateway::Amqp as u32, rows });
+            apply(&mut state, 0, "ann", Some("secret"));
+            apply(&mut state, 1, "ann", None);
+            let kept =
+                state.rows(Gateway::Amqp).get("former/ann").map(|it| Account::decode(it).unwrap());
+            assert_eq!(kept, is_kept.then(|| Account::new(Secret::new("-"), false)));
+        }
     }
 
     #[test]

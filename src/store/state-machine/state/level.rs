@@ -116,3 +116,6 @@ pub const GATEWAY_JOURNALS: u32 = 14;
 
 /// From this level on, the state records when a group that begins at the end subscribes, before it has an offset.
 pub const EARLY_STARTS: u32 = 15;
+
+/// From this level on, the AMQP routes of a deleted user keep the rights that the user had last.
+pub const FORMER_USERS: u32 = 15;

@@ -148,6 +148,24 @@ fn a_route_of_a_denied_or_disabled_user_is_nacked_and_counted_until_it_is_redecl
 }
 
 #[test]
+fn deleting_a_user_keeps_its_allowed_route_open_and_its_denied_route_closed() {
+    let route = [amqp::declare_exchange("x", "fanout"), amqp::bind_exchange("amq.fanout", "x", "")];
+    for (denied, is_confirmed) in [("amq.fanout", false), ("amq.direct", true)] {
+        let mut broker = guarded();
+        broker.ask(&[amqp::bind("own", "amq.fanout", "")]);
+        broker.ask_as("shop", &route);
+        let rows = ["shop", "other"].map(|user| (format!("former/{user}"), bytes::Bytes::new()));
+        broker.0.world.lock().rows.extend(rows);
+        broker.0.world.lock().deleted.insert("shop".to_owned());
+        broker.deny("shop", denied);
+        broker.0.pass(1_000);
+        let heard = broker.ask(&[amqp::select_confirms(), amqp::publish("x", "", "m")]);
+        assert_eq!(heard.last(), Some(&Event::Confirm(1, is_confirmed)));
+        assert_eq!(raftmq_gateway::Host::former_users(&*broker.0.world), ["shop"]);
+    }
+}
+
+#[test]
 fn a_transaction_is_authorized_again_at_its_commit() {
     let mut broker = guarded();
     let shop = broker.connect_as("shop");
