@@ -56,23 +56,42 @@ use raftmq_client::{
 /// Total timeout budget for unresponsive servers, so that paused brokers never block a command for more than 5 s.
 const TIMEOUT_BUDGET: Duration = Duration::from_secs(3);
 
+/// The name server of `raftmq quickstart`.
+const NAME_SERVER_DEFAULT: &str = "127.0.0.1:9876";
+
 /// Runs one admin command. Exit code 0 on success, otherwise 1, or 2 where `doctor` found errors, with
 /// a message on standard error.
 #[cfg(not(madsim))]
 pub fn run(arguments: AdminArgs) -> ExitCode {
-    run_to_end("admin", dispatch(arguments))
+    run_to_end(
+        "admin",
+        &arguments.command.target_address().unwrap_or_default(),
+        dispatch(arguments),
+    )
 }
 
 #[cfg(not(madsim))]
-fn run_to_end(name: &str, command: impl Future<Output = Result<(), AdminError>>) -> ExitCode {
+fn run_to_end(
+    name: &str,
+    name_servers: &str,
+    command: impl Future<Output = Result<(), AdminError>>,
+) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let done = runtime.map_err(AdminError::from).and_then(|rt| rt.block_on(command));
+    let done = runtime.map_err(AdminError::from).and_then(|runtime| {
+        let done = runtime.block_on(command);
+        // A read of standard input may still wait, and cannot be cancelled.
+        runtime.shutdown_background();
+        done
+    });
     match done {
         Ok(()) => ExitCode::SUCCESS,
         // A closed output pipe is not an error.
         Err(AdminError::Unwritten(unwritten)) if unwritten.is_unread() => ExitCode::SUCCESS,
         Err(error) => {
             output::diagnostic(format_args!("{name}: {error}"));
+            let is_signed = matches!(sign_in::credentials(), Ok(Some(_)));
+            let advice = error.advice(name_servers, is_signed);
+            advice.iter().for_each(|advice| output::diagnostic(format_args!("{name}: {advice}")));
             error.exit_code()
         }
     }

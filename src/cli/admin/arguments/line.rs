@@ -262,8 +262,57 @@ pub enum AdminCommand {
 }
 
 impl AdminCommand {
-    /// Returns the address to connect to: the name servers, or the broker for a single-broker command.
+    /// Returns the address to connect to: the name servers, or the broker for a single-broker command. Only a
+    /// command that changes nothing has a default.
     pub(crate) fn target_address(&self) -> Option<String> {
+        self.given_address()
+            .or_else(|| self.only_reads().then(|| crate::NAME_SERVER_DEFAULT.to_owned()))
+    }
+
+    fn only_reads(&self) -> bool {
+        use AdminCommand as C;
+        matches!(
+            self,
+            C::Status(_)
+                | C::Doctor(_)
+                | C::ClusterList(_)
+                | C::RaftStatus(_)
+                | C::HaStatus(_)
+                | C::GatewayStatus(_)
+                | C::TopicList(_)
+                | C::TopicRoute(_)
+                | C::TopicStatus(_)
+                | C::TopicClusterList(_)
+                | C::StatsAll(_)
+                | C::AllocateMq(_)
+                | C::QueryCq(_)
+                | C::ConsumerProgress(_)
+                | C::ConsumerConnection(_)
+                | C::ConsumerStatus(_)
+                | C::GetConsumerConfig(_)
+                | C::ProducerConnection(_)
+                | C::BrokerStatus(_)
+                | C::GetBrokerConfig(_)
+                | C::GetBrokerEpoch(_)
+                | C::GetNamesrvConfig(_)
+                | C::SearchMsg(_)
+                | C::PrintMsg(_)
+                | C::PrintMsgByQueue(_)
+                | C::ConsumeMessage(_)
+                | C::QueryMsgByKey(_)
+                | C::QueryMsgByOffset(_)
+                | C::QueryMsgTraceById(_)
+                | C::ExportMetadata(_)
+                | C::ExportConfigs(_)
+                | C::GetUser(_)
+                | C::ListUser(_)
+                | C::GetAcl(_)
+                | C::ListAcl(_)
+                | C::AuditLog(_)
+        )
+    }
+
+    fn given_address(&self) -> Option<String> {
         use AdminCommand as C;
         let (name_servers, broker) = match self {
             C::ElectMaster(a) => return Some(a.controller.clone()),

@@ -37,7 +37,8 @@ pub struct Connected<A: Args> {
         long = "namesrvAddr",
         env = "NAMESRV_ADDR",
         value_name = "ADDRS",
-        default_value = "127.0.0.1:9876"
+        global = true,
+        default_value = crate::NAME_SERVER_DEFAULT
     )]
     name_servers: String,
     #[command(flatten)]
@@ -50,7 +51,7 @@ impl<A: Args> Connected<A> {
         name: &str,
         work: impl AsyncFnOnce(&Admin, A) -> Result<(), AdminError>,
     ) -> ExitCode {
-        crate::run_to_end(name, async {
+        crate::run_to_end(name, &self.name_servers.clone(), async {
             self.tls
                 .apply()
                 .map_err(|error| AdminError::Impossible(format!("TLS cannot be used: {error}")))?;
