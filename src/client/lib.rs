@@ -64,6 +64,8 @@ pub use instance::LiteLoss;
 pub use message::{Message, ReceivedMessage, SendResult, SendStatus};
 pub use operate::{ConsumeMode, Upkeep};
 pub use options::ClientOptions;
+#[doc(hidden)]
+pub use producer::SendFailure;
 pub use producer::{Producer, ProducerOptions};
 #[doc(hidden)]
 pub use remote::{Answer, Ask};

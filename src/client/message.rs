@@ -129,6 +129,12 @@ impl Message {
         self.properties.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
+    /// The names of all properties.
+    #[doc(hidden)]
+    pub fn property_names(&self) -> impl Iterator<Item = &str> {
+        self.properties.iter().map(|(name, _)| name.as_str())
+    }
+
     /// Whether the message is a reply, which goes to a waiting client and not to a queue.
     pub(super) fn is_reply(&self) -> bool {
         self.property(properties::MSG_TYPE) == Some(REPLY)

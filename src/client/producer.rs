@@ -106,6 +106,17 @@ pub(super) struct SendAck {
 struct LastAttempt {
     generation: u64,
     broker_name: Option<String>,
+    /// Whether this attempt or an earlier one has an unknown outcome.
+    may_be_stored: bool,
+}
+
+/// A failed send.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct SendFailure {
+    pub error: ClientError,
+    /// False if no attempt can have stored the messages.
+    pub may_be_stored: bool,
 }
 
 /// How to handle a failed attempt.
@@ -303,6 +314,23 @@ impl Producer {
         self.deliver(payload, None, messages).await.map(|sent| sent.result)
     }
 
+    /// Sends one message or a batch without traces, to a particular queue or to the next one.
+    #[doc(hidden)]
+    pub async fn send_some(
+        &self,
+        messages: &[Message],
+        queue: Option<MessageQueue>,
+    ) -> Result<SendResult, SendFailure> {
+        let payload = match messages {
+            [message] => self.inner.payload(message),
+            _ => self.inner.batch_payload(messages),
+        };
+        let mut tried = LastAttempt::default();
+        let sent = async { self.inner.send_noting(payload?, queue, &mut tried).await }.await;
+        sent.map(|it| it.result)
+            .map_err(|error| SendFailure { error, may_be_stored: tried.may_be_stored })
+    }
+
     /// Sends in the background and calls `callback` with the outcome. Waits while too many sends are in flight.
     pub async fn send_async(
         &self,
@@ -451,15 +479,23 @@ impl Inner {
 
     async fn send(
         &self,
+        payload: Payload<'_>,
+        fixed: Option<MessageQueue>,
+    ) -> Result<SendAck, ClientError> {
+        self.send_noting(payload, fixed, &mut LastAttempt::default()).await
+    }
+
+    async fn send_noting(
+        &self,
         mut payload: Payload<'_>,
         fixed: Option<MessageQueue>,
+        tried: &mut LastAttempt,
     ) -> Result<SendAck, ClientError> {
         let deadline = Instant::now() + self.options.send_timeout;
         let routes = &self.client.shared.routes;
         let mut attempts = Attempts::until(deadline, self.options.retries, routes);
-        let mut tried = LastAttempt::default();
         loop {
-            let error = match self.attempt(&payload, fixed.as_ref(), &mut tried, deadline).await {
+            let error = match self.attempt(&payload, fixed.as_ref(), tried, deadline).await {
                 Ok(mut sent) => {
                     sent.result.attempts = attempts.count;
                     return Ok(sent);
@@ -496,8 +532,10 @@ impl Inner {
         let address = route.leader(&queue.broker_name)?;
         let left = deadline.saturating_duration_since(Instant::now());
         let timeout = left.min(self.options.attempt_timeout);
-        let answer = shared.remote.ask_within(address, &self.ask(payload, queue), timeout).await?;
-        read_result(&answer, payload, queue)
+        let answer = shared.remote.ask_within(address, &self.ask(payload, queue), timeout).await;
+        let sent = answer.and_then(|answer| read_result(&answer, payload, queue));
+        tried.may_be_stored |= sent.as_ref().is_err_and(has_unknown_outcome);
+        sent
     }
 
     fn ask(&self, payload: &Payload<'_>, queue: &MessageQueue) -> Ask {
@@ -543,6 +581,18 @@ fn read_result(
     let recall_handle = answer.text("recallHandle").map(str::to_owned);
     let is_traced = answer.text(properties::TRACE_ON) != Some("false");
     Ok(SendAck { result, recall_handle, is_traced })
+}
+
+/// Whether a broker may have stored a send that has failed with this error.
+fn has_unknown_outcome(error: &ClientError) -> bool {
+    match error {
+        // A leader that was deposed meanwhile, and a follower whose leader went silent, have no code of their own.
+        ClientError::Refused { code: response::SERVICE_NOT_AVAILABLE, remark, .. } => {
+            remark.contains("outcome is unknown") || remark.contains("did not answer")
+        }
+        ClientError::Refused { code, .. } => *code == response::SYSTEM_ERROR,
+        _ => !error.is_unsent(),
+    }
 }
 
 pub(super) fn classify(error: &ClientError) -> RetryAction {

@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use raftmq_cli_common::tls_args::TlsArgs;
 use raftmq_client::Admin;
 
+pub use self::produce::{queue_of_key, read_messages};
 use crate::common::AdminError;
 
 #[derive(Debug, Subcommand)]
