@@ -134,6 +134,7 @@ async fn rebalance(shared: &Arc<Shared>, pullers: &mut Pullers) -> bool {
             }
             Err(error) => {
                 tracing::debug!(topic, %error, "rebalance failed in this round");
+                *shared.last_error.lock() = Some(error);
                 settled = false;
             }
         }
@@ -228,6 +229,7 @@ async fn take(
             }
             Err(error) => {
                 tracing::debug!(?queue, %error, "no offset to start from yet");
+                *shared.last_error.lock() = Some(error);
                 complete = false;
             }
         }
@@ -285,6 +287,7 @@ pub(super) async fn commit_one(shared: &Shared, queue: &MessageQueue, puller: &P
         Ok(_) => puller.committed(offset),
         Err(error) => {
             tracing::debug!(?queue, offset, %error, "offset commit failed, will retry");
+            *shared.last_error.lock() = Some(error);
             if let Some(route) = client.routes.cached(&queue.topic) {
                 // If this fails, the next request that needs the route reports the error.
                 let _ = client.routes.refresh(&queue.topic, route.generation).await;

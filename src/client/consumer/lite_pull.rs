@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftmq_protocol::code::request;
+use raftmq_protocol::front_end::ONLY_FORWARD;
 use raftmq_protocol::heartbeat::ConsumeType;
 use raftmq_protocol::queue::MessageQueue;
 use tokio::sync::{mpsc, oneshot};
@@ -18,10 +20,14 @@ use super::control::Control;
 use super::subscriptions::check_with_brokers;
 use super::{ClientError, ConsumeResult, ConsumerOptions, Shared, coordinator, puller};
 use crate::instance::Client;
+use crate::leader::Timeouts;
 use crate::message::ReceivedMessage;
 
 /// Capacity of the channel for application requests to the coordinator.
 const CONTROLS_MAX: usize = 16;
+const COMMIT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Long enough for an election.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Settings of a polling consumer.
 #[derive(Debug, Clone)]
@@ -139,6 +145,31 @@ impl LitePullConsumer {
     pub async fn commit(&self) -> Result<(), ClientError> {
         self.buffer.consumed();
         self.ask(Control::Commit).await
+    }
+
+    /// Takes the last error of the pulls, rebalances and commits that run in the background.
+    #[doc(hidden)]
+    pub fn take_error(&self) -> Option<ClientError> {
+        self.shared.last_error.lock().take()
+    }
+
+    /// Commits an offset, unless the group has a higher one. Returns once the broker has stored it.
+    #[doc(hidden)]
+    pub async fn commit_at_least(
+        &self,
+        queue: &MessageQueue,
+        offset: i64,
+    ) -> Result<(), ClientError> {
+        let ask = puller::queue_ask(request::UPDATE_CONSUMER_OFFSET, queue)
+            .with("consumerGroup", &self.shared.options.group)
+            .with("commitOffset", offset)
+            .with(ONLY_FORWARD, true);
+        let limits = Timeouts { attempt: COMMIT_ATTEMPT_TIMEOUT, whole: COMMIT_TIMEOUT };
+        self.shared
+            .client
+            .ask_leader(&queue.topic, &queue.broker_name, &ask, limits)
+            .await
+            .map(drop)
     }
 
     /// Seeks an assigned queue to `offset`.

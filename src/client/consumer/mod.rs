@@ -236,6 +236,8 @@ struct Shared {
     /// The manually assigned queues, if any.
     assigned: Option<ManualAssignment>,
     started_ms: i64,
+    /// The last error of a pull, a rebalance or a commit. They are all retried.
+    last_error: parking_lot::Mutex<Option<ClientError>>,
 }
 
 impl Shared {
@@ -290,6 +292,7 @@ impl Shared {
             buffer: None,
             auto_commit: true,
             assigned: None,
+            last_error: parking_lot::Mutex::default(),
             started_ms: clock::now_ms(),
             options,
         };

@@ -265,6 +265,8 @@ async fn pull_loop(shared: Arc<Shared>, puller: Arc<Puller>) {
             Some(response::FLOW_CONTROL) => PAUSE_FLOW_CONTROL,
             _ => PAUSE_ERROR,
         };
+        let lacks_subscription = error.code() == Some(response::SUBSCRIPTION_NOT_EXIST);
+        *shared.last_error.lock() = Some(error);
         tokio::select! {
             biased;
             () = puller.until_stopped() => return,
@@ -275,7 +277,7 @@ async fn pull_loop(shared: Arc<Shared>, puller: Arc<Puller>) {
             // If this fails, the next pull reports the error.
             let _ = routes.refresh(&puller.queue.topic, route.generation).await;
         }
-        if error.code() == Some(response::SUBSCRIPTION_NOT_EXIST) {
+        if lacks_subscription {
             shared.client.heartbeat().await;
         }
     }
@@ -431,7 +433,7 @@ async fn query_offset(shared: &Shared, queue: &MessageQueue, ask: Ask) -> Result
     ask_leader(shared, queue, &ask).await?.success()?.number("offset")
 }
 
-fn queue_ask(code: i32, queue: &MessageQueue) -> Ask {
+pub(super) fn queue_ask(code: i32, queue: &MessageQueue) -> Ask {
     Ask::new(code)
         .with("topic", &queue.topic)
         .with("queueId", queue.queue_id)

@@ -1,6 +1,6 @@
 //! `raftmq consume`: prints a topic's messages, alone or as a member of a consumer group.
-//!
-//! Invariant: a group's offset passes only messages that were written to the output.
+
+mod as_group;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{IsTerminal as _, Write as _};
@@ -14,11 +14,8 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use raftmq_base::clock;
 use raftmq_base::output::{self, Unwritten};
-use raftmq_client::{
-    Admin, ClientError, ConsumeFrom, LitePullConsumer, LitePullOptions, ReceivedMessage,
-};
+use raftmq_client::{Admin, ClientError, ReceivedMessage};
 use raftmq_protocol::code::response;
-use raftmq_protocol::heartbeat::ConsumeType;
 use raftmq_protocol::properties::KEYS;
 use raftmq_protocol::reserved::{is_internal, is_reserved};
 use serde_json::json;
@@ -26,13 +23,12 @@ use tokio::time::{Instant, sleep};
 
 use super::table::{cell, columns};
 use crate::common::AdminError;
+use crate::common::known_groups::KnownGroups;
 use crate::search::{Search, Span, plain_body};
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How often `--follow` looks for new queues.
 const ROUTE_PERIOD: Duration = Duration::from_secs(5);
-/// A member that gets nothing for this long has read all: a queue's last messages may have been removed.
-const IDLE_MAX: Duration = Duration::from_secs(10);
 const KEY_COLUMNS: usize = 16;
 const TAG_COLUMNS: usize = 8;
 
@@ -92,6 +88,7 @@ pub async fn run(admin: &Admin, mut arguments: ConsumeArgs) -> Result<(), AdminE
             "the topic has no readable queue: see raftmq admin topicRoute".to_owned(),
         ));
     }
+    warn_of_unread_groups(admin, &arguments.topic, &spans).await?;
     if arguments.output == Format::Table {
         print_row(["TIME", "KEY", "TAG", "BODY"])?;
     }
@@ -99,6 +96,35 @@ pub async fn run(admin: &Admin, mut arguments: ConsumeArgs) -> Result<(), AdminE
         Some(group) => arguments.read_as(admin, &group, spans).await,
         None => arguments.read(admin, spans).await,
     }
+}
+
+/// Names the broker groups whose part of the topic is missing from the output.
+async fn warn_of_unread_groups(
+    admin: &Admin,
+    topic: &str,
+    spans: &[Span],
+) -> Result<(), ClientError> {
+    let is_read = |name: &String| spans.iter().any(|it| it.queue.broker_name == *name);
+    for closed in
+        admin.route(topic).await?.queue_datas.iter().filter(|it| !is_read(&it.broker_name))
+    {
+        let name = &closed.broker_name;
+        output::diagnostic(format_args!(
+            "consume: warning: the topic is closed for reading in {name}"
+        ));
+    }
+    // The right to consume may not include the right to list the groups.
+    for name in KnownGroups::ask(admin)
+        .await
+        .iter()
+        .flat_map(KnownGroups::missing)
+        .filter(|it| !is_read(it))
+    {
+        output::diagnostic(format_args!(
+            "consume: warning: {name} is away, and may have messages of the topic"
+        ));
+    }
+    Ok(())
 }
 
 fn print_row([time, key, tag, body]: [&str; 4]) -> Result<(), Unwritten> {
@@ -180,66 +206,6 @@ impl ConsumeArgs {
                 routed_at = Instant::now();
             }
         }
-        Ok(())
-    }
-
-    async fn read_as(
-        &mut self,
-        admin: &Admin,
-        group: &str,
-        spans: Vec<Span>,
-    ) -> Result<(), AdminError> {
-        // A member with another subscription would take queues of the application, and change its filter.
-        if let Some(members) = crate::group::connection::of_group(admin, group, None).await?
-            && (members.consume_type != ConsumeType::Actively
-                || members
-                    .subscription_table
-                    .values()
-                    .any(|it| it.topic != self.topic || it.sub_string != "*"))
-        {
-            return Err(AdminError::Impossible(format!(
-                "an application is consuming as {group}: choose another --group, or none"
-            )));
-        }
-        let mut options = LitePullOptions::new(group).subscribe(&*self.topic, "*");
-        (options.auto_commit, options.poll_messages_max) = (false, 1);
-        options.consumer.consume_from =
-            self.from.map_or(ConsumeFrom::First, ConsumeFrom::Timestamp);
-        let consumer = LitePullConsumer::start(admin.client(), options).await?;
-        let mut ends = BTreeMap::new();
-        for Span { queue, first, end } in spans {
-            if consumer.committed(&queue).await?.unwrap_or(first) < end {
-                ends.insert((queue.broker_name, queue.queue_id), end);
-            }
-        }
-        let (mut received_at, mut committed_at) = (Instant::now(), Instant::now());
-        let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-        while self.count != Some(0)
-            && (self.follow || !ends.is_empty() && received_at.elapsed() < IDLE_MAX)
-        {
-            let polled = tokio::select! {
-                biased;
-                _ = &mut interrupted => break,
-                polled = consumer.poll(POLL_PERIOD) => polled,
-            };
-            for message in polled {
-                self.print(&message)?;
-                ends.retain(|(name, id), end| {
-                    (name, *id) != (&message.broker_name, message.queue_id)
-                        || message.queue_offset + 1 < *end
-                });
-                received_at = Instant::now();
-            }
-            // A commit that fails during a failover is covered by the next one.
-            if received_at > committed_at
-                && committed_at.elapsed() > POLL_PERIOD
-                && consumer.commit().await.is_ok()
-            {
-                committed_at = Instant::now();
-            }
-        }
-        consumer.commit().await?;
-        consumer.shutdown().await;
         Ok(())
     }
 
