@@ -2,6 +2,7 @@
 //! mqadmin's flags and output.
 
 mod consume;
+mod create;
 mod lists;
 mod produce;
 mod table;
@@ -21,10 +22,10 @@ pub enum Command {
     Produce(Connected<produce::ProduceArgs>),
     /// Prints a topic's messages.
     Consume(Connected<consume::ConsumeArgs>),
-    /// Lists the topics.
-    Topics(Connected<lists::ListArgs>),
-    /// Lists the consumer groups with their lag.
-    Groups(Connected<lists::ListArgs>),
+    /// Lists the topics, or creates one.
+    Topics(Connected<lists::TopicsArgs>),
+    /// Lists the consumer groups with their lag, or the queues of one.
+    Groups(Connected<lists::GroupsArgs>),
 }
 
 /// A command's own arguments, and those of its connection.
