@@ -126,6 +126,14 @@ await run({
     await screenshot("tail");
   },
 
+  async "the live tail starts when its tab is opened"() {
+    await open("messages", { topic: "Re%41|funds" });
+    await page.locator(".finder").getByText("Live tail").click();
+    await page.getByRole("button", { name: "Pause" }).waitFor();
+    await admin("sendMessage -t Re%41|funds -p third");
+    await rows("Found", "third").waitFor();
+  },
+
   async "a topic is deleted only after its name was typed"() {
     await open("topic", { name: "Re%41|funds" });
     await press("Delete topic");

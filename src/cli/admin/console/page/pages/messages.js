@@ -82,10 +82,16 @@ function form(query, state) {
     if (location.hash === address("messages", { by, ...values })) refresh();
     else go("messages", { by, ...values });
   });
+  // A tail needs nothing but the topic, so it starts with its tab.
+  const choose = (chosen) => {
+    const topic = document.querySelector(".finder [name=topic]").value.trim();
+    update(state, { by: chosen });
+    if (chosen === "tail" && topic) go("messages", { by: chosen, topic });
+  };
   return h(
     "form.card.finder",
     { onsubmit },
-    switcher(WAYS, by, (chosen) => update(state, { by: chosen })),
+    switcher(WAYS, by, choose),
     field("topic", t("Topic"), { value: query.topic, required: by !== "id" }),
     h(
       "fieldset",
