@@ -90,7 +90,7 @@ enum Command {
     /// Starts a name server and a group of three brokers, each a child process of this one.
     Quickstart(Tool<quickstart::QuickstartArgs>),
     /// Injects faults into a test cluster while your application runs, and reports pass or fail.
-    Chaos(raftmq_harness::chaos::ChaosArgs),
+    Chaos(Box<raftmq_harness::chaos::ChaosArgs>),
     /// Copies the messages and offsets of a running cluster into another one.
     Mirror(Tool<raftmq_mirror::MirrorArgs>),
     /// Kills its parent process if the parent hangs; brokers start it automatically.
@@ -255,7 +255,7 @@ fn main() -> ExitCode {
             tool.run(raftmq_admin::console::run)
         }
         Command::Quickstart(tool) => tool.run(quickstart::run),
-        Command::Chaos(arguments) => raftmq_harness::chaos::run(arguments),
+        Command::Chaos(arguments) => raftmq_harness::chaos::run(*arguments),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))
         }

@@ -244,6 +244,8 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
         run_record: &run_record,
         statistics: &statistics,
         findings,
+        application: &[],
+        faults: "",
         groups: "",
         again,
     };

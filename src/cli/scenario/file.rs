@@ -243,7 +243,7 @@ impl Row {
         }
         let target = self.target(scenario.machines.len())?;
         let until = match (&self.lasts, action) {
-            (Some(lasts), _) if target == Target::Application && action != Action::RefuseSend => {
+            (Some(lasts), _) if target == Target::Application && !action.refuses() => {
                 return refuse(lasts, "this fault hits one message; remove `for`");
             }
             _ if target == Target::Application => at,
@@ -263,7 +263,7 @@ impl Row {
                 return refuse(by, "only delay and slow-disk take `by`; remove it");
             }
             (None, true) => return refuse(&self.action, "say how much, such as by = \"200ms\""),
-            (None, false) if action == Action::RefuseSend => {
+            (None, false) if action.refuses() => {
                 self.lasts.as_ref().map_or(Ok(REFUSAL), duration)?
             }
             (None, false) => Duration::ZERO,

@@ -24,7 +24,10 @@ pub use self::settings::{Equipment, Settings};
 /// Fault-free period at the start and end of a generated timeline. Consecutive faults are at least half this far apart.
 const QUIET_PERIOD: Duration = Duration::from_secs(6);
 
-/// How long `refuse-send` lasts by default. Stock clients give a send 3 s.
+/// A generated timeline kills the leader within this time.
+const FIRST_MINUTE: Duration = Duration::from_secs(60);
+
+/// How long `refuse-send` and `refuse-message` last by default. Stock clients give a send 3 s.
 pub const REFUSAL: Duration = Duration::from_secs(4);
 
 /// A fault-injection scenario: machines, workload, faults and expectations.
@@ -81,17 +84,28 @@ pub enum Action {
     SlowDisk,
     KillAfterCommit,
     KillBeforeCommit,
+    KillDuringWork,
     Redeliver,
+    DropTransactionCommit,
+    DropTransactionRollback,
     DropAnswer,
+    RefuseMessage,
     RefuseSend,
 }
 
 impl Action {
     /// The faults in the application's traffic. Each waits for a message that it can hit.
-    pub const OF_APPLICATION: [Action; 5] = {
-        use Action::{DropAnswer, KillAfterCommit, KillBeforeCommit, Redeliver, RefuseSend};
-        [KillAfterCommit, KillBeforeCommit, Redeliver, DropAnswer, RefuseSend]
-    };
+    pub const OF_APPLICATION: [Action; 9] = [
+        Action::DropTransactionCommit,
+        Action::DropTransactionRollback,
+        Action::KillAfterCommit,
+        Action::KillBeforeCommit,
+        Action::KillDuringWork,
+        Action::Redeliver,
+        Action::DropAnswer,
+        Action::RefuseMessage,
+        Action::RefuseSend,
+    ];
 
     /// The faults that can be injected into real processes without root.
     pub const REAL: [Action; 8] = {
@@ -114,14 +128,23 @@ impl Action {
             Action::SlowDisk => "slow-disk",
             Action::KillAfterCommit => "kill-after-commit",
             Action::KillBeforeCommit => "kill-before-commit",
+            Action::KillDuringWork => "kill-during-work",
             Action::Redeliver => "redeliver",
+            Action::DropTransactionCommit => "drop-transaction-commit",
+            Action::DropTransactionRollback => "drop-transaction-rollback",
+            Action::RefuseMessage => "refuse-message",
             Action::DropAnswer => "drop-answer",
             Action::RefuseSend => "refuse-send",
         }
     }
 
     pub fn kills_application(self) -> bool {
-        matches!(self, Action::KillAfterCommit | Action::KillBeforeCommit)
+        matches!(self, Action::KillAfterCommit | Action::KillBeforeCommit | Action::KillDuringWork)
+    }
+
+    /// Whether the fault refuses sends for some time.
+    pub fn refuses(self) -> bool {
+        matches!(self, Action::RefuseSend | Action::RefuseMessage)
     }
 
     pub fn needs_simulation(self) -> bool {
@@ -178,9 +201,21 @@ impl Default for Scenario {
 }
 
 impl Scenario {
-    /// Generates a random timeline of non-overlapping faults. For a given seed, a shorter timeline is a prefix of a
-    /// longer one.
+    /// Generates a random timeline of non-overlapping faults, whose first minute has the leader's death. For a given
+    /// seed, a shorter timeline is a prefix of a longer one.
     pub fn drawn(seed: u64, duration: Duration) -> Scenario {
+        let kills_leader = |it: &Fault| (it.action, it.target) == (Action::Kill, Target::Leader);
+        let mut faults = Scenario::drawn_faults(seed, duration);
+        if !Scenario::drawn_faults(seed, FIRST_MINUTE).iter().any(kills_leader)
+            && let Some(first) = faults.first_mut()
+        {
+            (first.action, first.target) = (Action::Kill, Target::Leader);
+        }
+        let title = format!("The faults of seed {seed}");
+        Scenario { title, duration, faults, ..Scenario::default() }
+    }
+
+    fn drawn_faults(seed: u64, duration: Duration) -> Vec<Fault> {
         let (mut dice, mut faults, mut at) = (Dice::of(seed, "timeline"), Vec::new(), QUIET_PERIOD);
         loop {
             let action = dice.pick(&Action::REAL);
@@ -193,8 +228,7 @@ impl Scenario {
             let lasts_s = if action == Action::FlipBit { 0 } else { dice.between(1, 10) };
             let until = at + Duration::from_secs(lasts_s);
             if until + QUIET_PERIOD > duration {
-                let title = format!("The faults of seed {seed}");
-                return Scenario { title, duration, faults, ..Scenario::default() };
+                return faults;
             }
             let by = Duration::from_millis(dice.pick(&[20, 100, 400]));
             faults.push(Fault { at, until, action, target, by, line: 0 });

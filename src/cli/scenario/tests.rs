@@ -75,6 +75,15 @@ fn seeded_fault_schedules_cover_all_kinds_without_overlap() {
 }
 
 #[test]
+fn the_first_minute_of_every_seed_kills_the_leader() {
+    for seed in 0..500 {
+        let [short, long] = [60, 600].map(|it| Scenario::drawn(seed, seconds(it)).faults);
+        assert!(short.iter().any(|it| (it.action, it.target) == (Action::Kill, Target::Leader)));
+        assert!(long.starts_with(&short), "seed {seed}");
+    }
+}
+
+#[test]
 fn scenarios_ignore_paths_and_addresses_in_a_users_broker_config() {
     let file = "storePathRootDir=/real\nnamesrvAddr=real:9876\nobjectStoreBucket=real\nencryptionKeyFile=/real/key\n\
                 fileReservedTime=48\nmqttAnonymousUser=a\\nlogDir=/elsewhere\n";
@@ -112,6 +121,8 @@ fn user_text_is_html_escaped_and_shell_quoted() {
         run_record: &run_record,
         statistics: &[],
         findings,
+        application: &[("app sends", text.to_owned())],
+        faults: text,
         groups: text,
         remarks: findings,
         verdict: "failed",

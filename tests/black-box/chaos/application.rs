@@ -16,7 +16,11 @@ const THEIR_NAMES: [&str; 3] =
 /// Runs without faults of the cluster in a copy of the shop's folder, with a broker file for each of `settings`.
 /// Checks the kinds of the findings, and returns the verdict.
 fn expect(kinds: &[&str], settings: &[&str], arguments: &str) -> Value {
-    let (home, mut files) = (example("shop"), String::new());
+    expect_in("shop", kinds, settings, arguments)
+}
+
+fn expect_in(folder: &str, kinds: &[&str], settings: &[&str], arguments: &str) -> Value {
+    let (home, mut files) = (example(folder), String::new());
     for (number, lines) in settings.iter().enumerate() {
         std::fs::write(
             home.path().join(number.to_string()),
@@ -43,13 +47,18 @@ fn expect(kinds: &[&str], settings: &[&str], arguments: &str) -> Value {
         verdict["findings"].as_array().unwrap().iter().map(|it| it["kind"].as_str().unwrap()),
     );
     assert_eq!((&found[..], xml.contains("<failure ")), (kinds, !kinds.is_empty()), "{said}");
+    for fault in verdict["faults"].as_array().unwrap() {
+        let skipped = format!("name={}><skipped", fault["fault"]);
+        assert_eq!(xml.contains(&skipped), fault["hits"] == 0, "{xml}");
+    }
     verdict
 }
 
 fn expect_to_pass_each_fault(protocol: &str, settings: &str, arguments: &str) {
     let verdict = expect(&[], &[settings], arguments);
+    let kills = ["kill-after-commit", "kill-before-commit", "kill-during-work"];
     for fault in
-        ["kill-after-commit", "kill-before-commit", "redeliver", "drop-answer", "refuse-send"]
+        kills.into_iter().chain(["redeliver", "drop-answer", "refuse-message", "refuse-send"])
     {
         assert!(
             verdict["story"].to_string().contains(&format!("{fault} on {protocol}")),
@@ -148,6 +157,53 @@ fn absence_and_a_backlog_fail_only_with_the_flag() {
         &[""],
         &format!("--app-faults --until-exit --topic T -- {leaves_two}"),
     );
+}
+
+fn payments(bugs: &str) -> String {
+    let jars = official::prepared_java().join("lib/*");
+    format!(
+        "--app-faults --topic Payments --topic Receipts --check ./audit -- java -XX:TieredStopAtLevel=1 -Duser.home=. \
+         -cp '{}' Payments.java {bugs}",
+        jars.display()
+    )
+}
+
+#[test]
+fn payments_with_transactions_and_a_consumer_that_sends_pass_every_fault() {
+    let verdict = expect_in("payments", &[], &["transactionCheckInterval=3000"], &payments(""));
+    assert_eq!(
+        (&verdict["notTested"], &verdict["figures"]["app_missing"]),
+        (&Value::Null, &0.into()),
+        "{verdict:#}"
+    );
+}
+
+#[test]
+fn payments_have_a_wrong_check_back_and_an_early_mark_named() {
+    let kinds = ["wrong-transaction-check", "send-failure-ignored", "redelivery-skipped"];
+    expect_in(
+        "payments",
+        &kinds,
+        &["transactionCheckInterval=3000"],
+        &payments("check-rolls-back marks-first"),
+    );
+}
+
+#[test]
+fn an_application_that_never_gets_ready_ends_the_run_before_its_load() {
+    let flags = "--load 'exit 3' --check false --ready false";
+    expect(&["crash"], &[""], &format!("{flags} -- false"));
+    let verdict =
+        expect(&["never-ready"], &[""], &format!("{flags} --ready-timeout 1s -- sleep 1000"));
+    assert_eq!(verdict["notTested"], "the application");
+}
+
+#[test]
+fn a_consumer_gets_all_of_a_file_of_messages_before_the_check() {
+    let arguments = "--topic T --messages audit --rate 1 --check 'cmp audit got' -- \
+                     sh -c 'exec raftmq consume T -g g -f -o body >got'";
+    let verdict = expect(&[], &[""], arguments);
+    assert_eq!(verdict["figures"]["app_received"], 9, "{verdict:#}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Runs the user's application, or the user's check.
+//! Runs the user's application, or one of the user's shell commands.
 //!
 //! It runs in its own process group, which is terminated as a whole.
 
@@ -12,8 +12,6 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
-/// Grace period for the application to commit its offsets and exit.
-pub(super) const STOP_LIMIT: Duration = Duration::from_secs(10);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
 /// Exit code of a shell or JVM after SIGTERM.
 const EXIT_TERMINATED: i32 = 143;
@@ -27,6 +25,19 @@ pub(super) struct Application {
 pub(super) fn is_orderly(status: ExitStatus) -> bool {
     matches!(status.code(), Some(0 | EXIT_TERMINATED))
         || status.signal() == Some(Signal::TERM.as_raw())
+}
+
+/// The ids of the processes of a group. Zombies do not count: in a container, nobody may reap them.
+pub(super) fn processes_of(group: Pid) -> impl Iterator<Item = u32> {
+    let group = Pid::as_raw(Some(group)).to_string();
+    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(move |process| {
+        let id = process.file_name().to_str()?.parse().ok()?;
+        let stat = fs::read_to_string(process.path().join("stat")).ok()?;
+        let fields = Vec::from_iter(stat.rsplit(')').next()?.split_whitespace());
+        // The main thread is a zombie while the others still hold the files.
+        let is_alive = fields.first() != Some(&"Z") || fields.get(17) != Some(&"1");
+        (fields.get(2) == Some(&&*group) && is_alive).then_some(id)
+    })
 }
 
 impl Application {
@@ -49,8 +60,17 @@ impl Application {
         Ok(Application { group: child.id().and_then(|id| Pid::from_raw(id.cast_signed())), child })
     }
 
+    /// Spawns a shell command.
+    pub(super) fn shell(
+        command: &str,
+        environment: &[(&str, String)],
+        stdout: Stdio,
+    ) -> io::Result<Application> {
+        Application::start(&["sh", "-c", command].map(Into::into), environment, stdout)
+    }
+
     /// Sends SIGTERM and returns the exit status if all processes of the application exit in time.
-    pub(super) async fn stop(mut self) -> Option<ExitStatus> {
+    pub(super) async fn stop(mut self, limit: Duration) -> Option<ExitStatus> {
         self.signal(Signal::TERM);
         self.signal(Signal::CONT);
         let stopping = async {
@@ -61,18 +81,11 @@ impl Application {
             }
             status
         };
-        timeout(STOP_LIMIT, stopping).await.ok()?
+        timeout(limit, stopping).await.ok()?
     }
 
-    /// Zombies do not count: in a container, nobody may reap them.
     pub(super) fn is_running(&self) -> bool {
-        let group = Pid::as_raw(self.group).to_string();
-        fs::read_dir("/proc").into_iter().flatten().flatten().any(|process| {
-            let stat = fs::read_to_string(process.path().join("stat")).unwrap_or_default();
-            let fields = Vec::from_iter(stat.rsplit(')').next().unwrap_or_default().split_whitespace());
-            // The main thread is a zombie while the others still hold the files.
-            matches!(fields[..], [state, _, its, ..] if its == group && (state != "Z" || fields.get(17) != Some(&"1")))
-        })
+        self.group.is_some_and(|group| processes_of(group).next().is_some())
     }
 
     pub(super) fn signal(&self, signal: Signal) {

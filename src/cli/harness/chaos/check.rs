@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -16,27 +17,45 @@ use super::application::Application;
 use super::finding::{Finding, Kind};
 use super::journal::{self, Entry, Event};
 
-const TIME_MAX: Duration = Duration::from_secs(600);
 const LINE_BYTES_MAX: u64 = 64 << 10;
 const NAMES_MAX: usize = 10_000;
 /// The events that are kept of each kind for one name.
 const EVENTS_MAX: usize = 8;
 /// A kill this long after a commit may still have interrupted the work.
 const WORK_MS_MAX: u64 = 30_000;
+/// A kill this long after a commit was caused by it.
+const TRIGGER_MS_MAX: u64 = 100;
+
+/// What a check says about a message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Complaint {
+    Missing,
+    Duplicate,
+    Reordered,
+}
+
+/// The first word of a check's line, and the name of its figure.
+const COMPLAINTS: [(&str, &str, Complaint); 3] = [
+    ("missing", "app missing", Complaint::Missing),
+    ("duplicate", "app duplicates", Complaint::Duplicate),
+    ("reordered", "app reordered", Complaint::Reordered),
+];
 
 /// What a check has reported.
 #[derive(Default)]
 pub(super) struct Outcome {
     /// `None` if it took too long.
     status: Option<ExitStatus>,
-    /// Each name, and whether it is missing rather than a duplicate.
-    names: BTreeMap<String, bool>,
+    names: BTreeMap<String, Complaint>,
     last_line: String,
 }
 
-pub(super) async fn run(command: &str, environment: &[(&str, String)]) -> io::Result<Outcome> {
-    let mut check =
-        Application::start(&["sh", "-c", command].map(Into::into), environment, Stdio::piped())?;
+pub(super) async fn run(
+    command: &str,
+    environment: &[(&str, String)],
+    limit: Duration,
+) -> io::Result<Outcome> {
+    let mut check = Application::shell(command, environment, Stdio::piped())?;
     let mut stdout = BufReader::new(check.child.stdout.take().expect("it is piped"));
     let (mut outcome, mut bytes) = (Outcome::default(), Vec::new());
     let reading = async {
@@ -46,15 +65,16 @@ pub(super) async fn run(command: &str, environment: &[(&str, String)]) -> io::Re
         }
         check.child.wait().await
     };
-    outcome.status = timeout(TIME_MAX, reading).await.ok().transpose()?;
+    outcome.status = timeout(limit, reading).await.ok().transpose()?;
     Ok(outcome)
 }
 
 impl Outcome {
     fn take(&mut self, line: &str) {
-        match line.split_once(' ') {
-            Some((word @ ("missing" | "duplicate"), name)) if self.names.len() < NAMES_MAX => {
-                self.names.insert(name.trim().to_owned(), word == "missing");
+        let (word, name) = line.split_once(' ').unwrap_or_default();
+        match COMPLAINTS.iter().find(|it| it.0 == word) {
+            Some((.., complaint)) if self.names.len() < NAMES_MAX => {
+                self.names.insert(name.trim().to_owned(), *complaint);
             }
             _ if line.is_empty() => {}
             _ => {
@@ -62,6 +82,16 @@ impl Outcome {
                 self.last_line = format!(": {}", output::escaped(line));
             }
         }
+    }
+
+    /// The number of messages with each complaint. Empty if the check has failed without naming one.
+    pub(super) fn statistics(&self) -> Vec<(&'static str, String)> {
+        let has_passed = self.status.is_some_and(|it| it.success());
+        let count = |wanted| {
+            self.names.values().filter(|it| **it == wanted && !has_passed).count().to_string()
+        };
+        let figures = COMPLAINTS.iter().map(|(_, name, complaint)| (*name, count(*complaint)));
+        figures.filter(|_| has_passed || !self.names.is_empty()).collect()
     }
 
     /// Returns one finding for each cause. `kills` has the time and the name of each kill of the application.
@@ -73,14 +103,14 @@ impl Outcome {
         let status = match self.status {
             Some(status) if status.success() => return Ok(Vec::new()),
             Some(status) => status.to_string(),
-            None => format!("no end after {TIME_MAX:?}"),
+            None => "no end within --check-timeout".to_owned(),
         };
         let mut causes: BTreeMap<(Kind, &str), Vec<_>> = BTreeMap::new();
         for (name, history) in self.histories(journal)? {
-            let (kind, what, entry) = if self.names[name] {
-                why_missing(&history, kills)
-            } else {
-                why_duplicate(&history)
+            let (kind, what, entry) = match self.names[name] {
+                Complaint::Missing => why_missing(&history, kills),
+                Complaint::Duplicate => why_duplicate(&history),
+                Complaint::Reordered => why_reordered(&history),
             };
             causes.entry((kind, what)).or_default().push((name, entry));
         }
@@ -158,6 +188,15 @@ fn why_missing(history: &[Entry], kills: &[(u64, String)]) -> Cause {
             ),
         };
     };
+    if first(&of_topic, &[Delivered]).is_none()
+        && let Some(rollback) = first(&of_topic, &[Event::TransactionRolledBack])
+    {
+        return (
+            Kind::WrongTransactionCheck,
+            "missing, because its transaction was rolled back",
+            first(&of_topic, &[Event::TransactionEndDropped]).or(Some(rollback)),
+        );
+    }
     let Some(mut commit) = first(history, &[Committed]) else {
         return (
             Kind::NeverConsumed,
@@ -167,9 +206,18 @@ fn why_missing(history: &[Entry], kills: &[(u64, String)]) -> Cause {
     };
     // The commit that triggers a kill is recorded just after it, so the delivery gives the time.
     let delivered_ms = first(history, &[Delivered]).map_or(commit.at_ms, |it| it.at_ms);
-    let kill =
-        kills.iter().find(|(at_ms, _)| (delivered_ms..commit.at_ms + WORK_MS_MAX).contains(at_ms));
-    commit.fault = kill.map(|it| it.1.clone()).or(commit.fault);
+    let kill_in =
+        |times: Range<u64>| kills.iter().find(|it| times.contains(&it.0)).map(|it| it.1.clone());
+    let own =
+        |it: &&Entry| it.event == Delivered && it.group == commit.group && it.at_ms <= commit.at_ms;
+    let last_ms = history.iter().rfind(own).map_or(delivered_ms, |it| it.at_ms);
+    if let fault @ Some(_) = kill_in(delivered_ms..last_ms)
+        && kill_in(last_ms..commit.at_ms + TRIGGER_MS_MAX).is_none()
+    {
+        let what = "missing, although it was delivered again after a kill, and committed";
+        return (Kind::RedeliverySkipped, what, Some(Entry { fault, ..commit }));
+    }
+    commit.fault = kill_in(last_ms..commit.at_ms + WORK_MS_MAX).or(commit.fault);
     (Kind::CommitBeforeProcessing, "missing, although the consumer had committed it", Some(commit))
 }
 
@@ -188,6 +236,18 @@ fn why_duplicate(history: &[Entry]) -> Cause {
     (Kind::NotIdempotent, "delivered twice, and processed twice", Some(cause))
 }
 
+fn why_reordered(history: &[Entry]) -> Cause {
+    match first(history, &[Event::Refused, Event::Unanswered]) {
+        None => {
+            let what = "out of order, although its first send succeeded";
+            (Kind::ProcessedOutOfOrder, what, history.last().cloned())
+        }
+        failed => {
+            (Kind::SendOvertaken, "out of order, because later sends passed its retry", failed)
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::ExitStatusExt as _;
@@ -197,17 +257,25 @@ mod tests {
 
     fn kinds(line: &str, events: &[(&str, Event)]) -> Vec<&'static str> {
         let journal = tempfile::NamedTempFile::new().unwrap();
-        for &(topic, event) in events {
+        for (at_s, &(topic, event)) in (0..).zip(events) {
             let group = if matches!(event, Event::Delivered | Event::Committed) { "g" } else { "" }
                 .to_owned();
             let message = Message::new(topic, "id", vec!["key".to_owned()], br#"{"order":"o-17"}"#);
-            Entry { at_ms: 1, event, protocol: Protocol::Grpc, group, message, fault: None }
-                .write(journal.as_file())
-                .unwrap();
+            Entry {
+                at_ms: 1_000 * at_s,
+                event,
+                protocol: Protocol::Grpc,
+                group,
+                message,
+                fault: None,
+            }
+            .write(journal.as_file())
+            .unwrap();
         }
         let mut outcome = Outcome { status: Some(ExitStatus::from_raw(256)), ..Outcome::default() };
         outcome.take(line);
-        outcome.findings(journal.path(), &[]).unwrap().iter().map(|it| it.kind).collect()
+        let kills = [(1_500, "kill-during-work".to_owned())];
+        outcome.findings(journal.path(), &kills).unwrap().iter().map(|it| it.kind).collect()
     }
 
     #[test]
@@ -219,6 +287,14 @@ mod tests {
             ("missing key", &[refused, refused][..], "send-failure-ignored"),
             ("missing key", &[sent, got, ("Out", Event::Refused), done], "send-failure-ignored"),
             ("missing o-17", &[refused, got, sent, done], "commit-before-processing"),
+            ("missing key", &[sent, got, got, done], "redelivery-skipped"),
+            (
+                "missing key",
+                &[sent, ("In", Event::TransactionRolledBack)],
+                "wrong-transaction-check",
+            ),
+            ("reordered key", &[refused, sent, got, done], "send-overtaken"),
+            ("reordered key", &[sent, got, done], "processed-out-of-order"),
             ("missing id", &[sent, got], "never-consumed"),
             ("missing o-1", &[sent, got, done], "never-sent"),
             ("duplicate key", &[sent, got, got, done], "not-idempotent"),

@@ -2,23 +2,31 @@
 
 use serde::Serialize;
 
-use super::journal::{Entry, Message};
+use super::journal::{Entry, Message, Protocol};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Cluster,
     Crash,
+    NeverReady,
     NeverConnected,
+    LoadFailed,
     StoppedSending,
     StoppedConsuming,
     Backlog,
     SendFailureIgnored,
     CommitBeforeProcessing,
     NotIdempotent,
+    RedeliverySkipped,
+    WrongTransactionCheck,
+    TransactionUndecided,
+    SendOvertaken,
+    ProcessedOutOfOrder,
     NeverSent,
     NeverConsumed,
     CheckFailed,
     NotRepeated,
+    NotDrained,
     NotTested,
 }
 
@@ -28,7 +36,38 @@ impl Kind {
             Kind::Cluster => ("cluster", "run it again with --keep, and read the brokers' logs"),
             Kind::Crash => (
                 "crash",
-                "catch the client's errors, also at startup, and exit within 10 s of SIGTERM",
+                "catch the client's errors, also at startup, and exit soon after SIGTERM, or raise --stop-timeout",
+            ),
+            Kind::NeverReady => {
+                ("never-ready", "try the command of --ready by hand, or raise --ready-timeout")
+            }
+            Kind::LoadFailed => (
+                "load-failed",
+                "let the command go on after a failed request: the application is killed on purpose",
+            ),
+            Kind::RedeliverySkipped => (
+                "redelivery-skipped",
+                "mark a message as processed in the same transaction as its result, never before the work",
+            ),
+            Kind::WrongTransactionCheck => (
+                "wrong-transaction-check",
+                "answer a check-back from the database, in which the local transaction has left its key",
+            ),
+            Kind::TransactionUndecided => (
+                "transaction-undecided",
+                "keep a producer of the group running, and let its check-back commit or roll back",
+            ),
+            Kind::SendOvertaken => (
+                "send-overtaken",
+                "after a failed send, hold back the later messages of its key until it is acknowledged",
+            ),
+            Kind::ProcessedOutOfOrder => (
+                "processed-out-of-order",
+                "send the messages of a key to one queue, and consume them with an ordered listener",
+            ),
+            Kind::NotDrained => (
+                "not-drained",
+                "stop the load with --load or --stop-load, or say with --drained when the work is done",
             ),
             Kind::NeverConnected => (
                 "never-connected",
@@ -75,9 +114,45 @@ impl Kind {
             }
             Kind::NotTested => (
                 "not-tested",
-                "keep the application sending and consuming, with --app-faults and a longer --duration",
+                "keep the application busy with --load or --messages, with --app-faults and a longer --duration",
             ),
         }
+    }
+
+    /// The fix in the words of a protocol that has its own.
+    fn fix_on(self, protocol: Protocol) -> Option<&'static str> {
+        use Protocol::{Amqp, Mqtt};
+        Some(match (self, protocol) {
+            (Kind::SendFailureIgnored | Kind::NotRepeated, Amqp) => {
+                "use publisher confirms, and publish again after a nack or a lost connection"
+            }
+            (Kind::SendFailureIgnored | Kind::NotRepeated, Mqtt) => {
+                "publish with QoS 1 or 2, check the PUBACK's reason code, and publish again after a failure"
+            }
+            (Kind::CommitBeforeProcessing, Amqp) => {
+                "consume without auto-ack, and call basic.ack only after the result is stored"
+            }
+            (Kind::CommitBeforeProcessing, Mqtt) => {
+                "acknowledge manually, or return from the callback, only after the result is stored"
+            }
+            (Kind::NeverConsumed, Amqp) => {
+                "declare a durable queue and its binding before the first publish, and look at its dead letters"
+            }
+            (Kind::NeverConsumed, Mqtt) => {
+                "subscribe with QoS 1 or 2 and a fixed client id, without clean session (in MQTT 5, with a session expiry)"
+            }
+            (Kind::StoppedConsuming, Amqp) => {
+                "after a lost connection or a closed channel, open both again and repeat basic.consume"
+            }
+            (Kind::StoppedConsuming, Mqtt) => {
+                "reconnect after a lost connection, and subscribe again if the session is not present"
+            }
+            (Kind::Backlog, Amqp) => {
+                "ack every delivery, and reject one that keeps failing without requeue"
+            }
+            (Kind::Backlog, Mqtt) => "acknowledge every message of QoS 1 or 2",
+            _ => return None,
+        })
     }
 }
 
@@ -89,19 +164,22 @@ pub(super) struct Finding {
     pub fault: Option<String>,
     pub example: Option<Message>,
     pub fix: &'static str,
+    #[serde(skip)]
+    pub cause: Kind,
 }
 
 impl Finding {
-    pub(super) fn new(kind: Kind, what: impl Into<String>) -> Finding {
-        let (kind, fix) = kind.name_and_fix();
-        Finding { kind, what: what.into(), fault: None, example: None, fix }
+    pub(super) fn new(cause: Kind, what: impl Into<String>) -> Finding {
+        let (kind, fix) = cause.name_and_fix();
+        Finding { kind, what: what.into(), fault: None, example: None, fix, cause }
     }
 
-    /// Takes the message and the fault from an event.
+    /// Takes the message, the fault and the protocol from an event.
     pub(super) fn at(self, entry: Option<&Entry>) -> Finding {
         Finding {
             fault: entry.and_then(|it| it.fault.clone()),
             example: entry.map(|it| it.message.clone()),
+            fix: entry.and_then(|it| self.cause.fix_on(it.protocol)).unwrap_or(self.fix),
             ..self
         }
     }

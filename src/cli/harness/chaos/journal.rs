@@ -21,6 +21,17 @@ pub(super) enum Protocol {
     Amqp,
 }
 
+impl Protocol {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Protocol::Remoting => "remoting",
+            Protocol::Grpc => "grpc",
+            Protocol::Mqtt => "mqtt",
+            Protocol::Amqp => "amqp",
+        }
+    }
+}
+
 /// What happened to a message. `docs/applications/chaos.md` describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -34,6 +45,9 @@ pub(super) enum Event {
     Committed,
     CommitDropped,
     Returned,
+    TransactionCommitted,
+    TransactionRolledBack,
+    TransactionEndDropped,
 }
 
 /// What identifies a message to the application.
@@ -46,6 +60,9 @@ pub(super) struct Message {
     /// Equal for a send and its repetition, which may have another id.
     #[serde(skip)]
     pub fingerprint: u64,
+    /// Whether the send opens a transaction.
+    #[serde(skip)]
+    pub is_half: bool,
 }
 
 /// A line of the journal.
@@ -75,6 +92,7 @@ impl Message {
             body: String::from_utf8_lossy(&body[..body.len().min(BODY_BYTES_MAX)]).into_owned(),
             fingerprint: hash((topic, &keys, body)),
             keys,
+            is_half: false,
         }
     }
 }

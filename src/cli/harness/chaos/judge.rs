@@ -2,32 +2,25 @@
 //!
 //! The application is blamed for silence only after the time that a stock client needs to recover.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raftmq_base::output;
-use raftmq_client::Admin;
-use tokio::time::sleep;
+use raftmq_scenario::Action;
 
-use super::application::{STOP_LIMIT, is_orderly};
-use super::backlog::Backlog;
+use super::application::is_orderly;
 use super::finding::{Finding, Kind};
 use super::journal::{Entry, Event};
 use super::run::Run;
+use super::verdict::Coverage;
 use super::{Failure, check};
 
-/// A stock client keeps a dead address for 30 s, and then commits within 5 s.
-const RECOVERY: Duration = Duration::from_secs(45);
-/// The longest wait for a backlog that keeps shrinking.
-const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(600);
-/// The wait without progress once sends are refused. A consumer that sends cannot finish then.
-const LAST_BACKLOG_WAIT: Duration = Duration::from_secs(15);
-const POLL_PERIOD: Duration = Duration::from_millis(500);
 /// A topic with this many sends has a sender of its own, which can stop while others go on.
 const STEADY_SENDS_MIN: u64 = 10;
 
 impl Run<'_> {
     pub(super) async fn judge_application(&mut self) -> Result<(), Failure> {
+        let phases = &self.arguments.phases;
         self.finish_faults().await?;
         // Without a leader the run has failed already, and nothing is the application's fault.
         if self.cluster.leader(0).is_some() {
@@ -36,7 +29,7 @@ impl Run<'_> {
         // From here on, a send that gets no answer is one that the shutdown has cut off.
         self.list_failed_sends();
         if let Some(application) = self.application.take() {
-            match self.beside(application.stop()).await? {
+            match self.beside(application.stop(phases.stop_timeout())).await? {
                 Some(status) if is_orderly(status) => {}
                 Some(status) => self.find(
                     Kind::Crash,
@@ -44,7 +37,7 @@ impl Run<'_> {
                 ),
                 None => self.find(
                     Kind::Crash,
-                    format!("the application still ran {STOP_LIMIT:?} after SIGTERM"),
+                    format!("the application still ran {:?} after SIGTERM", phases.stop_timeout()),
                 ),
             }
         }
@@ -55,37 +48,42 @@ impl Run<'_> {
         };
         if let Some(command) = &self.arguments.check {
             self.tell("running the check");
-            let outcome = self.beside(check::run(command, &self.environment.clone())).await??;
-            self.verdict.findings.extend(outcome.findings(&self.journal, &self.kills)?);
+            let environment = self.environment.clone();
+            let outcome =
+                self.beside(check::run(command, &environment, phases.check_timeout())).await??;
+            let mut found = outcome.findings(&self.journal, &self.kills)?;
+            let has_check_back = |it: &Finding| it.cause == Kind::WrongTransactionCheck;
+            if self.verdict.findings.iter().any(has_check_back) {
+                found.retain(|it| !has_check_back(it));
+            }
+            self.verdict.findings.extend(found);
+            self.verdict.application = outcome.statistics();
         }
         Ok(())
     }
 
     /// Whether the application has ended, or has had its time to recover and then `extra`.
     fn is_overdue(&self, extra: Duration) -> bool {
-        self.application.is_none() || self.now() > self.calm_since + RECOVERY + extra
+        self.application.is_none()
+            || self.now() > self.calm_since + self.arguments.phases.recovery_timeout() + extra
     }
 
     /// Waits for the faults that the application has not had yet, and for its next send after them.
     async fn finish_faults(&mut self) -> Result<(), Failure> {
+        let phases = &self.arguments.phases;
         self.until(|run| {
             let traffic = run.traffic.lock();
             let is_over = run.schedule.as_ref().is_none_or(|it| it.is_over(&traffic, run.now()));
-            let is_absent = traffic.connected_at.is_none() && run.now() > RECOVERY;
-            is_over && run.now() >= run.calm_since || is_absent || run.is_overdue(Duration::ZERO)
+            let is_absent = traffic.connected_at.is_none() && run.now() > phases.ready_timeout();
+            let is_idle =
+                run.feed.has_ended && run.now() > traffic.active_at + phases.recovery_timeout();
+            // A restarted consumer may have to wait for the locks or leases of its former process.
+            let lease = if run.kills.is_empty() { Duration::ZERO } else { traffic.lease };
+            is_over && run.now() >= run.calm_since || is_absent || is_idle || run.is_overdue(lease)
         })
         .await?;
-        let armed = std::mem::take(&mut self.traffic.lock().armed).into_iter().map(|it| it.action);
-        let owed = self.schedule.take().map(|it| it.owed(&self.traffic.lock())).unwrap_or_default();
-        let names = std::collections::BTreeSet::from_iter(
-            armed.chain(owed.iter().map(|it| it.0)).map(|it| it.name()),
-        );
-        if !names.is_empty() {
-            self.remark(format!(
-                "the application had no message for {}",
-                Vec::from_iter(names).join(", ")
-            ));
-        }
+        self.schedule = None;
+        self.traffic.lock().armed.clear();
         self.until(|run| run.traffic.lock().kill.is_none()).await?;
         self.until(|run| {
             !run.arguments.app_faults
@@ -101,8 +99,9 @@ impl Run<'_> {
         let has_failed =
             |it: &&Entry| !matches!(it.event, Event::Acknowledged | Event::Unconfirmed);
         let last = traffic.topics.values().map(|it| &it.last).max_by_key(|it| it.at_ms)?;
-        let is_silent =
-            self.application.is_some() && Duration::from_millis(last.at_ms) < self.calm_since;
+        let is_silent = self.application.is_some()
+            && !self.feed.has_ended
+            && Duration::from_millis(last.at_ms) < self.calm_since;
         let steady = traffic.topics.values().filter(|it| it.acknowledged >= STEADY_SENDS_MIN);
         steady
             .map(|it| &it.last)
@@ -113,8 +112,8 @@ impl Run<'_> {
     }
 
     async fn judge_traffic(&mut self) -> Result<(), Failure> {
-        let (began, lease) = (self.now(), self.traffic.lock().lease);
-        let behind = self.await_backlog(RECOVERY + lease, false).await?;
+        let began = self.now();
+        let behind = self.await_backlog().await?;
         let mut found = Vec::from_iter(self.last_send_before_silence().map(|last| {
             let what = format!(
                 "the application has sent nothing to {} since {:.1} s",
@@ -138,11 +137,7 @@ impl Run<'_> {
         }
         let (unreadable, has_connected, has_messages) = {
             let traffic = self.traffic.lock();
-            (
-                traffic.unreadable,
-                traffic.connected_at.is_some(),
-                traffic.topics.len() + traffic.groups.len() > 0,
-            )
+            (traffic.unreadable, traffic.connected_at.is_some(), traffic.has_messages())
         };
         match unreadable {
             Some(what) => {
@@ -163,59 +158,82 @@ impl Run<'_> {
                 "the application never connected to a broker",
             )),
         }
+        self.drain(!behind.is_empty()).await?;
+        found.extend(self.judge_transactions());
         if self.arguments.app_faults {
             &mut self.verdict.findings
         } else {
             &mut self.verdict.remarks
         }
         .extend(found);
-        // An audit is exact only if nothing is on its way.
-        if behind.is_empty()
-            && self.application.is_some()
-            && (self.arguments.app_faults || self.arguments.check.is_some())
-        {
-            self.tell("sends are refused, so that the backlog reaches zero");
-            self.traffic.lock().closed_at = Some(self.now());
-            self.traffic.lock().begin_fault("refuse-send before the shutdown");
-            self.beside(sleep(POLL_PERIOD)).await?;
-            self.await_backlog(LAST_BACKLOG_WAIT, true).await?;
-        }
         Ok(())
     }
 
-    fn backlog(&self) -> impl Future<Output = Result<Backlog, Failure>> + use<> {
-        Backlog::read(
-            Admin::new(&self.cluster.client),
-            self.cluster.leader_addresses(),
-            self.traffic.clone(),
-        )
+    /// Compares the check-backs with the outcomes that a fault has dropped.
+    fn judge_transactions(&self) -> Vec<Finding> {
+        let transactions = &self.traffic.lock().transactions;
+        let wrong = transactions.contradicted.first().map(|(commits, entry)| {
+            let what = match commits {
+                true => "a transaction was committed, but its check-back rolled it back: the message is lost",
+                false => "a transaction was rolled back, but its check-back committed it: the message is delivered",
+            };
+            Finding::new(Kind::WrongTransactionCheck, what).at(Some(entry))
+        });
+        let has_waited = self.verdict.remarks.iter().any(|it| it.cause == Kind::NotDrained);
+        let oldest =
+            transactions.dropped.values().min_by_key(|it| it.1.at_ms).filter(|_| has_waited);
+        let undecided = oldest.map(|(_, entry)| {
+            Finding::new(Kind::TransactionUndecided, "no check-back has decided a transaction")
+                .at(Some(entry))
+        });
+        wrong.into_iter().chain(undecided).collect()
     }
 
-    /// Waits until the consumers have committed what is stored now, or with `to_zero` all. Returns those that have made
-    /// no progress for `patience`.
-    async fn await_backlog(
-        &mut self,
-        patience: Duration,
-        to_zero: bool,
-    ) -> Result<BTreeMap<String, i64>, Failure> {
-        let (began, mut mark, mut least, mut moved_at) = (self.now(), None, i64::MAX, self.now());
-        loop {
-            let backlog = self.beside(self.backlog()).await?;
-            let behind = backlog.map(|now| {
-                now.behind(if to_zero { &now } else { mark.get_or_insert_with(|| now.clone()) })
-            });
-            let left = behind.as_ref().map_or(i64::MAX, |it| it.values().sum());
-            if left < least {
-                if least == i64::MAX && left > 0 && !to_zero {
-                    self.tell(&format!("the application has a backlog of {left}"));
+    /// Enters into the verdict which of the planned faults have reached the application.
+    pub(super) fn list_faults(&mut self) {
+        let traffic = self.traffic.lock();
+        let coverage = |action: &Action| {
+            let hits = Vec::from_iter(self.hits.iter().filter(|it| it.0 == *action).map(|it| it.1));
+            let why_not = match action {
+                _ if !hits.is_empty() => None,
+                _ if action.kills_application() && self.arguments.until_exit => {
+                    Some("--until-exit never kills")
                 }
-                (least, moved_at) = (left, self.now());
+                _ if traffic.possible.iter().any(|it| it.0 == *action) => {
+                    Some("no message came while it waited")
+                }
+                Action::DropTransactionCommit => Some("the application commits no transaction"),
+                Action::DropTransactionRollback => {
+                    Some("the application rolls no transaction back")
+                }
+                Action::DropAnswer | Action::RefuseMessage | Action::RefuseSend => {
+                    Some("the application sends nothing that is answered")
+                }
+                _ if traffic.groups.is_empty() => Some("the application receives nothing"),
+                _ => Some("the application commits nothing"),
+            };
+            Coverage {
+                fault: action.name(),
+                hits: hits.len(),
+                protocols: BTreeSet::from_iter(hits),
+                why_not,
             }
-            let is_over = self.now() > (moved_at + patience).min(began + BACKLOG_WAIT_MAX);
-            if left == 0 || is_over || self.application.is_none() && behind.is_ok() {
-                return behind;
-            }
-            self.beside(sleep(POLL_PERIOD)).await?;
+        };
+        let faults = Vec::from_iter(self.planned.iter().map(coverage));
+        let missed = self.planned.iter().zip(&faults);
+        let missed = missed.filter(|(action, it)| {
+            it.hits == 0 && traffic.possible.iter().any(|it| it.0 == **action)
+        });
+        let missed = Vec::from_iter(
+            missed.filter(|it| !it.0.kills_application() || !self.arguments.until_exit),
+        );
+        let names = Vec::from_iter(missed.iter().map(|it| it.1.fault)).join(", ");
+        self.verdict.has_traffic =
+            (!self.arguments.command.is_empty()).then(|| traffic.has_messages());
+        drop(traffic);
+        self.verdict.faults = faults;
+        if !names.is_empty() {
+            self.remark(format!("the application had no message for {names}"));
         }
     }
 

@@ -7,10 +7,13 @@ mod application;
 mod backlog;
 mod check;
 mod cluster;
+mod drain;
+mod feed;
 mod finding;
 mod journal;
 mod judge;
 mod origin;
+mod phases;
 mod relay;
 mod remote;
 mod run;
@@ -36,6 +39,7 @@ use raftmq_protocol::names::{NameError, validate_topic};
 use raftmq_scenario::{Action, DURATION_MAX, Scenario, parse_duration, quoted};
 
 use self::cluster::Cluster;
+use self::phases::Phases;
 use self::run::Run;
 use self::site::Site;
 use crate::supervisor::interrupted;
@@ -66,7 +70,7 @@ pub struct ChaosArgs {
     /// How long to inject random faults. Default: 1m, or with --until-exit until the command ends.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     duration: Option<Duration>,
-    /// Also refuse the application's sends, drop answers, redeliver, and kill it; fail if it stalls.
+    /// Also refuse the application's sends, drop answers and commits, redeliver, and kill it; fail if it stalls.
     #[arg(long, requires = "command")]
     app_faults: bool,
     /// Shell command that audits the application's data at the end. Gets RAFTMQ_JOURNAL; fails by its exit code.
@@ -114,6 +118,8 @@ pub struct ChaosArgs {
     /// Application to run during the test. Gets NAMESRV_ADDR, and SIGTERM at the end.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
+    #[command(flatten)]
+    phases: Phases,
 }
 
 #[derive(Debug, Clone, Subcommand)]
@@ -202,6 +208,7 @@ impl ChaosArgs {
         words.extend(flags.iter().filter(|it| it.1).map(|it| it.0.to_owned()));
         words.extend(self.topics.iter().map(|topic| format!("--topic {}", quoted(topic))));
         words.extend(self.check.iter().map(|check| format!("--check {}", quoted(check))));
+        words.extend(self.phases.words());
         words.extend(self.port.map(|port| format!("--port {port}")));
         words.extend(self.command.first().map(|_| "--".to_owned()));
         words.extend(self.command.iter().map(|it| word(it)));
@@ -223,12 +230,18 @@ impl ChaosArgs {
                 return Err(format!("--{flag} {}: make its directory first", path.display()).into());
             }
         }
+        let messages = self.phases.messages.as_ref().map(|path| {
+            raftmq_admin::everyday::read_messages(path, &self.topics[0])
+                .map_err(|error| format!("--messages {}: {error}", path.display()))
+        });
+        let messages = messages.transpose()?.unwrap_or_default();
         if self.dry_run {
             output::announce(&scenario.title);
             scenario.faults.iter().for_each(output::announce);
             return Ok(ExitCode::SUCCESS);
         }
         let mut run = Run::new(self, self.cluster(&scenario).await?, &scenario)?;
+        run.feed.messages = messages;
         let outcome = tokio::select! {
             biased;
             () = interrupted => Ok(None),
@@ -244,8 +257,9 @@ impl ChaosArgs {
                 if self.serve && self.command.is_empty() { 0 } else { EXIT_INTERRUPTED }.into(),
             ))
         });
+        drop(run.feed);
         if let Some(application) = run.application {
-            application.stop().await;
+            application.stop(self.phases.stop_timeout()).await;
         }
         run.cluster.remove(self.keep)?;
         code
@@ -296,15 +310,11 @@ impl ChaosArgs {
         if run_record.faults() == 0 {
             run.remark("no fault was injected".to_owned());
         }
+        run.list_faults();
         let (verdict, faults) =
             (&mut run.verdict, vec![("faults", run_record.faults().to_string())]);
-        verdict.statistics = [
-            faults,
-            run_record.statistics(),
-            verdict.statistics.clone(),
-            run_record.application_statistics(),
-        ]
-        .concat();
+        verdict.statistics = [faults, run_record.statistics(), verdict.statistics.clone()].concat();
+        verdict.application.extend(run_record.application_statistics());
         output::announce(verdict.text());
         let texts = [verdict.html(&run_record), verdict.json(&run_record), verdict.junit(took)];
         for ((flag, path), text) in self.result_files().into_iter().zip(texts) {

@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, watch};
 
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::application::processes_of;
 use super::origin;
 use super::tap::Tap;
 
@@ -128,16 +129,24 @@ async fn connect(
 ) -> Option<()> {
     let (pids, peer, local) =
         (route.borrow().pids.clone(), near.peer_addr().ok()?, near.local_addr().ok()?);
-    let origin =
-        tokio::task::spawn_blocking(move || origin::among(&pids, peer, local)).await.ok()?;
+    let load_group = tap.as_ref().and_then(|tap| tap.traffic.lock().load_group);
+    let finding = tokio::task::spawn_blocking(move || {
+        let of_load = load_group.map(|group| Vec::from_iter(processes_of(group).map(Some)));
+        (
+            origin::among(&pids, peer, local),
+            of_load.and_then(|it| origin::among(&it, peer, local)).is_some(),
+        )
+    });
+    let (origin, is_load) = finding.await.ok()?;
     let (link, mut watched) = (origin.unwrap_or(route.borrow().links.len() - 1), route.clone());
     let forwarding = async {
         route.wait_for(|it| !it.links[link].is_cut).await.ok()?;
         let far = TcpStream::connect(target).await.ok()?;
         near.set_nodelay(true).and(far.set_nodelay(true)).ok()?;
-        let Some(tap) = tap.filter(|tap| origin.is_none() && tap.takes_connection()) else {
+        let Some(mut tap) = tap.filter(|tap| origin.is_none() && tap.takes_connection()) else {
             return join(near, far, &route, link).await;
         };
+        tap.traffic.is_load = is_load;
         // The tap sits at the application's end of the link, and so sees what the application sees.
         let ((inner, outer), far) = (tokio::io::duplex(CHUNK_BYTES), tap.secure(far).await.ok()?);
         tokio::join!(tap.run(near, inner), join(outer, far, &route, link)).1

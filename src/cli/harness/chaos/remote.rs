@@ -28,8 +28,9 @@ const ANSWER_BYTES_MAX: u64 = 64 << 10;
 /// Arguments of `raftmq chaos do`.
 #[derive(Debug, Clone, Args)]
 pub(super) struct DoArgs {
-    /// kill, restart, freeze, partition, silence, delay, lose-disk, refuse-send, drop-answer or redeliver; or heal,
-    /// which ends all faults and waits for the cluster; or status.
+    /// kill, restart, freeze, partition, silence, delay, lose-disk, refuse-send, refuse-message, drop-answer,
+    /// redeliver, drop-transaction-commit or drop-transaction-rollback; or heal, which ends all faults and waits for
+    /// the cluster; or status.
     fault: String,
     /// leader, follower, all, name-server, or a member such as n1. Default: application.
     on: Option<String>,

@@ -1,4 +1,5 @@
-//! One run: the cluster starts, the timeline plays, the cluster recovers, and the messages are counted.
+//! One run: the cluster and the application start, the timeline plays, the cluster recovers, and the messages are
+//! counted.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -12,13 +13,15 @@ use raftmq_base::output;
 use raftmq_cli_common::ledger::Totals;
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::queue::MessageQueue;
-use raftmq_scenario::{Change, Playback, Scenario};
+use raftmq_scenario::{Action, Change, Playback, Scenario};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
 use super::application::{Application, is_orderly};
 use super::cluster::Cluster;
+use super::feed::Feed;
 use super::finding::{Finding, Kind};
+use super::journal::Protocol;
 use super::schedule::Schedule;
 use super::traffic::{Armed, SharedTraffic, Traffic};
 use super::verdict::Verdict;
@@ -27,8 +30,8 @@ use crate::load::{self, Load, LoadOptions, PROGRESS_TIMEOUT, RunRecords};
 
 const TICK: Duration = Duration::from_millis(20);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
-/// The longest wait for the application's first connection.
-const START_MAX: Duration = Duration::from_secs(45);
+/// The pause between two runs of a command that is waited for.
+const PROBE_PERIOD: Duration = Duration::from_millis(200);
 /// The time for which the application is stopped before it is killed, in which its last commit reaches the log.
 const KILL_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of findings. A crash-looping process would add one per second.
@@ -45,6 +48,11 @@ pub(super) struct Run<'a> {
     pub journal: PathBuf,
     pub environment: Vec<(&'static str, String)>,
     pub application: Option<Application>,
+    pub feed: Feed,
+    /// The application's faults that the run is to inject.
+    pub planned: Vec<Action>,
+    /// Those that have hit.
+    pub hits: Vec<(Action, Protocol)>,
     /// How the application has ended by itself.
     pub exit_status: Option<ExitStatus>,
     /// The time in milliseconds and the name of each kill of the application.
@@ -71,7 +79,7 @@ impl Run<'_> {
         let file =
             File::create(&journal).map_err(|error| format!("{}: {error}", journal.display()))?;
         let (traffic, mut environment) =
-            (Traffic::new(file, Arc::clone(&records)), cluster.site.environment());
+            (Traffic::shared(file, Arc::clone(&records)), cluster.site.environment());
         cluster.site.listen(&traffic)?;
         environment.push(("RAFTMQ_JOURNAL", journal.display().to_string()));
         Ok(Run {
@@ -86,6 +94,11 @@ impl Run<'_> {
             journal,
             environment,
             application: None,
+            feed: Feed::default(),
+            planned: Vec::from_iter(Action::OF_APPLICATION.into_iter().filter(|action| {
+                arguments.app_faults || scenario.faults.iter().any(|it| it.action == *action)
+            })),
+            hits: Vec::new(),
             exit_status: None,
             kills: Vec::new(),
             calm_since: Duration::ZERO,
@@ -115,22 +128,16 @@ impl Run<'_> {
         };
         let mut load = Load::start(&self.cluster.client, queues, options, &self.records).await?;
         self.start_application()?;
-        // An application may take long to start, and should not miss its faults.
-        let limit = if self.arguments.app_faults {
-            scenario.duration.min(START_MAX)
-        } else {
-            Duration::ZERO
-        };
         self.playback.heal();
-        self.until(|run| {
-            run.traffic.lock().connected_at.is_some()
-                || run.application.is_none()
-                || run.now() >= limit
-        })
-        .await?;
-        let delay = self.now().min(limit);
-        scenario.faults.iter().for_each(|fault| self.playback.add(delay, fault.clone()));
-        self.play_timeline(scenario.duration + delay).await?;
+        let delay = self.await_ready(scenario.duration).await?;
+        if !self.has_failed_to_start() {
+            self.start_load()?;
+            scenario.faults.iter().for_each(|fault| self.playback.add(delay, fault.clone()));
+            self.play_timeline(scenario.duration + delay).await?;
+        }
+        if self.has_failed_to_start() {
+            return Ok(());
+        }
         if !self.heal().await? {
             self.find(
                 Kind::Cluster,
@@ -155,6 +162,80 @@ impl Run<'_> {
             .findings
             .extend(problems.into_iter().flatten().map(|what| Finding::new(Kind::Cluster, what)));
         self.judge_application().await
+    }
+
+    /// Waits for an application that takes long to start, so that it misses no fault. Returns the time waited.
+    async fn await_ready(&mut self, duration: Duration) -> Result<Duration, Failure> {
+        let ChaosArgs { phases, app_faults, .. } = self.arguments;
+        if let Some(command) = &phases.ready {
+            match self.await_success(command, phases.ready_timeout()).await? {
+                true => self.tell("the application is ready"),
+                false if self.has_failed_to_start() => {}
+                false if self.application.is_none() => {
+                    self.find(
+                        Kind::NeverReady,
+                        "the application has ended before it was ready".to_owned(),
+                    );
+                }
+                false => {
+                    let what =
+                        format!("the application is not ready after {:?}", phases.ready_timeout());
+                    self.find(Kind::NeverReady, what);
+                }
+            }
+            return Ok(self.now());
+        }
+        // An application behind HTTP may connect only when it has load.
+        let limit = match phases.ready_timeout {
+            Some(limit) => limit,
+            None if *app_faults || phases.messages.is_some() => {
+                duration.min(phases.ready_timeout())
+            }
+            None => Duration::ZERO,
+        };
+        let has_connected = |run: &Self| run.traffic.lock().connected_at.is_some();
+        self.until(|run| has_connected(run) || run.application.is_none() || run.now() >= limit)
+            .await?;
+        if *app_faults
+            && self.application.is_none()
+            && !has_connected(self)
+            && !self.has_failed_to_start()
+        {
+            self.find(
+                Kind::NeverConnected,
+                "the application never connected to a broker".to_owned(),
+            );
+        }
+        Ok(self.now().min(limit))
+    }
+
+    /// Whether the run has failed before the application's first message, so that going on would test nothing.
+    fn has_failed_to_start(&self) -> bool {
+        self.verdict.findings.iter().any(|it| match it.cause {
+            Kind::Crash => !self.traffic.lock().has_messages(),
+            cause => matches!(cause, Kind::NeverReady | Kind::NeverConnected),
+        })
+    }
+
+    /// Repeats a shell command until it succeeds. Returns false after `limit`, or if the application has ended.
+    pub(super) async fn await_success(
+        &mut self,
+        command: &str,
+        limit: Duration,
+    ) -> Result<bool, Failure> {
+        let deadline = self.now() + limit;
+        let is_over = |run: &Self| run.application.is_none() || run.now() > deadline;
+        while !is_over(self) {
+            let mut probe = Application::shell(command, &self.environment, Stdio::null())?;
+            while probe.child.try_wait()?.is_none() && !is_over(self) {
+                self.tick().await?;
+            }
+            if probe.child.try_wait()?.is_some_and(|it| it.success()) {
+                return Ok(true);
+            }
+            self.beside(sleep(PROBE_PERIOD)).await?;
+        }
+        Ok(false)
     }
 
     /// Waits until all members are healthy and the topics exist. The run's time begins then.
@@ -206,7 +287,7 @@ impl Run<'_> {
             let is_over = self.now() >= duration && self.playback.is_over();
             let has_ended =
                 if self.arguments.until_exit { self.application.is_none() } else { is_over };
-            if has_ended {
+            if has_ended || self.has_failed_to_start() {
                 return Ok(());
             }
             self.tick().await?;
@@ -290,6 +371,7 @@ impl Run<'_> {
         }
         self.aim(now)?;
         self.supervise_application(now)?;
+        self.supervise_load()?;
         sleep(TICK).await;
         Ok(())
     }
@@ -298,11 +380,9 @@ impl Run<'_> {
     fn aim(&mut self, now: Duration) -> Result<(), Failure> {
         let mut traffic = self.traffic.lock();
         for hit @ Armed { action, protocol, at, lasts } in std::mem::take(&mut traffic.hits) {
-            self.tell(&format!(
-                "application: {} on {}",
-                action.name(),
-                serde_json::to_string(&protocol)?.trim_matches('"')
-            ));
+            let protocol = protocol.expect("a hit has its protocol");
+            self.tell(&format!("application: {} on {}", action.name(), protocol.name()));
+            self.hits.push((action, protocol));
             for (at, is_on) in [(at, true), (at + lasts, false)] {
                 self.records.lock().run_record.set(
                     self.cluster.site.members() + 1,
@@ -311,13 +391,8 @@ impl Run<'_> {
                     is_on,
                 );
             }
-            self.kills.extend(
-                traffic
-                    .fault
-                    .clone()
-                    .filter(|_| action.kills_application())
-                    .map(|it| (at.as_millis() as u64, it)),
-            );
+            let name = format!("{} at {:.1} s", action.name(), at.as_secs_f64());
+            self.kills.extend(action.kills_application().then_some((at.as_millis() as u64, name)));
             self.schedule.iter_mut().for_each(|schedule| schedule.on_hit(hit));
             self.calm_since = self.calm_since.max(at + lasts);
         }

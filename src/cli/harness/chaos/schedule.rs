@@ -24,6 +24,8 @@ const TURN: Duration = Duration::from_secs(8);
 const SETTLE: Duration = Duration::from_secs(1);
 /// How often a kill is repeated because its commit was lost, as it is in a pull from a former leader.
 const REPEATED_KILLS_MAX: u32 = 2;
+/// How many consumer groups are killed during their work in a round.
+const INTERRUPTED_GROUPS_MAX: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Schedule {
@@ -35,11 +37,17 @@ pub(super) struct Schedule {
     passed_over: Vec<(Action, Protocol)>,
     current: Option<Armed>,
     next_at: Duration,
+    /// After a kill, no fault is armed before the application has had a message later than this.
+    restarted_at: Option<Duration>,
 }
 
-/// A kill after a commit shows nothing if the commit is reported late, as after a pause of the application.
-fn hits_needed(action: Action) -> usize {
-    if action == Action::KillAfterCommit { 2 } else { 1 }
+fn hits_needed(action: Action, traffic: &Traffic) -> usize {
+    match action {
+        // It shows nothing if the commit is reported late, as after a pause of the application.
+        Action::KillAfterCommit => 2,
+        Action::KillDuringWork => traffic.groups.len().clamp(1, INTERRUPTED_GROUPS_MAX),
+        _ => 1,
+    }
 }
 
 fn calm_needed(action: Action) -> Duration {
@@ -52,14 +60,14 @@ impl Schedule {
     }
 
     /// The faults that this round still owes, in their order.
-    pub(super) fn owed(&self, traffic: &Traffic) -> Vec<(Action, Protocol)> {
+    fn owed(&self, traffic: &Traffic) -> Vec<(Action, Protocol)> {
         let actions = Action::OF_APPLICATION
             .into_iter()
             .filter(|it| self.may_kill || !it.kills_application());
         let possible =
             actions.flat_map(|action| traffic.possible.iter().filter(move |it| it.0 == action));
         let hits = |fault| self.done.iter().filter(|it| **it == fault).count();
-        possible.copied().filter(|it| hits(*it) < hits_needed(it.0)).collect()
+        possible.copied().filter(|it| hits(*it) < hits_needed(it.0, traffic)).collect()
     }
 
     pub(super) fn is_over(&self, traffic: &Traffic, now: Duration) -> bool {
@@ -69,7 +77,10 @@ impl Schedule {
     }
 
     pub(super) fn on_hit(&mut self, hit: Armed) {
-        self.done.retain(|it| it.0 != Action::RefuseSend || !hit.action.kills_application());
+        self.done.retain(|it| !it.0.refuses() || !hit.action.kills_application());
+        if hit.action.kills_application() {
+            (self.restarted_at, self.passed_over) = (Some(hit.at + SETTLE), Vec::new());
+        }
         self.done.extend(hit.protocol.map(|protocol| (hit.action, protocol)));
         self.next_at = hit.at
             + hit.lasts
@@ -103,14 +114,18 @@ impl Schedule {
         if (self.round + 1..self.rounds).contains(&round) {
             (self.round, self.done, self.passed_over) = (round, Vec::new(), Vec::new());
         }
-        if now < self.next_at || traffic.connected_at.is_none_or(|at| now < at + WARM_UP) {
+        self.restarted_at.take_if(|at| traffic.active_at > *at);
+        if now < self.next_at
+            || self.restarted_at.is_some()
+            || traffic.connected_at.is_none_or(|at| now < at + WARM_UP)
+        {
             return;
         }
         let fitting = self.owed(traffic).into_iter().filter(|it| calm >= calm_needed(it.0));
         let next =
             fitting.min_by_key(|fault| self.passed_over.iter().filter(|it| *it == fault).count());
         self.current = next.map(|(action, protocol)| {
-            let lasts = if action == Action::RefuseSend { REFUSAL } else { Duration::ZERO };
+            let lasts = if action.refuses() { REFUSAL } else { Duration::ZERO };
             Armed { action, protocol: Some(protocol), at: now, lasts }
         });
         traffic.armed.extend(self.current);
@@ -129,6 +144,7 @@ mod tests {
         traffic.possible.extend(Action::OF_APPLICATION.map(|it| (it, Protocol::Grpc)));
         traffic.possible.push((Action::RefuseSend, Protocol::Amqp));
         for now_s in 0..120 {
+            traffic.active_at = Duration::from_secs(now_s);
             schedule.step(
                 &mut traffic,
                 Duration::from_secs(now_s),
@@ -145,16 +161,16 @@ mod tests {
     #[test]
     fn each_protocol_is_refused_again_after_the_last_kill() {
         let hits = hits(true, |_| true);
-        assert_eq!(
-            hits[4..7],
-            [Action::KillAfterCommit, Action::KillAfterCommit, Action::KillBeforeCommit]
-                .map(|it| (it, Protocol::Grpc))
+        let after = Vec::from_iter(
+            hits.rsplit(|it| it.0.kills_application()).next().unwrap().iter().copied(),
         );
-        assert_eq!(hits[7..], [Protocol::Grpc, Protocol::Amqp].map(|it| (Action::RefuseSend, it)));
+        let refusals = [Protocol::Grpc, Protocol::Amqp].map(|it| (Action::RefuseSend, it));
+        assert_eq!(after, [&[(Action::RefuseMessage, Protocol::Grpc)][..], &refusals].concat());
+        assert_eq!(hits.iter().filter(|it| it.0.kills_application()).count(), 4);
     }
 
     #[test]
     fn a_fault_that_finds_no_message_does_not_block_the_others() {
-        assert_eq!(hits(false, |action| action != Action::Redeliver).len(), 3);
+        assert_eq!(hits(false, |action| action != Action::Redeliver).len(), 6);
     }
 }

@@ -86,6 +86,7 @@ impl Run<'_> {
             Order::Heal => {
                 self.traffic.lock().armed.clear();
                 self.traffic.lock().refusal = None;
+                self.traffic.lock().refused_message = None;
                 if !self.heal().await? {
                     return Ok(Err((
                         StatusCode::CONFLICT,

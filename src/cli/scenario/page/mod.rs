@@ -19,6 +19,10 @@ pub struct Page<'a> {
     pub run_record: &'a RunRecord,
     /// Summary statistics as name-value pairs.
     pub statistics: &'a [(&'static str, String)],
+    /// The application's figures. If there are any, the page begins with them.
+    pub application: &'a [(&'static str, String)],
+    /// A table of the application's faults, as text; empty without any.
+    pub faults: &'a str,
     /// Why the run has failed; empty if it has passed.
     pub findings: &'a [String],
     /// Observations that do not fail the run.
@@ -39,7 +43,15 @@ impl Page<'_> {
         let statistic = |(name, value): &(&str, String)| {
             format!("<div><dt>{name}</dt><dd>{}</dd></div>", escape(value))
         };
-        let statistics: String = self.statistics.iter().map(statistic).collect();
+        let [application, own] = [self.application, self.statistics]
+            .map(|it| String::from_iter(it.iter().map(statistic)));
+        let (statistics, own) = match application.is_empty() {
+            true => (own, String::new()),
+            false => (
+                application,
+                format!("<h2>The harness's own load</h2><dl class=\"head\">{own}</dl>"),
+            ),
+        };
         let block = |heading: &str, text: &str| match text {
             "" => String::new(),
             _ => format!(
@@ -55,9 +67,10 @@ impl Page<'_> {
             "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\">\
              <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\"><title>{title}</title>\
              <style>{STYLE}{PAGE_STYLE}</style><main><h1>{title}</h1><dl class=\"head\">{verdict}{statistics}</dl>\
-             {}{}<div class=\"wide\">{}</div>{}{}{}</main></html>\n",
+             {}{}{}<div class=\"wide\">{}</div>{}{own}{}{}</main></html>\n",
             block("What failed", &self.findings.join("\n\n")),
             block("Remarks", &self.remarks.join("\n\n")),
+            block("What was tested", self.faults),
             lanes::draw(self.run_record),
             block("The application's groups", self.groups),
             block("To repeat it", self.again),

@@ -141,8 +141,8 @@ impl Channel {
     fn publish(&mut self, traffic: &SharedTraffic, message: Message) -> bool {
         let is_answered = self.confirms || self.is_transactional;
         // Without a confirm, the application could not learn that the run is ending.
-        if !is_answered && traffic.lock().closed_at.is_some() {
-            traffic.lock().unconfirmed(PROTOCOL, &[message]);
+        if !is_answered && traffic.lock().closure.is_some() {
+            traffic.unconfirmed(PROTOCOL, &[message]);
             return true;
         }
         self.published += u64::from(is_answered);

@@ -9,7 +9,9 @@ use h2::server::SendResponse;
 use h2::{Ping, Reason, RecvStream, SendStream};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
-use raftmq_grpc::wire::{self, Code, Received, Resource, Status};
+use raftmq_grpc::wire::{
+    self, Code, Received, Resource, Status, TransactionResolution, TransactionSource,
+};
 use raftmq_net::tls::Stream;
 
 use tokio::io::DuplexStream;
@@ -160,6 +162,7 @@ impl Call {
             "SendMessage" => self.send(head, body).await,
             "ReceiveMessage" => self.receive(head, body).await,
             "AckMessage" => self.ack(head, body).await,
+            "EndTransaction" => self.end_transaction(head, body).await,
             "ForwardMessageToDeadLetterQueue" => {
                 let request: wire::ForwardMessageToDeadLetterQueueRequest = first(&body);
                 self.traffic.lock().sent_back(
@@ -189,6 +192,23 @@ impl Call {
         }
         sleep(SILENCE_MAX).await;
         None
+    }
+
+    async fn end_transaction(&self, head: Parts, body: Bytes) -> Option<Answer> {
+        let request: wire::EndTransactionRequest = first(&body);
+        let commits = request.resolution() == TransactionResolution::Commit;
+        let is_check = request.source() == TransactionSource::ServerCheck;
+        let passes = request.resolution() == TransactionResolution::Unspecified
+            || self.traffic.lock().end_transaction(
+                PROTOCOL,
+                &request.message_id,
+                commits,
+                is_check,
+            );
+        match passes {
+            true => self.forward(head, body).await,
+            false => Answer::of(&wire::EndTransactionResponse { status: Some(Status::ok()) }),
+        }
     }
 
     async fn receive(&self, head: Parts, body: Bytes) -> Option<Answer> {
@@ -289,5 +309,9 @@ fn name(resource: &Option<Resource>) -> String {
 
 fn message(message: &wire::Message) -> Message {
     let system = message.system_properties.clone().unwrap_or_default();
-    Message::new(&name(&message.topic), &system.message_id, system.keys, &message.body)
+    let is_half = system.message_type() == wire::MessageType::Transaction;
+    Message {
+        is_half,
+        ..Message::new(&name(&message.topic), &system.message_id, system.keys, &message.body)
+    }
 }

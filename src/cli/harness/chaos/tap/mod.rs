@@ -9,7 +9,6 @@ mod mqtt;
 mod remoting;
 
 use std::io;
-use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use raftmq_config::BrokerConfig;
@@ -37,7 +36,7 @@ pub(super) struct Tap {
     dialer: Option<Dialer>,
     /// A gateway takes the user from the client's certificate, which the tap cannot present.
     needs_certificate: bool,
-    traffic: SharedTraffic,
+    pub traffic: SharedTraffic,
 }
 
 /// What a tap writes.
@@ -87,7 +86,7 @@ impl Tap {
                 Protocol::Grpc => Some(Port::for_grpc(rules, own)?),
                 _ => Port::for_remoting(rules)?,
             },
-            traffic: Arc::clone(traffic),
+            traffic: traffic.clone(),
         })
     }
 

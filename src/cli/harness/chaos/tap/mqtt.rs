@@ -54,7 +54,7 @@ impl Mqtt {
     fn publish(&mut self, publish: &Publish, output: &mut Output) -> bool {
         let messages = vec![message(publish, &mut self.aliases[0])];
         let Some(packet_id) = publish.packet_id else {
-            self.traffic.lock().unconfirmed(PROTOCOL, &messages);
+            self.traffic.unconfirmed(PROTOCOL, &messages);
             return true;
         };
         if let Some(send) = PendingSend::begin(&self.traffic, PROTOCOL, messages) {
@@ -76,7 +76,7 @@ impl Mqtt {
             codec::encode(packet(ack), Version::Five, usize::MAX, &mut output.to_application);
         } else {
             // At the end of a run, the connection still has a backlog to receive.
-            output.closes = self.traffic.lock().closed_at.is_none();
+            output.closes = self.traffic.lock().closure.is_none();
         }
         false
     }

@@ -8,14 +8,15 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use raftmq_grpc::{decompressed, plain_body};
 use raftmq_net::remoting::header::{
-    AckHeader, PopHeader, PullHeader, SendBackHeader, SendHeader, UpdateConsumerOffsetHeader,
+    AckHeader, EndTransactionHeader, PopHeader, PullHeader, SendBackHeader, SendHeader,
+    UpdateConsumerOffsetHeader,
 };
 use raftmq_net::remoting::{FrameLimits, RemotingCommand, frame};
 use raftmq_protocol::body::BatchAckBody;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::pop::ReceiptHandle;
-use raftmq_protocol::properties::Indexed;
+use raftmq_protocol::properties::{self, Indexed};
 use raftmq_protocol::record::records;
 use raftmq_protocol::{batch, names, sysflag};
 use raftmq_scenario::Action;
@@ -55,7 +56,11 @@ fn decode(frame: &[u8]) -> Option<RemotingCommand> {
 fn message(topic: &str, properties: &[u8], body: &[u8]) -> Message {
     let indexed = Indexed::of(properties);
     let keys = indexed.keys.unwrap_or_default().split_whitespace().map(str::to_owned);
-    Message::new(topic, indexed.unique_key.unwrap_or_default(), keys.collect(), body)
+    let message = Message::new(topic, indexed.unique_key.unwrap_or_default(), keys.collect(), body);
+    Message {
+        is_half: properties::get(properties, properties::TRAN_MSG) == Some("true"),
+        ..message
+    }
 }
 
 /// The messages of a send, unless the client library sends them by itself, as traces and retries.
@@ -97,7 +102,7 @@ impl Remoting {
                 let messages = sent(command)?;
                 self.traffic.lock().connected();
                 if command.is_oneway() {
-                    self.traffic.lock().unconfirmed(PROTOCOL, &messages);
+                    self.traffic.unconfirmed(PROTOCOL, &messages);
                 } else if let Some(send) = PendingSend::begin(&self.traffic, PROTOCOL, messages) {
                     self.requests.insert(command.opaque, Request::Send(send));
                 } else {
@@ -154,6 +159,18 @@ impl Remoting {
                     &header.origin_msg_id?,
                     header.delay_level >= 0,
                 );
+            }
+            request::END_TRANSACTION => {
+                let header = EndTransactionHeader::decode(fields).ok()?;
+                let commits = match header.commit_or_rollback {
+                    sysflag::TRANSACTION_COMMIT => true,
+                    sysflag::TRANSACTION_ROLLBACK => false,
+                    _ => return None,
+                };
+                let (id, is_check) =
+                    (header.msg_id.or(header.transaction_id)?, header.from_transaction_check);
+                let passes = self.traffic.lock().end_transaction(PROTOCOL, &id, commits, is_check);
+                return (!passes).then(|| RemotingCommand::response(response::SUCCESS));
             }
             request::LOCK_BATCH_MQ => {
                 let lease = &mut self.traffic.lock().lease;

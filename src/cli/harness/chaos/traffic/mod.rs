@@ -2,23 +2,42 @@
 //!
 //! Invariant: memory is bounded by [`TRACKED_MAX`], however long a run lasts. The journal has everything.
 
+mod sends;
+mod transactions;
+mod work;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fs::File;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use raftmq_scenario::{Action, Traffic as Lane};
 use rustix::process::{Pid, Signal, kill_process_group};
 
+pub(super) use self::sends::{Closure, PendingSend, TopicSends};
+use self::transactions::Transactions;
+use self::work::Work;
 use super::journal::{Entry, Event, Message, Protocol, hash};
 use crate::load::RunRecords;
 
 /// The most messages in any one table.
 pub(super) const TRACKED_MAX: usize = 100_000;
 
-pub(super) type SharedTraffic = Arc<Mutex<Traffic>>;
+/// The traffic, as a connection sees it.
+#[derive(Clone, Default)]
+pub(super) struct SharedTraffic {
+    traffic: Arc<Mutex<Traffic>>,
+    /// The connection is one of `--load`. Its sends are journaled, and no fault hits them.
+    pub is_load: bool,
+}
+
+impl SharedTraffic {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Traffic> {
+        self.traffic.lock()
+    }
+}
 
 /// A fault that waits for a message, or has hit one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,12 +70,6 @@ pub(super) enum Commit {
     Implicit,
 }
 
-/// The sends to one topic.
-pub(super) struct TopicSends {
-    pub acknowledged: u64,
-    pub last: Entry,
-}
-
 /// The deliveries to one consumer group, AMQP queue or MQTT client.
 #[derive(Default)]
 pub(super) struct Consumption {
@@ -82,9 +95,19 @@ pub(super) struct Traffic {
     /// The fault that began last, and its time.
     pub fault: Option<String>,
     pub refusal: Option<Armed>,
-    /// From this time on sends are refused, so that the backlog can reach zero.
-    pub closed_at: Option<Duration>,
+    /// The `refuse-message` that hit last, with the fingerprint of its message.
+    pub refused_message: Option<(Armed, u64)>,
+    /// Set at the end of a run whose application makes its own load.
+    pub closure: Option<Closure>,
+    /// When the application last sent, received or committed a message.
+    pub active_at: Duration,
     pub process_group: Option<Pid>,
+    /// The process group of `--load`.
+    pub load_group: Option<Pid>,
+    pub transactions: Transactions,
+    work: Work,
+    /// For the timer of `kill-during-work`.
+    shared: Weak<Mutex<Traffic>>,
     /// The kill for which the application is stopped.
     pub kill: Option<Armed>,
     /// The delivery whose commit the last `kill-after-commit` followed, by the hash of its group and id.
@@ -105,8 +128,17 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    pub(super) fn new(journal: File, records: Arc<Mutex<RunRecords>>) -> SharedTraffic {
-        Arc::new(Mutex::new(Traffic { output: Some((journal, records)), ..Traffic::default() }))
+    pub(super) fn shared(journal: File, records: Arc<Mutex<RunRecords>>) -> SharedTraffic {
+        let traffic = Arc::new_cyclic(|shared| {
+            let (output, shared) = (Some((journal, records)), Weak::clone(shared));
+            Mutex::new(Traffic { output, shared, ..Traffic::default() })
+        });
+        SharedTraffic { traffic, is_load: false }
+    }
+
+    /// Whether the application has sent or received a message.
+    pub(super) fn has_messages(&self) -> bool {
+        !self.topics.is_empty() || !self.groups.is_empty()
     }
 
     pub(super) fn now(&self) -> Duration {
@@ -121,7 +153,7 @@ impl Traffic {
         self.fault = Some(format!("{name} at {:.1} s", self.now().as_secs_f64()));
     }
 
-    fn record(
+    pub(super) fn record(
         &mut self,
         event: Event,
         protocol: Protocol,
@@ -151,6 +183,18 @@ impl Traffic {
         self.armed.iter().position(waits)
     }
 
+    fn note_possible(&mut self, action: Action, protocol: Protocol) {
+        if !self.possible.contains(&(action, protocol)) {
+            self.possible.push((action, protocol));
+        }
+    }
+
+    /// Stops the application at once. SIGKILL follows later: a closed connection could overtake a commit.
+    fn stop_for(&mut self, kill: Armed) {
+        let _ = self.process_group.map(|group| kill_process_group(group, Signal::STOP));
+        self.kill = Some(kill);
+    }
+
     /// Triggers the fault and returns it, if it was armed by `since`.
     pub(super) fn trigger_fault(
         &mut self,
@@ -158,44 +202,12 @@ impl Traffic {
         protocol: Protocol,
         since: Duration,
     ) -> Option<Armed> {
-        if !self.possible.contains(&(action, protocol)) {
-            self.possible.push((action, protocol));
-        }
+        self.note_possible(action, protocol);
         let hit =
             Armed { at: self.now(), ..self.armed.remove(self.armed_at(action, protocol, since)?) };
         self.begin_fault(action.name());
         self.hits.push(Armed { protocol: Some(protocol), ..hit });
         Some(hit)
-    }
-
-    fn answered(&mut self, protocol: Protocol, messages: &[Message], event: Event) {
-        let is_sent = matches!(event, Event::Acknowledged | Event::Unconfirmed);
-        for message in messages {
-            let last = self.record(event, protocol, "", message);
-            if is_sent {
-                self.unacknowledged.remove(&message.fingerprint);
-            } else if self.closed_at.is_some() {
-                continue;
-            } else if let Some(failure) = self.unacknowledged.get_mut(&message.fingerprint) {
-                failure.get_or_insert_with(|| last.clone());
-            } else if event == Event::Unanswered {
-                // A repetition was acknowledged before this attempt's connection ended.
-                self.count(Lane::Failed);
-                continue;
-            }
-            self.count(if is_sent { Lane::Acknowledged } else { Lane::Failed });
-            if self.topics.len() > TRACKED_MAX {
-                self.topics.clear();
-            }
-            let acknowledged = self.topics.get(&message.topic).map_or(0, |it| it.acknowledged)
-                + u64::from(is_sent);
-            self.topics.insert(message.topic.clone(), TopicSends { acknowledged, last });
-        }
-    }
-
-    /// Records a send for which the application wants no answer.
-    pub(super) fn unconfirmed(&mut self, protocol: Protocol, messages: &[Message]) {
-        self.answered(protocol, messages, Event::Unconfirmed);
     }
 
     /// Records a delivery. `is_repeated` is the protocol's flag, for messages without an id.
@@ -220,7 +232,10 @@ impl Traffic {
         let consumption = self.groups.entry(group.to_owned()).or_default();
         (consumption.last, consumption.repeated) =
             (last, consumption.repeated + u64::from(is_repeated));
-        Delivery { group: group.to_owned(), message, at: self.now(), is_repeated }
+        let delivery = Delivery { group: group.to_owned(), message, at: self.now(), is_repeated };
+        self.note_work(&delivery);
+        self.begin_work(protocol, &delivery);
+        delivery
     }
 
     /// Keeps a delivery until [`Traffic::take`] asks for its offset. A popped message has a lease.
@@ -264,7 +279,7 @@ impl Traffic {
     ) -> Option<Duration> {
         let key = |offset| (group.to_owned(), queue.to_owned(), offset);
         let at = self.uncommitted.range(key(0)..key(i64::MAX)).next_back()?.1.at;
-        let kills = [Action::KillAfterCommit, Action::KillBeforeCommit];
+        let kills = [Action::KillAfterCommit, Action::KillBeforeCommit, Action::KillDuringWork];
         kills
             .iter()
             .find_map(|kill| self.armed_at(*kill, protocol, at))
@@ -288,11 +303,10 @@ impl Traffic {
         let hit = self.kill.or_else(|| {
             faults.iter().find_map(|fault| self.trigger_fault(*fault, protocol, newest?))
         });
-        if self.kill.is_none() && hit.is_some_and(|it| it.action.kills_application()) {
-            // SIGKILL follows later: a closed connection could overtake the commit.
-            let _ = self.process_group.map(|group| kill_process_group(group, Signal::STOP));
-            self.kill = hit;
-            if hit.is_some_and(|it| it.action == Action::KillAfterCommit) {
+        self.end_work(protocol, deliveries);
+        if let Some(hit) = hit.filter(|it| self.kill.is_none() && it.action.kills_application()) {
+            self.stop_for(hit);
+            if hit.action == Action::KillAfterCommit {
                 self.killed_after = deliveries
                     .last()
                     .filter(|it| !it.message.id.is_empty())
@@ -302,7 +316,8 @@ impl Traffic {
         let fault = hit
             .map(|it| it.action)
             .filter(|it| *it != Action::KillAfterCommit && kind != Commit::Implicit);
-        for Delivery { group, message, .. } in deliveries {
+        for delivery @ Delivery { group, message, .. } in deliveries {
+            self.note_work(delivery);
             self.record(
                 fault.map_or(Event::Committed, |_| Event::CommitDropped),
                 protocol,
@@ -319,6 +334,7 @@ impl Traffic {
 
     /// Records that the application has rejected messages.
     pub(super) fn returned(&mut self, protocol: Protocol, deliveries: &[Delivery]) {
+        self.end_work(protocol, deliveries);
         for Delivery { group, message, .. } in deliveries {
             self.record(Event::Returned, protocol, group, message);
         }
@@ -339,65 +355,5 @@ impl Traffic {
         self.returned(protocol, &deliveries);
         self.outstanding.remove(&key);
         self.outstanding.extend((comes_again && !deliveries.is_empty()).then_some(key));
-    }
-}
-
-/// A send on its way to the broker. Dropping it records that no answer came.
-pub(super) struct PendingSend {
-    traffic: SharedTraffic,
-    protocol: Protocol,
-    messages: Vec<Message>,
-    pub outcome: Event,
-}
-
-impl PendingSend {
-    /// Returns `None` if the send is to be refused.
-    pub(super) fn begin(
-        shared: &SharedTraffic,
-        protocol: Protocol,
-        messages: Vec<Message>,
-    ) -> Option<PendingSend> {
-        let mut traffic = shared.lock();
-        let room = TRACKED_MAX.saturating_sub(traffic.unacknowledged.len());
-        for message in messages.iter().take(room) {
-            traffic.unacknowledged.entry(message.fingerprint).or_default();
-        }
-        traffic.refusal =
-            traffic.trigger_fault(Action::RefuseSend, protocol, Duration::MAX).or(traffic.refusal);
-        let refuses = |it: Armed| {
-            traffic.now() <= it.at + it.lasts && it.protocol.is_none_or(|it| it == protocol)
-        };
-        if traffic.closed_at.is_some() || traffic.refusal.is_some_and(refuses) {
-            traffic.answered(protocol, &messages, Event::Refused);
-            return None;
-        }
-        Some(PendingSend {
-            traffic: Arc::clone(shared),
-            protocol,
-            messages,
-            outcome: Event::Unanswered,
-        })
-    }
-
-    /// Takes the broker's answer, and returns whether the application gets it.
-    pub(super) fn answer(mut self, is_stored: bool) -> bool {
-        let drops = || {
-            self.traffic
-                .lock()
-                .trigger_fault(Action::DropAnswer, self.protocol, Duration::MAX)
-                .is_some()
-        };
-        self.outcome = match is_stored {
-            true if drops() => Event::AnswerDropped,
-            true => Event::Acknowledged,
-            false => Event::Refused,
-        };
-        self.outcome != Event::AnswerDropped
-    }
-}
-
-impl Drop for PendingSend {
-    fn drop(&mut self) {
-        self.traffic.lock().answered(self.protocol, &self.messages, self.outcome);
     }
 }
