@@ -23,6 +23,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// Maximum chunks in flight per direction of a connection.
 const CHUNKS_MAX: usize = 256;
 const BACKLOG: u32 = 1_024;
+const PORT_TRIES: u32 = 100;
 const LISTEN_AGAIN: Duration = Duration::from_millis(100);
 
 /// The network between two machines.
@@ -49,8 +50,8 @@ pub(super) struct Route {
 pub(super) struct Relay {
     pub address: SocketAddr,
     route: watch::Sender<Route>,
-    /// Keeps the port while the relay does not listen.
-    _held: TcpSocket,
+    /// Keep the port while the relay does not listen, and the server's while it does not run.
+    _held: [TcpSocket; 2],
 }
 
 fn bound(address: SocketAddr) -> io::Result<TcpSocket> {
@@ -63,8 +64,24 @@ fn bound(address: SocketAddr) -> io::Result<TcpSocket> {
 impl Relay {
     /// Binds `port` on 127.0.0.1, or any free port if it is zero.
     pub(super) fn open(port: u16) -> io::Result<Relay> {
-        let held = bound((Ipv4Addr::LOCALHOST, port).into())?;
-        Ok(Relay { address: held.local_addr()?, route: watch::Sender::default(), _held: held })
+        let mut tries = if port == 0 { PORT_TRIES } else { 1 };
+        loop {
+            let held = bound((Ipv4Addr::LOCALHOST, port).into())?;
+            let address = held.local_addr()?;
+            tries -= 1;
+            // A port that is free on one address may be taken on the other, as by a connection of another run.
+            match bound((HIDDEN, address.port()).into()) {
+                Ok(hidden) => {
+                    return Ok(Relay {
+                        address,
+                        route: watch::Sender::default(),
+                        _held: [held, hidden],
+                    });
+                }
+                Err(error) if tries == 0 => return Err(error),
+                Err(_) => {}
+            }
+        }
     }
 
     /// Starts to forward. The tap gets the application's connections.
@@ -207,5 +224,17 @@ async fn pass(
         biased;
         ended = writing => ended,
         ended = reading => ended,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_relay_keeps_its_servers_port_from_other_sockets_but_not_from_the_server() {
+        let relay = Relay::open(0).unwrap();
+        assert!(TcpSocket::new_v4().unwrap().bind(relay.hidden()).is_err());
+        tokio::net::TcpListener::bind(relay.hidden()).await.unwrap();
     }
 }
