@@ -33,7 +33,8 @@ pub async fn keep_below(delivery: &Delivery, position: Position) -> bool {
     }
     // Pause timer delivery, which would otherwise keep advancing the progress marker.
     let _turn = delivery.timers_turn.lock().await;
-    let log_bytes = member.view.max_position().0 - member.view.local_position().0;
+    // The log may begin beyond the applied entries, as it does while a snapshot is installed.
+    let log_bytes = member.view.max_position().0.saturating_sub(member.view.local_position().0);
     let kept = rewrite_below(member, position, log_bytes / 8 * EIGHTHS_MAX).await;
     if let Err(reason) = &kept {
         tracing::warn!(%position, reason, "retention is blocked by pending timers");
