@@ -406,9 +406,6 @@ impl Amqp {
     pub(crate) fn sweep(&mut self, context: &mut Context) {
         let version = context.host.accounts_version();
         let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;
-        if have_changed {
-            self.forget_former_users(context);
-        }
         for id in Vec::from_iter(self.connections.keys().copied()) {
             if self.connections[&id].is_blocked {
                 self.update_blocked(context, id);

@@ -47,7 +47,7 @@ mod topology;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use raftmq_gateway::{AdminTask, Charge, ConnectionId, Context, Protocol, ReadOutcome};
+use raftmq_gateway::{AdminTask, Charge, ConnectionId, Context, Protocol, ReadOutcome, TICK_MS};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
 
@@ -61,6 +61,8 @@ pub use self::load::load;
 
 /// Interval between checks of connections for heartbeats and timeouts.
 const SWEEP_PERIOD_MS: i64 = 200;
+/// Interval between searches for the rights of deleted users that no route needs any more.
+const FORGET_PERIOD_MS: i64 = 10 * TICK_MS;
 
 /// The AMQP gateway's configuration.
 #[derive(Debug, Clone)]
@@ -139,6 +141,9 @@ impl Protocol for Amqp {
         if context.connections.elapsed_ms() - self.swept_ms >= SWEEP_PERIOD_MS {
             self.swept_ms = context.connections.elapsed_ms();
             self.sweep(context);
+        }
+        if context.connections.elapsed_ms() % FORGET_PERIOD_MS == 0 {
+            self.forget_former_users(context);
         }
     }
 
