@@ -179,13 +179,14 @@ fn payments_with_transactions_and_a_consumer_that_sends_pass_every_fault() {
 }
 
 #[test]
-fn payments_have_a_wrong_check_back_and_an_early_mark_named() {
-    let kinds = ["wrong-transaction-check", "send-failure-ignored", "redelivery-skipped"];
+fn payments_have_both_wrong_check_backs_and_an_early_mark_named() {
+    let wrong_check = "wrong-transaction-check";
+    let kinds = [wrong_check, wrong_check, "send-failure-ignored", "redelivery-skipped"];
     expect_in(
         "payments",
         &kinds,
         &["transactionCheckInterval=3000"],
-        &payments("check-rolls-back marks-first"),
+        &payments("check-rolls-back check-commits marks-first"),
     );
 }
 

@@ -172,7 +172,8 @@ impl Run<'_> {
     /// Compares the check-backs with the outcomes that a fault has dropped.
     fn judge_transactions(&self) -> Vec<Finding> {
         let transactions = &self.traffic.lock().transactions;
-        let wrong = transactions.contradicted.first().map(|(commits, entry)| {
+        let first_of = |commits| transactions.contradicted.iter().find(|it| it.0 == commits);
+        let wrong = [true, false].into_iter().filter_map(first_of).map(|(commits, entry)| {
             let what = match commits {
                 true => "a transaction was committed, but its check-back rolled it back: the message is lost",
                 false => "a transaction was rolled back, but its check-back committed it: the message is delivered",
@@ -186,7 +187,7 @@ impl Run<'_> {
             Finding::new(Kind::TransactionUndecided, "no check-back has decided a transaction")
                 .at(Some(entry))
         });
-        wrong.into_iter().chain(undecided).collect()
+        wrong.chain(undecided).collect()
     }
 
     /// Enters into the verdict which of the planned faults have reached the application.
