@@ -238,8 +238,9 @@ fn why_duplicate(history: &[Entry]) -> Cause {
 
 fn why_reordered(history: &[Entry]) -> Cause {
     match first(history, &[Event::Refused, Event::Unanswered]) {
+        // A send that failed inside the client, such as for lack of a route, is not in the journal.
         None => {
-            let what = "out of order, although its first send succeeded";
+            let what = "out of order, although no broker saw a failed send of it";
             (Kind::ProcessedOutOfOrder, what, history.last().cloned())
         }
         failed => {

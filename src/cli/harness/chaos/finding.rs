@@ -63,7 +63,7 @@ impl Kind {
             ),
             Kind::ProcessedOutOfOrder => (
                 "processed-out-of-order",
-                "send the messages of a key to one queue, and consume them with an ordered listener",
+                "send the messages of a key to one queue, each after the last one is acknowledged, and use an ordered listener",
             ),
             Kind::NotDrained => (
                 "not-drained",
