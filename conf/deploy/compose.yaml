@@ -9,7 +9,7 @@
 name: raftmq
 
 x-broker: &broker
-  image: raftmq:0.1.1
+  image: raftmq:0.1.2
   # For raftmq admin.
   environment: [NAMESRV_ADDR=namesrv:9876]
   depends_on:
@@ -39,7 +39,7 @@ x-broker: &broker
 
 services:
   namesrv:
-    image: raftmq:0.1.1
+    image: raftmq:0.1.2
     build: {context: ../.., dockerfile: conf/deploy/Containerfile}
     command: [namesrv, -c, /etc/raftmq/namesrv.conf]
     configs: [{source: namesrv, target: /etc/raftmq/namesrv.conf}]

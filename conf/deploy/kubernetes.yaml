@@ -327,7 +327,7 @@ spec:
             requests:
               cpu: "1"
               memory: 1Gi
-          image: "raftmq:0.1.1"
+          image: "raftmq:0.1.2"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -402,7 +402,7 @@ spec:
             requests:
               cpu: 100m
               memory: 128Mi
-          image: "raftmq:0.1.1"
+          image: "raftmq:0.1.2"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
