@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::page::blocks;
-use super::site::Site;
+use super::site::{SAMPLE_FILE, Site};
 use crate::storage::Vault;
 use crate::support::cluster::{BROKER_NAME, Cluster, raftmq};
 use crate::support::process::Process;
@@ -36,8 +36,8 @@ fn stock_consumer_misses_nothing_in_the_runbooks_for_a_drill_a_lost_site_and_a_r
     let vault = Vault::new();
     let mut site = Site::with_clients(Cluster::start_as_told(&vault.archive_line()), &[PLAIN]);
     for at in 0..3 {
-        let (east, west) = (site.cluster.raft_address(at).to_string(), site.free_address());
-        site.names.extend([(format!("east{at}:40911"), east), (format!("west{at}:40911"), west)]);
+        let west = site.free_address();
+        site.names.push((format!("10.77.2.1{at}:40911"), west));
     }
     let [lines, add] = blocks("recover/standby.md", "Add standbys");
     // The last line is for a group with an address of its own, which tests/machines plays in network namespaces.
@@ -56,7 +56,7 @@ fn stock_consumer_misses_nothing_in_the_runbooks_for_a_drill_a_lost_site_and_a_r
     site.run("rm -r store-n0 store-n1 store-n2 n3 n4 n5");
     std::fs::rename(&away, &archive).unwrap();
     let [restore, add] = blocks("recover/backup.md", "# Restore");
-    site.run(&restore.replace("n0.conf", "broker-n0.conf"));
+    site.run(&restore);
     site.cluster.restart_all(&[1, 2, 0]);
     site.cluster.await_leader(None);
     site.run(&add);
@@ -96,7 +96,7 @@ fn lose_site(site: &mut Site, west: &mut [Process; 3]) {
     let last_leader = site.cluster.await_leader(None).0;
     site.cluster.kill_all();
     let [recover] = blocks("recover/standby.md", "A site is lost");
-    let recover = format!("echo {BROKER_NAME} | {recover}");
+    let recover = format!("echo {BROKER_NAME} | {}", recover.replace(SAMPLE_FILE, "n3.conf"));
     west[0] = site.start_file("n3");
     assert!(site.try_run(&recover.replace("n3", "n4")).1.contains("the standby n3 runs"));
     [west[1], west[2]] = ["n4", "n5"].map(|name| site.start_file(name));
@@ -110,7 +110,9 @@ fn lose_site(site: &mut Site, west: &mut [Process; 3]) {
     let [export] = blocks("recover/standby.md", "The old site is back");
     let end = said.split_once("--lost-after ").unwrap().1.split(' ').next().unwrap();
     let resent = site.run(
-        &export.replace("4:81230", end).replace("n0.conf", &format!("broker-n{last_leader}.conf")),
+        &export
+            .replace("4:81230", end)
+            .replace(SAMPLE_FILE, &format!("broker-n{last_leader}.conf")),
     );
     let lost = std::fs::read_to_string(site.path("lost.jsonl")).unwrap();
     assert!(lost.lines().count() > 10 && !lost.contains(r#""committed":false"#), "{lost}");

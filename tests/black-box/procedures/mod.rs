@@ -8,7 +8,7 @@ mod storage;
 use std::path::Path;
 
 use page::blocks;
-use site::{BROKER_FILES, Site};
+use site::{BROKER_FILES, SAMPLE_FILE, Site};
 
 use crate::support::cluster::{BROKER_NAME, built};
 use crate::support::process::Process;
@@ -105,7 +105,7 @@ fn the_runbook_for_enabling_tls_between_members_works() {
 fn the_runbooks_for_replacing_a_machine_and_recovering_from_quorum_loss_work() {
     let mut site = Site::open(built());
     let address = site.free_address();
-    site.names.push(("host3:40911".to_owned(), address));
+    site.names.push(("10.77.0.13:40911".to_owned(), address));
     let [joins, replace] = blocks("operate/members.md", "Replace a machine");
     let mut new = site.start_another("n3", &joins);
     let printed = site.run(&replace);
@@ -123,14 +123,10 @@ fn the_runbooks_for_replacing_a_machine_and_recovering_from_quorum_loss_work() {
         site.cluster.kill(member);
     }
     std::fs::remove_dir_all(site.path("store-n0")).unwrap();
-    site.names.extend([
-        ("-c n1.conf -c n2.conf".to_owned(), "-c n2.conf".to_owned()),
-        ("-c n2.conf".to_owned(), "-c broker-n1.conf".to_owned()),
-        (format!("n1-{}'", site.cluster.raft_address(1)), "n3-host3:40911'".to_owned()),
-    ]);
-    site.names
-        .push(site.names.iter().find(|(example, _)| example == "host3:40911").unwrap().clone());
-    let [check, recover, add] = blocks("recover/recovery.md", "A majority is lost");
+    // Here n1 survives, and the other members are n0 and n3.
+    let [check, recover, add] = blocks("recover/recovery.md", "A majority is lost").map(|block| {
+        block.replace(SAMPLE_FILE, BROKER_FILES[1]).replace("n1-10.77.0.11", "n3-10.77.0.13")
+    });
     assert!(site.run(check.lines().next().unwrap().trim_start_matches("$ ")).contains("whole"));
     site.run(&format!("echo {BROKER_NAME} | {recover}"));
     site.cluster.restart(1);
@@ -237,7 +233,7 @@ fn stock_clients_move_from_a_retired_group_to_a_new_one() {
 /// Upgrades a group from the program of a release.
 pub fn upgrade_from(released: &Path) {
     let mut site = Site::open(released);
-    let [away] = blocks("operate/upgrading.md", "From 53e8eb0");
+    let [away] = blocks("operate/upgrading.md", "From 0.1.0 (53e8eb0)");
     let [raise] = blocks("operate/upgrading.md", "Upgrade a group");
     site.round_of_name_servers("");
     for member in 0..3 {

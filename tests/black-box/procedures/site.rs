@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use super::page::blocks;
-use crate::support::cluster::{self, BOOT_LIMIT, Cluster, built};
+use crate::support::cluster::{self, BOOT_LIMIT, BROKER_NAME, Cluster, built};
 use crate::support::official;
 use crate::support::ports::HeldPorts;
 use crate::support::process::Process;
@@ -18,6 +18,8 @@ use crate::support::steady_clients::{Figures, PATIENT, SHIPPED_DRAIN, SteadyClie
 const SETTINGS: &str = "routeAliasEnable=true\ndrainTimeoutMs=2000\nrestoreQuietMs=0\n\
                         transactionTimeOut=1000\ntransactionCheckInterval=3000\ntransactionCheckMax=100\n";
 pub const BROKER_FILES: [&str; 3] = ["broker-n0.conf", "broker-n1.conf", "broker-n2.conf"];
+/// The manual's config file, which every machine has. Unless a test replaces it, it stands for that of n0.
+pub const SAMPLE_FILE: &str = "/etc/raftmq/broker-a.conf";
 
 pub struct Site {
     pub clients: SteadyClients,
@@ -52,12 +54,13 @@ impl Site {
         let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-r", "2", "-w", "2"]);
         clients.ask("start");
         let mut names = vec![
-            ("127.0.0.1:9876".to_owned(), cluster.name_servers()),
+            (SAMPLE_FILE.to_owned(), BROKER_FILES[0].to_owned()),
+            ("-g broker-a".to_owned(), format!("-g {BROKER_NAME}")),
             ("/etc/raftmq".to_owned(), cluster.directory().display().to_string()),
             ("sleep 35".to_owned(), "sleep 2".to_owned()),
         ];
         names.extend(
-            (0..3).map(|at| (format!("host{at}:40911"), cluster.raft_address(at).to_string())),
+            (0..3).map(|at| (format!("10.77.0.1{at}:40911"), cluster.raft_address(at).to_string())),
         );
         Site {
             clients,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::page::blocks;
-use super::site::{BROKER_FILES, Site};
+use super::site::{BROKER_FILES, SAMPLE_FILE, Site};
 use crate::storage::{SMALL_SEGMENTS, files_below};
 use crate::support::cluster::{built, raftmq};
 use crate::support::load::{Acknowledged, Load};
@@ -20,7 +20,6 @@ fn open() -> Site {
     site.names.extend([
         ("/disk".to_owned(), format!("{here}/disk")),
         ("/mnt/".to_owned(), format!("{here}/")),
-        ("-c n0.conf".to_owned(), format!("-c {}", BROKER_FILES[0])),
         ("=214748364800".to_owned(), "=3145728".to_owned()),
     ]);
     site.run(&format!(
@@ -66,7 +65,9 @@ fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
     stop_first(&mut site);
     under_load(&mut site, &mut all, |site| {
         site.add(BROKER_FILES[0], &two);
-        assert!(site.try_run("raftmq broker -c n0.conf").1.contains("is no longer configured"));
+        assert!(
+            site.try_run("raftmq broker -c broker-n0.conf").1.contains("is no longer configured")
+        );
         site.add(BROKER_FILES[0], &read_only);
         site.run(&drain);
         assert_eq!(segments(site, "disk1"), 0);
@@ -81,7 +82,7 @@ fn the_runbooks_for_adding_draining_and_replacing_disks_lose_no_message() {
     under_load(&mut site, &mut all, |site| {
         site.cluster.kill(0);
         std::fs::remove_dir_all(site.path("disk2")).unwrap();
-        let (_, said) = site.try_run("raftmq broker -c n0.conf || echo exit $?");
+        let (_, said) = site.try_run("raftmq broker -c broker-n0.conf || echo exit $?");
         assert!(said.contains("raftmq disk replace") && said.ends_with("exit 6\n"), "{said}");
         assert!(!site.run(&replace).contains(" 0 segments"));
     });
@@ -127,7 +128,7 @@ fn the_runbooks_for_encryption_archiving_tiering_and_restore_lose_no_message() {
     assert!(early.contains("nothing was changed"), "{early}");
     for step in [&add_key, &retire] {
         for file in BROKER_FILES {
-            site.run(&step.replace("n0.conf", file));
+            site.run(&step.replace(SAMPLE_FILE, file));
         }
     }
     site.run("for file in keys-*/master.key; do cmp $file new.key; done");
@@ -197,5 +198,5 @@ fn rehearse(site: &mut Site, all: &Acknowledged) {
         .then_some(wire)
     });
     all.assert_stored(&mut wire, TOPIC, QUEUES);
-    assert!(!site.run("raftmq backup list -c n0.conf").contains("replaced"));
+    assert!(!site.run("raftmq backup list -c broker-n0.conf").contains("replaced"));
 }
