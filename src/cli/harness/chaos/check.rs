@@ -106,9 +106,14 @@ impl Outcome {
             None => "no end within --check-timeout".to_owned(),
         };
         let mut causes: BTreeMap<(Kind, &str), Vec<_>> = BTreeMap::new();
-        for (name, history) in self.histories(journal)? {
+        let histories = Vec::from_iter(self.histories(journal)?);
+        let commits_early = histories.iter().any(|(name, history)| {
+            self.names[*name] == Complaint::Missing
+                && why_missing(history, kills, false).0 == Kind::CommitBeforeProcessing
+        });
+        for (name, history) in histories {
             let (kind, what, entry) = match self.names[name] {
-                Complaint::Missing => why_missing(&history, kills),
+                Complaint::Missing => why_missing(&history, kills, commits_early),
                 Complaint::Duplicate => why_duplicate(&history),
                 Complaint::Reordered => why_reordered(&history),
             };
@@ -166,7 +171,9 @@ fn first(history: &[Entry], events: &[Event]) -> Option<Entry> {
     history.iter().find(|it| events.contains(&it.event)).cloned()
 }
 
-fn why_missing(history: &[Entry], kills: &[(u64, String)]) -> Cause {
+/// A message that was delivered again, and whose commit caused a kill, fits two causes. `commits_early` decides: it
+/// says that another message shows a commit before the work.
+fn why_missing(history: &[Entry], kills: &[(u64, String)], commits_early: bool) -> Cause {
     use Event::{
         Acknowledged, AnswerDropped, Committed, Delivered, Refused, Unanswered, Unconfirmed,
     };
@@ -174,7 +181,7 @@ fn why_missing(history: &[Entry], kills: &[(u64, String)]) -> Cause {
     let last_send = history.iter().rfind(|it| it.group.is_empty());
     let start = last_send
         .and_then(|last| history.iter().position(|it| it.message.topic == last.message.topic));
-    let history = &history[start.unwrap_or(0)..];
+    let (all, history) = (history, &history[start.unwrap_or(0)..]);
     let of_topic = Vec::from_iter(
         history.iter().filter(|it| it.message.topic == history[0].message.topic).cloned(),
     );
@@ -204,17 +211,19 @@ fn why_missing(history: &[Entry], kills: &[(u64, String)]) -> Cause {
             Some(stored),
         );
     };
-    // The commit that triggers a kill is recorded just after it, so the delivery gives the time.
-    let delivered_ms = first(history, &[Delivered]).map_or(commit.at_ms, |it| it.at_ms);
     let kill_in =
         |times: Range<u64>| kills.iter().find(|it| times.contains(&it.0)).map(|it| it.1.clone());
     let own =
         |it: &&Entry| it.event == Delivered && it.group == commit.group && it.at_ms <= commit.at_ms;
-    let last_ms = history.iter().rfind(own).map_or(delivered_ms, |it| it.at_ms);
-    if let fault @ Some(_) = kill_in(delivered_ms..last_ms)
-        && kill_in(last_ms..commit.at_ms + TRIGGER_MS_MAX).is_none()
-    {
-        let what = "missing, although it was delivered again after a kill, and committed";
+    // The commit that triggers a kill is recorded just after it, so the deliveries give the times. A consumer that
+    // sends had its first delivery before that send.
+    let [delivered_ms, last_ms] = [all.iter().find(own), all.iter().rfind(own)]
+        .map(|it| it.map_or(commit.at_ms, |it| it.at_ms));
+    let fault = kill_in(delivered_ms..last_ms);
+    let was_returned = first(all, &[Event::Returned]).is_some_and(|it| it.at_ms < last_ms);
+    let caused_kill = kill_in(last_ms..commit.at_ms + TRIGGER_MS_MAX).is_some();
+    if (fault.is_some() || was_returned) && !(caused_kill && commits_early) {
+        let what = "missing, although it was delivered again and committed";
         return (Kind::RedeliverySkipped, what, Some(Entry { fault, ..commit }));
     }
     commit.fault = kill_in(last_ms..commit.at_ms + WORK_MS_MAX).or(commit.fault);
@@ -257,11 +266,21 @@ mod tests {
     use crate::chaos::journal::{Message, Protocol};
 
     fn kinds(line: &str, events: &[(&str, Event)]) -> Vec<&'static str> {
+        let events = Vec::from_iter(events.iter().map(|&(topic, event)| ("key", topic, event)));
+        kinds_with_kills(line, &events, &[1_500])
+    }
+
+    /// The events, each with its key and topic, are a second apart.
+    fn kinds_with_kills(
+        lines: &str,
+        events: &[(&str, &str, Event)],
+        kills_ms: &[u64],
+    ) -> Vec<&'static str> {
         let journal = tempfile::NamedTempFile::new().unwrap();
-        for (at_s, &(topic, event)) in (0..).zip(events) {
+        for (at_s, &(key, topic, event)) in (0..).zip(events) {
             let group = if matches!(event, Event::Delivered | Event::Committed) { "g" } else { "" }
                 .to_owned();
-            let message = Message::new(topic, "id", vec!["key".to_owned()], br#"{"order":"o-17"}"#);
+            let message = Message::new(topic, "id", vec![key.to_owned()], br#"{"order":"o-17"}"#);
             Entry {
                 at_ms: 1_000 * at_s,
                 event,
@@ -274,8 +293,8 @@ mod tests {
             .unwrap();
         }
         let mut outcome = Outcome { status: Some(ExitStatus::from_raw(256)), ..Outcome::default() };
-        outcome.take(line);
-        let kills = [(1_500, "kill-during-work".to_owned())];
+        lines.lines().for_each(|line| outcome.take(line));
+        let kills = Vec::from_iter(kills_ms.iter().map(|at_ms| (*at_ms, "kill".to_owned())));
         outcome.findings(journal.path(), &kills).unwrap().iter().map(|it| it.kind).collect()
     }
 
@@ -291,6 +310,11 @@ mod tests {
             ("missing key", &[sent, got, got, done], "redelivery-skipped"),
             (
                 "missing key",
+                &[sent, got, ("Out", Event::Acknowledged), got, done],
+                "redelivery-skipped",
+            ),
+            (
+                "missing key",
                 &[sent, ("In", Event::TransactionRolledBack)],
                 "wrong-transaction-check",
             ),
@@ -303,5 +327,29 @@ mod tests {
         ] {
             assert_eq!(kinds(line, events), [kind], "{line}");
         }
+    }
+
+    #[test]
+    fn a_message_that_was_returned_and_then_only_committed_is_a_skipped_redelivery() {
+        use Event::{Acknowledged, Committed, Delivered, Returned};
+        let events =
+            [Acknowledged, Delivered, Returned, Delivered, Committed].map(|it| ("a", "In", it));
+        assert_eq!(kinds_with_kills("missing a", &events, &[]), ["redelivery-skipped"]);
+    }
+
+    #[test]
+    fn other_messages_decide_the_cause_for_a_redelivery_whose_commit_caused_a_kill() {
+        use Event::{Committed, Delivered};
+        let events = [
+            ("a", Delivered),
+            ("a", Delivered),
+            ("b", Delivered),
+            ("a", Committed),
+            ("b", Committed),
+        ]
+        .map(|(key, event)| (key, "In", event));
+        let kinds = |lines| kinds_with_kills(lines, &events, &[500, 2_990]);
+        assert_eq!(kinds("missing a"), ["redelivery-skipped"]);
+        assert_eq!(kinds("missing a\nmissing b"), ["commit-before-processing"]);
     }
 }
