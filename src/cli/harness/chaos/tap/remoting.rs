@@ -36,8 +36,14 @@ const LOCK_LEASE: Duration = Duration::from_secs(60);
 /// A request that awaits its response.
 enum Request {
     Send(PendingSend),
-    Pull { group: String, queue: String, offset: i64 },
+    Pull {
+        group: String,
+        queue: String,
+        offset: i64,
+    },
     Pop(PopHeader),
+    /// If it fails, the client retries the message by itself, and commits its offset.
+    SendBack(SendBackHeader),
 }
 
 pub(super) struct Remoting {
@@ -153,12 +159,7 @@ impl Remoting {
             }
             request::CONSUMER_SEND_MSG_BACK => {
                 let header = SendBackHeader::decode(fields).ok()?;
-                self.traffic.lock().sent_back(
-                    PROTOCOL,
-                    &header.group,
-                    &header.origin_msg_id?,
-                    header.delay_level >= 0,
-                );
+                self.requests.insert(command.opaque, Request::SendBack(header));
             }
             request::END_TRANSACTION => {
                 let header = EndTransactionHeader::decode(fields).ok()?;
@@ -228,6 +229,10 @@ impl Remoting {
         match request {
             Request::Send(send) => (!send.answer(is_success)).then(BytesMut::new),
             _ if !is_success => None,
+            Request::SendBack(SendBackHeader { group, origin_msg_id, delay_level, .. }) => {
+                self.traffic.lock().sent_back(PROTOCOL, &group, &origin_msg_id?, delay_level >= 0);
+                None
+            }
             Request::Pop(header) => {
                 let (pop_time, mut traffic) =
                     (command.ext_fields.get("popTime")?, self.traffic.lock());
@@ -284,5 +289,31 @@ impl Framed for Remoting {
         let replaced =
             decode(&frame).filter(RemotingCommand::is_response).and_then(|it| self.response(it));
         output.to_application.extend_from_slice(replaced.as_deref().unwrap_or(&frame));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_awaited_again_only_if_the_broker_has_taken_it_back() {
+        for (code, is_awaited) in [(response::SUCCESS, true), (response::SYSTEM_ERROR, false)] {
+            let mut tap = Remoting::new(SharedTraffic::default(), "broker-a".to_owned());
+            let message = Message::new("Orders", "id", Vec::new(), b"");
+            let delivery = tap.traffic.lock().deliver(PROTOCOL, "billing", message, false);
+            tap.traffic.lock().keep(tap.queue("Orders", 0), 0, delivery, None);
+            let send_back = RemotingCommand::request(request::CONSUMER_SEND_MSG_BACK)
+                .with_ext("offset", 0)
+                .with_ext("group", "billing")
+                .with_ext("delayLevel", 0)
+                .with_ext("originMsgId", "id");
+            tap.request(&send_back);
+            tap.response(RemotingCommand {
+                opaque: send_back.opaque,
+                ..RemotingCommand::response(code)
+            });
+            assert_eq!(!tap.traffic.lock().outstanding.is_empty(), is_awaited, "code {code}");
+        }
     }
 }
