@@ -15,7 +15,7 @@ pub fn key_of(secret: &str) -> String {
 }
 
 /// Replaces each key that names a secret's file by the secret.
-pub(super) fn read(properties: &mut Properties, keys: &[KeySpec]) -> Result<(), Problem> {
+pub fn read(properties: &mut Properties, keys: &[KeySpec]) -> Result<(), Problem> {
     for spec in keys.iter().filter(|spec| spec.is_secret) {
         let key = key_of(spec.key);
         let Some(path) = properties.remove(&key).filter(|it| !it.is_empty()) else { continue };

@@ -8,7 +8,7 @@ use std::path::Path;
 use raftmq_base::text_file;
 use raftmq_config::{
     BrokerConfig, Configuration as _, Environment, KeyTrait, PeerAddress, Properties, Setting as _,
-    Warning,
+    Warning, secret_files,
 };
 
 /// Prefixes of deployment-specific keys, which name other machines, open ports or start processes. Like per-member
@@ -65,8 +65,10 @@ impl Settings {
         {
             file.set("dLegerSelfId", &first.name);
         }
+        // This machine need not have a secret that the run does not use, such as the object store's.
+        let unread = secret_files::read(&mut file, BrokerConfig::KEYS).err();
         let (config, warnings) = BrokerConfig::with_warnings(&file, &Environment::fixed())
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| unread.as_ref().unwrap_or(&error).to_string())?;
         let is_taken = |key: &str| {
             let is_of_site = DEPLOYMENT_KEY_PREFIXES.iter().any(|start| key.starts_with(start));
             !KeyTrait::Member.applies_to(key) && !is_of_site || key == "groupAddressOnly"
@@ -85,7 +87,7 @@ impl Settings {
             (Equipment::Balancer, file.get("groupAddress").is_some_and(|it| !it.is_empty())),
         ];
         let equipment = equipment.into_iter().filter_map(|(one, is_on)| is_on.then_some(one));
-        let warnings = Vec::from_iter(warnings.iter().filter_map(|warning| match warning {
+        let mut warnings = Vec::from_iter(warnings.iter().filter_map(|warning| match warning {
             Warning::Unknown { key, similar } => Some(match similar {
                 Some(similar) => {
                     format!("the unknown key {key} is ignored; did you mean {similar}?")
@@ -94,6 +96,7 @@ impl Settings {
             }),
             _ => None,
         }));
+        warnings.extend(unread.map(|problem| problem.to_string()));
         Ok(Settings { values: values.collect(), equipment: equipment.collect(), warnings, tls })
     }
 

@@ -1,5 +1,6 @@
 //! Tests of files, timelines and pages.
 
+use std::io::Write as _;
 use std::path::Path;
 
 use raftmq_config::{BrokerConfig, KeyTrait, Properties};
@@ -131,6 +132,20 @@ fn user_text_is_html_escaped_and_shell_quoted() {
     .html();
     assert!(!html.contains(text) && html.contains("<dd>failed</dd>"));
     assert_eq!(["a.jar", "it's $HOME", ""].map(quoted), ["a.jar", r"'it'\''s $HOME'", "''"]);
+}
+
+#[test]
+fn a_run_gets_the_secrets_that_a_broker_config_keeps_in_files() {
+    let (key, secret) =
+        ("innerClientAuthenticationCredentials", r#"{"accessKey":"own","secretKey":"a-secret"}"#);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    writeln!(file.as_file(), "{secret}").unwrap();
+    let parse = |path: &Path| {
+        Settings::parse(&format!("authenticationEnabled=true\n{key}File={}", path.display()))
+    };
+    assert_eq!(parse(file.path()).unwrap().values[key].trim(), secret);
+    let refusal = parse(Path::new("/absent")).unwrap_err();
+    assert!(refusal.contains(&format!("{key}File")), "{refusal}");
 }
 
 #[test]
