@@ -2,12 +2,15 @@
 
 A job creates a topic and a group, queue or session, sends to it, consumes everything, and deletes what it has created.
 Every step is retried, so a lost message shows as a job that does not end.
+
+With --site, it also stores a large state, and an operator's commands run beside the jobs.
 """
 
 import os
 import random
 import ssl
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -28,6 +31,8 @@ HOST, USER, PASSWORD = "127.0.0.1", "shop", "shop-secret"
 MESSAGES = 50
 AUDIT_RECORDS_MAX, RECORDS_PER_JOB, FILLERS = 10_000, 5, ("north", "east", "south", "west")
 STEP_TIMEOUT_S, JOB_TIMEOUT_S, JOB_PERIOD_S = 15, 180, 5
+RETAINED_MESSAGES, RETAINED_BYTES = 1_000, 64 << 10
+OPERATOR_PERIOD_S = 60
 TLS = ssl.create_default_context(cafile=os.environ["TLS_TRUST_CERT_PATH"])
 
 
@@ -117,24 +122,25 @@ def by_grpc(job: Job) -> None:
     job.retry(consume)
 
 
+def with_mqtt(job: Job, step: Callable[[Client, Callable[[], Any]], None], is_clean: bool = False) -> None:
+    client = Client(CallbackAPIVersion.VERSION2, job.name, clean_session=is_clean, reconnect_on_failure=False)
+    reasons: Queue[Any] = Queue()
+    next_reason = partial(reasons.get, timeout=STEP_TIMEOUT_S)
+    client.on_connect = client.on_subscribe = client.on_publish = lambda *event: reasons.put(event[3])
+    client.on_message = lambda _, __, message: job.missing.discard(bytes(message.payload))
+    client.tls_set_context(TLS)
+    client.username_pw_set(USER, PASSWORD)
+    client.connect(HOST, any_port("MQTT"))
+    client.loop_start()
+    with ExitStack() as stack:
+        stack.callback(client.loop_stop)
+        stack.callback(client.disconnect)
+        assert not next_reason().is_failure
+        step(client, next_reason)
+
+
 def by_mqtt(job: Job) -> None:
     topic = f"{job.name}/orders"
-
-    def connected(step: Callable[[Client, Callable[[], Any]], None], is_clean: bool = False) -> None:
-        client = Client(CallbackAPIVersion.VERSION2, job.name, clean_session=is_clean, reconnect_on_failure=False)
-        reasons: Queue[Any] = Queue()
-        next_reason = partial(reasons.get, timeout=STEP_TIMEOUT_S)
-        client.on_connect = client.on_subscribe = client.on_publish = lambda *event: reasons.put(event[3])
-        client.on_message = lambda _, __, message: job.missing.discard(bytes(message.payload))
-        client.tls_set_context(TLS)
-        client.username_pw_set(USER, PASSWORD)
-        client.connect(HOST, any_port("MQTT"))
-        client.loop_start()
-        with ExitStack() as stack:
-            stack.callback(client.loop_stop)
-            stack.callback(client.disconnect)
-            assert not next_reason().is_failure
-            step(client, next_reason)
 
     def exchange(client: Client, next_reason: Callable[[], Any]) -> None:
         client.subscribe(topic, 1)
@@ -144,9 +150,9 @@ def by_mqtt(job: Job) -> None:
             assert not next_reason().is_failure
         assert not job.missing
 
-    job.retry(partial(connected, exchange))
+    job.retry(partial(with_mqtt, job, exchange))
     # A clean connection removes the session.
-    job.retry(partial(connected, lambda *_: None, is_clean=True))
+    job.retry(partial(with_mqtt, job, lambda *_: None, is_clean=True))
 
 
 def by_amqp(job: Job) -> None:
@@ -176,14 +182,51 @@ def by_amqp(job: Job) -> None:
     job.retry(partial(connected, lambda channel: channel.queue_delete(job.name)))
 
 
+def note_finished(kind: str) -> None:
+    with Path("jobs").open("a") as finished:
+        print(kind, file=finished)
+
+
 def run_jobs(exchange: Callable[[Job], None], running: dict[str, Job]) -> None:
     protocol = exchange.__name__.removeprefix("by_")
     for number in count():
         job = running[protocol] = Job(f"{protocol}{number}")
         job.run(exchange)
-        with Path("jobs").open("a") as finished:
-            print(protocol, file=finished)
+        note_finished(protocol)
         time.sleep(max(0, job.began + JOB_PERIOD_S - time.monotonic()))
+
+
+def operate(running: dict[str, Job]) -> None:
+    """Each round looks at the cluster, changes a setting, makes and deletes a user, and moves one leader."""
+    for number in count():
+        job = running["operator"] = Job(f"operator{number}")
+        job.admin(f"updateBrokerConfig -k fileReservedTime -v {72 + number % 2}")
+        job.admin(f"createUser -u {job.name} -p {PASSWORD}")
+        job.admin(f"createAcl -s User:{job.name} -r Topic:{job.name} -a Pub -d Allow")
+        job.admin(f"deleteUser -u {job.name}")
+        job.admin("auditLog")
+        job.admin("brokerStatus")
+        for line in ("waitUntilBack", f"transferLeader -g broker-{'abc'[number % 3]}", "raftStatus", "topicList"):
+            job.retry(partial(raftmq, "admin", *line.split()))
+        # Its exit code reports the faults, and the full disk that drives retention.
+        subprocess.run([os.environ["RAFTMQ_PROGRAM"], "admin", "doctor"], capture_output=True, check=False)
+        note_finished("operator")
+        time.sleep(max(0, job.began + OPERATOR_PERIOD_S - time.monotonic()))
+
+
+def store_state(running: dict[str, Job]) -> None:
+    """MQTT's retained messages are part of the state, so every snapshot has them."""
+    job = running["state"] = Job("state")
+    job.unsent = [str(number).encode() for number in range(RETAINED_MESSAGES)]
+
+    def publish(client: Client, next_reason: Callable[[], Any]) -> None:
+        for name in job.sending():
+            client.publish(f"state/{name.decode()}", random.randbytes(RETAINED_BYTES), 1, retain=True)
+            assert not next_reason().is_failure
+
+    job.retry(partial(with_mqtt, job, publish, is_clean=True))
+    del running["state"]
+    note_finished("state")
 
 
 def fill_audit_log(prefix: str) -> None:
@@ -199,6 +242,8 @@ def main() -> None:
     running: dict[str, Job] = {}
     for exchange in (by_remoting, by_grpc, by_mqtt, by_amqp):
         Thread(target=run_jobs, args=[exchange, running], daemon=True).start()
+    for work in (operate, store_state) if "--site" in sys.argv else ():
+        Thread(target=work, args=[running], daemon=True).start()
     for prefix in FILLERS:
         Thread(target=fill_audit_log, args=[prefix], daemon=True).start()
     while not (late := [job for job in list(running.values()) if time.monotonic() > job.began + JOB_TIMEOUT_S]):
