@@ -100,10 +100,9 @@ pub fn check(name: &str, text: &str) -> Problems {
     let line = of_service("ExecStart");
     let words: Vec<&str> = line.split(' ').collect();
     expect(&mut problems, words[0] == PROGRAM, || format!("ExecStart: {}", words[0]));
-    // The unit's comments recommend this file as a template.
     let example = if is_broker { "conf/dledger/broker-n0.conf" } else { "conf/namesrv.conf" };
-    // The machine's template runs only at its own addresses.
-    let named = if is_machine { "conf/cluster/broker-a.conf" } else { example };
+    // The unit's comments recommend a template. That of the brokers runs only at its own addresses.
+    let named = if is_broker { "conf/cluster/broker-a.conf" } else { example };
     expect(&mut problems, text.contains(named), || format!("does not name {named}"));
     let reload =
         if is_machine { format!("{line} -m ; /bin/kill -HUP $MAINPID") } else { String::new() };
