@@ -77,7 +77,11 @@ impl Settings {
             Some((spec.key, spec.names().find_map(|it| file.get(it))?.to_owned()))
         });
         let tls = given.clone().filter(|(key, _)| key.starts_with("tls")).collect();
-        let values = given.filter(|(key, _)| is_taken(key));
+        let mut values = BTreeMap::from_iter(given.filter(|(key, _)| is_taken(key)));
+        // A file may name its group only by this key, which is not imported.
+        if file.get("dLegerGroup").is_some_and(|it| !it.is_empty()) {
+            values.insert("brokerName", config.broker_name.clone());
+        }
         let equipment = [
             (Equipment::Key, !config.encryption_key_file.as_os_str().is_empty()),
             (Equipment::Archive, config.archive_location().is_some()),
@@ -97,7 +101,7 @@ impl Settings {
             _ => None,
         }));
         warnings.extend(unread.map(|problem| problem.to_string()));
-        Ok(Settings { values: values.collect(), equipment: equipment.collect(), warnings, tls })
+        Ok(Settings { values, equipment: equipment.collect(), warnings, tls })
     }
 
     /// Formats the values as a properties file. Line breaks are escaped, so a value cannot inject another key.

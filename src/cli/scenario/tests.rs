@@ -172,8 +172,17 @@ fn a_shared_file_is_read_on_any_machine_and_gives_a_run_no_address_to_hold() {
     let settings = Settings::parse(file).unwrap();
     assert_eq!(
         (settings.text(), settings.equipment),
-        (String::new(), [Equipment::Balancer].into())
+        ("brokerName=g\n".to_owned(), [Equipment::Balancer].into())
     );
+}
+
+#[test]
+fn the_broker_name_of_a_run_falls_back_to_dleger_group_as_a_brokers_does() {
+    let name = |file: &str| Settings::parse(file).unwrap().values.remove("brokerName");
+    let file = "dLegerGroup=b\ndLegerPeers=n0-10.0.0.1:1";
+    assert_eq!(name(file).as_deref(), Some("b"));
+    assert_eq!(name(&format!("{file}\nbrokerName=a")).as_deref(), Some("a"));
+    assert_eq!(name("maxMessageSize=1024"), None);
 }
 
 #[test]
