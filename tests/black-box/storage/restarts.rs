@@ -111,6 +111,12 @@ fn a_deleted_topic_gets_its_messages_back_from_a_members_log() {
     let before = count(&cluster);
     let said = cluster.admin(&["resendLost", "-g", BROKER_NAME, "-f", file.to_str().unwrap()]);
     assert!(said.contains("Sent again: 3.") && count(&cluster) == before + 3, "{said}");
+    assert!(!said.contains("other queues"), "{said}");
+
+    let of_missing_queue = r#"{"queueId":99,"flag":0,"sysFlag":0,"properties":{},"body":"b","#;
+    std::fs::write(&file, format!(r#"{of_missing_queue}"topic":"{TOPIC}"}}"#)).unwrap();
+    let said = cluster.admin(&["resendLost", "-g", BROKER_NAME, "-f", file.to_str().unwrap()]);
+    assert!(said.contains("missing or not writable: 1."), "{said}");
 }
 
 #[test]

@@ -245,7 +245,7 @@ pub enum AdminCommand {
     ///
     /// Prints each message when it is found; with -o json as one line of JSON.
     SearchMsg(SearchMsgArgs),
-    /// Send the messages again that a recovery has lost.
+    /// Send messages again that a recovery or a deletion has lost.
     ResendLost(ResendLostArgs),
     /// Show MQTT and AMQP clients and queues.
     GatewayStatus(GatewayStatusArgs),

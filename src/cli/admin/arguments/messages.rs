@@ -438,7 +438,7 @@ pub struct SearchMsgArgs {
 pub struct ResendLostArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// The output of raftmq inspect --lost-after with -o json.
+    /// The output of raftmq inspect -o json, with --lost-after or -t.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub file: std::path::PathBuf,
     /// The broker group that lost the messages. They return to their queues there.

@@ -129,7 +129,7 @@ pub async fn resend(admin: &Admin, arguments: &ResendLostArgs) -> Result<(), Adm
     }
     messages.retain(|(number, ..)| number >= from_line);
     let producer = super::resend::producer(admin)?;
-    let mut missed = Vec::new();
+    let (mut missed, mut moved) = (Vec::new(), 0);
     for (number, queue_id, message) in &messages {
         let queues = producer.queues(&message.topic).await.unwrap_or_default();
         let sent = match queues
@@ -137,7 +137,10 @@ pub async fn resend(admin: &Admin, arguments: &ResendLostArgs) -> Result<(), Adm
             .find(|it| *it.broker_name == **broker_name && it.queue_id == *queue_id)
         {
             Some(queue) => producer.send_to(message, queue).await,
-            None => producer.send(message).await,
+            None => {
+                moved += 1;
+                producer.send(message).await
+            }
         };
         let sent = sent.map_err(|error| {
             AdminError::Impossible(format!(
@@ -156,9 +159,16 @@ pub async fn resend(admin: &Admin, arguments: &ResendLostArgs) -> Result<(), Adm
                 output::escaped(topic)
             )
         };
-        format!("Sent again: {count}.\n{}", String::from_iter(left_out.iter().map(line)))
+        let mut text = format!("Sent again: {count}.\n");
+        if moved > 0 {
+            text += &format!(
+                "Sent to other queues, because their own are missing or not writable: {moved}. Their order is lost.\n"
+            );
+        }
+        text + &String::from_iter(left_out.iter().map(line))
     };
-    print(common, text, || json!({"sent": count, "leftOut": left_out, "missedLines": missed}))?;
+    let json = || json!({"sent": count, "inOtherQueues": moved, "leftOut": left_out, "missedLines": missed});
+    print(common, text, json)?;
     let Some(first) = missed.first() else { return Ok(()) };
     Err(AdminError::Impossible(format!(
         "{} messages are in their topics, but not known to be in all their queues of AMQP or MQTT or light queues; the \
