@@ -331,6 +331,18 @@ await run({
     await see("Overview");
   },
 
+  async "the rate chart has no false peak at a failover"() {
+    const rates = await page.evaluate(async () => {
+      const { throughput } = await import("./parts/timeline.js");
+      const row = ([atMs, term, isLeader, inTps]) => ({ atMs, term, leader: term, isLeader, inTps });
+      const member = (...rows) => ({ broker: { name: "a" }, rows: rows.map(row) });
+      const dead = member([10_000, 1, true, 2000]);
+      const successor = member([11_000, 1, false, 0], [21_000, 2, true, 900], [31_000, 2, true, 2000]);
+      return throughput([dead, successor])[0].points.map(([, rate]) => rate);
+    });
+    assert.deepEqual(rates, [2000, 2000, 2000]);
+  },
+
   async "leadership is handed over"() {
     // An election shows as the difference to an earlier sample.
     await open("history");

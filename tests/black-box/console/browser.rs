@@ -71,7 +71,7 @@ fn every_console_page_works_in_a_browser_and_shows_a_failover() {
     );
     let (shop, port) = (Shop::open(&cluster, false), held.numbers()[0]);
     let mut server = console(&cluster, port, &[]);
-    browser.play("operate", 26, &format!("http://127.0.0.1:{port}/"), |what, words| {
+    browser.play("operate", 27, &format!("http://127.0.0.1:{port}/"), |what, words| {
         match what {
             "ADMIN" => return admin(&cluster, words),
             "REDELIVERED" => return shop.redelivered().into(),

@@ -82,8 +82,11 @@ function lagLine(parts, point, stepMs) {
 function rate(parts, key) {
   const lines = parts.map(({ broker, rows }) => rows.map((row) => [row.atMs, { ...row, group: broker.name }]));
   const hasLeader = (rows) => rows.some((row) => row.isLeader || !row.leader);
-  const isWhole = (rows) => parts.length === 1 || [...Map.groupBy(rows, (row) => row.group).values()].every(hasLeader);
-  return joined(lines, (rows) => (isWhole(rows) ? sum(rows, (row) => row[key]) : null), SAMPLE_MS);
+  const split = (rows, field) => [...Map.groupBy(rows, (row) => row[field]).values()];
+  const isWhole = (rows) => parts.length === 1 || split(rows, "group").every(hasLeader);
+  // A dead leader's last sample and its successor's first cover different times. Their sum would be a false peak.
+  const ofGroup = (rows) => highest(split(rows, "term").map((same) => sum(same, (row) => row[key])));
+  return joined(lines, (rows) => (isWhole(rows) ? sum(split(rows, "group"), ofGroup) : null), SAMPLE_MS);
 }
 
 export const throughput = (parts) => [
