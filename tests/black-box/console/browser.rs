@@ -17,6 +17,7 @@ use crate::support::certificates::{self, Authority};
 use crate::support::cluster::{Cluster, GATEWAYS, GRPC_PORT};
 use crate::support::gateways::{amqp_at, mqtt_at};
 use crate::support::ports::HeldPorts;
+use crate::support::steady::STEADY;
 use crate::support::{accounts, official, poll};
 
 const SUITE_LIMIT: Duration = Duration::from_secs(600);
@@ -124,7 +125,7 @@ fn the_embedded_web_console_supports_login_and_stops_when_its_broker_is_killed()
 #[test]
 fn the_web_console_searches_and_sorts_ten_thousand_topics_and_consumer_groups() {
     let browser = Browser::prepared();
-    let (cluster, held) = (Cluster::start(), HeldPorts::new(1));
+    let (cluster, held) = (Cluster::start_with(STEADY), HeldPorts::new(1));
     let mut wire = cluster.connect(cluster.await_leader(None).0);
     for (code, list, key) in [
         (UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, "groupConfigList", "groupName"),
