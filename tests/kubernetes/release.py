@@ -134,7 +134,15 @@ class Release:
     def lose_volumes(self, *members: int) -> float:
         """Kills the members and deletes their volumes. Returns the time before that."""
         began, pods = time.time(), [f"{BROKERS}-{it}" for it in members]
-        self.kubectl("delete", "persistentvolumeclaim", *(f"store-{it}" for it in pods), "--wait=false")
+        claims = [f"store-{it}" for it in pods]
+        lost = self.claim_ids(claims)
+        self.kubectl("delete", "persistentvolumeclaim", *claims, "--wait=false")
         self.kubectl("delete", "pod", *pods, "--grace-period=1", "--wait=false")
-        self.kubectl("wait", "--for=delete", *(f"persistentvolumeclaim/store-{it}" for it in pods), "--timeout=5m")
+        # The StatefulSet makes new claims of the same names, at times before `kubectl wait` would see the old ones.
+        if not within(COMMAND_LIMIT_S, lambda: lost.isdisjoint(self.claim_ids(claims))):
+            raise SiteError(f"the claims {', '.join(claims)} were not deleted")
         return began
+
+    def claim_ids(self, names: list[str]) -> set[str]:
+        claims = [it["metadata"] for it in self.get("persistentvolumeclaims")["items"]]
+        return {it["uid"] for it in claims if it["name"] in names}
