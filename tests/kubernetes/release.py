@@ -20,6 +20,7 @@ CHART = "conf/helm"
 BROKERS = "raftmq-broker"
 MEMBERS = 3
 COMMAND_LIMIT_S = 600
+CLAIM_DELETION_LIMIT_S = 300
 ARCHIVE = "raftmq-archive"
 # What the production values need and a test cluster lacks. Go's client has no TLS.
 OVERRIDES = {
@@ -139,7 +140,7 @@ class Release:
         self.kubectl("delete", "persistentvolumeclaim", *claims, "--wait=false")
         self.kubectl("delete", "pod", *pods, "--grace-period=1", "--wait=false")
         # The StatefulSet makes new claims of the same names, at times before `kubectl wait` would see the old ones.
-        if not within(COMMAND_LIMIT_S, lambda: lost.isdisjoint(self.claim_ids(claims))):
+        if not within(CLAIM_DELETION_LIMIT_S, lambda: lost.isdisjoint(self.claim_ids(claims))):
             raise SiteError(f"the claims {', '.join(claims)} were not deleted")
         return began
 
