@@ -56,11 +56,10 @@ def write_site_files(program: Path) -> list[str]:
     sample = sample.replace("/etc/raftmq", os.getcwd()).replace("10.77.0.", "127.0.0.")
     sample = sample.replace("/mnt/raftmq-archive", tempfile.mkdtemp(prefix="archive-", dir=os.getcwd()))
     sample += (HERE / "site.conf").read_text()
-    # `raftmq chaos` tells groups apart by brokerName.
-    Path("broker-a.conf").write_text(f"{sample}brokerName=broker-a\n")
+    Path("broker-a.conf").write_text(sample)
     subprocess.run([program, "secure", "-c", "broker-a.conf", "--hostName", "127.0.0.1"], check=True)
     for group in ("broker-b", "broker-c"):
-        Path(f"{group}.conf").write_text(f"{sample}dLegerGroup={group}\nbrokerName={group}\nmqttPort=0\namqpPort=0\n")
+        Path(f"{group}.conf").write_text(f"{sample}dLegerGroup={group}\nmqttPort=0\namqpPort=0\n")
     admin = json.loads(Path("admin.json").read_text())
     os.environ.update(RAFTMQ_ACCESS_KEY=admin["username"], RAFTMQ_SECRET_KEY=admin["password"])
     return ["broker-a.conf", "broker-b.conf", "broker-c.conf"]
