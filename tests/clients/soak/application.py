@@ -31,6 +31,8 @@ HOST, USER, PASSWORD = "127.0.0.1", "shop", "shop-secret"
 MESSAGES = 50
 AUDIT_RECORDS_MAX, RECORDS_PER_JOB, FILLERS = 10_000, 5, ("north", "east", "south", "west")
 STEP_TIMEOUT_S, JOB_TIMEOUT_S, JOB_PERIOD_S = 15, 180, 5
+# The shortest long poll that a gRPC client may ask for.
+AWAIT_S = 5
 RETAINED_MESSAGES, RETAINED_BYTES = 1_000, 64 << 10
 OPERATOR_PERIOD_S = 60
 TLS = ssl.create_default_context(cafile=os.environ["TLS_TRUST_CERT_PATH"])
@@ -95,9 +97,9 @@ def by_remoting(job: Job) -> None:
 
 def by_grpc(job: Job) -> None:
     @contextmanager
-    def started(kind: Any, *arguments: object) -> Iterator[Any]:
+    def started(kind: Any, *arguments: object, **options: object) -> Iterator[Any]:
         settings = rocketmq.ClientConfiguration(f"{HOST}:{any_port('GRPC')}", rocketmq.Credentials(USER, PASSWORD))
-        client = kind(settings, *arguments, tls_enable=True)
+        client = kind(settings, *arguments, tls_enable=True, **options)
         client.startup()
         try:
             yield client
@@ -112,7 +114,9 @@ def by_grpc(job: Job) -> None:
                 producer.send(message)
 
     def consume() -> None:
-        with started(rocketmq.SimpleConsumer, job.name, {job.name: rocketmq.FilterExpression()}) as consumer:
+        # The client polls a random queue each time. With its default of 20 s, it waits for minutes at empty ones.
+        subscriptions = {job.name: rocketmq.FilterExpression()}
+        with started(rocketmq.SimpleConsumer, job.name, subscriptions, await_duration=AWAIT_S) as consumer:
             while job.missing:
                 for message in consumer.receive(32, invisible_duration=10) or []:
                     job.missing.discard(message.body)
