@@ -34,7 +34,9 @@ STEP_TIMEOUT_S, JOB_TIMEOUT_S, JOB_PERIOD_S = 15, 180, 5
 # The shortest long poll that a gRPC client may ask for.
 AWAIT_S = 5
 RETAINED_MESSAGES, RETAINED_BYTES = 1_000, 64 << 10
-OPERATOR_PERIOD_S = 60
+OPERATOR_PERIOD_S, RETENTION_PERIOD_S = 60, 10
+# The groups' stores on n2, the one member that never loses its disk.
+STORES = {"broker-a": "store-n2", "broker-b": "store-n2-1", "broker-c": "store-n2-2"}
 TLS = ssl.create_default_context(cafile=os.environ["TLS_TRUST_CERT_PATH"])
 
 
@@ -218,6 +220,33 @@ def operate(running: dict[str, Job]) -> None:
         time.sleep(max(0, job.began + OPERATOR_PERIOD_S - time.monotonic()))
 
 
+def steer_retention(running: dict[str, Job]) -> None:
+    """Only the group with the most segments may delete early.
+
+    The groups share a disk. If all could delete, one would at times be left with only its open segment, and lose
+    messages that are seconds old.
+    """
+
+    def segments(group: str) -> int:
+        return sum(it.name.isdigit() for it in Path("disk").glob(f"*/{STORES[group]}/dledger-n2/*"))
+
+    def set_early_removal(group: str, value: str) -> None:
+        rows = (line.split() for line in raftmq("admin", "clusterList").decode().splitlines())
+        leader = next(row[3] for row in rows if row[1:3] == [group, "0"])
+        raftmq("admin", "updateBrokerConfig", "-b", leader, "-k", "cleanFileForciblyEnable", "-v", value)
+
+    deleting = None
+    while True:
+        job = running["retention"] = Job("retention")
+        longest = max(STORES, key=lambda group: (segments(group), group == deleting))
+        if longest != deleting:
+            if deleting:
+                job.retry(partial(set_early_removal, deleting, "false"))
+            job.retry(partial(set_early_removal, longest, "true"))
+            deleting = longest
+        time.sleep(RETENTION_PERIOD_S)
+
+
 def store_state(running: dict[str, Job]) -> None:
     """MQTT's retained messages are part of the state, so every snapshot has them."""
     job = running["state"] = Job("state")
@@ -246,7 +275,7 @@ def main() -> None:
     running: dict[str, Job] = {}
     for exchange in (by_remoting, by_grpc, by_mqtt, by_amqp):
         Thread(target=run_jobs, args=[exchange, running], daemon=True).start()
-    for work in (operate, store_state) if "--site" in sys.argv else ():
+    for work in (operate, steer_retention, store_state) if "--site" in sys.argv else ():
         Thread(target=work, args=[running], daemon=True).start()
     for prefix in FILLERS:
         Thread(target=fill_audit_log, args=[prefix], daemon=True).start()

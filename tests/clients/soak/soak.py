@@ -37,7 +37,7 @@ FAULTS += [
 SITE_FAULTS = [("kill", "n0"), ("partition", "leader"), ("lose-disk", "n1"), ("kill", "name-server"), ("kill", "n2")]
 SITE_FAULTS += [("freeze", "leader"), ("lose-disk", "n0"), ("kill", "n1"), ("silence", "leader"), ("restart", "n2")]
 FAULT_PERIOD_S, SAMPLE_PERIOD_S, PRUNE_PERIOD_S, WINDOW_S = 30, 2, 30, 600
-DISK_MIB, SITE_DISK_MIB = 1_200, 10_000
+DISK_MIB, SITE_DISK_MIB = 1_200, 14_000
 # The site's segments are larger than its state. Bodies of this size fill the disk within the first ten minutes.
 SITE_BODY_BYTES = 16_000
 GROWTH_MAX = 1.1
