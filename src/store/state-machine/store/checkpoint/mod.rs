@@ -4,6 +4,7 @@
 //! is incomplete, or is ahead of the log is deleted. The state is then recovered from a boundary snapshot and the log
 //! after it.
 
+mod chunks;
 mod encrypted;
 mod memory;
 mod sled_store;

@@ -5,6 +5,7 @@
 //! the log, never a message. sled has a small cache here, because the whole state is in memory anyway. A database
 //! that is still in use is never taken for a corrupt one.
 
+use std::borrow::Borrow;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use raft_log::LogIndex;
 use raftmq_base::contained::contained;
 
+use super::chunks::{Chunks, Joiner};
 use super::{Checkpoint, CheckpointStore};
 use crate::state::Change;
 use crate::store::StoreError;
@@ -34,6 +36,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct SledCheckpoint {
     dir: PathBuf,
     database: Option<sled::Db>,
+    /// `None` until the database was read.
+    chunks: Option<Chunks>,
 }
 
 impl SledCheckpoint {
@@ -44,7 +48,7 @@ impl SledCheckpoint {
     /// When an empty one cannot be created either.
     pub fn open(dir: &Path) -> Result<SledCheckpoint, StoreError> {
         await_holder(dir);
-        let mut store = SledCheckpoint { dir: dir.to_owned(), database: None };
+        let mut store = SledCheckpoint { dir: dir.to_owned(), database: None, chunks: None };
         match open_database(dir) {
             Ok(database) => store.database = Some(database),
             Err(reason) => {
@@ -93,6 +97,43 @@ impl SledCheckpoint {
         })
     }
 
+    /// Saves the changes in as many batches as their rows need.
+    fn write(
+        &mut self,
+        changes: impl Iterator<Item = impl Borrow<Change>>,
+        applied: LogIndex,
+    ) -> Result<(), StoreError> {
+        let mut chunks = match self.chunks.take() {
+            Some(chunks) => chunks,
+            None => self.with_database(read_all)?.0.finish().1,
+        };
+        let mut batch = Vec::new();
+        for row in changes.flat_map(|change| chunks.split(change.borrow())) {
+            if batch.len() == BATCH_CHANGES_MAX {
+                self.apply(&std::mem::take(&mut batch), None)?;
+            }
+            batch.push(row);
+        }
+        self.apply(&batch, Some(applied))?;
+        self.chunks = Some(chunks);
+        self.with_database(|database| database.flush().map(drop))
+    }
+
+    fn read(&mut self) -> Result<Option<Checkpoint>, StoreError> {
+        let (joiner, applied) = self.with_database(read_all)?;
+        let has_large_rows = joiner.has_large_rows;
+        let (entries, chunks) = joiner.finish();
+        self.chunks = Some(chunks);
+        let Some(applied) = applied else { return Ok(None) };
+        // Only a new database is rid of the blob files that an earlier release has leaked.
+        if has_large_rows {
+            self.wipe()?;
+            let changes = entries.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+            self.write(changes, applied)?;
+        }
+        Ok(Some(Checkpoint { applied, entries }))
+    }
+
     fn error(&self, error: &dyn std::fmt::Display) -> StoreError {
         StoreError::File { name: self.dir.display().to_string(), message: error.to_string() }
     }
@@ -100,21 +141,18 @@ impl SledCheckpoint {
 
 impl CheckpointStore for SledCheckpoint {
     fn load(&mut self) -> Option<Checkpoint> {
-        self.with_database(read_all)
+        self.read()
             .inspect_err(|error| tracing::warn!(%error, "checkpoint does not read: made again"))
             .ok()
             .flatten()
     }
 
     fn save(&mut self, changes: &[Change], applied: LogIndex) -> Result<(), StoreError> {
-        let mut parts = changes.chunks(BATCH_CHANGES_MAX);
-        let last = parts.next_back().unwrap_or_default();
-        parts.try_for_each(|part| self.apply(part, None))?;
-        self.apply(last, Some(applied))?;
-        self.with_database(|database| database.flush().map(drop))
+        self.write(changes.iter(), applied)
     }
 
     fn wipe(&mut self) -> Result<(), StoreError> {
+        self.chunks = None;
         if let Some(database) = self.database.take() {
             close(database, CLOSE_TIMEOUT);
         }
@@ -179,20 +217,19 @@ fn open_database(dir: &Path) -> Result<sled::Db, String> {
     opened.map_err(|error| error.to_string())
 }
 
-fn read_all(database: &sled::Db) -> sled::Result<Option<Checkpoint>> {
-    let mut checkpoint = Checkpoint::default();
+/// Returns all rows, and the applied index.
+fn read_all(database: &sled::Db) -> sled::Result<(Joiner, Option<LogIndex>)> {
+    let mut joiner = Joiner::default();
     let mut applied = None;
-    for entry in database.iter() {
-        let (key, value) = entry?;
+    for row in database.iter() {
+        let (key, value) = row?;
         if key == APPLIED_KEY {
             applied = value.as_ref().try_into().ok().map(u64::from_be_bytes);
         } else {
-            checkpoint.entries.push((key.to_vec(), value.to_vec()));
+            joiner.add(&key, &value);
         }
     }
-    let Some(applied) = applied else { return Ok(None) };
-    checkpoint.applied = LogIndex(applied);
-    Ok(Some(checkpoint))
+    Ok((joiner, applied.map(LogIndex)))
 }
 
 #[cfg(test)]
@@ -238,6 +275,58 @@ mod tests {
         store.apply(&[change("0", Some("2"))], None).unwrap();
         drop(store);
         assert_eq!(SledCheckpoint::open(dir.path()).unwrap().load(), None);
+    }
+
+    fn blob_files(dir: &Path) -> usize {
+        #[allow(clippy::disallowed_methods)] // sled's own files, outside of the Disk trait
+        std::fs::read_dir(dir.join("blobs")).unwrap().count()
+    }
+
+    /// Its bytes differ from chunk to chunk.
+    fn large_value(bytes: usize, seed: usize) -> Vec<u8> {
+        (0..bytes).map(|at| (at % 251 + seed) as u8).collect()
+    }
+
+    #[test]
+    fn large_items_survive_restarts_and_leave_no_blob_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let lengths = [300_000, 4_095, 4_096, 0, 8_183, 20_000, 4_000];
+        let mut keys = Vec::from_iter((0..40).map(|n| vec![n]));
+        keys.push(vec![7; 12_000]);
+        let mut expected = std::collections::BTreeMap::new();
+        // Every item grows, shrinks and is deleted, each both before and after a restart.
+        for round in 0..16 {
+            let mut store = SledCheckpoint::open(dir.path()).unwrap();
+            for step in 0..1 + round % 2 {
+                let changes = Vec::from_iter(keys.iter().enumerate().map(|(n, key)| {
+                    let length = lengths.get((n * (1 + step) + round) % 8);
+                    (key.clone(), length.map(|bytes| large_value(*bytes, n + round)))
+                }));
+                store.save(&changes, LogIndex(1)).unwrap();
+                expected.extend(changes);
+            }
+            let entries = expected.clone().into_iter().filter_map(|(key, it)| Some((key, it?)));
+            assert!(store.load().unwrap().entries == Vec::from_iter(entries), "round {round}");
+            assert_eq!(blob_files(dir.path()), 0, "round {round}");
+        }
+    }
+
+    #[test]
+    fn large_rows_of_an_earlier_release_are_loaded_and_their_blob_files_are_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let entries = Vec::from_iter((0..3).map(|n| (vec![n], large_value(200_000, n.into()))));
+        let database = open_database(dir.path()).unwrap();
+        for (key, value) in &entries {
+            database.insert(key, &value[..]).unwrap();
+        }
+        database.insert(APPLIED_KEY, &7_u64.to_be_bytes()).unwrap();
+        drop(database);
+        assert!(blob_files(dir.path()) >= entries.len());
+        let expected = Some(Checkpoint { applied: LogIndex(7), entries });
+        for _ in 0..2 {
+            assert!(SledCheckpoint::open(dir.path()).unwrap().load() == expected);
+            assert_eq!(blob_files(dir.path()), 0);
+        }
     }
 
     fn is_modified_within(path: &Path, timeout: Duration) -> bool {
