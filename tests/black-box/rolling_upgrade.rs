@@ -12,12 +12,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use raftmq_model::mqtt;
 use raftmq_protocol::code::{request, response};
 use serde_json::json;
 
 use crate::support::accounts;
 use crate::support::cluster::{BROKER_NAME, Cluster, GATEWAYS, built};
 use crate::support::every_feature::{self, Leader};
+use crate::support::gateways::mqtt_at;
 use crate::support::official::say;
 use crate::support::poll;
 use crate::support::restless::{Consumer, Place, Producers};
@@ -180,14 +182,29 @@ fn members_of_feature_level_13_and_of_this_version_work_in_one_group() {
 
 fn upgrade_roll_back_and_upgrade(release: &str, level: u64) {
     let earlier = released(release);
-    let mut upgrade = Upgrade::start(&earlier, level, "");
+    let mut upgrade = Upgrade::start(&earlier, level, GATEWAYS);
+    // This version stores so large an item in chunks, and the release must then rebuild its checkpoint.
+    let payload = "large".repeat(4_000);
+    let retained = mqtt::Publish { is_retained: true, ..mqtt::Publish::new("large", &payload, 1) };
+    let answer = mqtt_at(upgrade.leader().mqtt, mqtt::Connect::default()).ask(&retained.encode());
+    assert_eq!(answer, Some(mqtt::Packet::Ack(mqtt::PUBACK, 1, 0)));
     // The name server comes last, so that each version's members register with the other's.
     for program in [built(), &earlier] {
         upgrade.replace_all(program);
         upgrade.cluster.replace_name_server(program);
         let of_all = || upgrade.levels().filter(|levels| levels.len() == MEMBERS);
         assert_eq!(poll::until("all members register again", LIMIT, of_all), [level; MEMBERS]);
+        let mut device = mqtt_at(upgrade.leader().mqtt, mqtt::Connect::default());
+        device.ask(&mqtt::subscribe("large", 1));
+        let packet = device.next();
+        assert!(
+            matches!(packet, Some(mqtt::Packet::Publish(it)) if it.payload == payload.as_bytes())
+        );
     }
+    assert!(
+        upgrade.cluster.process(0).said("checkpoint is incomplete"),
+        "the release met no chunks"
+    );
     upgrade.replace_all(built());
     upgrade.raise_level();
     assert_equal_snapshots(upgrade.finish().directory());
