@@ -256,6 +256,8 @@ def store_state(running: dict[str, Job]) -> None:
         for name in job.sending():
             client.publish(f"state/{name.decode()}", random.randbytes(RETAINED_BYTES), 1, retain=True)
             assert not next_reason().is_failure
+            # Storing all of it takes minutes on a busy machine, so this job is stuck only if it makes no progress.
+            job.began = time.monotonic()
 
     job.retry(partial(with_mqtt, job, publish, is_clean=True))
     del running["state"]
