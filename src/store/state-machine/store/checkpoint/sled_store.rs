@@ -240,6 +240,7 @@ mod tests {
     use rustix::fs::inotify;
 
     use super::*;
+    use crate::store::checkpoint::{Tally, seal, unseal};
 
     fn change(key: &str, value: Option<&str>) -> Change {
         (key.as_bytes().to_vec(), value.map(|value| value.as_bytes().to_vec()))
@@ -326,6 +327,65 @@ mod tests {
         for _ in 0..2 {
             assert!(SledCheckpoint::open(dir.path()).unwrap().load() == expected);
             assert_eq!(blob_files(dir.path()), 0);
+        }
+    }
+
+    /// Three items of this size, and their seal.
+    fn sealed_items(bytes: usize) -> Vec<Change> {
+        let mut items =
+            Vec::from_iter((0..3).map(|n| (vec![n], Some(large_value(bytes, n.into())))));
+        let mut tally = Tally::default();
+        tally.take(&items);
+        items.push(seal(tally.digest(), LogIndex(7)));
+        items
+    }
+
+    fn is_usable(store: &mut SledCheckpoint) -> bool {
+        store.load().and_then(unseal).is_some()
+    }
+
+    #[test]
+    fn a_checkpoint_with_a_missing_or_damaged_chunk_is_not_used() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut store = SledCheckpoint::open(dir.path()).unwrap();
+        store.save(&sealed_items(10_000), LogIndex(7)).unwrap();
+        let database = store.database.clone().unwrap();
+        let chunks = Vec::from_iter(database.scan_prefix(b"\xffchunk").map(Result::unwrap));
+        assert_eq!(chunks.len(), 9);
+        for (key, value) in chunks {
+            database.remove(&key).unwrap();
+            assert!(!is_usable(&mut store), "{key:?} is missing");
+            // In a first chunk, the second of these claims the longest possible key.
+            for damaged in [&value[1..], &[0xff; 8]] {
+                database.insert(&key, damaged).unwrap();
+                assert!(!is_usable(&mut store), "{key:?} has {} bytes", damaged.len());
+            }
+            database.insert(&key, value).unwrap();
+            assert!(is_usable(&mut store), "{key:?} is intact");
+        }
+    }
+
+    #[test]
+    #[allow(clippy::disallowed_methods)] // sled's own files, outside of the Disk trait
+    fn a_crash_while_an_earlier_checkpoint_is_deleted_only_costs_a_rebuild() {
+        let items = sealed_items(200_000);
+        for deleted in ["blobs", LOCKED_FILE, "conf"] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut store = SledCheckpoint::open(dir.path()).unwrap();
+            // Without chunks, as an earlier release saves them.
+            store.apply(&items, Some(LogIndex(7))).unwrap();
+            drop(store);
+            await_holder(dir.path());
+            assert!(blob_files(dir.path()) > 0);
+            let path = dir.path().join(deleted);
+            std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path)).unwrap();
+            let mut store = SledCheckpoint::open(dir.path()).unwrap();
+            // The file `conf` has only sled's settings, which sled writes again.
+            assert_eq!(is_usable(&mut store), deleted == "conf", "{deleted}");
+            store.wipe().unwrap();
+            store.save(&items, LogIndex(7)).unwrap();
+            assert!(is_usable(&mut store), "{deleted}");
+            assert_eq!(blob_files(dir.path()), 0, "{deleted}");
         }
     }
 
