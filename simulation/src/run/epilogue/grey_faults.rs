@@ -2,6 +2,7 @@
 //!
 //! The bound holds while the fault lasts. The consumer stays at its member until a pull fails.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use madsim::runtime::Handle;
@@ -102,6 +103,9 @@ impl Epilogue<'_> {
                 .pace
                 .set(|it| (it.least_us, it.most_us) = (SLOW_CALL_US, SLOW_CALL_US));
         };
+        // A run whose log tail is one segment has one entry in flight, so slow disks may commit only 4 KiB a second.
+        // The pinned producers send again after a timeout, and large bodies would build an ever longer queue.
+        self.sends_small_bodies.store(true, Ordering::Relaxed);
         let (is_starved, second) = (self.dice.one_in(2), self.dice.below(4));
         self.world.trace.tell(format_args!("two grey faults at n{leader}: {is_starved} {second}"));
         let starving = is_starved.then(|| self.client.spawn(starve(members[leader].node)));
@@ -124,6 +128,7 @@ impl Epilogue<'_> {
             }
             sleep(PAUSE).await;
         }
+        self.sends_small_bodies.store(false, Ordering::Relaxed);
         starving.inspect(JoinHandle::abort);
         Handle::current().resume(members[leader].node);
         members

@@ -21,6 +21,7 @@ mod wrong_files;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle};
@@ -63,6 +64,8 @@ struct Epilogue<'a> {
     /// The node of the pinned producer client and the operator. No fault isolates it.
     client: NodeHandle,
     pinned_acks: PinnedProducerAcks,
+    /// Whether the pinned producers leave out large bodies.
+    sends_small_bodies: Arc<AtomicBool>,
     dice: Dice,
 }
 
@@ -75,6 +78,7 @@ pub(super) async fn play(kind: Kind, world: &World, inspector: &Inspector) {
         inspector,
         client: Handle::current().create_node().name("witness").ip(ip).build(),
         pinned_acks: PinnedProducerAcks::default(),
+        sends_small_bodies: Arc::default(),
         dice: Dice::of(world.parameters.seed, "epilogue"),
     };
     world.counts.struck(kind);
@@ -96,7 +100,8 @@ impl Epilogue<'_> {
         self.cluster.start_name_server_again();
         for number in &all {
             let (cluster, pinned_acks) = (Arc::clone(self.cluster), self.pinned_acks.clone());
-            drop(self.client.spawn(send_pinned(cluster, GROUP, *number, pinned_acks)));
+            let is_small = Arc::clone(&self.sends_small_bodies);
+            drop(self.client.spawn(send_pinned(cluster, GROUP, *number, pinned_acks, is_small)));
         }
         if kind == Kind::Cleanup {
             self.cluster
