@@ -99,9 +99,11 @@ impl<D: Disk> KeyFile<D> {
     /// If the key file cannot be used. The loaded keys are then unchanged.
     pub fn read(&self) -> Result<(), KeyFileError> {
         let Some(path) = &self.path else { return Ok(()) };
+        // Locked before the file is read, so that concurrent calls cannot load an older text last.
+        let stored = self.stored.lock();
         let text = read_key_file(&self.disk, path)
             .map_err(|error| KeyFileError::Unread(path.clone(), error))?;
-        let loaded = self.keys.load(&text, &self.stored.lock(), self.cipher);
+        let loaded = self.keys.load(&text, &stored, self.cipher);
         inject_bug!(WrapsByFileOrder => {
             let of_file = Keys::default();
             if let (Ok(()), Some(first)) = (of_file.load(&text, &[], self.cipher), self.seal()) {
@@ -133,8 +135,45 @@ impl<D: Disk> FormerKeys for KeyFile<D> {
     }
 
     fn hear(&self, wrapped: &[u8]) {
+        // Before a rotation the leader asks only its members for the new key. A member that joins later may not have
+        // polled its file yet. The broker repeats both the read and the store each second, and reports failures then.
+        let _ = self.read();
         self.keys.hear(wrapped);
-        // The broker tries again each second, and reports the failure then.
         let _ = self.store();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_log::RealDisk;
+    use raftmq_config::Configuration as _;
+
+    use super::*;
+
+    fn line(number: u8) -> String {
+        format!("{number:064x}\n")
+    }
+
+    #[test]
+    fn a_handshake_loads_a_key_that_was_added_since_the_last_poll() {
+        let leader = Keys::default();
+        let mut replaced = Vec::new();
+        for number in 1..=3 {
+            leader.load(&line(number), &[], Cipher::ALL[0]).unwrap();
+            leader.follow(leader.newest().unwrap(), replaced.clone());
+            replaced.extend(leader.current());
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let member = "dLegerGroup=g\ndLegerPeers=n0-localhost:40911\ndLegerSelfId=n0\n";
+        let mut config = BrokerConfig::from_text(member).unwrap();
+        config.encryption_key_file = dir.path().join("master.key");
+        config.store_path_dledger_commit_log = dir.path().to_owned();
+        std::fs::write(&config.encryption_key_file, line(1)).unwrap();
+        let joining = KeyFile::open(RealDisk::new(), &config).unwrap();
+
+        std::fs::write(&config.encryption_key_file, line(3)).unwrap();
+        joining.hear(&leader.wrapped());
+
+        assert_eq!(joining.keys().known(), leader.known());
     }
 }
