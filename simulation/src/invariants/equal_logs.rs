@@ -4,6 +4,7 @@
 //! The first copy of an entry that any member applies is the reference. Every other member's copy is compared with it
 //! when applied, and so are the logs on all disks at the end. The checker keeps entries that retention has removed.
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -85,6 +86,8 @@ pub struct EqualLogs {
     entries: Vec<LogEntry>,
     /// The encryption parameters of each entry.
     seals: Vec<Option<Seal>>,
+    /// The entries that followed `entries` before a total power loss, and that only a damaged log may still hold.
+    in_doubt: VecDeque<(LogEntry, Option<Seal>)>,
 }
 
 impl EqualLogs {
@@ -125,8 +128,18 @@ impl EqualLogs {
         {
             return findings.report(INVARIANT, format!("entry {index} of {member}: {error}"));
         }
-        let known = self.entries.len() as u64;
+        // A member whose log was repaired does not apply again what its checkpoint covers.
+        while self.committed() + 1 < index
+            && let Some((survivor, seal)) = self.in_doubt.pop_front()
+        {
+            self.entries.push(survivor);
+            self.seals.push(seal);
+        }
+        let known = self.committed();
         if index == known + 1 {
+            if self.in_doubt.pop_front().is_some_and(|(former, _)| !same(&former, &entry)) {
+                self.in_doubt.clear();
+            }
             let payload = Bytes::copy_from_slice(&entry.payload);
             self.entries.push(LogEntry { payload, ..entry });
             self.seals.push(seal);
@@ -161,10 +174,21 @@ impl EqualLogs {
     /// Forgets the entries after an index, because all disks that held them have lost them. Returns the
     /// position at which the log ends now.
     pub fn truncate_after(&mut self, index: u64) -> i64 {
+        self.in_doubt.clear();
         self.entries.truncate(usize::try_from(index).unwrap_or(usize::MAX));
         self.seals.truncate(self.entries.len());
         let end = self.entries.last().map_or(0, |last| last.end().0);
         i64::try_from(end).unwrap_or(i64::MAX)
+    }
+
+    /// Like [`EqualLogs::truncate_after`], but the entries count as committed again if a member continues after them.
+    pub fn doubt_after(&mut self, index: u64) -> i64 {
+        let all = self.entries.iter().zip(&self.seals);
+        let later = all.filter(|(entry, _)| entry.index.0 > index);
+        let in_doubt = later.map(|(entry, seal)| (entry.clone(), *seal)).collect();
+        let end = self.truncate_after(index);
+        self.in_doubt = in_doubt;
+        end
     }
 
     /// Compares the log on a stopped member's disk. Returns its last index.

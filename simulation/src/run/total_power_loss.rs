@@ -142,12 +142,16 @@ impl Inspector {
             let ends = (0..world.cluster.members.len()).map(|member| {
                 end_of_log(world, member, number).unwrap_or_else(|error| {
                     world.findings.report(KEPT, format!("n{member}'s log does not open: {error}"));
-                    (0, 0)
+                    LogEnd::default()
                 })
             });
-            let (term, last) = ends.max().unwrap_or_default();
+            let ends = Vec::from_iter(ends);
+            let (term, last) = ends.iter().map(|it| (it.term, it.index)).max().unwrap_or_default();
             let committed = group.equal_logs.committed();
-            let kept_to = group.equal_logs.truncate_after(last);
+            let kept_to = match ends.iter().any(|end| end.is_damaged) {
+                true => group.equal_logs.doubt_after(last),
+                false => group.equal_logs.truncate_after(last),
+            };
             group.equal_state.truncate_after(last);
             let name = cluster::group_name(number);
             world.trace.tell(format_args!(
@@ -159,14 +163,27 @@ impl Inspector {
     }
 }
 
-/// The term and the index of the last entry of a group's log on a machine's disk. In a damaged log only the
-/// entries before the damage count, because the others may or may not be repaired.
-fn end_of_log(world: &World, number: usize, group: usize) -> Result<(u64, u64), LogError> {
+/// The last entry of a log. In a damaged log only the entries before the damage count, because the others may or may
+/// not be repaired.
+#[derive(Default)]
+struct LogEnd {
+    term: u64,
+    index: u64,
+    is_damaged: bool,
+}
+
+/// The end of a group's log on a machine's disk.
+fn end_of_log(world: &World, number: usize, group: usize) -> Result<LogEnd, LogError> {
     let member = &world.cluster.members[number];
     let options = world.cluster.log_options(number, group);
     Ok(match segments::examine(&member.machine.disk, &member.log_dirs[group], options)? {
-        Opened::Whole(log) => (log.last_term().0, log.last_index().0),
-        Opened::Damaged(log) => (log.damage().before.term.0, log.damage().before.index.0),
-        Opened::Headless(_) => (0, 0),
+        Opened::Whole(log) => {
+            LogEnd { term: log.last_term().0, index: log.last_index().0, is_damaged: false }
+        }
+        Opened::Damaged(log) => {
+            let before = &log.damage().before;
+            LogEnd { term: before.term.0, index: before.index.0, is_damaged: true }
+        }
+        Opened::Headless(_) => LogEnd { is_damaged: true, ..LogEnd::default() },
     })
 }
