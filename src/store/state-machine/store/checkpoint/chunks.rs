@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest as _, Sha256};
 
+use super::{decode_item, encode_item};
 use crate::state::Change;
 
 /// The size of a chunk, and of the largest item that is stored as one row.
@@ -30,7 +31,7 @@ impl Chunks {
             let removals = chunk_keys(key, former_count).map(|it| (it, None));
             return removals.chain([(key.clone(), value.clone())]).collect();
         };
-        let bytes = [&(key.len() as u64).to_be_bytes()[..], key, value].concat();
+        let bytes = encode_item(key, value);
         let mut chunks = bytes.chunks(CHUNK_BYTES).map(<[u8]>::to_vec);
         let count = chunks.len() as u32;
         self.0.insert(key.clone(), count);
@@ -72,10 +73,7 @@ impl Joiner {
 
     fn end_item(&mut self) {
         let (bytes, count) = std::mem::take(&mut self.partial);
-        let item = bytes.split_first_chunk().and_then(|(length, rest)| {
-            rest.split_at_checked(u64::from_be_bytes(*length).try_into().ok()?)
-        });
-        if let Some((key, value)) = item {
+        if let Some((key, value)) = decode_item(&bytes) {
             self.chunks.0.insert(key.to_vec(), count);
             self.items.push((key.to_vec(), value.to_vec()));
         }

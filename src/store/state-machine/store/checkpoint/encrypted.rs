@@ -8,7 +8,7 @@ use std::sync::Arc;
 use raft_log::LogIndex;
 use raftmq_encryption::{KeyError, Keys, Seal};
 
-use super::{Checkpoint, CheckpointStore};
+use super::{Checkpoint, CheckpointStore, decode_item, encode_item};
 use crate::state::Change;
 use crate::store::StoreError;
 
@@ -31,18 +31,15 @@ impl EncryptedCheckpoint {
 
     fn encrypt(&self, (name, value): &Change) -> Result<Change, KeyError> {
         let seal = self.keys.newest().unwrap_or(self.seal);
-        let encrypt = |value: &Vec<u8>| {
-            let item = [&(name.len() as u64).to_be_bytes()[..], name, value].concat();
-            self.keys.encrypt(seal, NO_INDEX, &item)
-        };
+        let encrypt =
+            |value: &Vec<u8>| self.keys.encrypt(seal, NO_INDEX, &encode_item(name, value));
         let alias = self.keys.alias(self.seal.key, name)?;
         Ok((alias.to_vec(), value.as_ref().map(encrypt).transpose()?))
     }
 
     fn decrypt(&self, (alias, bytes): &(Vec<u8>, Vec<u8>)) -> Option<(Vec<u8>, Vec<u8>)> {
         let item = self.keys.decrypt(NO_INDEX, bytes).ok()?;
-        let (length, rest) = item.split_first_chunk()?;
-        let (name, value) = rest.split_at_checked(u64::from_be_bytes(*length).try_into().ok()?)?;
+        let (name, value) = decode_item(&item)?;
         (self.keys.alias(self.seal.key, name).ok()? == alias[..])
             .then(|| (name.into(), value.into()))
     }

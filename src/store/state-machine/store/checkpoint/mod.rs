@@ -48,3 +48,14 @@ pub trait CheckpointStore: Send {
     /// When the files cannot be removed.
     fn wipe(&mut self) -> Result<(), StoreError>;
 }
+
+/// Encodes an item as the length of its key, the key, and the value.
+fn encode_item(key: &[u8], value: &[u8]) -> Vec<u8> {
+    [&(key.len() as u64).to_be_bytes()[..], key, value].concat()
+}
+
+/// Returns the key and the value that [`encode_item`] encoded.
+fn decode_item(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = bytes.split_first_chunk()?;
+    rest.split_at_checked(u64::from_be_bytes(*length).try_into().ok()?)
+}
