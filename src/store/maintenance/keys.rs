@@ -168,10 +168,11 @@ mod tests {
         let mut config = BrokerConfig::from_text(member).unwrap();
         config.encryption_key_file = dir.path().join("master.key");
         config.store_path_dledger_commit_log = dir.path().to_owned();
-        std::fs::write(&config.encryption_key_file, line(1)).unwrap();
+        let file = RealDisk::new().create(&config.encryption_key_file).unwrap();
+        file.write_at(line(1).as_bytes(), 0).unwrap();
         let joining = KeyFile::open(RealDisk::new(), &config).unwrap();
 
-        std::fs::write(&config.encryption_key_file, line(3)).unwrap();
+        file.write_at(line(3).as_bytes(), 0).unwrap();
         joining.hear(&leader.wrapped());
 
         assert_eq!(joining.keys().known(), leader.known());
