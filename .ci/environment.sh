@@ -12,6 +12,6 @@ has_pinned_rust() {
     [[ $(rustc --version 2>/dev/null) == "rustc $rust_version."* ]]
 }
 
-if ! has_pinned_rust && [[ $(rustup toolchain list 2>/dev/null) == *"$rust_version.0-"* ]]; then
-    export RUSTUP_TOOLCHAIN=$rust_version.0
+if ! has_pinned_rust && [[ $(rustup toolchain list 2>/dev/null) =~ ${rust_version/./\.}(\.[0-9]+)?-[^[:space:]]+ ]]; then
+    export RUSTUP_TOOLCHAIN=${BASH_REMATCH[0]}
 fi

@@ -12,7 +12,7 @@ from typing import Any
 
 Json = Any
 
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 AUTO_TRAITS = {"Send", "Sync", "Unpin"}
 # The compiler derives these beside PartialEq and Clone; no program can name them.
 UNSTABLE_TRAITS = {"StructuralPartialEq", "TrivialClone"}
@@ -53,7 +53,7 @@ class Crate:
     def __init__(self, file: Path, release: "Release") -> None:
         self.data = json.loads(file.read_text(encoding="utf-8"))
         if self.data["format_version"] != FORMAT_VERSION:
-            sys.exit(f"{file} is not in rustdoc's format {FORMAT_VERSION}: make it with Rust 1.95")
+            sys.exit(f"{file} is not in rustdoc's format {FORMAT_VERSION}: make it with Rust 1.100")
         self.release = release
         self.root = self.item(self.data["root"])
         # The public paths that lead to its items, from whichever crate.

@@ -297,7 +297,7 @@ impl<D: Disk> SealedIndex<D> {
             if !read_or_lost(&file, records, at).during("read", &path)? {
                 return Ok(None);
             }
-            for record in records.chunks_exact(RECORD_BYTES) {
+            for record in records.as_chunks::<RECORD_BYTES>().0 {
                 let Some(record) = decode_record(index, record) else { return Ok(None) };
                 terms.push(index - header.base_index, record.term);
                 index += 1;

@@ -218,8 +218,8 @@ fn headers_of<D: Disk>(
                 gap_start = offset;
             }
             _ => {
-                let places = bytes.chunks_exact(8).skip(1);
-                let ahead = places.take_while(|place| !EntryHeader::may_begin(place)).count();
+                let places = bytes.as_chunks::<8>().0.iter().skip(1);
+                let ahead = places.take_while(|&place| !EntryHeader::may_begin(place)).count();
                 offset += 8 * (1 + ahead as u64);
             }
         }

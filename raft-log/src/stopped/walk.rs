@@ -334,9 +334,9 @@ impl<F: DiskFile> Window<F> {
     fn next_magic(&mut self, mut position: u64) -> Result<Option<u64>, LogError> {
         while position + ENTRY_HEADER_BYTES <= self.end {
             let held = self.hold(position, ENTRY_HEADER_BYTES)?;
-            let mut words = held.chunks_exact(ENTRY_ALIGNMENT as usize);
+            let (words, _) = held.as_chunks::<{ ENTRY_ALIGNMENT as usize }>();
             let count = words.len() as u64;
-            if let Some(nth) = words.position(EntryHeader::may_begin) {
+            if let Some(nth) = words.iter().position(|word| EntryHeader::may_begin(word)) {
                 return Ok(Some(position + nth as u64 * ENTRY_ALIGNMENT));
             }
             position += count * ENTRY_ALIGNMENT;

@@ -22,13 +22,12 @@ fn fold(a: u64, b: u64) -> u64 {
 #[inline]
 pub fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let mut state = seed ^ (bytes.len() as u64).wrapping_mul(MULTIPLIER_B);
-    let mut words = bytes.chunks_exact(8);
-    for word in &mut words {
-        let word = u64::from_le_bytes(word.try_into().expect("chunks of eight bytes"));
-        state = fold(state ^ word, MULTIPLIER_A);
+    let (words, remainder) = bytes.as_chunks();
+    for &word in words {
+        state = fold(state ^ u64::from_le_bytes(word), MULTIPLIER_A);
     }
     let mut rest = [0; 8];
-    rest[..words.remainder().len()].copy_from_slice(words.remainder());
+    rest[..remainder.len()].copy_from_slice(remainder);
     fold(state ^ u64::from_le_bytes(rest), MULTIPLIER_B)
 }
 

@@ -251,18 +251,19 @@ impl Keyring {
 
     /// Returns the wrapped keys that no known key can unwrap.
     fn undecryptable_wraps(&self, wrapped: &[u8]) -> Vec<u8> {
-        let is_closed = |wrap: &&[u8]| {
+        let is_closed = |&wrap: &&[u8; WRAP_BYTES]| {
             Envelope::of(wrap).is_ok_and(|it| !self.known.contains_key(&it.seal.key))
         };
-        wrapped.chunks_exact(WRAP_BYTES).filter(is_closed).flatten().copied().collect()
+        wrapped.as_chunks().0.iter().filter(is_closed).flatten().copied().collect()
     }
 
     fn hear(&mut self, wrapped: &[u8]) {
-        let mut closed: Vec<&[u8]> = wrapped.chunks_exact(WRAP_BYTES).take(2 * WRAPS_MAX).collect();
+        let mut closed: Vec<&[u8; WRAP_BYTES]> =
+            wrapped.as_chunks().0.iter().take(2 * WRAPS_MAX).collect();
         // Repeat, because an unwrapped key may unwrap further keys.
         loop {
             let before = closed.len();
-            closed.retain(|wrap| self.open(wrap).is_none());
+            closed.retain(|&wrap| self.open(wrap).is_none());
             if closed.len() == before {
                 return;
             }

@@ -80,7 +80,7 @@ impl OffsetMessageId {
         }
         let mut bytes = [0u8; V6_TEXT_BYTES / 2];
         let length = text.len() / 2;
-        for (byte, digits) in bytes.iter_mut().zip(text.chunks_exact(2)) {
+        for (byte, digits) in bytes.iter_mut().zip(text.as_chunks::<2>().0) {
             let high = char::from(digits[0]).to_digit(16)?;
             let low = char::from(digits[1]).to_digit(16)?;
             *byte = u8::try_from(high << 4 | low).ok()?;

@@ -255,7 +255,7 @@ impl Parser<'_> {
 
     #[inline(always)]
     fn quote_or_backslash(&self, from: usize) -> Option<usize> {
-        Some(from + short_search::find(self.text.get(from..)?, [b'"', b'\\'])?)
+        Some(from + short_search::find(self.text.get(from..)?, *b"\"\\")?)
     }
 
     #[inline(never)]

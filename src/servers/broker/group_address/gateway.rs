@@ -84,7 +84,7 @@ pub(super) async fn watch(group_address: Arc<GroupAddress>, address: FloatingIp)
     let _turn = sharers.turn.lock().await;
     let (mut gateway, mut probes) = (None::<Gateway>, Probes::default());
     let (mut pinged_at, mut clients_are_cut) = (None::<Instant>, None);
-    for round in 0.. {
+    for round in 0..usize::MAX {
         if round % WINDOW == 0 {
             let working = gateway.take().filter(|_| probes.reach() != Reach::Silent);
             gateway = blocking(&address, |it| Gateway::of(it, working)).await.ok().flatten();

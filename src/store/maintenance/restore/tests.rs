@@ -122,12 +122,14 @@ async fn chosen(ranges: &[RangeInclusive<usize>], target: Target) -> Option<u64>
 }
 
 #[tokio::test]
+#[expect(clippy::single_range_in_vec_init, reason = "the archive has one run")]
 async fn a_run_that_begins_at_a_wrong_time_is_restorable_from_the_correction() {
     assert_eq!(chosen(&[3..=6], Target::Time(20)).await, Some(6));
     assert_eq!(chosen(&[3..=6], Target::Time(19)).await, None);
 }
 
 #[tokio::test]
+#[expect(clippy::single_range_in_vec_init, reason = "the archive has one run")]
 async fn a_correction_before_a_run_does_not_extend_its_range() {
     assert_eq!(chosen(&[5..=6], Target::Time(30)).await, Some(6));
     assert_eq!(chosen(&[5..=6], Target::Time(29)).await, None);

@@ -200,7 +200,7 @@ fn a_half_message_may_be_sent_again_after_a_rollback() {
             create_topics: Vec::new(),
             message: half(),
         };
-        let message = Some(message).filter(|_| !topic.is_empty());
+        let message = (!topic.is_empty()).then_some(message);
         let keyed = message.is_some();
         let reply =
             Box::new(move |outcome: TransactionOutcome| outcomes.lock().push(outcome.into()));

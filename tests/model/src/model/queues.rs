@@ -259,7 +259,7 @@ impl Model {
             return violation("unknown-message", format!("nobody has sent {:?}", record.body));
         };
         let Labels { tag, color } = sent.send.labels;
-        let key = Some(&*record.body).filter(|_| sent.send.kind != Kind::EmptyFields);
+        let key = (sent.send.kind != Kind::EmptyFields).then_some(&*record.body);
         let unique_key = self.names.unique_key(message);
         let expected =
             [("TAGS", tag), ("color", color), ("KEYS", key), ("UNIQ_KEY", Some(&*unique_key))];
