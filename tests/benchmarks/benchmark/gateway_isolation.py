@@ -5,7 +5,7 @@ import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from multiprocessing import Event, Process
+from multiprocessing import Event, Process, synchronize
 from typing import Any
 
 from gateway_wire import Amqp, Mqtt, method, packet, publish
@@ -84,15 +84,16 @@ def crowd(port: int) -> Iterator[None]:
             time.sleep(1 / len(devices))
 
 
+def run_load(load: Callable[[int], Iterator[None]], port: int, is_ready: synchronize.Event) -> None:
+    """At module level, because the fork server gets its target by name."""
+    for _ in load(port):
+        is_ready.set()
+
+
 @contextmanager
 def beside(load: Callable[[int], Iterator[None]], port: int) -> Iterator[None]:
     is_ready = Event()
-
-    def run() -> None:
-        for _ in load(port):
-            is_ready.set()
-
-    (process := Process(target=run)).start()
+    (process := Process(target=run_load, args=(load, port, is_ready))).start()
     try:
         assert is_ready.wait(120), "the load has not begun"
         yield
