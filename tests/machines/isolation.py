@@ -13,15 +13,14 @@ import tempfile
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import cast
 
 from waiting import SiteError
 
 UNSHARE = ["unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]
-Result = TypeVar("Result")
 
 
-def isolated(function: Callable[[Path], Result]) -> Result:
+def isolated[Result](function: Callable[[Path], Result]) -> Result:
     """The function is given a folder that is removed afterwards."""
     as_root = [] if os.geteuid() == 0 else ["sudo"]
     path = f"PATH={os.environ['PATH']}:/usr/sbin:/sbin"

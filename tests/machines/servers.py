@@ -45,7 +45,7 @@ def http_get(machine: Machine, path: str) -> str | None:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.read().decode() if response.status == http.client.OK else None
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return None
     finally:
         connection.close()

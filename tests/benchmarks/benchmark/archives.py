@@ -155,7 +155,7 @@ class Reader:
                 if header["code"] == 0:
                     return header["extFields"], body
                 assert header["code"] != 21, f"the reader is moved past messages: {header}"
-            except (OSError, KeyError, ValueError, struct.error):
+            except OSError, KeyError, ValueError, struct.error:
                 self.connection = None
             self.errors += 1
             time.sleep(0.1)

@@ -46,7 +46,7 @@ def reconnecting(work: Callable[[BlockingChannel], None]) -> None:
             channel = pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port("AMQP"))).channel()
             channel.queue_declare("orders", durable=True)
             work(channel)
-        except (AMQPError, OSError):
+        except AMQPError, OSError:
             time.sleep(0.3)
 
 

@@ -75,7 +75,7 @@ class Device:
         self.until(lambda: bool(self.reasons))
         return self.reasons.pop(0)
 
-    def connect(self, member: int = 0) -> "Device":
+    def connect(self, member: int = 0) -> Device:
         equal(self.answer(self.client.connect(HOST, PORTS[member])), 0)
         return self
 

@@ -70,7 +70,7 @@ class Job:
     def admin(self, line: str) -> None:
         self.retry(partial(raftmq, "admin", *line.split(), "-c", "RaftCluster"))
 
-    def run(self, exchange: Callable[["Job"], None]) -> None:
+    def run(self, exchange: Callable[[Job], None]) -> None:
         self.admin(f"updateTopic -t {self.name} -r 2 -w 2 -a +dedup=true")
         self.admin(f"updateSubGroup -g {self.name}")
         exchange(self)
