@@ -91,11 +91,12 @@ func (c *client) call(port int, topic string, queueID int, r request) response {
 	id := strconv.Itoa(c.lastID)
 	c.waiting[id] = done
 	c.mutex.Unlock()
-	line := fmt.Sprintf("%s %s %s %s %d", id, r.verb, address(port), topic, queueID)
+	var line strings.Builder
+	fmt.Fprintf(&line, "%s %s %s %s %d", id, r.verb, address(port), topic, queueID)
 	for _, number := range r.numbers {
-		line += fmt.Sprintf(" %d", number)
+		fmt.Fprintf(&line, " %d", number)
 	}
-	_, err := io.WriteString(c.input, line+"\n")
+	_, err := io.WriteString(c.input, line.String()+"\n")
 	must(err)
 	return <-done
 }
@@ -122,7 +123,7 @@ func parseResponse(line string) response {
 		return response{status: status(word), reason: rest}
 	}
 	parsed := response{status: answered}
-	for _, field := range strings.Fields(rest) {
+	for field := range strings.FieldsSeq(rest) {
 		number, err := strconv.ParseInt(field, 10, 64)
 		must(err)
 		parsed.numbers = append(parsed.numbers, number)

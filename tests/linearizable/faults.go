@@ -4,7 +4,7 @@
 package main
 
 import (
-	"math/rand"
+	"math/rand/v2"
 	"os"
 	"syscall"
 )
@@ -62,7 +62,7 @@ func disturb(h *history, number int) {
 	case second < len(all):
 		strikeLeader(h, all[second])
 	case second == len(all):
-		strikeFollower(h, all[rand.Intn(len(all))])
+		strikeFollower(h, all[rand.IntN(len(all))])
 	default:
 		restartAll(h, "all killed", func() {})
 	}
@@ -81,7 +81,7 @@ func strikeLeader(h *history, f fault) {
 }
 
 func strikeFollower(h *history, f fault) {
-	follower := (h.cluster.awaitLeader(noMember) + 1 + rand.Intn(memberCount-1)) % memberCount
+	follower := (h.cluster.awaitLeader(noMember) + 1 + rand.IntN(memberCount-1)) % memberCount
 	f.start(h.cluster, follower)
 	endFault(h, f, follower, "follower")
 }

@@ -5,10 +5,10 @@ package main
 import (
 	"flag"
 	"fmt"
-	"math/rand"
+	"maps"
 	"os"
 	"path/filepath"
-	"sort"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -39,7 +39,6 @@ func main() {
 		flag.Usage()
 		os.Exit(exitBroken)
 	}
-	rand.Seed(time.Now().UnixNano())
 	directory, err := os.MkdirTemp(*parent, "linearizable-")
 	must(err)
 	client := startClient(*jars, directory)
@@ -50,10 +49,9 @@ func main() {
 	close(numbers)
 	totals := newTotals()
 	var clusters sync.WaitGroup
-	for index := 0; index < *clusterCount && index < *historyCount; index++ {
-		clusters.Add(1)
-		go func(name string) {
-			defer clusters.Done()
+	for index := range min(*clusterCount, *historyCount) {
+		clusters.Go(func() {
+			name := fmt.Sprintf("cluster%d", index)
 			cluster := startCluster(*program, filepath.Join(directory, name), client)
 			defer cluster.stop()
 			for number := range numbers {
@@ -67,7 +65,7 @@ func main() {
 				}
 				totals.add(name, history, verdict, pages)
 			}
-		}(fmt.Sprintf("cluster%d", index))
+		})
 	}
 	clusters.Wait()
 	totals.print()
@@ -127,12 +125,7 @@ func (t *totals) add(clusterName string, h *history, v verdict, pages []string) 
 }
 
 func (t *totals) print() {
-	var names []string
-	for name := range t.figures {
-		names = append(names, name)
-	}
-	sort.Strings(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(t.figures)) {
 		fmt.Printf("%8d  %s\n", t.figures[name], name)
 	}
 	fmt.Printf("histories: %d Ok, %d Illegal, %d Unknown, %d TooThin\n",

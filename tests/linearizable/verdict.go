@@ -3,10 +3,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
-	"sort"
+	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -49,7 +50,7 @@ func judge(h *history, searchLimit time.Duration, directory string) (verdict, []
 		must(os.WriteFile(path+".txt", listing(calls), 0o644))
 		pages = append(pages, path+".html")
 	}
-	sort.Strings(pages)
+	slices.Sort(pages)
 	return result, pages
 }
 
@@ -122,9 +123,7 @@ func (r *rows) place(c call) int {
 }
 
 func byStart(calls []call) []call {
-	sorted := append([]call(nil), calls...)
-	sort.Slice(sorted, func(a, b int) bool { return sorted[a].start < sorted[b].start })
-	return sorted
+	return slices.SortedFunc(slices.Values(calls), func(a, b call) int { return cmp.Compare(a.start, b.start) })
 }
 
 // listing has all calls as text, with the reasons of those that failed.

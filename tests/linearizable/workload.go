@@ -6,7 +6,7 @@
 package main
 
 import (
-	"math/rand"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,17 +55,15 @@ func (w *workload) runDuring(action func()) {
 		case <-done:
 			return
 		case <-ticker.C:
-			sessions.Add(1)
-			go func() {
-				defer sessions.Done()
-				w.session(kinds[rand.Intn(len(kinds))])
-			}()
+			sessions.Go(func() {
+				w.session(kinds[rand.IntN(len(kinds))])
+			})
 		}
 	}
 }
 
 func (w *workload) session(k kind) {
-	isBurst := rand.Intn(3) == 0
+	isBurst := rand.IntN(3) == 0
 	switch {
 	case k == transactionKind:
 		t, isOpen := w.openTransaction()
@@ -78,10 +76,10 @@ func (w *workload) session(k kind) {
 	case k == offsetKind && isBurst:
 		// In a shared queue, the next higher commit would hide a lost one.
 		if o, exists := w.unusedObject(k); exists {
-			w.burst(o, func() request { return ask(commitOffset, rand.Int63n(1000)) })
+			w.burst(o, func() request { return ask(commitOffset, rand.Int64N(1000)) })
 		}
 	default:
-		o := object{k, rand.Intn(sharedQueues)}
+		o := object{k, rand.IntN(sharedQueues)}
 		w.sequence(o, func() request { return w.choose(o) })
 	}
 }
@@ -103,15 +101,15 @@ func (w *workload) openTransaction() (*transaction, bool) {
 		return nil, false
 	}
 	t := &transaction{o, half.numbers}
-	if rand.Intn(2) == 0 {
-		t = w.putAside[rand.Intn(len(w.putAside))].Swap(t)
+	if rand.IntN(2) == 0 {
+		t = w.putAside[rand.IntN(len(w.putAside))].Swap(t)
 	}
 	return t, t != nil
 }
 
 // sequence makes calls one after the other, each to any member.
 func (w *workload) sequence(o object, next func() request) {
-	for made := 0; made < callsPerSession; made++ {
+	for range callsPerSession {
 		in := next()
 		out := w.try(anyMember(), o, in)
 		if out.status == unknown {
@@ -128,22 +126,20 @@ func (w *workload) sequence(o object, next func() request) {
 func (w *workload) burst(o object, next func() request) {
 	member := anyMember()
 	var calls sync.WaitGroup
-	for made := 0; made < callsPerSession; made++ {
-		calls.Add(1)
-		go func() {
-			defer calls.Done()
+	for range callsPerSession {
+		calls.Go(func() {
 			w.try(member, o, next())
-		}()
+		})
 	}
 	calls.Wait()
 }
 
 func anyMember() int {
-	return rand.Intn(memberCount)
+	return rand.IntN(memberCount)
 }
 
 func oneOf(requests ...request) request {
-	return requests[rand.Intn(len(requests))]
+	return requests[rand.IntN(len(requests))]
 }
 
 // choose returns a request about an object that sessions share.
@@ -151,16 +147,16 @@ func (w *workload) choose(o object) request {
 	switch o.kind {
 	case queueKind:
 		// Near the end, where members differ, and sometimes beyond it.
-		from := w.lastOffsets[o.queueID].Load() + rand.Int63n(3)
+		from := w.lastOffsets[o.queueID].Load() + rand.Int64N(3)
 		return oneOf(ask(send, w.counter.Add(1)), ask(maxOffset), ask(pull, from))
 	case offsetKind:
 		offset := w.counter.Add(1)
-		if rand.Intn(8) == 0 {
-			offset -= rand.Int63n(offset/4 + 1)
+		if rand.IntN(8) == 0 {
+			offset -= rand.Int64N(offset/4 + 1)
 		}
 		return oneOf(ask(commitOffset, offset), ask(queryOffset))
 	default:
-		consumer := 1 + rand.Int63n(2)
+		consumer := 1 + rand.Int64N(2)
 		return oneOf(ask(lock, consumer), ask(lock, consumer), ask(unlock, consumer))
 	}
 }

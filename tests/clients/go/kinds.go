@@ -20,7 +20,7 @@ type kinds struct {
 
 func (k *kinds) run() {
 	k.messaging.createTopic(k.topic)
-	for number := 0; number < 200; number++ {
+	for number := range 200 {
 		made := message(k.topic, "T", number)
 		_, problem := k.messaging.sends.SendSync(context.Background(), made)
 		succeeded(problem)
@@ -70,7 +70,7 @@ func (k *kinds) inOrder() {
 func (k *kinds) broadcast() {
 	var all []*received
 	var consumers []rocketmq.PushConsumer
-	for n := 0; n < 2; n++ {
+	for range 2 {
 		got := newReceived()
 		all = append(all, got)
 		consumers = append(consumers, startConsumer("OfficialGoBroadcast", k.topic, "*", got.keep,

@@ -79,7 +79,7 @@ func (m *messaging) acknowledged(made *primitive.Message, result *primitive.Send
 }
 
 func (m *messaging) sendSync() {
-	for number := 0; number < 40; number++ {
+	for number := range 40 {
 		tag := "TagA"
 		if number%2 == 1 {
 			tag = "TagB"
@@ -94,7 +94,7 @@ func (m *messaging) sendSync() {
 func (m *messaging) sendAsync() {
 	var answered sync.WaitGroup
 	results := make(chan func(), 100)
-	for number := 0; number < 100; number++ {
+	for number := range 100 {
 		made := message(m.topic, "TagC", number)
 		answered.Add(1)
 		succeeded(m.sends.SendAsync(context.Background(),
@@ -111,7 +111,7 @@ func (m *messaging) sendAsync() {
 }
 
 func (m *messaging) sendOneway() {
-	for number := 0; number < 50; number++ {
+	for number := range 50 {
 		made := message(m.topic, "TagD", number)
 		succeeded(m.sends.SendOneWay(context.Background(), made))
 		m.sent = append(m.sent, string(made.Body))
@@ -120,7 +120,7 @@ func (m *messaging) sendOneway() {
 
 func (m *messaging) sendBatch() {
 	var batch []*primitive.Message
-	for number := 0; number < 32; number++ {
+	for number := range 32 {
 		batch = append(batch, message(m.topic, "TagE", number))
 	}
 	result, problem := m.sends.SendSync(context.Background(), batch...)
@@ -135,7 +135,7 @@ func (m *messaging) sendSelected() {
 	defer selecting.Shutdown()
 	queue := m.queues(m.topic)[3]
 	previous := int64(-1)
-	for number := 0; number < 20; number++ {
+	for number := range 20 {
 		made := message(m.topic, "TagF", number)
 		made.Queue = queue
 		result, problem := selecting.SendSync(context.Background(), made)

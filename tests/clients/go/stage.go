@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"math/rand"
+	"math/rand/v2"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -25,7 +25,7 @@ func stage(group, from, to string) {
 				return consumer.ConsumeRetryLater, nil
 			}
 		}
-		if input.ReconsumeTimes == 0 && rand.Intn(failsOneIn) == 0 {
+		if input.ReconsumeTimes == 0 && rand.IntN(failsOneIn) == 0 {
 			return consumer.ConsumeRetryLater, nil
 		}
 		return consumer.ConsumeSuccess, nil

@@ -1,6 +1,6 @@
 module raftmq.org/official/v5
 
-go 1.24.0
+go 1.27
 
 require github.com/apache/rocketmq-clients/golang/v5 v5.1.3
 
