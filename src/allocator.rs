@@ -1,6 +1,5 @@
 //! The program's allocator. This is the crate's one place with `unsafe`.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
@@ -36,7 +35,7 @@ pub async fn releasing_memory<T>(server: impl Future<Output = T>) -> T {
     }
 }
 
-async fn periodically(job: fn()) -> Infallible {
+async fn periodically(job: fn()) -> ! {
     loop {
         tokio::time::sleep(RELEASE_PERIOD).await;
         job();

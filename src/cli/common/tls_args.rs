@@ -1,6 +1,5 @@
 //! TLS on the command line of the tools.
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -77,7 +76,7 @@ pub struct TlsArgs {
     pub key_password: Option<Secret>,
 }
 
-fn secret(text: &str) -> Result<Secret, Infallible> {
+fn secret(text: &str) -> Result<Secret, !> {
     Ok(Secret::new(text))
 }
 

@@ -98,7 +98,7 @@ pub(super) async fn follow(link: Arc<Link>, queue: Queue, state: Arc<Mutex<Queue
 }
 
 impl Copier<'_> {
-    async fn copy(&mut self) -> Result<std::convert::Infallible, MirrorError> {
+    async fn copy(&mut self) -> Result<!, MirrorError> {
         let mut next = self.resume().await?;
         loop {
             let is_in_step = self.state.lock().is_in_step();

@@ -3,7 +3,6 @@
 //! Invariant: a decodable call ends with gRPC status OK, and reports any failure in its response body. On any other
 //! gRPC status, clients retry or isolate this server. The request body of an unauthenticated caller is never read.
 
-use std::convert::Infallible;
 use std::future::ready;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
@@ -158,7 +157,7 @@ fn unary_response(message: Bytes) -> Response<Body> {
     let trailers = HeaderMap::from_iter([(STATUS.clone(), HeaderValue::from_static("0"))]);
     let frames = [Frame::data(Bytes::from(framed)), Frame::trailers(trailers)];
     let mut response =
-        Response::new(Body::new(StreamBody::new(stream::iter(frames).map(Ok::<_, Infallible>))));
+        Response::new(Body::new(StreamBody::new(stream::iter(frames).map(Ok::<_, !>))));
     response.headers_mut().insert(CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
     response
 }
@@ -193,7 +192,7 @@ pub async fn answer(
     front_end: Arc<FrontEnd>,
     request: Request<Incoming>,
     peer: SocketAddr,
-) -> Result<Response<Body>, Infallible> {
+) -> Result<Response<Body>, !> {
     let authority = request.uri().authority().map(http::uri::Authority::as_str);
     let call = Call::read(request.headers(), authority, peer);
     let Some(method) = request.uri().path().strip_prefix(SERVICE).and_then(Method::named) else {

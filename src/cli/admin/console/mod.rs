@@ -21,7 +21,6 @@ pub mod requests;
 mod server;
 mod sessions;
 
-use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -153,7 +152,7 @@ impl Console {
     }
 
     /// Serves until the future is dropped. All of it runs on one thread, as the commands of `admin` require.
-    pub async fn serve(self) -> Infallible {
+    pub async fn serve(self) -> ! {
         LocalSet::new().run_until(server::accept(self.listener, Rc::new(self.site))).await
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Invariant: connections, the size of a request and its time are bounded. Only files and signing in need no session.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -63,7 +62,7 @@ struct HttpConnection {
     _place: OwnedSemaphorePermit,
 }
 
-pub async fn accept(listener: TcpListener, site: Rc<ConsoleState>) -> Infallible {
+pub async fn accept(listener: TcpListener, site: Rc<ConsoleState>) -> ! {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         site.sessions.expire();

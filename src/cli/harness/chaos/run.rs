@@ -1,7 +1,6 @@
 //! One run: the cluster and the application start, the timeline plays, the cluster recovers, and the messages are
 //! counted.
 
-use std::convert::Infallible;
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
@@ -446,7 +445,7 @@ impl Run<'_> {
 
     /// Supervises the processes until `work` completes.
     pub(super) async fn beside<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
-        let mut ticking = async || -> Result<Infallible, Failure> {
+        let mut ticking = async || -> Result<!, Failure> {
             loop {
                 self.tick().await?;
             }

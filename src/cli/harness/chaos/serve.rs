@@ -2,7 +2,6 @@
 //!
 //! Invariant: a request needs the run's random token, and must not come from a web page.
 
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::os::unix::process::parent_id;
 use std::process::ExitCode;
@@ -168,7 +167,7 @@ async fn respond(
     request: Request<Incoming>,
     token: &str,
     orders: &Orders,
-) -> Result<Response<String>, Infallible> {
+) -> Result<Response<String>, !> {
     let (status, json) = match answer(request, token, orders).await {
         Ok(json) => (StatusCode::OK, json),
         Err((status, error)) => (status, json!({"error": error})),

@@ -11,7 +11,6 @@ mod group;
 mod layout;
 pub mod released;
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -138,7 +137,7 @@ async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
 }
 
 /// Prints the leader whenever it changes.
-async fn print_role_changes(mut group: Group, mut shown: Roles) -> Infallible {
+async fn print_role_changes(mut group: Group, mut shown: Roles) -> ! {
     loop {
         sleep(Duration::from_millis(500)).await;
         while let Some(ended) = group.next_ended() {

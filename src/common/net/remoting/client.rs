@@ -145,8 +145,8 @@ impl RequestTemplate {
         out.put_u64(0);
         let at = out.len() + self.opaque_at;
         out.put_slice(&self.header);
-        let mut digits = itoa::Buffer::new();
-        let digits = digits.format(opaque).as_bytes();
+        let mut digits = core::fmt::NumBuffer::new();
+        let digits = opaque.format_into(&mut digits).as_bytes();
         // Every opaque has ten digits, like the encoded one.
         out[at..at + digits.len()].copy_from_slice(digits);
         frame::finish_frame(out, begin, SerializeType::Json, body_bytes);

@@ -5,6 +5,8 @@
 //! The values of ext fields are always JSON strings, and `extFields` is always present. Go rejects anything else, C++
 //! ignores it, and Java reads the map without a check.
 
+use core::fmt::NumBuffer;
+
 use bytes::{BufMut, BytesMut};
 
 use super::command::{Language, SerializeType, VERSION};
@@ -19,7 +21,7 @@ macro_rules! integer_value {
     ($($integer:ty),*) => {
         $(impl ExtValue for $integer {
             fn with_text(&self, use_text: impl FnOnce(&str)) {
-                use_text(itoa::Buffer::new().format(*self));
+                use_text(self.format_into(&mut NumBuffer::new()));
             }
         })*
     };
@@ -188,7 +190,7 @@ fn wire_length(length: usize) -> u32 {
 }
 
 fn put_integer(out: &mut BytesMut, value: i32) {
-    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+    out.extend_from_slice(value.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 /// The escape for each byte below 0x20, the quote and the backslash; zero for all other bytes.

@@ -27,7 +27,7 @@ pub async fn ends_at_ms(_: Vec<PathBuf>) -> Vec<Option<i64>> {
 }
 
 /// Stub: TLS errors cannot occur in a simulation.
-pub type TlsError = std::convert::Infallible;
+pub type TlsError = !;
 
 /// Uninhabited stub for a port's TLS acceptor.
 #[derive(Debug, Clone)]

@@ -2,7 +2,6 @@
 //!
 //! Invariant: every renewal follows a fresh confirmation of this member's lead by a majority, or the leader's grant.
 
-use std::convert::Infallible;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io;
 
@@ -144,7 +143,7 @@ impl<'a> Lease<'a> {
         }
     }
 
-    async fn keep_renewing(&self) -> io::Result<Infallible> {
+    async fn keep_renewing(&self) -> io::Result<!> {
         let guard = blocking(self.address, Guard::start).await;
         if let Err(error) = &guard {
             tracing::warn!(%error, "after a crash, the group's address stays until its lease ends");
@@ -180,7 +179,7 @@ impl<'a> Lease<'a> {
         }
     }
 
-    async fn list_connections(&self, inherited: &Connections) -> io::Result<Infallible> {
+    async fn list_connections(&self, inherited: &Connections) -> io::Result<!> {
         loop {
             let (own, took) = blocking(self.address, |it| {
                 let began = Instant::now();
