@@ -3,13 +3,7 @@ package example;
 import static java.nio.file.StandardOpenOption.APPEND;
 import static java.nio.file.StandardOpenOption.CREATE;
 
-import java.io.IOException;
-import java.io.UncheckedIOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
-import java.util.HashSet;
-import java.util.List;
-import java.util.Map;
+import module java.base;
 import org.apache.rocketmq.spring.annotation.ConsumeMode;
 import org.apache.rocketmq.spring.annotation.RocketMQMessageListener;
 import org.apache.rocketmq.spring.core.RocketMQListener;
@@ -88,7 +82,7 @@ public class Outbox {
         try {
             template.syncSendOrderly("Transfers", message, transfer.split("-")[0]);
             return true;
-        } catch (MessagingException error) {
+        } catch (MessagingException _) {
             return false;
         }
     }
